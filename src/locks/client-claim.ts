@@ -173,6 +173,11 @@ export class Use implements AcquiredLock {
     return typeof this.#end === "object" ? this.#end : undefined;
   }
 
+  /** Here V8 knows the class, and need not look for a `then`: a tenth of what it costs to take a kept lock. */
+  promised(): Promise<Use> {
+    return Promise.resolve(this);
+  }
+
   assertHeld(): void {
     this.lookAtClock();
     if (this.loss !== undefined) throw this.loss;

@@ -172,7 +172,7 @@ export class LockClient {
   acquire(name: string, options?: LockOptions): Promise<AcquiredLock | null> {
     try {
       const use = options === undefined ? this.#takePlain(name) : undefined;
-      return use === undefined ? this.#acquireAs(name, options) : Promise.resolve(use);
+      return use === undefined ? this.#acquireAs(name, options) : use.promised();
     } catch (error) {
       // It was called without its object.
       return Promise.reject(error);
