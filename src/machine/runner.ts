@@ -201,7 +201,7 @@ export class MachineRunner {
 
   #partsOf(version: number): Parts {
     const parts = this.#chain.find((one) => one.version === version);
-    assert(parts !== undefined, `machine "${this.name}" is run in a version that it has`);
+    if (parts === undefined) assert(false, `machine "${this.name}" is run in a version that it has`);
     return parts;
   }
 

@@ -3,6 +3,7 @@
  * per byte, the lowest first, up to 2^53 - 1.
  * @module
  */
+import { BytePool } from "./byte-pool.ts";
 import { assert, ViewstampError } from "./errors.ts";
 
 const encoder = new TextEncoder();
@@ -17,6 +18,12 @@ const SHORT_TEXT = 24;
  */
 const CHAINED_TEXT = 13;
 
+/** A loop copies so many sooner than a view is made. */
+const FEW_BYTES = 64;
+
+/** Small buffers: of many replies one may be kept for as long as its session lives. */
+const copies = new BytePool(512);
+
 /** Code units made into a text at once: they are arguments, of which an engine takes so many. */
 const UNITS_AT_ONCE = 4096;
 
@@ -26,7 +33,7 @@ const eight = new DataView(new ArrayBuffer(8));
 const NOTHING = new Uint8Array(0);
 
 /** Names that were read before, each where its bytes lead: making a string and its hash anew costs more than a look. */
-const KNOWN_NAMES = 512;
+const KNOWN_NAMES = 4096;
 const knownNames: string[] = new Array(KNOWN_NAMES).fill("");
 
 export function badMessage(text: string): ViewstampError {
@@ -85,7 +92,7 @@ export class Writer {
   length = 0;
   #buffer: Uint8Array<ArrayBuffer>;
 
-  constructor(capacity = 256) {
+  constructor(capacity = 1024) {
     this.#buffer = new Uint8Array(capacity);
   }
 
@@ -97,9 +104,18 @@ export class Writer {
     return this.#buffer.length;
   }
 
-  /** A copy of what was written from `start` to `end`. */
+  /** A copy of what was written from `start` to `end`; a short one shares its buffer with others. */
   copy(start = 0, end: number = this.length): Uint8Array<ArrayBuffer> {
-    return this.#buffer.slice(start, end);
+    const copy = copies.take(end - start);
+    this.copyTo(copy, start, end);
+    return copy;
+  }
+
+  /** Puts what was written from `start` to `end` at the beginning of `target`. */
+  copyTo(target: Uint8Array, start = 0, end: number = this.length): void {
+    const buffer = this.#buffer;
+    if (end - start > FEW_BYTES) target.set(buffer.subarray(start, end));
+    else for (let index = start; index < end; index++) target[index - start] = buffer[index]!;
   }
 
   /** What was written, not copied: valid until the next call of any method. */
@@ -168,7 +184,17 @@ export class Writer {
       this.length += byteLength;
       return;
     }
-    for (let index = 0; index < byteLength; index++) this.#buffer[this.length++] = text.charCodeAt(index);
+    this.#units(text);
+  }
+
+  /** A short text as one byte, `tag` plus its length, and its units; false, and nothing is written, if it is not ASCII. */
+  taggedAscii(tag: number, text: string): boolean {
+    const before = this.length;
+    this.#reserve(1 + text.length);
+    this.#buffer[this.length++] = tag + text.length;
+    if (this.#units(text)) return true;
+    this.length = before;
+    return false;
   }
 
   utf16(text: string): void {
@@ -204,11 +230,27 @@ export class Writer {
     return isWhole;
   }
 
+  /** One byte for each unit, for which there must be room; whether all were ASCII. */
+  #units(text: string): boolean {
+    const buffer = this.#buffer;
+    const at = this.length;
+    let bits = 0;
+    for (let index = 0; index < text.length; index++) {
+      const unit = text.charCodeAt(index);
+      bits |= unit;
+      buffer[at + index] = unit;
+    }
+    this.length = at + text.length;
+    return bits < 0x80;
+  }
+
   #reserve(count: number): void {
-    const needed = this.length + count;
-    if (needed <= this.#buffer.length) return;
+    if (this.length + count > this.#buffer.length) this.#grow(this.length + count);
+  }
+
+  #grow(needed: number): void {
     const grown = new Uint8Array(Math.max(needed, this.#buffer.length * 2));
-    grown.set(this.#buffer.subarray(0, this.length));
+    this.copyTo(grown);
     this.#buffer = grown;
   }
 }
@@ -242,14 +284,19 @@ export class Reader {
   }
 
   varuint(): number {
-    let value = 0;
-    let factor = 1;
-    for (let count = 0; count < 8; count++) {
+    const first = this.u8();
+    return first < 0x80 ? first : this.#longVaruint(first);
+  }
+
+  #longVaruint(first: number): number {
+    let value = first & 0x7f;
+    let factor = 128;
+    for (let count = 1; count < 8; count++) {
       const byte = this.u8();
       value += (byte & 0x7f) * factor;
       if (byte < 0x80) {
         if (value > Number.MAX_SAFE_INTEGER) throw badMessage("a number beyond 2^53 - 1");
-        if (byte === 0 && count > 0) throw badMessage("a number in more bytes than it needs");
+        if (byte === 0) throw badMessage("a number in more bytes than it needs");
         return value;
       }
       factor *= 128;
@@ -348,10 +395,14 @@ export class Reader {
   }
 
   #take(count: number): number {
-    if (count > this.end - this.offset) throw badMessage(`cut short: ${count} bytes wanted, ${this.left} left`);
+    if (count > this.end - this.offset) throw this.#cutShort(count);
     const at = this.offset;
     this.offset = at + count;
     return at;
+  }
+
+  #cutShort(count: number): ViewstampError {
+    return badMessage(`cut short: ${count} bytes wanted, ${this.left} left`);
   }
 
   /** Whether the next bytes are this text, of one byte each. */

@@ -5,6 +5,7 @@
  * varuints where no width is named.
  * @module
  */
+import { BytePool } from "./byte-pool.ts";
 import { badMessage, Reader, Writer } from "./bytes.ts";
 import type { Entry, EntryKind } from "./entry.ts";
 import { assert } from "./errors.ts";
@@ -20,12 +21,14 @@ export const MIN_ENTRY_BYTES = 16;
 export type EntryFields = Omit<Entry, "bytes">;
 
 const scratch = new Writer(4096);
+/** Entries leave a log in the order in which they came. */
+const pool = new BytePool();
 
 /** Encodes an entry. Its body becomes part of `bytes`: the client's frame is not held any longer. */
 export function makeEntry(fields: EntryFields): Entry {
   const { kind, vid, seqno, time, session, number, acknowledgedThrough } = fields;
   const fault = faultOf(fields);
-  assert(fault === undefined, `an entry ${vid}.${seqno} is made with ${fault}`);
+  if (fault !== undefined) assert(false, `an entry ${vid}.${seqno} is made with ${fault}`);
   scratch.reset();
   scratch.u8(CODES.get(kind)!);
   scratch.varuint(vid);
@@ -36,11 +39,10 @@ export function makeEntry(fields: EntryFields): Entry {
   scratch.varuint(number);
   scratch.varuint(acknowledgedThrough);
   scratch.varuint(fields.body.length);
-  const header = scratch.peek();
-  const bytes = new Uint8Array(header.length + fields.body.length);
-  bytes.set(header);
-  bytes.set(fields.body, header.length);
-  const body = bytes.subarray(header.length);
+  const bytes = pool.take(scratch.length + fields.body.length);
+  scratch.copyTo(bytes);
+  bytes.set(fields.body, scratch.length);
+  const body = bytes.subarray(scratch.length);
   return { kind, vid, seqno, time, session, number, acknowledgedThrough, body, bytes };
 }
 

@@ -95,11 +95,13 @@ export function decodeHelloReply(frame: Uint8Array): HelloReply {
   return parse(reply, decode(REPLY, frame), "hello reply");
 }
 
+const scratch = new Writer();
+
 function encode(kind: number, value: unknown): Uint8Array<ArrayBuffer> {
-  const writer = new Writer();
-  writer.u32(MARK * 0x10000 + kind);
-  writeValue(writer, value);
-  return writer.finish();
+  scratch.reset();
+  scratch.u32(MARK * 0x10000 + kind);
+  writeValue(scratch, value);
+  return scratch.finish();
 }
 
 function decode(kind: number, frame: Uint8Array): unknown {

@@ -16,7 +16,8 @@ export interface Closed {
 export interface Connection {
   /**
    * Queues a frame; frames sent before `opened` or after `close` or `closed` are dropped. The sender must not change
-   * the bytes any more, but may send them elsewhere too.
+   * the bytes any more, but may send them elsewhere too. A frame may be a view of a larger buffer, which has those of other
+   * connections: `frame.buffer` is not to be sent or transferred.
    */
   send(frame: Uint8Array): void;
   /** Bytes queued here and not yet handed to the network, as far as the transport can tell. */

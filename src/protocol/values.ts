@@ -128,6 +128,7 @@ class Encoder {
   }
 
   #string(text: string): void {
+    if (text.length < 32 && this.#writer.taggedAscii(SHORT_STRING, text)) return;
     const byteLength = text.length < 32 ? utf8Length(text) : -1;
     if (byteLength >= 0 && byteLength < 32) {
       this.#writer.u8(SHORT_STRING | byteLength);
@@ -168,9 +169,9 @@ class Encoder {
     if (this.#path.length >= this.#levels) {
       throw this.#refusal(`more than ${this.#levels} levels, or a value that contains itself`);
     }
+    if (Array.isArray(value)) return this.#array(value);
     const prototype: unknown = Object.getPrototypeOf(value);
-    if (Array.isArray(value)) this.#array(value);
-    else if (prototype === Object.prototype || prototype === null) this.#plain(value as Record<string, unknown>);
+    if (prototype === Object.prototype || prototype === null) this.#plain(value as Record<string, unknown>);
     else if (value instanceof Uint8Array) this.#bytes(value);
     else if (prototype === Map.prototype) this.#map(value as Map<unknown, unknown>);
     else if (prototype === Set.prototype) this.#set(value as Set<unknown>);
@@ -261,7 +262,7 @@ function stepName(step: unknown): string {
 function readAny(reader: Reader, depth: number): unknown {
   const tag = reader.u8();
   if (tag < SHORT_STRING) return tag;
-  if (tag < SHORT_OBJECT) return reader.utf8(tag & 0x1f);
+  if (tag < SHORT_OBJECT) return reader.name(tag & 0x1f);
   if (tag < SHORT_ARRAY) return readObject(reader, tag & 0x0f, depth);
   if (tag < NULL) return readArray(reader, tag & 0x0f, depth);
   if (tag >= 0xe0) return tag - 0x100;

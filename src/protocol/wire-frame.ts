@@ -3,6 +3,7 @@
  * a table says.
  * @module
  */
+import { BytePool } from "./byte-pool.ts";
 import { badMessage, Reader, Writer } from "./bytes.ts";
 import { assert } from "./errors.ts";
 import { MAX_FRAME_BYTES } from "./transport.ts";
@@ -48,6 +49,13 @@ export function frameCodec<M extends { readonly type: string }>(table: CodecTabl
   const codecs = table as Readonly<Record<string, MessageCodec<M>>>;
   const byCode = new Map(Object.values(codecs).map((codec) => [codec.code, codec]));
   const scratch = new Writer(4096);
+  const pool = new BytePool();
+
+  function frameTo(end: number): Uint8Array<ArrayBuffer> {
+    const frame = pool.take(end);
+    scratch.copyTo(frame, 0, end);
+    return frame;
+  }
 
   function encodeMany(
     messages: readonly M[],
@@ -61,21 +69,21 @@ export function frameCodec<M extends { readonly type: string }>(table: CodecTabl
       const before = scratch.length;
       append(scratch, message);
       const bytes = empty + scratch.length - before;
-      assert(bytes <= maxBytes, `a ${message.type} of ${bytes} bytes, ${maxBytes} fit in a frame`);
+      if (bytes > maxBytes) assert(false, `a ${message.type} of ${bytes} bytes, ${maxBytes} fit in a frame`);
       if (scratch.length <= aimBytes || before === empty) continue;
       const overflowing = scratch.copy(before);
-      frames.push(scratch.copy(0, before));
+      frames.push(frameTo(before));
       begin(scratch);
       scratch.bytes(overflowing);
     }
-    if (scratch.length > 1) frames.push(scratch.finish());
+    if (scratch.length > empty) frames.push(frameTo(scratch.length));
     return frames;
   }
 
   function encode(messages: readonly M[]): Uint8Array<ArrayBuffer> {
     begin(scratch);
     for (const message of messages) append(scratch, message);
-    return scratch.finish();
+    return frameTo(scratch.length);
   }
 
   function append(writer: Writer, message: M): void {

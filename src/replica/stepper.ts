@@ -42,9 +42,8 @@ export class Stepper {
 
   accept(event: CoreEvent): void {
     if (this.#over) return;
-    this.#queue.push(event);
-    if (this.#stepping) return;
-    if (this.#drain()) this.plan();
+    if (this.#stepping) this.#queue.push(event);
+    else if (this.#drain(event)) this.plan();
   }
 
   /** Something waits for the end of this turn. */
@@ -70,10 +69,7 @@ export class Stepper {
 
   readonly #endTurn = (): void => {
     if (this.#over) return;
-    if (this.#options.core.awaitsTurn) {
-      this.#queue.push(TURN);
-      this.#drain();
-    }
+    if (this.#options.core.awaitsTurn) this.#drain(TURN);
     // What the end of the turn gives rise to leaves with it; what the batch gives rise to has a turn of its own.
     this.#turnPlanned = false;
     if (this.#over) return;
@@ -89,20 +85,19 @@ export class Stepper {
   };
 
   /** Whether something waits for the end of the turn: not after a tick at which nothing was due. */
-  #drain(): boolean {
+  #drain(first: CoreEvent): boolean {
     let waits = false;
     this.#stepping = true;
     try {
-      for (let next = 0; next < this.#queue.length; next++) {
-        const event = this.#queue[next] as CoreEvent;
+      for (let event: CoreEvent | undefined = first; event !== undefined; event = this.#queue.shift()) {
         const effects = this.#step(event);
         waits ||= event.type !== "tick" || effects > 0;
       }
     } catch (error) {
       this.#options.failed(error);
+      this.#queue = [];
     }
     this.#stepping = false;
-    this.#queue = [];
     return waits;
   }
 

@@ -54,7 +54,7 @@ export class Log {
 
   viewstampAt(seqno: number): Viewstamp {
     const vid = this.vidAt(seqno);
-    assert(vid !== undefined, `the log holds place ${seqno}`);
+    if (vid === undefined) assert(false, `the log holds place ${seqno}`);
     return { vid, seqno };
   }
 
@@ -64,7 +64,7 @@ export class Log {
 
   entry(seqno: number): Entry {
     const entry = this.#entries[seqno - this.#base.seqno - 1];
-    assert(entry !== undefined, `the log holds entry ${seqno}`);
+    if (entry === undefined) assert(false, `the log holds entry ${seqno}`);
     return entry;
   }
 

@@ -7,15 +7,19 @@
  * in the log's own blocks are what is known: they cover all but the last batch.
  * @module
  */
-import { Reader, Writer } from "../protocol/bytes.ts";
+import { BytePool } from "../protocol/byte-pool.ts";
+import { putF64, Reader } from "../protocol/bytes.ts";
 import type { Done } from "../protocol/storage.ts";
-import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf, ID_BYTES } from "./blocks.ts";
+import { BLOCK_HEAD_BYTES, type FileId, fileIdOf, HEAD_BYTES, headOf, ID_BYTES, sealBlock } from "./blocks.ts";
 import type { Disk, DiskFile, DiskReader, Got } from "./disk.ts";
 import { Damage } from "./faults.ts";
 import { type Inventory, markName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
 import { type FoundBlock, readBlock, readFileId } from "./scan.ts";
 import { then } from "./steps.ts";
+
+/** A mark is made for every sync. */
+const pool = new BytePool();
 
 export interface Mark {
   /** The newest segment, and the id in its head. */
@@ -86,10 +90,11 @@ export function readMark(
 
 /** Always of the same length. The mark in its head is that of the segment which it names. */
 function blockAround({ number, id, bytes }: Mark, fileId: FileId): Uint8Array {
-  const writer = new Writer(8 + ID_BYTES);
-  writer.f64(number);
-  writer.bytes(id);
-  return blockOf(writer.finish(), fileId, HEAD_BYTES, bytes);
+  const block = pool.take(BLOCK_HEAD_BYTES + 8 + ID_BYTES);
+  putF64(block, BLOCK_HEAD_BYTES, number);
+  block.set(id, BLOCK_HEAD_BYTES + 8);
+  sealBlock(block, 0, block.length, fileId, HEAD_BYTES, bytes);
+  return block;
 }
 
 function markIn({ content, mark }: FoundBlock): Mark {
