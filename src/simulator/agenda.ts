@@ -83,7 +83,8 @@ export class Agenda {
     const heaped = this.#heap[0];
     const soon = this.#soon[this.#soonFrom];
     if (soon === undefined) {
-      if (this.#soon.length > 0) this.#soon = [];
+      // Emptied so, it keeps its room.
+      while (this.#soon.length > 0) this.#soon.pop();
       this.#soonFrom = 0;
       return heaped;
     }

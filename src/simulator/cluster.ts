@@ -21,7 +21,7 @@ import { SimClient, sleeper } from "./sim-client.ts";
 import { Believers } from "./workload/believers.ts";
 import type { Witness, Workload } from "./workload/contract.ts";
 import type { Violated } from "./workload/lock-checks.ts";
-import { World } from "./world.ts";
+import { type Drained, World } from "./world.ts";
 
 export interface ClusterOptions {
   readonly nodes: number;
@@ -53,6 +53,7 @@ export interface ClusterParts {
   readonly makeBrain: MakeBrain;
   readonly connect: (transport: Transport, life: Life, urls: readonly string[]) => ClientCore;
   readonly workload: (now: () => number, violated: Violated, witness: Witness) => Workload;
+  readonly drained?: Drained;
 }
 
 export class SimCluster {
@@ -77,7 +78,7 @@ export class SimCluster {
   constructor(seed: number, options: ClusterOptions, parts: ClusterParts, tell: boolean) {
     this.#options = options;
     this.#parts = parts;
-    this.world = new World(seed, { tell });
+    this.world = new World(seed, { tell, drained: parts.drained });
     this.network = new Network(this.world);
     this.ledger = new Ledger((violation) => this.found(violation), {
       options: options.options,

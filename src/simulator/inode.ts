@@ -20,7 +20,8 @@ export interface Covered {
 export const LOSSES = ["truncation lost", "writes lost", "writes torn", "writes reordered"] as const;
 export type Loss = (typeof LOSSES)[number];
 
-const LEAST_BYTES = 256;
+/** Most files stay shorter, and never grow into another buffer. */
+const LEAST_BYTES = 2048;
 
 export class Inode {
   #bytes: Uint8Array = new Uint8Array(LEAST_BYTES);
@@ -160,7 +161,7 @@ export class Inode {
 /** The same bytes, with zeros behind them, in a buffer that is long enough. */
 function roomFor(length: number, bytes: Uint8Array): Uint8Array {
   if (length <= bytes.length) return bytes;
-  const grown = new Uint8Array(Math.max(length, 2 * bytes.length));
+  const grown = new Uint8Array(Math.max(length, 4 * bytes.length));
   grown.set(bytes);
   return grown;
 }

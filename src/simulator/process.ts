@@ -154,8 +154,8 @@ export class Life implements Environment {
   #alive = true;
   #paused = false;
   #timers = 0;
-  #turnPlanned = false;
-  #turn: (() => void)[] = [];
+  /** What waits for the end of the turn, if that is planned. */
+  #turn: (() => void)[] | undefined;
   #deathIn: { calls: number; readonly death: Death; readonly died: () => void } | undefined;
 
   constructor(host: Host, number: number, random: Random) {
@@ -260,10 +260,9 @@ export class Life implements Environment {
 
   endOfTurn(callback: () => void): void {
     if (!this.#alive) return;
-    this.#turn.push(callback);
-    if (this.#turnPlanned) return;
-    this.#turnPlanned = true;
-    this.host.world.after(this.host.turnMs, () => this.enter(() => this.#endTurn()));
+    if (this.#turn !== undefined) return void this.#turn.push(callback);
+    this.#turn = [callback];
+    this.host.world.after(this.host.turnMs, this.#enterEndOfTurn);
   }
 
   random(): number {
@@ -291,12 +290,13 @@ export class Life implements Environment {
     });
   }
 
-  #endTurn(): void {
-    this.#turnPlanned = false;
-    const callbacks = this.#turn;
-    this.#turn = [];
+  readonly #enterEndOfTurn = (): void => this.enter(this.#endTurn);
+
+  readonly #endTurn = (): void => {
+    const callbacks = this.#turn ?? [];
+    this.#turn = undefined;
     for (const callback of callbacks) if (this.#alive) callback();
-  }
+  };
 }
 
 /** No runtime fires earlier; without it a timer for the last rounding error of a time would be set for ever. */

@@ -8,14 +8,14 @@ import { Random } from "./random.ts";
 import { Story } from "./story.ts";
 
 /**
- * A promise chain moves one link per microtask; so many are given to it before the world looks whether it did anything. Runtimes
+ * A promise chain moves one link per microtask; after so many in which it did nothing it counts as at rest. Runtimes
  * differ in how many links the same code has: up to 20 were seen, and with 12 some seeds ran otherwise on Bun.
  */
-const TICKS_PER_ROUND = 64;
+const QUIET_TICKS = 64;
 /** Waiting for it takes one tick, like any promise, and makes none. */
 const DONE: Promise<void> = Promise.resolve();
 /** Promise chains that act for ever without time passing are a bug in the code under test. */
-const ROUNDS_PER_EVENT = 10_000;
+const ROUNDS_PER_EVENT = 100_000;
 
 /** As many events at one moment are a bug in the code under test. */
 const MOST_AT_ONCE = 100_000;
@@ -25,19 +25,29 @@ export class Spinning extends Error {
   override readonly name: string = "Spinning";
 }
 
+/** Resolves when no microtask is left. The language has no such thing; a runtime may, and that is faster than to count ticks. */
+export type Drained = () => Promise<void>;
+
+export interface WorldOptions {
+  readonly tell?: boolean;
+  readonly drained?: Drained | undefined;
+}
+
 export class World {
   readonly seed: number;
   readonly random: Random;
   readonly story: Story;
   readonly #agenda: Agenda = new Agenda();
   readonly #afterEach: (() => void)[] = [];
+  readonly #drained: Drained | undefined;
   #now = 0;
   #steps = 0;
   #sameTime = 0;
   #touched = false;
   #stopped = false;
 
-  constructor(seed: number, options: { readonly tell?: boolean } = {}) {
+  constructor(seed: number, options: WorldOptions = {}) {
+    this.#drained = options.drained;
     this.seed = seed;
     this.random = new Random(seed);
     this.story = new Story(() => this.#now, options.tell ?? false);
@@ -103,10 +113,15 @@ export class World {
   }
 
   async #settle(): Promise<void> {
+    await (this.#drained?.() ?? this.#countTicks());
+    this.#touched = false;
+  }
+
+  async #countTicks(): Promise<void> {
     for (let round = 0; this.#touched; round++) {
       if (round > ROUNDS_PER_EVENT) throw new Spinning("promises went on for ever without time passing");
       this.#touched = false;
-      for (let tick = 0; tick < TICKS_PER_ROUND; tick++) await DONE;
+      for (let tick = 0; tick < QUIET_TICKS && !this.#touched; tick++) await DONE;
     }
   }
 }

@@ -5,7 +5,7 @@
  */
 import process from "node:process";
 import { addTotals, campaign, noTotals } from "../../src/simulator/campaign.ts";
-import { REAL_PARTS } from "../../src/simulator/parts.ts";
+import { FAST_PARTS } from "./fast-parts.ts";
 import { parseOptions } from "./options.ts";
 import type { Line } from "./workers.ts";
 
@@ -29,7 +29,7 @@ process.stdin.on("data", () => {
 const totals = noTotals();
 for (let index = 0; index < seeds; index++) {
   const seed = firstSeed + index * stride;
-  const outcome = await campaign({ firstSeed: seed, seeds: 1, wishes }, REAL_PARTS);
+  const outcome = await campaign({ firstSeed: seed, seeds: 1, wishes }, FAST_PARTS);
   addTotals(totals, outcome);
   for (const failure of outcome.failures) say({ failure });
   // A seed is one long turn: the input is seen between two, and what nobody has heeded in it.

@@ -205,6 +205,10 @@ export function keyOf(thing: unknown): string {
   return thing === undefined ? "" : JSON.stringify(thing);
 }
 
+const identityKeys = new WeakMap<Identity, string>();
+
 export function identityKey(who: Identity): string {
-  return `${who.id}/${who.incarnation}`;
+  let key = identityKeys.get(who);
+  if (key === undefined) identityKeys.set(who, (key = `${who.id}/${who.incarnation}`));
+  return key;
 }

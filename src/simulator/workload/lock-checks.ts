@@ -5,15 +5,7 @@
 
 import { type LockCommands, locks } from "../../locks/machine.ts";
 import type { LockTable } from "../../locks/machine-state.ts";
-import { command } from "../../machine/define.ts";
-import type {
-  AnyMachine,
-  Command,
-  CommandContext,
-  SessionEndContext,
-  StepContext,
-  Synchronous,
-} from "../../machine/definition.ts";
+import type { AnyMachine, Command, CommandContext, SessionEndContext, StepContext } from "../../machine/definition.ts";
 import { faultOfEnded, faultOfHolders } from "../ledger/rules/exclusion.ts";
 import { faultOfQueue } from "../ledger/rules/wake-ups.ts";
 
@@ -22,11 +14,11 @@ export type Violated = (rule: number, text: string) => void;
 /** The real lock machine, looked at after every step. */
 export function watchedLocks(violated: Violated): AnyMachine {
   const watched = <Input, Output>(given: Command<LockTable, Input, Output>): Command<LockTable, Input, Output> =>
-    command(given.schema, (table: LockTable, input: Input, ctx: CommandContext) => {
+    Object.assign((table: LockTable, input: Input, ctx: CommandContext) => {
       const reply = given(table, input, ctx);
       checkAll(table, violated);
-      return reply as Synchronous<Output>;
-    });
+      return reply;
+    }, given);
   const { acquire, acquireAll, release, cancel, settle, refill, survey, inquire, once } = locks.commands;
   const commands: LockCommands = {
     acquire: watched(acquire),
