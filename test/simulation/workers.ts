@@ -28,7 +28,7 @@ export interface Watcher {
 export interface ProgramOptions {
   /** Planted while it is bundled. */
   readonly patches?: readonly Patch[];
-  /** A run that takes longer is ended, and has failed. */
+  /** A seed that takes longer is ended, and has failed. */
   readonly limitMs?: number;
   /** On which it runs; the fastest that is here by default. */
   readonly runtime?: RuntimeName | undefined;
@@ -39,8 +39,15 @@ const MOST_COMPLAINT = 2000;
 /** No seed takes nearly as long, on whatever machine. */
 const SEED_LIMIT_MS = 300_000;
 
-/** A worker was ended because it had come to no end in its time. */
-export class WorkerHangs extends Error {}
+/** A worker was ended because a seed had come to no end in its time. */
+export class WorkerHangs extends Error {
+  readonly seed: number;
+
+  constructor(seed: number, text: string) {
+    super(text);
+    this.seed = seed;
+  }
+}
 
 /** What shows a seed again, typed by a person. */
 export function replayOf(seed: number, wishes: PlanWishes): string {
@@ -53,9 +60,9 @@ export class WorkerProgram {
   readonly #folder: string;
   readonly #file: string;
   readonly #command: readonly string[];
-  readonly #limitMs: number | undefined;
+  readonly #limitMs: number;
 
-  private constructor(folder: string, command: readonly string[], limitMs: number | undefined) {
+  private constructor(folder: string, command: readonly string[], limitMs: number) {
     this.#folder = folder;
     this.#file = join(folder, "worker.mjs");
     this.#command = command;
@@ -63,7 +70,7 @@ export class WorkerProgram {
     process.once("exit", this.remove);
   }
 
-  static async build({ patches = [], limitMs, runtime }: ProgramOptions = {}): Promise<WorkerProgram> {
+  static async build({ patches = [], limitMs = SEED_LIMIT_MS, runtime }: ProgramOptions = {}): Promise<WorkerProgram> {
     const command = workerCommand(runtime);
     const program = new WorkerProgram(await mkdtemp(join(tmpdir(), "viewstamp-sim-")), command, limitMs);
     await bundleSimulator({ entry: "test/simulation/worker.ts", outfile: program.#file, patches });
@@ -92,12 +99,6 @@ export class WorkerProgram {
       child.stdin.on("error", () => {});
       const end = (): unknown => child.stdin.write("enough\n");
       enough?.addEventListener("abort", end);
-      const limitMs = this.#limitMs;
-      const hangs = (): void => {
-        child.kill("SIGKILL");
-        reject(new WorkerHangs(`a worker was not done within ${limitMs} ms`));
-      };
-      const late = limitMs === undefined ? undefined : setTimeout(hangs, limitMs);
       // Seeds come one after another: it is at the one after the last that is done.
       let seed = firstSeed;
       let isStuck = false;
@@ -105,7 +106,7 @@ export class WorkerProgram {
         isStuck = true;
         child.kill("SIGKILL");
       };
-      let patience = setTimeout(stuck, SEED_LIMIT_MS);
+      let patience = setTimeout(stuck, this.#limitMs);
       let totals: Totals | undefined;
       let complaint = "";
       createInterface({ input: child.stdout }).on("line", (text) => {
@@ -114,22 +115,22 @@ export class WorkerProgram {
         else if ("done" in line) {
           seed = line.done + stride;
           clearTimeout(patience);
-          patience = setTimeout(stuck, SEED_LIMIT_MS);
+          patience = setTimeout(stuck, this.#limitMs);
           watcher.done?.(line.done);
         } else totals = line.totals;
       });
       child.stderr.on("data", (chunk) => (complaint = `${complaint}${String(chunk)}`.slice(0, MOST_COMPLAINT)));
       child.on("error", reject);
       child.on("close", (code, signal) => {
-        clearTimeout(late);
         clearTimeout(patience);
         enough?.removeEventListener("abort", end);
         if (totals !== undefined) resolve(totals);
         else {
           const what = isStuck
-            ? `comes to no end in ${SEED_LIMIT_MS / 1000} s`
+            ? `comes to no end in ${this.#limitMs / 1000} s`
             : `ends its process (${signal ?? code})`;
-          reject(new Error(`seed ${seed} ${what}; replay: ${replayOf(seed, wishes)}\n${complaint}`));
+          const text = `seed ${seed} ${what}; replay: ${replayOf(seed, wishes)}\n${complaint}`;
+          reject(isStuck ? new WorkerHangs(seed, text) : new Error(text));
         }
       });
     });

@@ -45,19 +45,16 @@ export interface MutantsResult {
 }
 
 const DEFAULT_SEEDS = 2000;
-/** The first batch is small, as most are caught at once. */
-const FIRST_BATCH = 10;
-const BATCH = 50;
 /** The rule that is broken when nothing goes on any more. */
 const HANGS = 15;
 /** A seed takes a fraction of a second, on a busy machine a few; this long only if the code spins. */
-const MOST_MS_PER_BATCH = 300_000;
+const MOST_MS_PER_SEED = 60_000;
 
 export async function runMutants(options: MutantsOptions = {}): Promise<MutantsResult> {
   const { only, workers = 1, runtime, say = () => {} } = options;
   const waiting = MUTANTS.filter(({ name }) => only === undefined || only.some((part) => name.includes(part)));
   if (waiting.length === 0) throw new TypeError(`--mutants: no mutant has ${only?.join(" or ")} in its name`);
-  const real = await WorkerProgram.build({ limitMs: MOST_MS_PER_BATCH, runtime });
+  const real = await WorkerProgram.build({ limitMs: MOST_MS_PER_SEED, runtime });
   try {
     const trials: Trial[] = [];
     const work = async (): Promise<void> => {
@@ -79,7 +76,7 @@ export async function runMutants(options: MutantsOptions = {}): Promise<MutantsR
 async function tried(mutant: Mutant, real: WorkerProgram, options: MutantsOptions): Promise<Trial> {
   const program = await WorkerProgram.build({
     patches: mutant.patches,
-    limitMs: MOST_MS_PER_BATCH,
+    limitMs: MOST_MS_PER_SEED,
     runtime: options.runtime,
   });
   try {
@@ -106,23 +103,17 @@ async function hunted(
   const run = (of: WorkerProgram, first: number, count: number): Promise<Totals> =>
     of.run({ firstSeed: first, seeds: count, stride: 1, wishes, keepGoing: false });
   while (done < seeds) {
-    const batch = Math.min(done === 0 ? FIRST_BATCH : BATCH, seeds - done);
     let failure: Failure | undefined;
     try {
-      [failure] = (await run(program, firstSeed + done, batch)).failures;
+      [failure] = (await run(program, firstSeed + done, seeds - done)).failures;
     } catch (error) {
       const text = (error as Error).message;
       if (!(error instanceof WorkerHangs)) return over({ kind: "broke", text });
-      // Code that spins lets no client go on. Which of these seeds it was nobody can tell.
-      failure = { seed: firstSeed + done, rule: HANGS, statement: "Never a wait without an end.", text };
-      const { failures } = await run(real, failure.seed, batch);
-      done += batch;
-      if (failures.length === 0) return over({ kind: "caught", failure });
-      voidSeeds.push(...failures.map(({ seed }) => seed));
-      continue;
+      // Code that spins lets no client go on.
+      failure = { seed: error.seed, rule: HANGS, statement: "Never a wait without an end.", text };
     }
-    done = failure === undefined ? done + batch : failure.seed - firstSeed + 1;
-    if (failure === undefined) continue;
+    done = failure === undefined ? seeds : failure.seed - firstSeed + 1;
+    if (failure === undefined) break;
     const same = await run(real, failure.seed, 1);
     if (same.failures.length === 0) return over({ kind: "caught", failure });
     voidSeeds.push(failure.seed);
