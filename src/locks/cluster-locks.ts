@@ -127,7 +127,7 @@ export class ClusterLocks extends LockClient {
     return requested(({ resolve, reject, excuse }) => {
       runOnceWith(this.#core, key, options, callback).then(resolve, (error: unknown) => {
         // That the client was closed is what its owner wanted.
-        if (error instanceof ViewstampError && error.code === "Closed") excuse();
+        if (this.#end.signal.aborted && error instanceof ViewstampError && error.code === "Closed") excuse();
         reject(error);
       });
     });

@@ -136,6 +136,20 @@ test("that a client is closed while it claims is no crime if nobody waits for wh
   assert.is(unheard, 0);
 });
 
+test("a callback that meets some other closed client is not excused by that", async () => {
+  const unheard: unknown[] = [];
+  const hear = (error: unknown): void => void unheard.push(error);
+  process.on("unhandledRejection", hear);
+  const world = new World({});
+  const [one, other] = [client(world).locks, client(world).locks];
+  await inTime(world, other.close());
+  void one.runOnce("a", { ttlMs: 1000 }, () => other.acquire("x"));
+  await world.clock.advance(100);
+  await new Promise((resolve) => setTimeout(resolve));
+  process.off("unhandledRejection", hear);
+  assert.is(unheard.length, 1);
+});
+
 test("a client whose session ends while it claims finds its own claim", async () => {
   const world = new World({});
   world.delays = { request: 0, reply: 50, notice: 0 };
