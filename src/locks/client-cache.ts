@@ -302,7 +302,11 @@ export class Cache {
     const now = this.#environment.now();
     // Whoever looks again before that does not put off the moment at which the turn is a long one.
     const isDue = now >= this.#trustedUntil;
-    if (this.#isInTurn && isDue) this.#trustedUntil = Math.min(until, now + CHECK_EVERY_MS);
+    if (this.#isInTurn && isDue) {
+      // The time may have gone by under the lock: then it is a release that finds it, and the next request has to know.
+      this.#isLongTurn ||= Number.isFinite(this.#trustedUntil);
+      this.#trustedUntil = Math.min(until, now + CHECK_EVERY_MS);
+    }
     return now < until && claim.keeping !== undefined;
   }
 

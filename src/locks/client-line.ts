@@ -64,8 +64,10 @@ export class Line {
     // anew: whether the turn is a long one has to be known before.
     request.isDeclined = request.isExcluded;
     if (request.isLasting) this.#begun(request);
-    // What is in use here it cannot have on the spot: held back it would find it free, and go before those that waited for it.
-    const isAtHand = !request.findsInUse && request.names.some((name) => this.#cache.has(name));
+    // With a signal, it has what is in use here a turn later in any case: held back it would find it free, and go before those
+    // that waited for it. Without one, tasks could pass a lock among themselves and never let the turn end.
+    const isLateAnyway = request.isRevocable && request.findsInUse;
+    const isAtHand = !isLateAnyway && request.names.some((name) => this.#cache.has(name));
     if (isHeldBack && (request.isDeclined || isAtHand)) this.#holdForTurn(request);
     this.rejoin(request);
   }

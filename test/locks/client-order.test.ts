@@ -185,4 +185,35 @@ eitherWay("maxHoldMs counts from when the callback has the lock", async (cache) 
   assert.is(await inTime(world, called), "called");
 });
 
+for (const [how, take] of Object.entries<(locks: LockClient) => Promise<{ release(): Promise<void> }>>({
+  plainly: (locks) => locks.acquire("x"),
+  "with a signal": (locks) => locks.acquire("x", { signal: new AbortController().signal }),
+  "with a time limit": (locks) => locks.acquire("x", { timeoutMs: 1000 }),
+  "with another": (locks) => locks.acquireAll(["x", "y"]),
+}))
+  test(`tasks that pass a kept lock among themselves let the turn end, asking ${how}`, async () => {
+    const world = new World({ cache: {} });
+    const { locks, core } = world.client();
+    await inTime(
+      world,
+      take(locks).then((lock) => lock.release()),
+    );
+    const all = 300;
+    let uses = 0;
+    // Each use takes a tenth of a millisecond.
+    const now = core.environment.now.bind(core.environment);
+    core.environment.now = () => now() + uses / 10;
+    const task = async (): Promise<void> => {
+      while (uses < all) {
+        const lock = await take(locks);
+        uses++;
+        await lock.release();
+      }
+    };
+    const tasks = Promise.all([task(), task(), task()]);
+    await new Promise((resolve) => setTimeout(resolve));
+    assert.ok(uses < 20, `${uses} uses in one turn: no revoke is heard meanwhile, no keep-alive sent`);
+    await inTime(world, tasks);
+  });
+
 test.run();
