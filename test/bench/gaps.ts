@@ -13,18 +13,28 @@ export interface Gap {
 
 type Role = "primary" | "backup";
 
+export interface Kill {
+  readonly what: string;
+  readonly role: Role;
+  /** What is waited for before each. */
+  readonly after?: () => Promise<unknown>;
+}
+
 /** Each round: a client that asks again and again, SIGKILL, a new view, the victim back in. */
 export async function measureGap(
   cluster: Cluster,
-  role: Role,
+  { what, role, after }: Kill,
   rounds: number,
   ask: () => Promise<unknown>,
 ): Promise<Gap> {
   const gaps: number[] = [];
-  for (let round = 0; round < rounds; round++) gaps.push(await oneGap(cluster, role, ask));
+  for (let round = 0; round < rounds; round++) {
+    await after?.();
+    gaps.push(await oneGap(cluster, role, ask));
+  }
   gaps.sort((a, b) => a - b);
   return {
-    what: `longest gap after SIGKILL of ${role === "primary" ? "the primary" : "a backup"}`,
+    what: `longest gap after SIGKILL of ${what}`,
     rounds,
     medianMs: quantile(gaps, 0.5),
     leastMs: gaps[0] ?? Number.NaN,

@@ -10,7 +10,7 @@ import { columns } from "../../src/entry/cli/table.ts";
 import { Cluster } from "../harness/cluster.ts";
 import { Visitors } from "../harness/visitors.ts";
 import { getRuntime, type RuntimeName } from "../runtimes.ts";
-import { type Gap, measureGap } from "./gaps.ts";
+import { type Gap, type Kill, measureGap } from "./gaps.ts";
 import { measureLocks } from "./locks.ts";
 import { measureRate, type Rate } from "./rates.ts";
 
@@ -63,10 +63,15 @@ async function measure(cluster: Cluster, visitors: Visitors): Promise<Pick<Resul
   }
   rates.push(...(await measureLocks(() => visitors.locks(), seconds)));
   const gaps: Gap[] = [];
-  for (const role of ["primary", "backup"] as const) {
-    const ask = () => client.kv.put({ key: "gap", value });
-    gaps.push(await measureGap(cluster, role, Number(options.rounds), ask));
-  }
+  const ask = () => client.kv.put({ key: "gap", value });
+  const after = () => visitors.caughtUp(...cluster.ids);
+  const kills: readonly Kill[] = [
+    { what: "the primary", role: "primary", after },
+    // A node is a member once it holds the log, and serves as primary once it has executed it.
+    { what: "the primary, its successor just restarted", role: "primary" },
+    { what: "a backup", role: "backup", after },
+  ];
+  for (const kill of kills) gaps.push(await measureGap(cluster, kill, Number(options.rounds), ask));
   return { rates, gaps };
 }
 

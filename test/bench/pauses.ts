@@ -34,6 +34,8 @@ const { values: options } = parseArgs({
 });
 /** The rest is in the log: enough for another snapshot. */
 const IN_SNAPSHOT = 0.97;
+/** Less than that rest, however small the state: else the snapshot would be waited for without end. */
+const SNAPSHOT_AFTER_BYTES = Math.ceil((Number(options.megabytes) * 2 ** 20) / 100);
 const self: Member = { id: "a", incarnation: "1".repeat(16), url: "memory://a" };
 const view: View = { vid: 1, members: [self], acceptors: [self], barred: [], invited: [], primary: "a" };
 const state = options.state as StateName;
@@ -116,7 +118,7 @@ async function measure(folder: string): Promise<void> {
   );
   await stop();
   const stoodStillMs = await phase("the same start, and a snapshot", async () => {
-    await run(join(folder, "state"), 1 << 20);
+    await run(join(folder, "state"), SNAPSHOT_AFTER_BYTES);
     return await snapshotPauseMs();
   });
   console.log(`  status says ${stoodStillMs.toFixed(1)} ms`);

@@ -10,7 +10,7 @@ import type { NodeStatus } from "../../src/protocol/client-messages.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { MortalTransport } from "./mortal-transport.ts";
 import { tally } from "./tally.ts";
-import { HANG_MS, STEP_MS, within } from "./within.ts";
+import { HANG_MS, PROCESS_START_MS, STEP_MS, within } from "./within.ts";
 
 export type TestClient = MachinesClient<readonly [typeof kv, typeof tally]>;
 
@@ -70,6 +70,11 @@ export class Visitors {
   /** Waits until these nodes have applied the same requests, and says how many entries that were. */
   agree(...ids: string[]): Promise<number> {
     return within(STEP_MS, `${ids.join(", ")} have equal state`, this.#agreement(ids));
+  }
+
+  /** The same, with time for a node that has just started to execute its log. */
+  caughtUp(...ids: string[]): Promise<number> {
+    return within(PROCESS_START_MS, `${ids.join(", ")} have executed their logs`, this.#agreement(ids));
   }
 
   async #agreement(ids: readonly string[]): Promise<number> {
