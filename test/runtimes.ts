@@ -1,6 +1,6 @@
 // The runtimes the tests run on. The scenario harness starts its nodes with these command lines too.
 import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { closeSync, existsSync, openSync, readSync, renameSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -145,7 +145,11 @@ function packagedBinary(places: readonly (readonly [string, string])[]): string 
 
 /** Without its install script the package `bun` holds a shell stub in place of the binary. */
 function isBinary(file: string): boolean {
-  return readFileSync(file).subarray(0, 2).toString("latin1") !== "#!";
+  const head = new Uint8Array(2);
+  const descriptor = openSync(file, "r");
+  readSync(descriptor, head);
+  closeSync(descriptor);
+  return String.fromCharCode(...head) !== "#!";
 }
 
 function existing(file: string): string | undefined {

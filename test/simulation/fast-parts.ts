@@ -9,6 +9,6 @@ import type { Parts } from "../../src/simulator/simulation.ts";
 export const FAST_PARTS: Parts = (plan) => ({ ...REAL_PARTS(plan), drained });
 
 /** A tick that a microtask asks for comes when no microtask is left. */
-function drained(): Promise<void> {
+export function drained(): Promise<void> {
   return new Promise((resolve) => void Promise.resolve().then(() => process.nextTick(resolve)));
 }

@@ -1,8 +1,12 @@
 /**
- * Prints the hash of everything that happens in a few seeds, faults included: a line for each.
+ * Prints the hash of everything that happens in a few seeds, faults included: a line for each. With `--fast` they run as in
+ * the workers of a campaign.
  */
 import { campaign } from "../../src/simulator/campaign.ts";
 import { REAL_PARTS } from "../../src/simulator/parts.ts";
+import { FAST_PARTS } from "./fast-parts.ts";
+
+const parts = process.argv.includes("--fast") ? FAST_PARTS : REAL_PARTS;
 
 const ranges = [
   // Among these are some with copies of the state, and new clusters made of them.
@@ -12,7 +16,7 @@ const ranges = [
 ];
 
 for (const range of ranges) {
-  await campaign(range, REAL_PARTS, ({ seed, hash, steps }) => {
+  await campaign(range, parts, ({ seed, hash, steps }) => {
     process.stdout.write(`${seed} ${hash} ${steps}\n`);
   });
 }

@@ -8,8 +8,8 @@ const PROGRAM = "test/simulation/trace-hash.ts";
 const SEEDS = 10;
 const LIMIT_MS = 60_000;
 
-async function hashesOn({ name, command }: Runtime): Promise<string[]> {
-  const { code, output, timedOut } = await runCommand([...command, PROGRAM], { limitMs: LIMIT_MS });
+async function hashesOn({ name, command }: Runtime, ...args: string[]): Promise<string[]> {
+  const { code, output, timedOut } = await runCommand([...command, PROGRAM, ...args], { limitMs: LIMIT_MS });
   if (code !== 0) throw new Error(`${name} ${timedOut ? "takes too long" : `ends with ${code}`}: ${output}`);
   return output.trim().split("\n");
 }
@@ -24,7 +24,7 @@ function present(...names: readonly RuntimeName[]): Runtime[] {
   return names.map(findRuntime).filter((runtime) => runtime !== undefined);
 }
 
-test("a seed gives the same trace on Node, Bun and Deno", async () => {
+test("a seed gives the same trace on Node, Bun and Deno, in a campaign and replayed", async () => {
   const others = present("bun", "deno");
   const reason = reasonToSkip(others);
   if (reason !== undefined) return console.log(`skipped: ${reason}`);
@@ -33,6 +33,7 @@ test("a seed gives the same trace on Node, Bun and Deno", async () => {
   assert.is(expected.length, SEEDS);
   assert.is(new Set(expected).size, SEEDS, "different seeds give different traces");
   for (const other of others) assert.equal(await hashesOn(other), expected, other.name);
+  for (const one of [node!, ...others]) assert.equal(await hashesOn(one, "--fast"), expected, `${one.name}, fast`);
 });
 
 test.run();

@@ -12,7 +12,7 @@ import { findRuntime, type RuntimeName } from "../runtimes.ts";
 import { runMutants } from "./mutants/run.ts";
 import { parseOptions, wishArguments } from "./options.ts";
 import { workerCommand } from "./worker-runtime.ts";
-import { WorkerProgram } from "./workers.ts";
+import { WorkerHangs, WorkerProgram } from "./workers.ts";
 
 const LIMIT_MS = 60_000;
 
@@ -42,6 +42,18 @@ test("a campaign comes to the same on the workers of every runtime", async () =>
   assert.ok(performance.now() - began < LIMIT_MS, "they end by themselves");
   for (const other of totals) assert.equal(other, totals[0]);
   for (const { seeds, calls } of totals) assert.ok(seeds === 2 && calls > 0);
+});
+
+test("a seed that spins is ended, and named", async () => {
+  const find = "const clusterParts = parts(plan);";
+  const patches = [{ file: "src/simulator/simulation.ts", find, replace: `${find} for (;;) await null;` }];
+  for (const runtime of present().slice(0, 1)) {
+    const program = await WorkerProgram.build({ runtime, limitMs: 1000, patches });
+    const share = { firstSeed: 7, seeds: 3, stride: 1, wishes: {}, keepGoing: false };
+    const error = await program.run(share).catch((reason: unknown) => reason);
+    program.remove();
+    assert.ok(error instanceof WorkerHangs && error.seed === 7, String(error));
+  }
 });
 
 test("a seed that ends its process is named, with what shows it again", async () => {

@@ -14,6 +14,7 @@ import type { SimClient } from "../../../src/simulator/sim-client.ts";
 import type { Workload } from "../../../src/simulator/workload/contract.ts";
 import { watchedLocks } from "../../../src/simulator/workload/lock-checks.ts";
 import { tally } from "../../harness/tally.ts";
+import { drained } from "../fast-parts.ts";
 
 /** The default of the client library. */
 export const TTL_MS = 10_000;
@@ -30,6 +31,7 @@ const NOTHING: Workload = {
 };
 
 export const PARTS: ClusterParts = {
+  drained,
   machine: (violated) => replicated([kv, tally, watchedLocks(violated)]),
   replay: () => replicated([kv, tally, locks]),
   makeBrain: realBrain,
