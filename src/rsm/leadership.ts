@@ -350,9 +350,11 @@ export class Leadership {
     this.#maybeLocate(progress, now);
   }
 
-  /** Whether a snapshot is on its way to it and gets on. */
+  /** Whether a snapshot is on its way to it and gets on, or it has just said where it is in it. */
   #receives({ transfer }: Progress, now: number): boolean {
-    return transfer !== undefined && now - transfer.progressAt <= 2 * this.#replica.options.suspectMs;
+    if (transfer === undefined) return false;
+    const { progressAt, locatedAt = progressAt } = transfer;
+    return now - Math.max(progressAt, locatedAt) <= 2 * this.#replica.options.suspectMs;
   }
 
   #heartbeat(progress: Progress, now: number, impaired = false): void {

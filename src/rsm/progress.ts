@@ -23,7 +23,10 @@ export interface Transfer {
   requested: number;
   /** The learner has the chunks before this one. */
   wanted: number;
+  /** When it last asked for more, or was sent again what it had asked for. */
   progressAt: number;
+  /** When it last said that it still waits for chunks. That is no progress: they may be lost. */
+  locatedAt?: number;
   /** The connection over which it was asked for is gone. */
   broken: boolean;
   /** The learner had the chunks before this one, now or before its connection broke. */

@@ -42,7 +42,7 @@ export function resumeTransfer(
   }
   const { transfer } = progress;
   if (transfer?.broken === false && sameViewstamp(transfer.at, position.at)) {
-    transfer.progressAt = now;
+    transfer.locatedAt = now;
     return;
   }
   replica.output.path("transferResumed");

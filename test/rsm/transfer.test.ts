@@ -263,4 +263,24 @@ test("a learner whose disk has no room for the snapshot tries again ever more ra
   assert.is(troubleOfC(world), "");
 });
 
+test("chunks that were lost are sent again, however the primary's questions fall between the learner's", () => {
+  const { world } = withoutC();
+  let located: CoreEvent | undefined;
+  world.drop = (from, _to, message) => {
+    if (from === "c" && message.type === "located")
+      located = { type: "message", from: world.node("c").member, message };
+    return message.type === "snapshotChunk";
+  };
+  world.restart("c");
+  world.run(5000);
+  world.drop = () => false;
+  // Each time that it asks for them it has just said where it is.
+  for (let ms = 0; ms < 10_000 && world.node("c").core.snapshot === undefined; ms += 100) {
+    world.step("a", located!);
+    world.run(100);
+  }
+  assert.ok(world.node("c").core.snapshot, "it has the snapshot");
+  world.until("it is a member", () => isWhole(world));
+});
+
 test.run();

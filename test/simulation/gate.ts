@@ -189,6 +189,11 @@ const REGRESSIONS: readonly { readonly seed: number; readonly wishes: PlanWishes
     wishes: {},
     cause: "what a node had sent before its data was replaced came late to one that was paused, which took it for back",
   },
+  {
+    seed: 1798168624219119,
+    wishes: {},
+    cause: "a learner said where it was just before each time it asked for lost chunks, which was taken for progress",
+  },
 ];
 
 /** Known bugs, each caught within a few seeds by a rule of its own: so that none of them goes blind in silence. */
