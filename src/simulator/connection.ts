@@ -146,6 +146,11 @@ export class SimConnection {
     return this.#damaged;
   }
 
+  /** At both ends: one whose process lost its power has told nobody. */
+  get isOpen(): boolean {
+    return this.dialer.state === "open" && this.#listener?.state === "open";
+  }
+
   acceptedBy(life: Life): boolean {
     return this.#listener?.life === life;
   }

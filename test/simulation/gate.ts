@@ -194,6 +194,11 @@ const REGRESSIONS: readonly { readonly seed: number; readonly wishes: PlanWishes
     wishes: {},
     cause: "a learner said where it was just before each time it asked for lost chunks, which was taken for progress",
   },
+  {
+    seed: 1798171016415806,
+    wishes: {},
+    cause: "false alarm: connections of a dead process counted for the mesh, so that the last real ones were growth",
+  },
 ];
 
 /** Known bugs, each caught within a few seeds by a rule of its own: so that none of them goes blind in silence. */

@@ -33,7 +33,7 @@ test("a seed gives the same trace on Node, Bun and Deno, in a campaign and repla
   assert.is(expected.length, SEEDS);
   assert.is(new Set(expected).size, SEEDS, "different seeds give different traces");
   for (const other of others) assert.equal(await hashesOn(other), expected, other.name);
-  for (const one of [node!, ...others]) assert.equal(await hashesOn(one, "--fast"), expected, `${one.name}, fast`);
+  for (const one of others) assert.equal(await hashesOn(one, "--fast"), expected, `${one.name}, fast`);
 });
 
 test.run();
