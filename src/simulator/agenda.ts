@@ -6,19 +6,16 @@
 
 /** Something planned; `cancel` makes it nothing. */
 export interface Planned {
-  readonly time: number;
   cancel(): void;
 }
 
 class Item implements Planned {
-  readonly time: number;
   readonly order: number;
   action: (() => void) | undefined;
   readonly #agenda: Agenda;
 
-  constructor(agenda: Agenda, time: number, order: number, action: () => void) {
+  constructor(agenda: Agenda, order: number, action: () => void) {
     this.#agenda = agenda;
-    this.time = time;
     this.order = order;
     this.action = action;
   }
@@ -32,8 +29,10 @@ class Item implements Planned {
 
 export class Agenda {
   readonly #heap: Item[] = [];
+  /** Of the items of the heap, place by place: in an item each would be an object of its own, somewhere else in memory. */
+  readonly #times: number[] = [];
   /** What is to happen at the moment of the last thing taken out, in order: most of what is planned is for now. */
-  #soon: Item[] = [];
+  readonly #soon: Item[] = [];
   #soonFrom = 0;
   #now = 0;
   #order = 0;
@@ -45,10 +44,10 @@ export class Agenda {
   }
 
   add(time: number, action: () => void): Planned {
-    const item = new Item(this, time, this.#order++, action);
+    const item = new Item(this, this.#order++, action);
     this.#live++;
     if (time === this.#now) this.#soon.push(item);
-    else this.#rise(item);
+    else this.#rise(item, time);
     return item;
   }
 
@@ -64,68 +63,75 @@ export class Agenda {
 
   /** Takes the next thing out, if it is planned for `until` or earlier. */
   next(until: number): (() => void) | undefined {
-    const first = this.#first();
-    if (first === undefined || first.time > until) return undefined;
-    const action = first.action as () => void;
-    if (first === this.#soon[this.#soonFrom]) this.#soonFrom++;
-    else this.#removeFirst();
-    first.action = undefined;
-    this.#live--;
-    this.#now = first.time;
+    while (this.#heap.length > 0 && (this.#heap[0] as Item).action === undefined) this.#removeFirst();
+    const time = this.#heap.length > 0 ? (this.#times[0] as number) : Number.POSITIVE_INFINITY;
+    // What the heap has for this moment was planned before it came, and so before all that is due soon.
+    if (time > this.#now && this.#hasSoon())
+      return this.#now > until ? undefined : this.#take(this.#soon[this.#soonFrom++] as Item);
+    if (this.#heap.length === 0 || time > until) return undefined;
+    const first = this.#heap[0] as Item;
+    this.#removeFirst();
+    this.#now = time;
+    return this.#take(first);
+  }
+
+  #take(item: Item): (() => void) | undefined {
+    const { action } = item;
+    item.cancel();
     return action;
   }
 
-  /** Everything earlier than what is due soon has been taken out before, so that is of one moment at any time. */
-  #first(): Item | undefined {
-    while (this.#heap.length > 0 && (this.#heap[0] as Item).action === undefined) this.#removeFirst();
-    while (this.#soonFrom < this.#soon.length && (this.#soon[this.#soonFrom] as Item).action === undefined)
-      this.#soonFrom++;
-    const heaped = this.#heap[0];
-    const soon = this.#soon[this.#soonFrom];
-    if (soon === undefined) {
-      // Emptied so, it keeps its room.
-      while (this.#soon.length > 0) this.#soon.pop();
-      this.#soonFrom = 0;
-      return heaped;
-    }
-    return heaped === undefined || before(soon, heaped) ? soon : heaped;
+  #hasSoon(): boolean {
+    const soon = this.#soon;
+    while (this.#soonFrom < soon.length && (soon[this.#soonFrom] as Item).action === undefined) this.#soonFrom++;
+    if (this.#soonFrom < soon.length) return true;
+    // Emptied so, it keeps its room.
+    while (soon.length > 0) soon.pop();
+    this.#soonFrom = 0;
+    return false;
   }
 
   #removeFirst(): void {
     const last = this.#heap.pop() as Item;
-    if (this.#heap.length > 0) this.#sink(last);
+    const time = this.#times.pop() as number;
+    if (this.#heap.length > 0) this.#sink(last, time);
   }
 
-  #rise(item: Item): void {
-    const heap = this.#heap;
-    let at = heap.length;
-    heap.push(item);
+  /** It is the newest: among equal times it comes last. */
+  #rise(item: Item, time: number): void {
+    let at = this.#heap.push(item) - 1;
+    this.#times.push(time);
     while (at > 0) {
       const parent = (at - 1) >> 1;
-      const above = heap[parent] as Item;
-      if (!before(item, above)) break;
-      heap[at] = above;
+      if ((this.#times[parent] as number) <= time) break;
+      this.#move(parent, at);
       at = parent;
     }
-    heap[at] = item;
+    this.#heap[at] = item;
+    this.#times[at] = time;
   }
 
-  #sink(item: Item): void {
+  #sink(item: Item, time: number): void {
     const heap = this.#heap;
     let at = 0;
-    for (;;) {
-      let child = 2 * at + 1;
-      if (child >= heap.length) break;
-      if (child + 1 < heap.length && before(heap[child + 1] as Item, heap[child] as Item)) child++;
-      const below = heap[child] as Item;
-      if (!before(below, item)) break;
-      heap[at] = below;
+    for (let child = 1; child < heap.length; child = 2 * at + 1) {
+      if (child + 1 < heap.length && this.#isBefore(child + 1, heap[child] as Item, this.#times[child] as number))
+        child++;
+      if (!this.#isBefore(child, item, time)) break;
+      this.#move(child, at);
       at = child;
     }
     heap[at] = item;
+    this.#times[at] = time;
   }
-}
 
-function before(a: Item, b: Item): boolean {
-  return a.time < b.time || (a.time === b.time && a.order < b.order);
+  #isBefore(at: number, item: Item, time: number): boolean {
+    const its = this.#times[at] as number;
+    return its < time || (its === time && (this.#heap[at] as Item).order < item.order);
+  }
+
+  #move(from: number, to: number): void {
+    this.#heap[to] = this.#heap[from] as Item;
+    this.#times[to] = this.#times[from] as number;
+  }
 }

@@ -15,13 +15,16 @@ const GIVE_UP_MS = 20_000;
 /** A frame out of order arrives within this time. */
 const MOST_LATE_MS = 40;
 
+/** What goes down a pipe: a frame, or what the other end is to do. */
+type Cargo = Uint8Array | ((to: End) => void);
+
 interface Pipe {
   readonly link: Link;
   readonly from: Host;
   readonly to: Host;
   /** When the last frame so far arrives, for order and for the rate. */
   busyUntil: number;
-  parked: (() => void)[] | undefined;
+  parked: Cargo[] | undefined;
   queuedBytes: number;
   frames: number;
   /** When the first frame arrives. */
@@ -184,7 +187,7 @@ export class SimConnection {
     pipe.frames++;
     const harsh = pipe.frames > 1 && network.harshly(pipe.from, pipe.to) ? network.harshness : undefined;
     if (harsh === undefined || (harsh.drop === 0 && harsh.repeat === 0 && harsh.reorder === 0))
-      return this.#inOrder(from, frame.length, (to) => to.receive(frame));
+      return this.#inOrder(from, frame);
     const fate = network.random.fraction();
     if (fate < harsh.drop) {
       this.#damaged = true;
@@ -198,14 +201,14 @@ export class SimConnection {
       network.world.story.count("frame repeated");
       this.#outOfOrder(from, frame.slice());
     }
-    this.#inOrder(from, frame.length, (to) => to.receive(frame));
+    this.#inOrder(from, frame);
   }
 
   /** An end closes: the other hears of it after what was sent before, or at once if abrupt. */
   farewell(from: End, reason: string, abrupt: boolean): void {
     this.#forget();
     const say = (to: End): void => to.ended({ refused: false, reason: `closed by the other side: ${reason}` });
-    if (!abrupt) return this.#inOrder(from, 0, say);
+    if (!abrupt) return this.#inOrder(from, say);
     from.pipe.parked?.splice(0);
     this.network.whenWhole(from.pipe.link, () =>
       this.network.world.after(this.network.delay(from.pipe.link), () => {
@@ -233,7 +236,7 @@ export class SimConnection {
       listening.life.onEnd((death) => this.#orphan(end, death === "kill"));
       end.handler = listening.accept(end);
       end.open();
-      this.#inOrder(end, 0, (to) => to.open());
+      this.#inOrder(end, (to) => to.open());
     });
   }
 
@@ -250,38 +253,39 @@ export class SimConnection {
   }
 
   /** Sends something down the pipe, behind all before it. */
-  #inOrder(from: End, bytes: number, arrive: (to: End) => void): void {
+  #inOrder(from: End, cargo: Cargo): void {
     const { pipe } = from;
-    pipe.queuedBytes += bytes;
-    const go = (): void => {
-      const { world } = this.network;
-      const start = Math.max(pipe.busyUntil, world.now);
-      // The delay of a frame overlaps with those before it, its transmission does not.
-      pipe.busyUntil = Math.max(start + bytes / pipe.link.rate, world.now + this.network.delay(pipe.link));
-      if (pipe.frames <= 1) pipe.helloAt = pipe.busyUntil;
-      world.at(pipe.busyUntil, () => {
-        pipe.queuedBytes -= bytes;
-        this.#arrive(from, arrive);
-      });
-    };
-    if (pipe.parked !== undefined) pipe.parked.push(go);
-    else if (pipe.link.cut) this.#park(pipe, go);
-    else go();
+    pipe.queuedBytes += bytesOf(cargo);
+    if (pipe.parked !== undefined) pipe.parked.push(cargo);
+    else if (pipe.link.cut) this.#park(from, cargo);
+    else this.#transmit(from, cargo);
   }
 
-  #park(pipe: Pipe, go: () => void): void {
-    const parked = [go];
+  #transmit(from: End, cargo: Cargo): void {
+    const { pipe } = from;
+    const { world } = this.network;
+    const start = Math.max(pipe.busyUntil, world.now);
+    // The delay of a frame overlaps with those before it, its transmission does not.
+    pipe.busyUntil = Math.max(start + bytesOf(cargo) / pipe.link.rate, world.now + this.network.delay(pipe.link));
+    if (pipe.frames <= 1) pipe.helloAt = pipe.busyUntil;
+    world.at(pipe.busyUntil, () => this.#arrive(from, cargo));
+  }
+
+  #park(from: End, cargo: Cargo): void {
+    const { pipe } = from;
+    const parked = [cargo];
     pipe.parked = parked;
     this.network.whenWhole(pipe.link, () => {
       pipe.parked = undefined;
-      for (const one of parked) one();
+      for (const one of parked) this.#transmit(from, one);
     });
   }
 
-  #arrive(from: End, arrive: (to: End) => void): void {
+  #arrive(from: End, cargo: Cargo): void {
+    from.pipe.queuedBytes -= bytesOf(cargo);
     const to = this.#other(from);
     if (to === undefined) return;
-    if (to.life.alive && to.state !== "closed") return arrive(to);
+    if (to.life.alive && to.state !== "closed") return typeof cargo === "function" ? cargo(to) : to.receive(cargo);
     // Nobody is there any more: a machine that is on says so, one that is off says nothing.
     if (from.state !== "open" || !to.life.host.powered) return;
     this.network.whenWhole(to.pipe.link, () =>
@@ -311,6 +315,10 @@ export class SimConnection {
   #forget(): void {
     this.network.track(this, false);
   }
+}
+
+function bytesOf(cargo: Cargo): number {
+  return typeof cargo === "function" ? 0 : cargo.length;
 }
 
 function pipeOf(network: Network, from: Host, to: Host): Pipe {

@@ -34,6 +34,14 @@ export interface DiskAim {
   readonly strike: () => void;
 }
 
+/** What a process has asked of its disk. */
+interface Task {
+  readonly life: Life;
+  readonly work: () => unknown;
+  readonly done: Got<unknown>;
+  readonly operation: DiskOperation | undefined;
+}
+
 type DirectoryChange =
   | { readonly type: "put"; readonly name: string; readonly inode: Inode }
   | { readonly type: "rename"; readonly from: string; readonly to: string; readonly inode: Inode }
@@ -55,7 +63,7 @@ export class SimDisk {
   #durable: Map<string, Inode> = new Map();
   #changes: DirectoryChange[] = [];
   #lockedBy: Life | undefined;
-  #hung: (() => void)[] | undefined;
+  #hung: Task[] | undefined;
   #hangsSyncsOnly = false;
   #aim: DiskAim | undefined;
   #spared = 0;
@@ -83,10 +91,10 @@ export class SimDisk {
       lock: (done) => this.#lock(life, done),
       unlock: (done) => this.#do(life, done, () => this.#unlock(life)),
       list: (done) =>
-        this.#get(life, done, () => [...this.#files].map(([name, inode]) => ({ name, bytes: inode.length }))),
-      read: (name, offset, length, done) => this.#get(life, done, () => this.#find(name).read(offset, length)),
-      create: (name, done) => this.#get(life, done, () => this.#create(life, name), "create"),
-      open: (name, done) => this.#get(life, done, () => this.#open(life, this.#find(name))),
+        this.#do(life, done, () => [...this.#files].map(([name, inode]) => ({ name, bytes: inode.length }))),
+      read: (name, offset, length, done) => this.#do(life, done, () => this.#find(name).read(offset, length)),
+      create: (name, done) => this.#do(life, done, () => this.#create(life, name), "create"),
+      open: (name, done) => this.#do(life, done, () => this.#open(life, this.#find(name))),
       rename: (from, to, done) => this.#do(life, done, () => this.#rename(from, to), "rename"),
       remove: (name, done) => this.#do(life, done, () => this.#remove(name), "remove"),
       syncDirectory: (done) => this.#syncDirectory(life, done),
@@ -126,7 +134,7 @@ export class SimDisk {
     if (hung === undefined) return;
     this.#hung = undefined;
     this.host.world.story.tell(this.host.name, "has a disk that answers again");
-    for (const go of hung) this.#later(this.temper.write, go, false);
+    for (const task of hung) this.#later(task, false);
   }
 
   /** All that was written is on the platter, as it is after a while without anybody's doing. */
@@ -252,7 +260,7 @@ export class SimDisk {
       if (this.liesAboutSync) this.#lied = true;
       else inode.synced(through);
     };
-    this.#perform(life, this.temper.sync, done, work, "sync");
+    this.#do(life, done, work, "sync");
   }
 
   #syncDirectory(life: Life, done: Done): void {
@@ -262,7 +270,7 @@ export class SimDisk {
       if (this.liesAboutSync) this.#lied = true;
       else for (const change of this.#changes.splice(0, through)) applyChange(this.#durable, change);
     };
-    this.#perform(life, this.temper.sync, done, work, "syncDirectory");
+    this.#do(life, done, work, "syncDirectory");
   }
 
   #checkSpace(name = ""): void {
@@ -270,51 +278,35 @@ export class SimDisk {
     if (isFull) throw Object.assign(new Error(`${this.host.name}: no space left on device`), { code: "ENOSPC" });
   }
 
-  #do(life: Life, done: Done, work: () => void, operation?: DiskOperation): void {
-    this.#perform(life, this.temper.write, done, work, operation);
+  #do<T>(life: Life, done: Got<T>, work: () => T, operation?: DiskOperation): void {
+    const isSync = operation === "sync" || operation === "syncDirectory";
+    if (life.act()) this.#later({ life, work, done: done as Got<unknown>, operation }, isSync);
   }
 
-  #get<T>(life: Life, done: Got<T>, work: () => T, operation?: DiskOperation): void {
-    let value: T | undefined;
-    const finish = (error: Error | undefined): void => done(error, error === undefined ? value : undefined);
-    const keep = (): void => {
-      value = work();
-    };
-    this.#perform(life, this.temper.write, finish, keep, operation);
+  #later(task: Task, isSync: boolean): void {
+    const { least, most } = isSync ? this.temper.sync : this.temper.write;
+    this.host.world.after(this.random.between(least, most), () => {
+      if (this.#hung === undefined || (this.#hangsSyncsOnly && !isSync)) this.#end(task);
+      else this.#hung.push(task);
+    });
   }
 
   /** Works when the time of the operation is over, unless the process is dead by then; an error is its result. */
-  #perform(
-    life: Life,
-    time: { readonly least: number; readonly most: number },
-    done: Done,
-    work: () => void,
-    operation?: DiskOperation,
-  ): void {
-    if (!life.act()) return;
-    const end = (): void => {
-      if (!life.alive) return;
-      const aim = this.#aim?.operation === operation && this.#spared-- <= 0 ? this.#aim : undefined;
-      if (aim !== undefined) this.#aim = undefined;
-      if (aim?.isBefore === true) aim.strike();
-      if (!life.alive) return;
-      let error: Error | undefined;
-      try {
-        work();
-      } catch (thrown) {
-        error = thrown as Error;
-      }
-      if (aim?.isBefore === false) aim.strike();
-      life.enter(() => done(error));
-    };
-    this.#later(time, end, time === this.temper.sync);
-  }
-
-  #later(time: { readonly least: number; readonly most: number }, end: () => void, isSync: boolean): void {
-    this.host.world.after(this.random.between(time.least, time.most), () => {
-      if (this.#hung === undefined || (this.#hangsSyncsOnly && !isSync)) end();
-      else this.#hung.push(end);
-    });
+  #end({ life, work, done, operation }: Task): void {
+    if (!life.alive) return;
+    const aim = this.#aim?.operation === operation && this.#spared-- <= 0 ? this.#aim : undefined;
+    if (aim !== undefined) this.#aim = undefined;
+    if (aim?.isBefore === true) aim.strike();
+    if (!life.alive) return;
+    let error: Error | undefined;
+    let value: unknown;
+    try {
+      value = work();
+    } catch (thrown) {
+      error = thrown as Error;
+    }
+    if (aim?.isBefore === false) aim.strike();
+    life.enter(() => done(error, value));
   }
 
   #crash(life: Life, death: Death): void {

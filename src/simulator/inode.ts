@@ -2,6 +2,7 @@
  * The bytes of one simulated file: those in the page cache, and those that the disk has.
  * @module
  */
+import { BytePool } from "../protocol/byte-pool.ts";
 import type { Random } from "./random.ts";
 
 interface Stretch {
@@ -23,10 +24,13 @@ export type Loss = (typeof LOSSES)[number];
 /** Most files stay shorter, and never grow into another buffer. */
 const LEAST_BYTES = 2048;
 
+/** A run makes hundreds of files, and a buffer of its own for each costs more than all that is done with it. */
+const pool = new BytePool(32 * LEAST_BYTES);
+
 export class Inode {
-  #bytes: Uint8Array = new Uint8Array(LEAST_BYTES);
+  #bytes: Uint8Array = pool.take(LEAST_BYTES);
   #length = 0;
-  #saved: Uint8Array = new Uint8Array(LEAST_BYTES);
+  #saved: Uint8Array = pool.take(LEAST_BYTES);
   #savedLength = 0;
   /** Written since, and saved by the next sync. */
   #unsaved: readonly Stretch[] = [];
@@ -150,18 +154,20 @@ export class Inode {
   #write(at: number, bytes: Uint8Array): void {
     this.#bytes.set(bytes, at);
     const to = at + bytes.length;
-    this.#unsaved = [...this.#unsaved.filter((one) => one.from !== at || one.to !== to), { from: at, to }];
+    const unsaved = this.#unsaved.filter((one) => one.from !== at || one.to !== to);
+    unsaved.push({ from: at, to });
+    this.#unsaved = unsaved;
   }
 
   #forget({ stretches }: Covered): void {
-    this.#unsaved = this.#unsaved.filter((one) => !stretches.includes(one));
+    this.#unsaved = stretches === this.#unsaved ? [] : this.#unsaved.filter((one) => !stretches.includes(one));
   }
 }
 
 /** The same bytes, with zeros behind them, in a buffer that is long enough. */
 function roomFor(length: number, bytes: Uint8Array): Uint8Array {
   if (length <= bytes.length) return bytes;
-  const grown = new Uint8Array(Math.max(length, 4 * bytes.length));
+  const grown = pool.take(Math.max(length, 4 * bytes.length));
   grown.set(bytes);
   return grown;
 }

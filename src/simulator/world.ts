@@ -93,16 +93,31 @@ export class World {
   /** Lets time pass until `until` milliseconds, or until nothing is planned, or `stop`. */
   async run(until: number): Promise<void> {
     this.#stopped = false;
-    if (this.#touched) await this.#settle();
+    if (this.#touched) await this.#rest();
+    this.#touched = false;
+    while (this.#runToPromises(until)) {
+      await this.#rest();
+      this.#touched = false;
+      this.#look();
+    }
+    if (!this.#stopped && this.#now < until) this.#now = until;
+  }
+
+  /** Event after event; true after one whose promises have to come to rest. */
+  #runToPromises(until: number): boolean {
     while (!this.#stopped) {
       const action = this.#agenda.next(until);
       if (action === undefined) break;
       this.#countStep(this.#agenda.now);
       action();
-      if (this.#touched) await this.#settle();
-      for (const look of this.#afterEach) look();
+      if (this.#touched) return true;
+      this.#look();
     }
-    if (!this.#stopped && this.#now < until) this.#now = until;
+    return false;
+  }
+
+  #look(): void {
+    for (const look of this.#afterEach) look();
   }
 
   #countStep(time: number): void {
@@ -112,9 +127,8 @@ export class World {
     this.#steps++;
   }
 
-  async #settle(): Promise<void> {
-    await (this.#drained?.() ?? this.#countTicks());
-    this.#touched = false;
+  #rest(): Promise<void> {
+    return this.#drained?.() ?? this.#countTicks();
   }
 
   async #countTicks(): Promise<void> {
