@@ -1,7 +1,9 @@
 // Stages `unit`, `scenarios` and `sim`: uvu programs, each in its own process.
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { isNode } from "../harness/program.ts";
 import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
+import { bundleSuites } from "./bundles.ts";
 import { type Plan, runJobs } from "./plan.ts";
 import { judgeSuite } from "./report.ts";
 
@@ -13,12 +15,13 @@ const simulationGate = "test/simulation/gate.ts";
 export async function runUnitSuites(plan: Plan): Promise<void> {
   const files = suites(".test.ts", plan.match);
   if (files.length === 0) return plan.report.skip("unit", "no test/**/*.test.ts");
-  const jobs = plan.runtimes.flatMap(({ name, command }, index) =>
+  const bundled = await bundleSuites(files);
+  const jobs = plan.runtimes.flatMap((runtime, index) =>
     files
-      .filter((file) => index === 0 || !saysTheSame(name, file))
+      .filter((file) => index === 0 || !saysTheSame(runtime.name, file))
       .map((file) => ({
-        name: `${name.padEnd(7)} ${file}`,
-        command: [...command, file],
+        name: `${runtime.name.padEnd(7)} ${file}`,
+        command: isNode(runtime) ? [runtime.command[0]!, ...bundled(file)] : [...runtime.command, file],
         limitMs: unitLimitMs,
         judge: judgeSuite,
       })),

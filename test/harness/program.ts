@@ -2,38 +2,47 @@
 // start, which takes it five times as long as all the rest: it is given one file. Bun and Deno take the sources.
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
-import { buildSync } from "esbuild";
+import { type BuildOptions, buildSync } from "esbuild";
 import { type Runtime, root } from "../runtimes.ts";
 
 /** Inside the checkout, so that packages are found from there. */
 const cacheFolder = join(root, "node_modules", ".cache", "viewstamp");
 
+export const FOR_NODE: BuildOptions = {
+  absWorkingDir: root,
+  bundle: true,
+  packages: "external",
+  format: "esm",
+  platform: "node",
+  target: "node20",
+  sourcemap: "inline",
+  logLevel: "error",
+};
+
 const bundles = new Map<string, string>();
 
-export function commandFor({ name, command }: Runtime, file: string): readonly string[] {
-  const [binary = ""] = command;
-  return name === "node" || name === "current" ? [binary, bundleOf(file)] : [...command, file];
+export function isNode({ name }: Runtime): boolean {
+  return name === "node" || name === "current";
+}
+
+export function commandFor(runtime: Runtime, file: string): readonly string[] {
+  const [binary = ""] = runtime.command;
+  return isNode(runtime) ? [binary, bundleOf(file)] : [...runtime.command, file];
+}
+
+/** A new one, which goes when this process ends. */
+export function bundleFolder(): string {
+  mkdirSync(cacheFolder, { recursive: true });
+  const folder = mkdtempSync(join(cacheFolder, "program-"));
+  process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
+  return folder;
 }
 
 function bundleOf(file: string): string {
   const known = bundles.get(file);
   if (known !== undefined) return known;
-  mkdirSync(cacheFolder, { recursive: true });
-  const folder = mkdtempSync(join(cacheFolder, "program-"));
-  process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
-  const outfile = join(folder, `${basename(file, ".ts")}.mjs`);
-  buildSync({
-    absWorkingDir: root,
-    entryPoints: [file],
-    outfile,
-    bundle: true,
-    packages: "external",
-    format: "esm",
-    platform: "node",
-    target: "node20",
-    sourcemap: "inline",
-    logLevel: "error",
-  });
+  const outfile = join(bundleFolder(), `${basename(file, ".ts")}.mjs`);
+  buildSync({ ...FOR_NODE, entryPoints: [file], outfile });
   bundles.set(file, outfile);
   return outfile;
 }
