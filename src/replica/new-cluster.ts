@@ -6,9 +6,10 @@
 import { decodeCall } from "../protocol/calls.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { MachineAbility, MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
+import type { MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
 import { canRun, oldestOf, versionsText } from "../protocol/machine-versions.ts";
 import type { Done, DurableMachines, Storage } from "../protocol/storage.ts";
+import { decodeUpgrade } from "../protocol/upgrade-body.ts";
 import type { ClusterId, Incarnation, Member, View, Viewstamp } from "../protocol/view.ts";
 import { movedEntries, movedPlace } from "../rsm/relocation.ts";
 import { ReplicatedState } from "../rsm/state.ts";
@@ -78,6 +79,7 @@ export interface Remains {
   readonly clusterId: ClusterId;
   readonly found: Salvaged;
   readonly member: Member;
+  /** It goes on so many places after the highest that the data speaks of; with 0 where it is. */
   readonly skip: number;
   /** Executes the log; `undefined` if this program does not have the machines of the data. */
   readonly machine: ReplicatedMachine | undefined;
@@ -87,21 +89,23 @@ export interface Remains {
  * A cluster of one member, from what can still be read of its data. Entries are executed at the places where they were
  * stamped: machines make tokens and versions of these, and what a client was told must stay true. So only the state that
  * comes of them goes on later. A program that does not have the machines can but stamp the entries anew: `isStampedAnew`.
- * An error is `InvalidInput` if the log begins with machines that it does not have.
+ * An error is `InvalidInput` if the log begins with machines that it does not have, or nobody can tell with which.
  */
 export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { readonly isStampedAnew: boolean }>): void {
-  const { clusterId, found, member, skip, machine } = remains;
-  const { facts, base, entries } = found;
+  const { clusterId, found, member, machine } = remains;
+  const { facts, base, entries, highest } = found;
+  const end = entries.at(-1) ?? base;
   const last = Math.max(facts.view?.vid ?? 0, base.vid, entries.at(-1)?.vid ?? 0);
   const stored = storedChunks(found);
   const failed: Done = (error) => done(error, undefined);
   const common = { clusterId, view: firstView([member], last) };
-  if (skip === 0) {
-    const snapshot = atPlace(base, stored);
-    return done(undefined, { ...common, machines: facts.machines, snapshot, entries, isStampedAnew: false });
-  }
-  const machines = facts.machines ?? (stored === undefined ? machinesCalled(entries, machine?.able ?? []) : undefined);
+  const machines = facts.machines ?? (stored === undefined ? machinesOfLog(remains) : undefined);
+  if (machines === undefined && stored === undefined && versionsCalled(entries).size > 0)
+    return failed(unknownBeginning(entries));
   const given = { ...common, machines };
+  if (remains.skip === 0)
+    return done(undefined, { ...given, snapshot: atPlace(base, stored), entries, isStampedAnew: false });
+  const skip = highest - end.seqno + remains.skip;
   // Made before anything is executed: the machine is the one that may then fail to execute all of it.
   let begun = stored;
   const lacking = errorOf(() => {
@@ -109,7 +113,6 @@ export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { read
   });
   const executed = (error: Error | undefined, chunks: ChunkList | undefined): void => {
     if (error !== undefined) return failed(error);
-    const end = entries.at(-1) ?? base;
     if (chunks !== undefined)
       return done(undefined, {
         ...given,
@@ -130,23 +133,39 @@ export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { read
 }
 
 /**
- * Damage may have taken the record that says in which versions the log begins; but each command names the version that it was
- * made for. `undefined` if this program does not have all that are called.
+ * Damage may have taken the record that says in which versions the log begins. An upgrade says it, too. Else a program that is
+ * to execute the log, and has all machines that are called, takes the versions that the commands were made for.
  */
-function machinesCalled(entries: readonly Entry[], able: readonly MachineAbility[]): DurableMachines | undefined {
+function machinesOfLog({ found: { entries }, skip, machine }: Remains): DurableMachines | undefined {
+  const upgrade = entries.find(({ kind }) => kind === "upgrade");
+  if (upgrade !== undefined) return { origin: decodeUpgrade(upgrade.body).from, promised: [] };
+  if (skip === 0 || machine === undefined) return undefined;
+  const called = versionsCalled(entries);
+  const origin = oldestOf(machine.able).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
+  const isAll = [...called.keys()].every((name) => origin.some((one) => one.name === name));
+  return isAll ? { origin, promised: [] } : undefined;
+}
+
+/** By the name of each machine that is called, the version that its first caller knew: the cluster may have run another. */
+function versionsCalled(entries: readonly Entry[]): Map<string, number> {
   const called = new Map<string, number>();
   const note = (body: Uint8Array): void => {
     const { machine, version } = decodeCall(body);
     if (!called.has(machine)) called.set(machine, version);
   };
-  for (const { kind, body } of entries) {
-    if (kind === "upgrade") break;
-    // What is no call was answered so, and changed nothing.
-    if (kind === "command") errorOf(() => note(body));
-  }
-  const origin = oldestOf(able).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
-  const isAll = [...called.keys()].every((name) => able.some((one) => one.name === name));
-  return isAll ? { origin, promised: [] } : undefined;
+  // What is no call was answered so, and changed nothing.
+  for (const { kind, body } of entries) if (kind === "command") errorOf(() => note(body));
+  return called;
+}
+
+/** A node that is told no beginning executes the log with the oldest code that it has. */
+function unknownBeginning(entries: readonly Entry[]): ViewstampError {
+  const called = [...versionsCalled(entries)].map(([name, version]) => `${name}=${version}`).join();
+  return new ViewstampError(
+    "InvalidInput",
+    "the data no longer says with which machines its log begins, and no other version may execute it: take another node's " +
+      `copy, or name all machines that the cluster was founded with in --machines (its clients have called ${called})`,
+  );
 }
 
 function storedChunks({ disk, snapshot }: Salvaged): ChunkList | undefined {

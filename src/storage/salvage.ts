@@ -10,21 +10,23 @@ import type { DiskReader, FileInfo, Got } from "./disk.ts";
 import { examine, type Finding, findSnapshot, hasBegun, whatLacks } from "./examination.ts";
 import { Damage } from "./faults.ts";
 import { findLoneSnapshot, type PlaceOfState } from "./lone-snapshot.ts";
+import { readMentions } from "./mentions.ts";
 import { asideName, type Inventory, numberOfAside, segmentName, snapshotName, takeInventory } from "./names.ts";
 import type { Facts, SnapshotNote } from "./records.ts";
 import { isOfMember, type Remembered } from "./remembered.ts";
 import { Replay } from "./replay.ts";
 import { namesBelow } from "./set-aside.ts";
 import { type StoredSnapshot, verifySnapshot } from "./snapshot-reader.ts";
-import { inTurn, type Step, then } from "./steps.ts";
+import { inTurn, then } from "./steps.ts";
 import { readStretches, Stretch } from "./stretches.ts";
-import { type Piece, survey } from "./survey.ts";
 
 export interface Salvaged {
   /** Where the snapshot's chunks are read from. */
   readonly disk: DiskReader;
   readonly facts: Facts;
   readonly snapshot: StoredSnapshot | undefined;
+  /** No record that can be read names the snapshot: nothing says that it is of this cluster. */
+  readonly isSnapshotLone: boolean;
   /** The snapshot's place, or the beginning. */
   readonly base: Viewstamp;
   /** Those after `base`. */
@@ -34,6 +36,8 @@ export interface Salvaged {
   /** The number under which it was set aside; `undefined` if it was not. */
   readonly aside: number | undefined;
   readonly others: readonly Other[];
+  /** The highest seqno that anything here speaks of, also what is not kept: a token may have been made of it. */
+  readonly highest: number;
 }
 
 /** Files that are there too, and count for less. */
@@ -106,9 +110,14 @@ function takeFurthest(sources: readonly Source[], done: Got<Salvaged>): void {
   let furthest: Copy | undefined;
   let fault: Error | undefined;
   const others: Other[] = [];
+  let highest = 0;
+  const heed = (seqno: number): void => {
+    highest = Math.max(highest, seqno);
+  };
   const steps = sources.map((source) => (next: Done) => {
-    read(source, (error, copy) => {
+    read(source, heed, (error, copy) => {
       if (copy === undefined && !(error instanceof Damage)) return next(error);
+      if (copy !== undefined) heed(lastOf(copy).seqno);
       if (copy === undefined) {
         fault ??= error;
         others.push({ aside: source.aside, vid: 0, through: undefined });
@@ -121,7 +130,7 @@ function takeFurthest(sources: readonly Source[], done: Got<Salvaged>): void {
   });
   inTurn(steps, (error) => {
     if (error !== undefined || furthest === undefined) done(error ?? fault, undefined);
-    else done(undefined, { ...furthest, others });
+    else done(undefined, { ...furthest, others, highest });
   });
 }
 
@@ -155,33 +164,50 @@ function knowsMore(one: Copy, other: Copy): boolean {
   return !isBefore(reach, otherReach) && (one.facts.view?.vid ?? 0) > (other.facts.view?.vid ?? 0);
 }
 
-function read(source: Source, done: Got<Copy>): void {
+/** `heed` is given the highest place that a damaged log speaks of. */
+function read(source: Source, heed: (seqno: number) => void, done: Got<Copy>): void {
+  const failed: Done = (error) => done(error, undefined);
+  const readDamaged = (inventory: Inventory, damage: Damage, copy: Copy | undefined): void =>
+    readMentions(
+      source.disk,
+      inventory,
+      then(failed, ({ snapshots, highest }) => {
+        heed(highest);
+        readAround(source, inventory, snapshots, damage, (failure, other) => {
+          if (copy === undefined) done(failure, other);
+          else done(undefined, other !== undefined && knowsMore(other, copy) ? other : copy);
+        });
+      }),
+    );
   source.disk.list(
-    then(
-      (error) => done(error, undefined),
-      (files) =>
-        readNewest(source, files, undefined, (error, copy) => {
-          const damage = copy === undefined ? error : copy.damage && new Damage(copy.damage);
-          if (!(damage instanceof Damage)) return done(error, copy);
-          readAround(source, takeInventory(files), damage, (failure, other) => {
-            if (copy === undefined) done(failure, other);
-            else done(undefined, other !== undefined && knowsMore(other, copy) ? other : copy);
-          });
-        }),
+    then(failed, (files) =>
+      readNewest(source, files, undefined, (error, copy) => {
+        const damage = copy === undefined ? error : copy.damage && new Damage(copy.damage);
+        if (damage instanceof Damage) readDamaged(takeInventory(files), damage, copy);
+        else done(error, copy);
+      }),
     ),
   );
 }
 
 /** What stands before, between and behind what is damaged, as far as it goes on from a snapshot or from the beginning. */
-function readAround({ disk, aside, placeOf }: Source, inventory: Inventory, damage: Damage, done: Got<Copy>): void {
+function readAround(
+  { disk, aside, placeOf }: Source,
+  inventory: Inventory,
+  notes: readonly SnapshotNote[],
+  damage: Damage,
+  done: Got<Copy>,
+): void {
   const failed: Done = (error) => done(error, undefined);
+  const isNamed = (number: number): boolean => notes.some((note) => note.number === number);
   const conclude = (snapshots: readonly (StoredSnapshot | undefined)[], stretches: readonly Stretch[]): void => {
     const copies = stretches.flatMap((stretch) =>
       snapshots.flatMap((snapshot): Copy[] => {
         const base = snapshot?.note.at ?? ORIGIN;
         const entries = stretch.after(base);
         if (entries === undefined && snapshot === undefined) return [];
-        return [{ disk, aside, facts: stretch.facts, damage: damage.message, snapshot, base, entries: entries ?? [] }];
+        const state = { snapshot, isSnapshotLone: snapshot !== undefined && !isNamed(snapshot.note.number), base };
+        return [{ disk, aside, facts: stretch.facts, damage: damage.message, ...state, entries: entries ?? [] }];
       }),
     );
     const [first, ...others] = copies;
@@ -192,10 +218,11 @@ function readAround({ disk, aside, placeOf }: Source, inventory: Inventory, dama
       others.reduce((best, one) => (isBefore(reachOf(one), reachOf(best)) ? best : one), first),
     );
   };
-  findNewestSnapshot(disk, inventory, (error, named) => {
+  findNewestSnapshot(disk, inventory, notes, (error, named) => {
     if (error !== undefined && !(error instanceof Damage)) return failed(error);
     const found = then(failed, (lone: StoredSnapshot | undefined) => {
-      const snapshots = [undefined, ...(named === undefined ? [] : [named]), ...(lone === undefined ? [] : [lone])];
+      // Of two that reach as far the later one is taken: a snapshot that nothing vouches for only if it is the further.
+      const snapshots = [...(lone === undefined ? [] : [lone]), undefined, ...(named === undefined ? [] : [named])];
       // A snapshot counts also where there is no log at all.
       const nothing = new Stretch({ facts: undefined, start: undefined });
       readStretches(
@@ -204,12 +231,13 @@ function readAround({ disk, aside, placeOf }: Source, inventory: Inventory, dama
         then(failed, (stretches) => conclude(snapshots, [nothing, ...stretches])),
       );
     });
-    const snapshots = inventory.snapshots.filter((number) => number !== named?.note.number);
+    // A file that is not what the log says of it is another one, however whole it is.
+    const snapshots = inventory.snapshots.filter((number) => !isNamed(number));
     findLoneSnapshot(disk, { ...inventory, snapshots }, placeOf, found);
   });
 }
 
-type Copy = Omit<Salvaged, "others">;
+type Copy = Omit<Salvaged, "others" | "highest">;
 
 type Place = Pick<Salvaged, "disk" | "aside">;
 
@@ -221,6 +249,7 @@ type Source = Place & { readonly placeOf: PlaceOfState };
  */
 function readNewest(source: Source, files: readonly FileInfo[], damage: string | undefined, done: Got<Copy>): void {
   const { disk, aside } = source;
+  const common = { disk, aside, isSnapshotLone: false };
   const inventory = takeInventory(files);
   const replay = new Replay(disk, inventory, true);
   const without = (useless: readonly number[], why: string, rest: Copy | undefined): void => {
@@ -246,45 +275,34 @@ function readNewest(source: Source, files: readonly FileInfo[], damage: string |
       const conclude = (snapshot: StoredSnapshot | undefined): void => {
         const lacking = whatLacks(remembered, snapshot);
         if (lacking === undefined) {
-          return done(undefined, { disk, aside, damage: damage ?? found, ...stateOf(remembered, snapshot) });
+          return done(undefined, { ...common, damage: damage ?? found, ...stateOf(remembered, snapshot) });
         }
         const why = found ?? lacking;
         const alone = snapshot && { facts: remembered.facts, snapshot, base: snapshot.note.at, entries: [] };
-        without(inventory.segments, why, alone && { disk, aside, damage: damage ?? why, ...alone });
+        without(inventory.segments, why, alone && { ...common, damage: damage ?? why, ...alone });
       };
       if (found === undefined) return conclude(named);
-      findNewestSnapshot(disk, inventory, (failure, newest) => {
-        if (failure !== undefined && !(failure instanceof Damage)) done(failure, undefined);
-        else conclude(newest ?? named);
+      readMentions(disk, { ...inventory, strays: [] }, (unread, mentions) => {
+        if (mentions === undefined) return done(unread, undefined);
+        findNewestSnapshot(disk, inventory, mentions.snapshots, (failure, newest) => {
+          if (failure !== undefined && !(failure instanceof Damage)) done(failure, undefined);
+          else conclude(newest ?? named);
+        });
       });
     });
   });
 }
 
-/**
- * The one that is there, of all that these segments name, also behind damage: those that the log names before it may have
- * been replaced and removed since.
- */
-function findNewestSnapshot(disk: DiskReader, inventory: Inventory, done: Got<StoredSnapshot | undefined>): void {
-  const { segments, bytesOf } = inventory;
-  let newest: SnapshotNote | undefined;
-  const take = (note: SnapshotNote | undefined): void => {
-    if (note !== undefined && bytesOf.has(snapshotName(note.number))) newest = note;
-  };
-  const visit = ({ content }: Piece): void => {
-    if (content.type === "checkpoint") take(content.checkpoint.facts.snapshot);
-    if (content.type !== "block") return;
-    for (const record of content.records) if (record.kind === "snapshot") take(record.note);
-  };
-  const steps = segments.map(segmentName).map(
-    (name): Step =>
-      (next) =>
-        survey(disk, { name, kind: "log", bytes: bytesOf.get(name) ?? 0 }, visit, next),
-  );
-  inTurn(steps, (error) => {
-    if (error !== undefined || newest === undefined) done(error, undefined);
-    else verifySnapshot(disk, newest, bytesOf.get(snapshotName(newest.number)), done);
-  });
+/** The one that is there, of all that a log names: those that it names before may have been replaced and removed since. */
+function findNewestSnapshot(
+  disk: DiskReader,
+  { bytesOf }: Inventory,
+  notes: readonly SnapshotNote[],
+  done: Got<StoredSnapshot | undefined>,
+): void {
+  const newest = notes.findLast(({ number }) => bytesOf.has(snapshotName(number)));
+  if (newest === undefined) done(undefined, undefined);
+  else verifySnapshot(disk, newest, bytesOf.get(snapshotName(newest.number)), done);
 }
 
 function stateOf(

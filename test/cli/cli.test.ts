@@ -55,7 +55,14 @@ program("refuses impossible options before it touches anything", async () => {
 });
 
 program("goes on where nobody reads its messages", async () => {
-  assert.is(await unheard("lock", "door", "--", "true"), 2);
+  assert.is(await unheard("stderr", "lock", "door", "--", "true"), 2);
+});
+
+program("calls no damaged data sound because nobody reads its report", async () => {
+  const directory = join(folder, "unread");
+  mkdirSync(directory);
+  writeFileSync(join(directory, "log-00000001"), "this is no log, and has never been one");
+  assert.is(await unheard("stdout", "log", "verify", directory), 6);
 });
 
 program("refuses a time limit beyond which timers fire at once", async () => {

@@ -7,6 +7,7 @@ export function recordingTerminal(): { terminal: Terminal; data: string[]; messa
   const terminal: Terminal = {
     data: (line) => data.push(line),
     news: (line) => data.push(line),
+    finding: (line) => data.push(line),
     bytes: (bytes) => data.push(new TextDecoder().decode(bytes)),
     message: (line) => messages.push(line),
     story: (line) => messages.push(line),

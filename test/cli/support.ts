@@ -46,13 +46,13 @@ export async function startUnread(...args: string[]): Promise<ChildProcess> {
   return child;
 }
 
-/** The exit code of a process of its own that has nobody to read what it says on standard error. */
-export async function unheard(...args: string[]): Promise<unknown> {
+/** The exit code of a process of its own that has nobody to read what it says on this stream. */
+export async function unheard(stream: "stdout" | "stderr", ...args: string[]): Promise<unknown> {
   const [binary = "", ...before] = thisRuntime().command;
   const child = spawn(binary, [...before, join(root, "src/entry/cli.ts"), ...args], {
-    stdio: ["ignore", "ignore", "pipe"],
+    stdio: ["ignore", stream === "stdout" ? "pipe" : "ignore", stream === "stderr" ? "pipe" : "ignore"],
   });
-  child.stderr.destroy();
+  child[stream]?.destroy();
   return (await within(PROCESS_START_MS, `viewstamp ${args.join(" ")} ends`, once(child, "exit")))[0];
 }
 

@@ -300,6 +300,7 @@ places("recover takes a whole snapshot also where all of the log is gone", async
   const { code, err } = await viewstamp("recover", directory);
   assert.is(code, 1, err);
   assert.match(err, /kept: .*3\.2/);
+  assert.match(err, /no record that can be read names snapshot-\d+: if it was copied here from elsewhere/);
   const forced = await viewstamp("recover", directory, "--force", "--id", "a", "--url", "ws://a:1");
   assert.is(forced.code, 0, forced.err);
   const renewed = await viewstamp("recover", directory, "--json");

@@ -45,7 +45,7 @@ function recovered(
   entries: readonly Entry[] = ENTRIES,
   facts: Partial<Salvaged["facts"]> = { machines: { origin: [{ name: "kv", version: 1 }], promised: [] } },
 ): { made: Made | undefined; error: Error | undefined } {
-  const found = { facts, snapshot: undefined, base: ORIGIN, entries, damage: undefined, wasAside: false };
+  const found = { facts, snapshot: undefined, base: ORIGIN, entries, damage: undefined, highest: entries.length };
   const member = { id: "a", incarnation: "0123456789abcdef", url: "memory://a" };
   const machine = replicated(machines);
   let result: { made: Made | undefined; error: Error | undefined } = { made: undefined, error: undefined };
@@ -95,10 +95,20 @@ test("a log whose beginning is damaged is executed in the versions that its comm
   const { made } = recovered([kv], SKIP, ENTRIES, {});
   assert.equal([made?.isStampedAnew, made?.machines?.origin], [false, [{ name: "kv", version: 1 }]]);
   assert.equal(askState(stateOf(made as Made), "kv", "get", "color"), { value: "blue", version: 3 });
-  const { error } = recovered([tester], SKIP, ENTRIES, {});
-  assert.match(error?.message ?? "", /--skip 0/);
-  // A node is not told a beginning that nobody knows.
-  assert.is(recovered([tester], 0, ENTRIES, {}).made?.machines, undefined);
+});
+
+test("a log is not left to whatever version a node has, if nobody knows in which it begins", () => {
+  for (const skip of [0, SKIP]) {
+    const { made, error } = recovered([tester], skip, ENTRIES, {});
+    assert.is(made, undefined);
+    assert.match(error?.message ?? "", "--machines (its clients have called kv=1)");
+  }
+});
+
+test("an upgrade says in which versions a log begins", () => {
+  const [from, to] = [[{ name: "kv", version: 3 }], [{ name: "kv", version: 4 }]];
+  const upgrade = entry(4, { kind: "upgrade", body: encodeUpgrade({ from, to }) });
+  assert.equal(recovered([tester], 0, [...ENTRIES, upgrade], {}).made?.machines?.origin, from);
 });
 
 test("a program that does not have the machines makes nothing of a log without a snapshot", () => {

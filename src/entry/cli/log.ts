@@ -39,7 +39,7 @@ export const log: Command = {
     "           and the others would have to catch the node up                         exit code 6",
     "  aside    data was set aside here, and the node has not been caught up since     exit code 6",
     "  empty    there is no data                                                       exit code 5",
-    "dump prints what can be read, also around damage; its exit codes are the same.",
+    "dump prints what can be read, also around damage; its exit codes are the same, if all of it is read.",
     "Both only read, and take no lock. Stop the node first: its files change while it runs.",
   ],
   run,
@@ -60,8 +60,9 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     );
   }
   const looks = holder === undefined ? 1 : LOOKS;
-  const shown = action === "dump" ? await dump(place, args, terminal) : await report(place, looks, args, terminal);
-  return codeOf(shown);
+  if (action === "dump") return codeOf(await dump(place, args, terminal));
+  // Also before `| head` the exit code is the verdict.
+  return codeOf(await report(place, looks, args, { ...terminal, data: terminal.finding }));
 }
 
 /** Where a node runs, files come and go while they are read: what looks wrong once may have been just that. */

@@ -9,13 +9,15 @@ import type { AnyMachine } from "../../machine/definition.ts";
 import { replicated } from "../../machine/replicated.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import type { Member, Viewstamp } from "../../protocol/view.ts";
+import type { MachineVersion } from "../../protocol/machine.ts";
+import { sameVersions, versionsText } from "../../protocol/machine-versions.ts";
+import { compareIds, type Member, type Viewstamp } from "../../protocol/view.ts";
 import { clusterOfRemains, type NewCluster } from "../../replica/new-cluster.ts";
 import { placeOfState } from "../../rsm/state-chunks.ts";
 import { asStorageError, Damage } from "../../storage/faults.ts";
 import { fileDisk } from "../../storage/file-disk.ts";
 import { holderOf } from "../../storage/file-lock.ts";
-import { asideName, keptBeforeRecovery } from "../../storage/names.ts";
+import { asideName, keptBeforeRecovery, snapshotName } from "../../storage/names.ts";
 import { isOfMember } from "../../storage/remembered.ts";
 import { type Salvaged, salvage } from "../../storage/salvage.ts";
 import type { Arguments } from "./arguments.ts";
@@ -41,6 +43,11 @@ export const recover: Command = {
     id: { type: "string", value: "ID", help: "the node's name (default: as the data says)" },
     url: { type: "string", value: "URL", help: "the node's address (default: as the data says)" },
     skip: { type: "string", value: "N", help: "go on N places later (default: 2^32, and 1000 a second since)" },
+    machines: {
+      type: "string",
+      value: "NAME=VERSION,…",
+      help: "all that the cluster was founded with, where damage has taken the record of that",
+    },
     json: { type: "boolean", help: "as one JSON object" },
   },
   details: [
@@ -51,9 +58,9 @@ export const recover: Command = {
     "The new cluster has an id of its own: nodes and clients of the old one are refused. It has one member; start the",
     "others with empty directories and the same --cluster, and they are caught up. Until one of them is, a cluster that",
     "wants two copies takes no requests.",
-    "So that no fencing token is given twice, it goes on N places later, counted from when the data was last written: copy it with",
-    "its times (cp -a, scp -p). Data without a snapshot that was written by a",
-    "program with machines of its own needs --skip 0; tokens that were issued and lost may then be given again. If it has a",
+    "So that no fencing token is given twice, it goes on N places after the highest that any record here names. The seconds",
+    "count from when the data was last written: copy it with its times (cp -a, scp -p). Data without a snapshot that was written by",
+    "a program with machines of its own needs --skip 0; tokens that were issued and lost may then be given again. If it has a",
     "snapshot, what came after that is executed anew, at later places: should a machine make something of its places, give",
     "--skip 0 too.",
     "The old data stays as DIR.before-recovery. Exit codes: 0 done; 1 refused without --force; 6 the data is damaged",
@@ -74,6 +81,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const written = await writtenAt(directory);
   const skip = args.number("skip", skipSince(written));
   if (!Number.isInteger(skip)) throw new UsageError("--skip must be a whole number");
+  const origin = args.has("machines") ? parseMachines(args.text("machines")) : undefined;
   if (args.has("force")) {
     return await holding(directory, async (letGo) => {
       const found = await look(directory, skip, terminal);
@@ -82,7 +90,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
         await writeFile(join(directory, RECOVERED), `${written}\n`);
         await letGo();
       };
-      return await renew(directory, found, skip, leave, args, terminal);
+      return await renew(directory, beginningWith(origin, found), skip, leave, args, terminal);
     });
   }
   const found = await look(directory, skip, terminal);
@@ -90,6 +98,27 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   if (args.has("json")) terminal.data(JSON.stringify(foundIn(found)));
   terminal.message("viewstamp: nothing was changed; --force makes a new cluster of this");
   return exitCode.failed;
+}
+
+/** In the order of their names. @throws {UsageError} */
+function parseMachines(text: string): MachineVersion[] {
+  const machines = text.split(",").map((part) => {
+    const [, name, version] = /^([^=\s]{1,64})=([1-9]\d{0,8})$/.exec(part.trim()) ?? [];
+    if (name === undefined) throw new UsageError(`--machines holds "${part}": it looks like locks=1,stock=2`);
+    return { name, version: Number(version) };
+  });
+  if (new Set(machines.map(({ name }) => name)).size < machines.length)
+    throw new UsageError("--machines names a machine twice");
+  return machines.sort((a, b) => compareIds(a.name, b.name));
+}
+
+/** @throws {UsageError} if the data knows better */
+function beginningWith(origin: readonly MachineVersion[] | undefined, found: Salvaged): Salvaged {
+  const { machines } = found.facts;
+  if (origin === undefined) return found;
+  if (machines === undefined) return { ...found, facts: { ...found.facts, machines: { origin, promised: [] } } };
+  if (sameVersions(origin, machines.origin)) return found;
+  throw new UsageError(`--machines: the data says that its log begins with ${versionsText(machines.origin)}`);
 }
 
 /**
@@ -119,7 +148,7 @@ async function look(directory: string, skip: number, terminal: Terminal): Promis
     },
   );
   if (found === undefined) return undefined;
-  checkPlaces(found.entries.at(-1)?.seqno ?? found.base.seqno, skip);
+  checkPlaces(found.highest, skip);
   for (const line of whatMayBeLost(found)) terminal.message(line);
   return found;
 }
@@ -243,7 +272,8 @@ function filesOf(aside: number | null): string {
 
 function whatMayBeLost(found: Salvaged): string[] {
   const { of, vid, members, isMember, through: last, aside, others } = foundIn(found);
-  const { damage } = found;
+  const { damage, snapshot, isSnapshotLone } = found;
+  const lone = isSnapshotLone ? snapshot?.note.number : undefined;
   return [
     `cluster ${of ?? "not known"}: the newest view known here is ${vid}, members ${members.join(" ") || "none"}`,
     ...(aside === null ? [] : [`the data was set aside, and is read from there: ${filesOf(aside)}`]),
@@ -255,6 +285,9 @@ function whatMayBeLost(found: Salvaged): string[] {
           : `view ${other.vid}, everything through ${placeOf(other.through)}`),
     ),
     ...(damage === undefined ? [] : [`damaged: ${damage}; what came after ${placeOf(last)} in this copy is lost`]),
+    ...(lone === undefined
+      ? []
+      : [`no record that can be read names ${snapshotName(lone)}: if it was copied here from elsewhere, take it away`]),
     last.seqno === 0
       ? "kept: nothing but the cluster itself: no entry stands before the end of what can be read"
       : `kept: everything through ${placeOf(last)}, also what was never acknowledged`,

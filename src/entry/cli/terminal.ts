@@ -9,6 +9,8 @@ export interface Terminal {
   data(line: string): void;
   /** The same, of a program that goes on when nobody can read it any more. */
   news(line: string): void;
+  /** The same, of a program whose exit code is a verdict: it comes to that when nobody can read it any more. */
+  finding(line: string): void;
   /** Data as it is, to standard output. */
   bytes(bytes: Uint8Array): void;
   /** A line for people, to standard error. */
@@ -58,6 +60,7 @@ export function processTerminal(): Terminal {
   return {
     data: (line) => writeAll(1, new TextEncoder().encode(`${line}\n`)),
     news: (line) => writeAll(1, new TextEncoder().encode(`${line}\n`), "unread"),
+    finding: (line) => writeAll(1, new TextEncoder().encode(`${line}\n`), "unwanted"),
     bytes: (bytes) => writeAll(1, bytes),
     message: (line) => writeAll(2, new TextEncoder().encode(`${line}\n`), "gone"),
     story: (line) => writeAll(2, new TextEncoder().encode(`${line}\n`), "unread"),
@@ -79,10 +82,10 @@ const PATIENCE_MS = 50;
 const deaf = new Set<number>();
 
 /**
- * What may be lost: nothing; what nobody can read, for a terminal that is gone, or a full disk, is no reason to end; or also
- * what nobody does read, for that is none to stand still.
+ * What may be lost: nothing; what a reader that has left did not want; what nobody can read, for a terminal that is gone, or a full
+ * disk, is no reason to end; or also what nobody does read, for that is none to stand still.
  */
-function writeAll(descriptor: 1 | 2, bytes: Uint8Array, lost?: "gone" | "unread"): void {
+function writeAll(descriptor: 1 | 2, bytes: Uint8Array, lost?: "unwanted" | "gone" | "unread"): void {
   let rest = bytes;
   let waitedMs = 0;
   while (rest.length > 0) {
@@ -98,9 +101,10 @@ function writeAll(descriptor: 1 | 2, bytes: Uint8Array, lost?: "gone" | "unread"
         continue;
       }
       if (code === "EAGAIN") deaf.add(descriptor);
-      if (lost !== undefined) return;
-      if (code === "EPIPE") process.exit(0);
-      throw error;
+      if (lost === "gone" || lost === "unread") return;
+      if (code !== "EPIPE") throw error;
+      if (lost === "unwanted") return;
+      process.exit(0);
     }
   }
 }

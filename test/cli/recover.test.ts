@@ -1,0 +1,132 @@
+// `viewstamp recover` where damage has taken more than the end of the log.
+import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { suite } from "uvu";
+import * as assert from "uvu/assert";
+import { kv } from "../../src/machine/kv.ts";
+import { replicated } from "../../src/machine/replicated.ts";
+import { encodeCall } from "../../src/protocol/calls.ts";
+import type { Entry } from "../../src/protocol/entry.ts";
+import type { DurableState } from "../../src/protocol/storage.ts";
+import { encodeValue } from "../../src/protocol/values.ts";
+import { ORIGIN } from "../../src/protocol/view.ts";
+import { DEFAULT_SKIP, firstView } from "../../src/replica/new-cluster.ts";
+import { ReplicatedState } from "../../src/rsm/state.ts";
+import { fileStorage } from "../../src/storage/file.ts";
+import { writeSnapshot } from "../bench/prepared.ts";
+import { entry } from "../simulation/ledger/scene.ts";
+import { close, open, write } from "../storage/drive.ts";
+import { cleanUp, folder, viewstamp } from "./support.ts";
+
+const SELF = { id: "a", incarnation: "0123456789abcdef", url: "ws://a:1" };
+const KV = [{ name: "kv", version: 1 }];
+const LOG = "log-00000001";
+const OPENED = entry(1, 1, { kind: "open", session: ORIGIN, number: 0, body: encodeValue(1000) });
+
+function put(seqno: number, key: string): Entry {
+  return entry(1, seqno, { number: seqno - 1, body: encodeCall("kv", "put", { key, value: "x" }) });
+}
+
+/** A node's data, each record in a block of its own; with a snapshot of all entries if `isSaved`. */
+async function dataOf(name: string, entries: readonly Entry[], isSaved = false, origin = KV): Promise<string> {
+  const directory = join(folder, name);
+  const storage = fileStorage(directory);
+  await open(storage);
+  await write(storage, { kind: "identity", incarnation: SELF.incarnation, clusterId: name });
+  await write(storage, { kind: "machines", origin, promised: [] });
+  await write(storage, { kind: "view", view: firstView([SELF], 1) });
+  for (const one of entries) await write(storage, { kind: "append", entries: [one] });
+  if (isSaved) {
+    const state = new ReplicatedState(replicated([kv]));
+    for (const one of entries) state.apply(one);
+    await writeSnapshot(storage, state);
+  }
+  await close(storage);
+  return directory;
+}
+
+/** Flips a bit of the first place in the log that has this text. */
+function spoil(directory: string, text: string): void {
+  const bytes = readFileSync(join(directory, LOG));
+  const at = bytes.indexOf(text);
+  assert.ok(at > 0, `the log has ${text}`);
+  bytes[at]! ^= 1;
+  writeFileSync(join(directory, LOG), bytes);
+}
+
+async function renewed(directory: string, ...args: string[]): Promise<DurableState> {
+  const { code, err } = await viewstamp("recover", directory, "--force", ...args);
+  assert.is(code, 0, err);
+  const storage = fileStorage(directory);
+  const state = await open(storage);
+  await close(storage);
+  return state;
+}
+
+function snapshotIn(directory: string): string {
+  const name = readdirSync(directory).find((one) => one.startsWith("snapshot-"));
+  return join(directory, name!);
+}
+
+const recover = suite("viewstamp recover");
+
+recover("takes no other cluster's snapshot in the place of its own, however far that reaches", async () => {
+  const ours = await dataOf("ours", [OPENED, put(2, "of ours")], true);
+  const theirs = await dataOf("theirs", [OPENED, put(2, "of theirs"), put(3, "of theirs")], true);
+  copyFileSync(snapshotIn(theirs), snapshotIn(ours));
+  await renewed(ours);
+  const saved = readFileSync(snapshotIn(ours));
+  assert.equal([saved.includes("of ours"), saved.includes("of theirs")], [true, false]);
+});
+
+recover("takes its own log rather than a snapshot that nothing names, where both reach as far", async () => {
+  const ours = await dataOf("tied", [OPENED, put(2, "of ours")], true);
+  const theirs = await dataOf("rival", [OPENED, put(2, "of theirs")], true);
+  writeFileSync(snapshotIn(ours), "rotten");
+  copyFileSync(snapshotIn(theirs), join(ours, "snapshot-00000099"));
+  await renewed(ours);
+  assert.ok(readFileSync(snapshotIn(ours)).includes("of ours"));
+});
+
+recover("goes on beyond the places behind the damage, which it cannot keep", async () => {
+  const later = Array.from({ length: 50 }, (_, index) => put(3 + index, "later"));
+  const directory = await dataOf("behind", [OPENED, put(2, "lost"), ...later]);
+  spoil(directory, "lost");
+  assert.is((await renewed(directory, "--skip", "10")).base.seqno, 52 + 10);
+});
+
+recover("goes on beyond the places of a newer cluster, where only what an older one set aside is whole", async () => {
+  const directory = await dataOf("fallen back", [OPENED, put(2, "old")]);
+  const old = fileStorage(directory);
+  await open(old);
+  await new Promise((resolve) => old.setAside("damaged", "fallen back", resolve));
+  const storage = fileStorage(directory);
+  await open(storage);
+  const at = { vid: 2, seqno: 3 * DEFAULT_SKIP };
+  const writer = storage.writeSnapshot(at);
+  await new Promise((resolve) => writer.commit(resolve));
+  await write(storage, { kind: "base", at });
+  await close(storage);
+  writeFileSync(snapshotIn(directory), "rotten");
+  assert.ok((await renewed(directory)).base.seqno >= at.seqno + DEFAULT_SKIP);
+});
+
+recover("has to be told the machines where the record of them is damaged, and hands that on", async () => {
+  const origin = [...KV, { name: "stock", version: 2 }];
+  const added = entry(1, 2, { number: 1, body: encodeCall("stock", "add", 1, 2) });
+  const directory = await dataOf("own machine", [OPENED, added], false, origin);
+  const contradicted = await viewstamp("recover", directory, "--force", "--skip", "0", "--machines", "stock=1");
+  assert.is(contradicted.code, 2);
+  assert.match(contradicted.err, 'the data says that its log begins with "kv" version 1 and "stock" version 2');
+  spoil(directory, "origin");
+  const refused = await viewstamp("recover", directory, "--force", "--skip", "0");
+  assert.is(refused.code, 2);
+  assert.match(refused.err, "--machines (its clients have called stock=2)");
+  for (const wrong of ["stock", "stock=0", "stock=1,stock=2"])
+    assert.is((await viewstamp("recover", directory, "--force", "--skip", "0", "--machines", wrong)).code, 2, wrong);
+  const { machines, entries } = await renewed(directory, "--skip", "0", "--machines", "stock=2,kv=1");
+  assert.equal([machines?.origin, entries.length], [origin, 2]);
+});
+
+recover.after(cleanUp);
+recover.run();
