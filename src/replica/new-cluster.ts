@@ -99,9 +99,9 @@ export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { read
   const stored = storedChunks(found);
   const failed: Done = (error) => done(error, undefined);
   const common = { clusterId, view: firstView([member], last) };
-  const machines = facts.machines ?? (stored === undefined ? machinesOfLog(remains) : undefined);
+  const machines = machinesKnown(found) ?? (stored === undefined ? machinesGuessed(remains) : undefined);
   if (machines === undefined && stored === undefined && versionsCalled(entries).size > 0)
-    return failed(unknownBeginning(entries));
+    return failed(unknownBeginning(entries, machine));
   const given = { ...common, machines };
   if (remains.skip === 0)
     return done(undefined, { ...given, snapshot: atPlace(base, stored), entries, isStampedAnew: false });
@@ -132,13 +132,15 @@ export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { read
   else executeAll(remains, machines?.origin, stored, executed);
 }
 
-/**
- * Damage may have taken the record that says in which versions the log begins. An upgrade says it, too. Else a program that is
- * to execute the log, and has all machines that are called, takes the versions that the commands were made for.
- */
-function machinesOfLog({ found: { entries }, skip, machine }: Remains): DurableMachines | undefined {
+/** In which versions the log begins. Damage may have taken the record of that; the first upgrade of a whole log says it, too. */
+export function machinesKnown({ facts, snapshot, entries }: Salvaged): DurableMachines | undefined {
+  if (facts.machines !== undefined || snapshot !== undefined) return facts.machines;
   const upgrade = entries.find(({ kind }) => kind === "upgrade");
-  if (upgrade !== undefined) return { origin: decodeUpgrade(upgrade.body).from, promised: [] };
+  return upgrade && { origin: decodeUpgrade(upgrade.body).from, promised: [] };
+}
+
+/** A program that is to execute the log, and has all machines that are called, takes the versions that the commands were made for. */
+function machinesGuessed({ found: { entries }, skip, machine }: Remains): DurableMachines | undefined {
   if (skip === 0 || machine === undefined) return undefined;
   const called = versionsCalled(entries);
   const origin = oldestOf(machine.able).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
@@ -159,12 +161,14 @@ function versionsCalled(entries: readonly Entry[]): Map<string, number> {
 }
 
 /** A node that is told no beginning executes the log with the oldest code that it has. */
-function unknownBeginning(entries: readonly Entry[]): ViewstampError {
+function unknownBeginning(entries: readonly Entry[], machine: ReplicatedMachine | undefined): ViewstampError {
   const called = [...versionsCalled(entries)].map(([name, version]) => `${name}=${version}`).join();
+  const own = oldestOf(machine?.able ?? []).map(({ name, version }) => `${name}=${version}`);
   return new ViewstampError(
     "InvalidInput",
     "the data no longer says with which machines its log begins, and no other version may execute it: take another node's " +
-      `copy, or name all machines that the cluster was founded with in --machines (its clients have called ${called})`,
+      `copy, or name all machines that the cluster was founded with in --machines (its clients have called ${called})` +
+      (own.length > 0 ? `; nodes of this program have ${own.join()}` : ""),
   );
 }
 

@@ -3,46 +3,83 @@
  * contradict, and use no place again that they name.
  * @module
  */
+import type { ClusterId } from "../protocol/view.ts";
 import type { DiskReader, Got } from "./disk.ts";
 import { type Inventory, segmentName } from "./names.ts";
 import type { LogRecord, SnapshotNote } from "./records.ts";
 import { inTurn, type Step } from "./steps.ts";
 import { type Piece, survey } from "./survey.ts";
 
+export interface Naming {
+  readonly note: SnapshotNote;
+  /** Of the segment in which it stands, if that says it. */
+  readonly clusterId: ClusterId | undefined;
+}
+
 export interface Mentions {
   /** In the order of the log. */
-  readonly snapshots: readonly SnapshotNote[];
+  readonly snapshots: readonly Naming[];
+  /** More than one where a file of another cluster has been put here. */
+  readonly clusters: ReadonlySet<ClusterId>;
   /** The highest seqno; 0 if there is none. */
   readonly highest: number;
 }
 
+/** Whether both are known, and differ: clusters have the same viewstamps, which say nothing then. */
+export function areStrangers(one: ClusterId | undefined, other: ClusterId | undefined): boolean {
+  return one !== undefined && other !== undefined && one !== other;
+}
+
 /** An error is the disk's. */
 export function readMentions(disk: DiskReader, { strays, segments, bytesOf }: Inventory, done: Got<Mentions>): void {
-  const snapshots: SnapshotNote[] = [];
-  let highest = 0;
-  const reach = (seqno: number): void => {
-    highest = Math.max(highest, seqno);
-  };
-  const name = (note: SnapshotNote): void => {
-    snapshots.push(note);
-    reach(note.at.seqno);
-  };
-  const take = (record: LogRecord): void => {
-    if (record.kind === "snapshot") name(record.note);
-    else if (record.kind === "append") reach(record.entries.at(-1)?.seqno ?? 0);
-    else if (record.kind === "base") reach(record.at.seqno);
-  };
-  const visit = ({ content }: Piece): void => {
-    if (content.type === "block") content.records.forEach(take);
+  const notes = new Notes();
+  const steps = [...strays, ...segments].map(segmentName).map(
+    (name): Step =>
+      (next) => {
+        notes.beginFile();
+        survey(disk, { name, kind: "log", bytes: bytesOf.get(name) ?? 0 }, (piece) => notes.visit(piece), next);
+      },
+  );
+  inTurn(steps, (error) => done(error, error === undefined ? notes : undefined));
+}
+
+class Notes implements Mentions {
+  readonly snapshots: Naming[] = [];
+  readonly clusters: Set<ClusterId> = new Set();
+  highest = 0;
+  #clusterId: ClusterId | undefined;
+
+  beginFile(): void {
+    this.#clusterId = undefined;
+  }
+
+  visit({ content }: Piece): void {
+    if (content.type === "block") for (const record of content.records) this.#take(record);
     if (content.type !== "checkpoint") return;
     const { facts, base, runs } = content.checkpoint;
-    if (facts.snapshot !== undefined) name(facts.snapshot);
-    reach(runs.at(-1)?.lastSeqno ?? base.seqno);
-  };
-  const steps = [...strays, ...segments].map(segmentName).map(
-    (file): Step =>
-      (next) =>
-        survey(disk, { name: file, kind: "log", bytes: bytesOf.get(file) ?? 0 }, visit, next),
-  );
-  inTurn(steps, (error) => done(error, error === undefined ? { snapshots, highest } : undefined));
+    this.#belongTo(facts.identity?.clusterId);
+    if (facts.snapshot !== undefined) this.#name(facts.snapshot);
+    this.#reach(runs.at(-1)?.lastSeqno ?? base.seqno);
+  }
+
+  #take(record: LogRecord): void {
+    if (record.kind === "identity") this.#belongTo(record.clusterId);
+    else if (record.kind === "snapshot") this.#name(record.note);
+    else if (record.kind === "append") this.#reach(record.entries.at(-1)?.seqno ?? 0);
+    else if (record.kind === "base") this.#reach(record.at.seqno);
+  }
+
+  #belongTo(clusterId: ClusterId | undefined): void {
+    this.#clusterId = clusterId;
+    if (clusterId !== undefined) this.clusters.add(clusterId);
+  }
+
+  #name(note: SnapshotNote): void {
+    this.snapshots.push({ note, clusterId: this.#clusterId });
+    this.#reach(note.at.seqno);
+  }
+
+  #reach(seqno: number): void {
+    this.highest = Math.max(this.highest, seqno);
+  }
 }

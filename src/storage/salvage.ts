@@ -9,30 +9,31 @@ import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import type { DiskReader, FileInfo, Got } from "./disk.ts";
 import { examine, type Finding, findSnapshot, hasBegun, whatLacks } from "./examination.ts";
 import { Damage } from "./faults.ts";
-import { findLoneSnapshot, type PlaceOfState } from "./lone-snapshot.ts";
 import { readMentions } from "./mentions.ts";
-import { asideName, type Inventory, numberOfAside, segmentName, snapshotName, takeInventory } from "./names.ts";
-import type { Facts, SnapshotNote } from "./records.ts";
+import { asideName, type Inventory, numberOfAside, segmentName, takeInventory } from "./names.ts";
+import type { Facts } from "./records.ts";
 import { isOfMember, type Remembered } from "./remembered.ts";
+import { beginningsOf, doubtsOf, findNamedSnapshots, findRemnants, newestFor, type Remnants } from "./remnants.ts";
 import { Replay } from "./replay.ts";
 import { namesBelow } from "./set-aside.ts";
-import { type StoredSnapshot, verifySnapshot } from "./snapshot-reader.ts";
+import type { StoredSnapshot } from "./snapshot-reader.ts";
 import { inTurn, then } from "./steps.ts";
-import { readStretches, Stretch } from "./stretches.ts";
+import { Stretch } from "./stretches.ts";
+import type { PlaceOfState } from "./whole-snapshots.ts";
 
 export interface Salvaged {
   /** Where the snapshot's chunks are read from. */
   readonly disk: DiskReader;
   readonly facts: Facts;
   readonly snapshot: StoredSnapshot | undefined;
-  /** No record that can be read names the snapshot: nothing says that it is of this cluster. */
-  readonly isSnapshotLone: boolean;
   /** The snapshot's place, or the beginning. */
   readonly base: Viewstamp;
   /** Those after `base`. */
   readonly entries: readonly Entry[];
   /** What was damaged, and so is lost; `undefined` if nothing was. */
   readonly damage: string | undefined;
+  /** For people: files that may have come from elsewhere, of which only they can know. */
+  readonly doubts: readonly string[];
   /** The number under which it was set aside; `undefined` if it was not. */
   readonly aside: number | undefined;
   readonly others: readonly Other[];
@@ -164,19 +165,22 @@ function knowsMore(one: Copy, other: Copy): boolean {
   return !isBefore(reach, otherReach) && (one.facts.view?.vid ?? 0) > (other.facts.view?.vid ?? 0);
 }
 
-/** `heed` is given the highest place that a damaged log speaks of. */
+/** `heed` is given places that damaged data speaks of. */
 function read(source: Source, heed: (seqno: number) => void, done: Got<Copy>): void {
   const failed: Done = (error) => done(error, undefined);
   const readDamaged = (inventory: Inventory, damage: Damage, copy: Copy | undefined): void =>
-    readMentions(
+    findRemnants(
       source.disk,
       inventory,
-      then(failed, ({ snapshots, highest }) => {
-        heed(highest);
-        readAround(source, inventory, snapshots, damage, (failure, other) => {
-          if (copy === undefined) done(failure, other);
-          else done(undefined, other !== undefined && knowsMore(other, copy) ? other : copy);
-        });
+      source.placeOf,
+      then(failed, (remnants) => {
+        heed(remnants.mentions.highest);
+        for (const { note } of remnants.whole) heed(note.at.seqno);
+        const other = bestOf(source, remnants, damage);
+        const best = copy === undefined || (other !== undefined && knowsMore(other, copy)) ? other : copy;
+        const doubts = doubtsOf(remnants, best?.snapshot);
+        if (best === undefined) failed(new Damage([damage.message, ...doubts].join("; ")));
+        else done(undefined, { ...best, doubts });
       }),
     );
   source.disk.list(
@@ -190,51 +194,24 @@ function read(source: Source, heed: (seqno: number) => void, done: Got<Copy>): v
   );
 }
 
-/** What stands before, between and behind what is damaged, as far as it goes on from a snapshot or from the beginning. */
-function readAround(
-  { disk, aside, placeOf }: Source,
-  inventory: Inventory,
-  notes: readonly SnapshotNote[],
-  damage: Damage,
-  done: Got<Copy>,
-): void {
-  const failed: Done = (error) => done(error, undefined);
-  const isNamed = (number: number): boolean => notes.some((note) => note.number === number);
-  const conclude = (snapshots: readonly (StoredSnapshot | undefined)[], stretches: readonly Stretch[]): void => {
-    const copies = stretches.flatMap((stretch) =>
-      snapshots.flatMap((snapshot): Copy[] => {
-        const base = snapshot?.note.at ?? ORIGIN;
-        const entries = stretch.after(base);
-        if (entries === undefined && snapshot === undefined) return [];
-        const state = { snapshot, isSnapshotLone: snapshot !== undefined && !isNamed(snapshot.note.number), base };
-        return [{ disk, aside, facts: stretch.facts, damage: damage.message, ...state, entries: entries ?? [] }];
-      }),
-    );
-    const [first, ...others] = copies;
-    if (first === undefined) return failed(damage);
-    // Of two that reach as far the later one knows more beside the log.
-    done(
-      undefined,
-      others.reduce((best, one) => (isBefore(reachOf(one), reachOf(best)) ? best : one), first),
-    );
-  };
-  findNewestSnapshot(disk, inventory, notes, (error, named) => {
-    if (error !== undefined && !(error instanceof Damage)) return failed(error);
-    const found = then(failed, (lone: StoredSnapshot | undefined) => {
-      // Of two that reach as far the later one is taken: a snapshot that nothing vouches for only if it is the further.
-      const snapshots = [...(lone === undefined ? [] : [lone]), undefined, ...(named === undefined ? [] : [named])];
-      // A snapshot counts also where there is no log at all.
-      const nothing = new Stretch({ facts: undefined, start: undefined });
-      readStretches(
-        disk,
-        inventory,
-        then(failed, (stretches) => conclude(snapshots, [nothing, ...stretches])),
-      );
-    });
-    // A file that is not what the log says of it is another one, however whole it is.
-    const snapshots = inventory.snapshots.filter((number) => !isNamed(number));
-    findLoneSnapshot(disk, { ...inventory, snapshots }, placeOf, found);
-  });
+/** Of what stands before, between and behind what is damaged, what goes on furthest from a snapshot or from the beginning. */
+function bestOf({ disk, aside }: Source, remnants: Remnants, damage: Damage): Copy | undefined {
+  // A snapshot counts also where there is no log at all.
+  const nothing = new Stretch({ facts: undefined, start: undefined });
+  const copies = [nothing, ...remnants.stretches].flatMap((stretch) =>
+    beginningsOf(remnants, stretch.facts).flatMap((snapshot): Copy[] => {
+      const base = snapshot?.note.at ?? ORIGIN;
+      const entries = stretch.after(base);
+      if (entries === undefined && snapshot === undefined) return [];
+      const state = { facts: stretch.facts, snapshot, base, entries: entries ?? [] };
+      return [{ disk, aside, damage: damage.message, doubts: [], ...state }];
+    }),
+  );
+  // Of two that reach as far the later one knows more beside the log.
+  return copies.reduce<Copy | undefined>(
+    (best, one) => (best !== undefined && isBefore(reachOf(one), reachOf(best)) ? best : one),
+    undefined,
+  );
 }
 
 type Copy = Omit<Salvaged, "others" | "highest">;
@@ -249,7 +226,7 @@ type Source = Place & { readonly placeOf: PlaceOfState };
  */
 function readNewest(source: Source, files: readonly FileInfo[], damage: string | undefined, done: Got<Copy>): void {
   const { disk, aside } = source;
-  const common = { disk, aside, isSnapshotLone: false };
+  const common = { disk, aside, doubts: [] };
   const inventory = takeInventory(files);
   const replay = new Replay(disk, inventory, true);
   const without = (useless: readonly number[], why: string, rest: Copy | undefined): void => {
@@ -284,25 +261,13 @@ function readNewest(source: Source, files: readonly FileInfo[], damage: string |
       if (found === undefined) return conclude(named);
       readMentions(disk, { ...inventory, strays: [] }, (unread, mentions) => {
         if (mentions === undefined) return done(unread, undefined);
-        findNewestSnapshot(disk, inventory, mentions.snapshots, (failure, newest) => {
-          if (failure !== undefined && !(failure instanceof Damage)) done(failure, undefined);
-          else conclude(newest ?? named);
+        findNamedSnapshots(disk, inventory, mentions, (failure, all) => {
+          if (all === undefined) done(failure, undefined);
+          else conclude(newestFor(remembered.facts, all) ?? named);
         });
       });
     });
   });
-}
-
-/** The one that is there, of all that a log names: those that it names before may have been replaced and removed since. */
-function findNewestSnapshot(
-  disk: DiskReader,
-  { bytesOf }: Inventory,
-  notes: readonly SnapshotNote[],
-  done: Got<StoredSnapshot | undefined>,
-): void {
-  const newest = notes.findLast(({ number }) => bytesOf.has(snapshotName(number)));
-  if (newest === undefined) done(undefined, undefined);
-  else verifySnapshot(disk, newest, bytesOf.get(snapshotName(newest.number)), done);
 }
 
 function stateOf(

@@ -8,6 +8,7 @@ import { assert } from "../protocol/errors.ts";
 import { ORIGIN, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import type { DiskReader, Got } from "./disk.ts";
 import { LogShape } from "./log-shape.ts";
+import { areStrangers } from "./mentions.ts";
 import { type Inventory, segmentName } from "./names.ts";
 import type { Facts, LogRecord } from "./records.ts";
 import { Remembered } from "./remembered.ts";
@@ -121,6 +122,8 @@ export function readStretches(
     stretches.push(new Stretch(beginning));
     isWhole = true;
   };
+  const isForeign = ({ identity }: Facts): boolean =>
+    areStrangers(identity?.clusterId, stretches.at(-1)?.facts.identity?.clusterId);
   const take = (records: readonly LogRecord[]): void => {
     if (!isWhole) begin({ facts: stretches.at(-1)?.facts, start: undefined });
     for (const record of records) stretches.at(-1)!.apply(record);
@@ -129,7 +132,7 @@ export function readStretches(
     if (content.type === "checkpoint") {
       const { facts, base, runs } = content.checkpoint;
       const shape = new LogShape(base, runs);
-      const end = isWhole ? stretches.at(-1)!.end : undefined;
+      const end = isWhole && !isForeign(facts) ? stretches.at(-1)!.end : undefined;
       // A file that has lost its end without a trace is found out by what the next one goes on from.
       if (end !== undefined && sameViewstamp(end, shape.end)) stretches.at(-1)!.learn(facts);
       else begin({ facts, start: shape.end, shape });
@@ -141,9 +144,14 @@ export function readStretches(
         if (all[index - 1] !== number - 1) isWhole = false;
         const bytesIn = (one: number): number => bytesOf.get(segmentName(one)) ?? 0;
         readSegmentHead(disk, number + 1, bytesIn(number + 1), (_, follower) => {
-          // What stands behind the place where the next one goes on counts for nothing.
-          const bytes = Math.min(bytesIn(number), follower?.checkpoint.previousBytes ?? Number.POSITIVE_INFINITY);
-          survey(disk, { name: segmentName(number), kind: "log", bytes }, visit, next);
+          const visitBefore = (piece: Piece): void => {
+            // What stands behind the place where the next one goes on counts for nothing.
+            const isFollowed = follower !== undefined && !isForeign(follower.checkpoint.facts);
+            const limit = isFollowed ? follower.checkpoint.previousBytes : Number.POSITIVE_INFINITY;
+            if (piece.offset + piece.bytes <= limit) visit(piece);
+            else if (piece.offset < limit) isWhole = false;
+          };
+          survey(disk, { name: segmentName(number), kind: "log", bytes: bytesIn(number) }, visitBefore, next);
         });
       },
   );

@@ -88,6 +88,17 @@ recover("takes its own log rather than a snapshot that nothing names, where both
   assert.ok(readFileSync(snapshotIn(ours)).includes("of ours"));
 });
 
+recover(
+  "names a whole snapshot that its log contradicts, and goes on beyond that: the log may be the stranger",
+  async () => {
+    const stale = await dataOf("stale", [OPENED, put(2, "old")], true);
+    const newer = await dataOf("newer", [OPENED, put(2, "new"), put(3, "new"), put(4, "new")], true);
+    copyFileSync(join(stale, LOG), join(newer, LOG));
+    assert.match((await viewstamp("recover", newer)).err, /not taken: snapshot-\d+, which is whole and of 1\.4/);
+    assert.is((await renewed(newer, "--skip", "10")).base.seqno, 4 + 10);
+  },
+);
+
 recover("goes on beyond the places behind the damage, which it cannot keep", async () => {
   const later = Array.from({ length: 50 }, (_, index) => put(3 + index, "later"));
   const directory = await dataOf("behind", [OPENED, put(2, "lost"), ...later]);
@@ -121,7 +132,7 @@ recover("has to be told the machines where the record of them is damaged, and ha
   spoil(directory, "origin");
   const refused = await viewstamp("recover", directory, "--force", "--skip", "0");
   assert.is(refused.code, 2);
-  assert.match(refused.err, "--machines (its clients have called stock=2)");
+  assert.match(refused.err, "--machines (its clients have called stock=2); nodes of this program have kv=1,locks=1");
   for (const wrong of ["stock", "stock=0", "stock=1,stock=2"])
     assert.is((await viewstamp("recover", directory, "--force", "--skip", "0", "--machines", wrong)).code, 2, wrong);
   const { machines, entries } = await renewed(directory, "--skip", "0", "--machines", "stock=2,kv=1");

@@ -12,12 +12,12 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
 import { sameVersions, versionsText } from "../../protocol/machine-versions.ts";
 import { compareIds, type Member, type Viewstamp } from "../../protocol/view.ts";
-import { clusterOfRemains, type NewCluster } from "../../replica/new-cluster.ts";
+import { clusterOfRemains, machinesKnown, type NewCluster } from "../../replica/new-cluster.ts";
 import { placeOfState } from "../../rsm/state-chunks.ts";
 import { asStorageError, Damage } from "../../storage/faults.ts";
 import { fileDisk } from "../../storage/file-disk.ts";
 import { holderOf } from "../../storage/file-lock.ts";
-import { asideName, keptBeforeRecovery, snapshotName } from "../../storage/names.ts";
+import { asideName, keptBeforeRecovery } from "../../storage/names.ts";
 import { isOfMember } from "../../storage/remembered.ts";
 import { type Salvaged, salvage } from "../../storage/salvage.ts";
 import type { Arguments } from "./arguments.ts";
@@ -114,7 +114,7 @@ function parseMachines(text: string): MachineVersion[] {
 
 /** @throws {UsageError} if the data knows better */
 function beginningWith(origin: readonly MachineVersion[] | undefined, found: Salvaged): Salvaged {
-  const { machines } = found.facts;
+  const machines = machinesKnown(found);
   if (origin === undefined) return found;
   if (machines === undefined) return { ...found, facts: { ...found.facts, machines: { origin, promised: [] } } };
   if (sameVersions(origin, machines.origin)) return found;
@@ -272,8 +272,7 @@ function filesOf(aside: number | null): string {
 
 function whatMayBeLost(found: Salvaged): string[] {
   const { of, vid, members, isMember, through: last, aside, others } = foundIn(found);
-  const { damage, snapshot, isSnapshotLone } = found;
-  const lone = isSnapshotLone ? snapshot?.note.number : undefined;
+  const { damage, doubts } = found;
   return [
     `cluster ${of ?? "not known"}: the newest view known here is ${vid}, members ${members.join(" ") || "none"}`,
     ...(aside === null ? [] : [`the data was set aside, and is read from there: ${filesOf(aside)}`]),
@@ -285,9 +284,7 @@ function whatMayBeLost(found: Salvaged): string[] {
           : `view ${other.vid}, everything through ${placeOf(other.through)}`),
     ),
     ...(damage === undefined ? [] : [`damaged: ${damage}; what came after ${placeOf(last)} in this copy is lost`]),
-    ...(lone === undefined
-      ? []
-      : [`no record that can be read names ${snapshotName(lone)}: if it was copied here from elsewhere, take it away`]),
+    ...doubts,
     last.seqno === 0
       ? "kept: nothing but the cluster itself: no entry stands before the end of what can be read"
       : `kept: everything through ${placeOf(last)}, also what was never acknowledged`,

@@ -15,24 +15,23 @@ import { inTurn, type Step, then } from "./steps.ts";
 /** Of which place a state is, by its first and its last chunk; `undefined` if these are not the ends of one. */
 export type PlaceOfState = (first: Uint8Array, last: Uint8Array) => Viewstamp | undefined;
 
-/** The newest one that is whole, if there is any. */
-export function findLoneSnapshot(
+/** Those that are whole by themselves, oldest first. */
+export function findWholeSnapshots(
   disk: DiskReader,
   { snapshots, bytesOf }: Inventory,
   placeOf: PlaceOfState,
-  done: Got<StoredSnapshot | undefined>,
+  done: Got<readonly StoredSnapshot[]>,
 ): void {
-  let found: StoredSnapshot | undefined;
-  const steps = [...snapshots].reverse().map((number): Step => {
+  const found: StoredSnapshot[] = [];
+  const steps = snapshots.map((number): Step => {
     return (next) => {
-      if (found !== undefined) return next(undefined);
       readWhole(disk, number, bytesOf.get(snapshotName(number)) ?? 0, placeOf, (error, snapshot) => {
-        found = snapshot;
+        if (snapshot !== undefined) found.push(snapshot);
         next(error instanceof Damage ? undefined : error);
       });
     };
   });
-  inTurn(steps, (error) => done(error, found));
+  inTurn(steps, (error) => done(error, error === undefined ? found : undefined));
 }
 
 function readWhole(
