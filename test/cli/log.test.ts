@@ -138,8 +138,8 @@ log("verify prints blocks as it meets them, also as JSON: a log of any length ta
   let hasBlocks = false;
   const terminal = {
     ...seen.terminal,
-    data: (line: string) => {
-      seen.terminal.data(line);
+    finding: (line: string) => {
+      seen.terminal.finding(line);
       hasBlocks ||= line.includes('"offset"');
     },
   };
