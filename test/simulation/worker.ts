@@ -9,8 +9,8 @@ import { FAST_PARTS } from "./fast-parts.ts";
 import { parseOptions } from "./options.ts";
 import type { Line } from "./workers.ts";
 
-// Errors are made all the time here, and nobody reads where: a replay says it.
-Error.stackTraceLimit = 0;
+// Errors are made all the time here, and nobody reads where.
+Error.stackTraceLimit = 1;
 
 const { firstSeed, seeds, stride, wishes, keepGoing } = parseOptions(process.argv.slice(2));
 const say = (line: Line): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
