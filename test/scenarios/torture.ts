@@ -7,7 +7,7 @@ import { parseArgs } from "node:util";
 import { Cluster } from "../harness/cluster.ts";
 import { Visitors } from "../harness/visitors.ts";
 import type { RuntimeName } from "../runtimes.ts";
-import { torture, VIEW_MS } from "./torturing.ts";
+import { TORTURED, torture } from "./torturing.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -17,7 +17,7 @@ const { values: options } = parseArgs({
 });
 
 const runtimes = options.runtimes.split(",") as RuntimeName[];
-const cluster = await Cluster.make({ nodes: 3, runtimes, viewMs: VIEW_MS });
+const cluster = await Cluster.make({ ...TORTURED, runtimes });
 const visitors = new Visitors(cluster.urls);
 try {
   await cluster.start();

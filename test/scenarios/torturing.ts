@@ -1,12 +1,21 @@
 // Rounds of SIGKILL of one, two or all replicas at random moments under load; after each every acknowledged write is there.
-import type { Cluster } from "../harness/cluster.ts";
+import type { Cluster, ClusterOptions } from "../harness/cluster.ts";
 import type { TestClient, Visitors } from "../harness/visitors.ts";
 import { within } from "../harness/within.ts";
 import { Acknowledged } from "./acknowledged.ts";
 
 const LANES = 6;
 /** In which a view of all three is to be there again: who dies again and again waits up to 32 s, twice if his first admission fails. */
-export const VIEW_MS = 70_000;
+const VIEW_MS = 70_000;
+
+/** Snapshots come every few rounds: so some deaths strike while one is written, and some nodes come back by a transfer. */
+export const TORTURED: ClusterOptions = { nodes: 3, viewMs: VIEW_MS, core: { snapshotEveryBytes: 64 * 1024 } };
+
+/**
+ * Between two writes of a lane while nodes come back. At full speed each round would leave the more to be loaded and checked, the
+ * longer the last one took for that.
+ */
+const EASY_MS = 200;
 
 /** One death in two is that of a single node. */
 const HOW_MANY = [1, 1, 1, 2, 2, 3];
@@ -24,20 +33,26 @@ function victimsOf(ids: readonly string[]): string[] {
   return shuffled.slice(0, pick(HOW_MANY));
 }
 
-/** Writes on all lanes until the story has ended and everything asked is answered. */
+/** Writes on all lanes, at full speed until `ease`, until the story has ended and everything asked is answered. */
 async function underWrites(
   clients: readonly TestClient[],
   written: Acknowledged,
   round: number,
-  story: () => Promise<void>,
+  story: (ease: () => void) => Promise<void>,
 ): Promise<void> {
   let over = false;
+  let isEasy = false;
   const lane = async (number: number): Promise<void> => {
-    while (!over) await written.write(clients[number % clients.length]!, round);
+    while (!over) {
+      await written.write(clients[number % clients.length]!, round);
+      if (isEasy) await pause(Math.random() * 2 * EASY_MS);
+    }
   };
   const lanes = Array.from({ length: LANES }, (_, number) => lane(number));
   try {
-    await story();
+    await story(() => {
+      isEasy = true;
+    });
   } finally {
     over = true;
     await Promise.all(lanes);
@@ -52,9 +67,10 @@ async function oneRound(
 ): Promise<number> {
   const victims = victimsOf(cluster.ids);
   await cluster.warmUp(...victims);
-  await underWrites(clients, written, round, async () => {
+  await underWrites(clients, written, round, async (ease) => {
     await pause(Math.random() * 200);
     await cluster.kill(...victims);
+    ease();
     await pause(Math.random() < 0.5 ? 0 : Math.random() * 1000);
     for (const victim of victims) {
       await cluster.restart(victim);
