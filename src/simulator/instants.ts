@@ -3,7 +3,7 @@
  * then comes back as quickly as its operator would have it.
  * @module
  */
-import type { Genesis } from "../protocol/messages.ts";
+import type { Genesis, PeerMessage } from "../protocol/messages.ts";
 import type { Sending } from "./aims.ts";
 import { allHosts, type Fault, later, onMessage, type Stage } from "./fault.ts";
 import type { SimNode } from "./node.ts";
@@ -63,7 +63,8 @@ function rotsInTransfer(stage: Stage, random: Random, struck: () => void): boole
 
 /**
  * As soon as a node has gone on to a newer version it is killed, before it has saved the new state, and again as it does so
- * anew: each time it begins with the old one, and has to try first whether it can be migrated.
+ * anew: each time it begins with the old one, and has to try first whether it can be migrated. For a while the primary does
+ * not hear that it can.
  */
 function restartedInUpgrade(stage: Stage, random: Random, struck: () => void): boolean {
   const [node] = random.shuffle(stage.nodes);
@@ -80,8 +81,14 @@ function restartedInUpgrade(stage: Stage, random: Random, struck: () => void): b
       later(stage, random, at, at, () => node.start());
       at += random.between(20, 400);
     }
+    const hearAgain = stage.aims.lose(({ from, message }) => from === node && tellsOfNewer(message));
+    later(stage, random, at + 100, at + 500, hearAgain);
   };
   return false;
+}
+
+function tellsOfNewer(message: PeerMessage): boolean {
+  return message.type === "located" && message.able.some(({ versions }) => versions.length > 1);
 }
 
 /** As the founder is about to tell of the first view: what befalls it, or whom it tells. */

@@ -83,7 +83,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
       { file: "src/rsm/progress.ts", find: "    this.readied = undefined;\n", replace: "" },
     ],
     wishes: { nodes: 2, versions: 3, faults: ["newer program", "restarted in an upgrade"] },
-    why: "one that cannot be missed must be restarted before it has saved the new state, and take long to try once more",
+    why: "one that cannot be missed must be restarted before it has saved the new state, and not be heard once it has tried anew",
   },
   {
     name: "entries of version n replayed by n + 1 after a restart",
