@@ -3,7 +3,7 @@
  * contradict, and use no place again that they name.
  * @module
  */
-import type { ClusterId } from "../protocol/view.ts";
+import type { ClusterId, Incarnation } from "../protocol/view.ts";
 import type { DiskReader, Got } from "./disk.ts";
 import { type Inventory, segmentName } from "./names.ts";
 import type { LogRecord, SnapshotNote } from "./records.ts";
@@ -25,8 +25,8 @@ export interface Mentions {
   readonly highest: number;
 }
 
-/** Whether both are known, and differ: clusters have the same viewstamps, which say nothing then. */
-export function areStrangers(one: ClusterId | undefined, other: ClusterId | undefined): boolean {
+/** Whether both ids are known, and differ: logs of others have the same viewstamps and offsets, which say nothing then. */
+export function areStrangers<Id extends ClusterId | Incarnation>(one: Id | undefined, other: Id | undefined): boolean {
   return one !== undefined && other !== undefined && one !== other;
 }
 

@@ -5,7 +5,7 @@
  */
 import type { Entry } from "../protocol/entry.ts";
 import type { Done } from "../protocol/storage.ts";
-import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
+import { type ClusterId, ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import type { DiskReader, FileInfo, Got } from "./disk.ts";
 import { examine, type Finding, findSnapshot, hasBegun, whatLacks } from "./examination.ts";
 import { Damage } from "./faults.ts";
@@ -106,11 +106,15 @@ function listed(nameOf: ReadonlyMap<string, string>, { bytesOf }: Inventory): Fi
   return [...nameOf].map(([name, now]) => ({ name, bytes: bytesOf.get(now) ?? 0 }));
 }
 
-/** All of them are read: what was set aside last need not be what holds the most. */
+/**
+ * All of them are read: what was set aside last need not be what holds the most. Nothing from before goes beyond a whole member,
+ * unless it is another cluster's.
+ */
 function takeFurthest(sources: readonly Source[], done: Got<Salvaged>): void {
   let furthest: Copy | undefined;
   let fault: Error | undefined;
   const others: Other[] = [];
+  const clusters = new Set<ClusterId>();
   let highest = 0;
   const heed = (seqno: number): void => {
     highest = Math.max(highest, seqno);
@@ -119,10 +123,12 @@ function takeFurthest(sources: readonly Source[], done: Got<Salvaged>): void {
     read(source, heed, (error, copy) => {
       if (copy === undefined && !(error instanceof Damage)) return next(error);
       if (copy !== undefined) heed(lastOf(copy).seqno);
+      const clusterId = copy?.facts.identity?.clusterId;
+      if (clusterId !== undefined) clusters.add(clusterId);
       if (copy === undefined) {
         fault ??= error;
         others.push({ aside: source.aside, vid: 0, through: undefined });
-      } else if (furthest === undefined || isBefore(reachOf(furthest), reachOf(copy))) {
+      } else if (furthest === undefined || (!isWhole(furthest) && isBefore(reachOf(furthest), reachOf(copy)))) {
         if (furthest !== undefined) others.push(otherOf(furthest));
         furthest = copy;
       } else others.push(otherOf(copy));
@@ -130,8 +136,10 @@ function takeFurthest(sources: readonly Source[], done: Got<Salvaged>): void {
     });
   });
   inTurn(steps, (error) => {
-    if (error !== undefined || furthest === undefined) done(error ?? fault, undefined);
-    else done(undefined, { ...furthest, others, highest });
+    if (error !== undefined || furthest === undefined) return done(error ?? fault, undefined);
+    const mixed = `here is data of several clusters (${[...clusters].join(", ")}): take away the files of those that are not wanted`;
+    const doubts = clusters.size > 1 ? [...furthest.doubts, mixed] : furthest.doubts;
+    done(undefined, { ...furthest, doubts, others, highest });
   });
 }
 
@@ -150,8 +158,11 @@ function lastOf({ entries, base }: Copy): Viewstamp {
  */
 function reachOf(copy: Copy): Viewstamp {
   const { vid, seqno } = lastOf(copy);
-  const isWhole = copy.damage === undefined && copy.aside === undefined && isOfMember(copy.facts);
-  return { vid: isWhole ? Math.max(vid, copy.facts.view?.vid ?? 0) : vid, seqno };
+  return { vid: isWhole(copy) ? Math.max(vid, copy.facts.view?.vid ?? 0) : vid, seqno };
+}
+
+function isWhole({ damage, aside, facts }: Copy): boolean {
+  return damage === undefined && aside === undefined && isOfMember(facts);
 }
 
 function isBefore(one: Viewstamp, other: Viewstamp): boolean {

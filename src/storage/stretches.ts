@@ -10,7 +10,7 @@ import type { DiskReader, Got } from "./disk.ts";
 import { LogShape } from "./log-shape.ts";
 import { areStrangers } from "./mentions.ts";
 import { type Inventory, segmentName } from "./names.ts";
-import type { Facts, LogRecord } from "./records.ts";
+import type { Checkpoint, Facts, LogRecord } from "./records.ts";
 import { Remembered } from "./remembered.ts";
 import { readSegmentHead } from "./segment.ts";
 import { errorOf, inTurn, type Step } from "./steps.ts";
@@ -124,6 +124,10 @@ export function readStretches(
   };
   const isForeign = ({ identity }: Facts): boolean =>
     areStrangers(identity?.clusterId, stretches.at(-1)?.facts.identity?.clusterId);
+  const goesOn = ({ facts, previousBytes }: Checkpoint): boolean =>
+    previousBytes > 0 &&
+    !isForeign(facts) &&
+    !areStrangers(facts.identity?.incarnation, stretches.at(-1)?.facts.identity?.incarnation);
   const take = (records: readonly LogRecord[]): void => {
     if (!isWhole) begin({ facts: stretches.at(-1)?.facts, start: undefined });
     for (const record of records) stretches.at(-1)!.apply(record);
@@ -146,7 +150,7 @@ export function readStretches(
         readSegmentHead(disk, number + 1, bytesIn(number + 1), (_, follower) => {
           const visitBefore = (piece: Piece): void => {
             // What stands behind the place where the next one goes on counts for nothing.
-            const isFollowed = follower !== undefined && !isForeign(follower.checkpoint.facts);
+            const isFollowed = follower !== undefined && goesOn(follower.checkpoint);
             const limit = isFollowed ? follower.checkpoint.previousBytes : Number.POSITIVE_INFINITY;
             if (piece.offset + piece.bytes <= limit) visit(piece);
             else if (piece.offset < limit) isWhole = false;

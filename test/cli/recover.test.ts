@@ -139,5 +139,20 @@ recover("has to be told the machines where the record of them is damaged, and ha
   assert.equal([machines?.origin, entries.length], [origin, 2]);
 });
 
+recover("says which machines it has assumed, where the record of them is damaged", async () => {
+  const directory = await dataOf("assumed", [OPENED, put(2, "key")]);
+  spoil(directory, "origin");
+  const { code, err } = await viewstamp("recover", directory, "--force");
+  assert.is(code, 0, err);
+  assert.match(err, /taken: "kv" version 1 and "locks" version 1\. .* --machines/);
+});
+
+recover("says why it takes a machine for another one of the same name", async () => {
+  const unknown = entry(1, 2, { number: 1, body: encodeCall("kv", "append", "x") });
+  const { code, err } = await viewstamp("recover", await dataOf("namesake", [OPENED, unknown]), "--force");
+  assert.is(code, 2);
+  assert.match(err, "the log calls no command that this program's kv has");
+});
+
 recover.after(cleanUp);
 recover.run();

@@ -4,7 +4,8 @@ import * as assert from "uvu/assert";
 import { placeOfState } from "../../src/rsm/state-chunks.ts";
 import { type Salvaged, salvage } from "../../src/storage/salvage.ts";
 import { CrashDisk } from "./crash-disk.ts";
-import { at, filesOf } from "./life.ts";
+import { close, open, perform, setAside } from "./drive.ts";
+import { at, filesOf, storageOn } from "./life.ts";
 import { entriesFrom, type Happening, viewNumbered } from "./model.ts";
 
 type Files = ReadonlyMap<string, Uint8Array>;
@@ -16,16 +17,30 @@ function salvaged(files: Files): Promise<Salvaged> {
 }
 
 /** A cluster's life with so many appends of five entries; with the same number all are equally long. */
-function lifeOf(clusterId: string, appends: number): Happening[] {
+function lifeOf(clusterId: string, appends: number, incarnation = "i1", vid = 1): Happening[] {
   const append = (index: number): Happening => ({
     kind: "append",
-    entries: entriesFrom(at(Math.min(index, 1), 5 * index), 1, 5, 40),
+    entries: entriesFrom(at(index === 0 ? 0 : vid, 5 * index), vid, 5, 40),
   });
+  const members = [{ id: "a", incarnation, url: "ws://a:1" }];
   return [
-    { kind: "identity", incarnation: "i1", clusterId },
-    { kind: "view", view: viewNumbered(1) },
+    { kind: "identity", incarnation, clusterId },
+    { kind: "view", view: { ...viewNumbered(vid), members, acceptors: members, primary: "a" } },
     ...Array.from({ length: appends }, (_, index) => append(index)),
   ];
+}
+
+/** These files are set aside, and a new life is lived beside them. */
+async function livedAnew(files: Files, life: readonly Happening[]): Promise<Files> {
+  const disk = new CrashDisk(files);
+  const old = storageOn(disk, 1 << 20);
+  await open(old);
+  await setAside(old, "why", undefined);
+  const storage = storageOn(disk, 1 << 20);
+  await open(storage);
+  await perform(storage, life);
+  await close(storage);
+  return disk.contents;
 }
 
 function throughOf({ entries, base }: Salvaged): number {
@@ -67,6 +82,21 @@ test("an older snapshot that is still there stands in for the newest", async () 
   files.get(FIRST)![firstAppend + 50]! ^= 1;
   const found = await salvaged(files);
   assert.equal([found.base, throughOf(found), found.doubts], [at(1, 10), 20, []]);
+});
+
+test("a segment with the next number that is of another log cuts nothing off", async () => {
+  const ours = await filesOf(lifeOf("c1", 8), 1 << 20);
+  const begunAnew = await livedAnew(ours, [{ kind: "identity", incarnation: "i2", clusterId: "c1" }]);
+  const ofPeer = await filesOf(lifeOf("c1", 4, "peer"), SEGMENT_BYTES);
+  for (const other of [begunAnew, ofPeer])
+    assert.is(throughOf(await salvaged(new Map(ours).set(SECOND, other.get(SECOND)!))), 40);
+});
+
+test("what another cluster has left aside does not displace a member's log, and is named", async () => {
+  const old = await filesOf(lifeOf("c1", 2, "i1", 7), 1 << 20);
+  const found = await salvaged(await livedAnew(old, lifeOf("c2", 8, "i2", 3)));
+  assert.equal([found.facts.identity?.clusterId, throughOf(found), found.aside], ["c2", 40, undefined]);
+  assert.match(found.doubts.join(), "several clusters (c2, c1)");
 });
 
 test.run();

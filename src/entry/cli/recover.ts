@@ -165,10 +165,20 @@ async function renew(
   const kept = keptBeforeRecovery(directory);
   if (existsSync(kept)) throw new ViewstampError("InvalidInput", `${kept} is there already: move it away first`);
   const machines = machinesOf(found);
-  const machine = machines && replicated(machines);
+  const namesake = machines.find((one) => isNamesake(one, found.entries));
+  if (namesake !== undefined)
+    terminal.message(
+      `viewstamp: the log calls no command that this program's ${namesake.name} has: it is taken for another machine of that name`,
+    );
+  const machine = namesake === undefined ? replicated(machines) : undefined;
   const cluster = await got<Made>((made) =>
     clusterOfRemains({ clusterId: newClusterId(), found, member, skip, machine }, made),
   );
+  if (cluster.machines !== undefined && machinesKnown(found) === undefined)
+    terminal.message(
+      `viewstamp: the data no longer says with which machines its log begins; taken: ${versionsText(cluster.machines.origin)}. ` +
+        "If the cluster was founded with others, put the old directory back, and name them in --machines",
+    );
   if (cluster.isStampedAnew) terminal.message(STAMPED_ANEW);
   else if (machine !== undefined && skip > 0 && found.entries.length > 0) terminal.message(EXECUTED);
   await interruptible((interrupted) => replaceData(directory, kept, cluster, member, interrupted, letGo));
@@ -193,15 +203,11 @@ const WHAT_NEXT =
   "viewstamp: start this node, and the others with empty directories: a cluster of several takes requests once one of them " +
   "has been caught up";
 
-/**
- * Those of this program that the data is of; a program of its own may have had some of them only. `undefined` if it had
- * others under the same names.
- */
-function machinesOf({ facts, entries }: Salvaged): readonly AnyMachine[] | undefined {
+/** Those of this program that the data is of, by their names; a program of its own may have had some of them only. */
+function machinesOf({ facts }: Salvaged): readonly AnyMachine[] {
   const names = (facts.machines?.origin ?? []).map(({ name }) => name);
   const known = builtInMachines.filter(({ name }) => names.includes(name));
-  const machines = known.length === names.length && known.length > 0 ? known : builtInMachines;
-  return machines.some((machine) => isNamesake(machine, entries)) ? undefined : machines;
+  return known.length === names.length && known.length > 0 ? known : builtInMachines;
 }
 
 /** Nothing that the log asks of it is a command of this machine: it was written for another of the same name. */
