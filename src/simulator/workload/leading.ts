@@ -45,6 +45,9 @@ const LONGEST_REST_MS = 100;
 /** As many acts of a leader last longer than most sessions live on by themselves. */
 const LONG_ACTS = 80;
 const ANSWER_MS = 2_000;
+/** Some observe an election for which nobody stands; those with leaders come right after it in the order of names. */
+const VACANT = "chief0";
+const VACANT_SHARE = 0.2;
 
 export class Leading {
   readonly options: LeadingOptions;
@@ -102,6 +105,7 @@ export class Leading {
     const name = `chief${random.integer(1, this.options.names)}`;
     const election = locks.elect(name);
     const onlooker = random.fork("onlooker");
+    const observed = random.fork("vacant").chance(VACANT_SHARE) ? VACANT : name;
     let last: Leadership | undefined;
     while (this.#left > 0) {
       const term = election.leadership;
@@ -111,7 +115,7 @@ export class Leading {
         await this.#lead(client, election, term, random, sleep);
       } else if (random.chance(0.1)) {
         this.#left--;
-        await (onlooker.chance(0.5) ? this.#look(locks, name) : this.#observe(locks, name, onlooker, sleep));
+        await (onlooker.chance(0.5) ? this.#look(locks, name) : this.#observe(locks, observed, onlooker, sleep));
       }
       await sleep(random.between(1, LOOK_MS));
     }
