@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { isNode } from "../harness/program.ts";
 import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
 import { bundleSuites } from "./bundles.ts";
-import { type Plan, runJobs } from "./plan.ts";
+import { type Job, type Plan, runJobs } from "./plan.ts";
 import { judgeSuite } from "./report.ts";
 
 const unitLimitMs = 120_000;
@@ -16,17 +16,24 @@ export async function runUnitSuites(plan: Plan): Promise<void> {
   const files = suites(".test.ts", plan.match);
   if (files.length === 0) return plan.report.skip("unit", "no test/**/*.test.ts");
   const bundled = await bundleSuites(files);
-  const jobs = plan.runtimes.flatMap((runtime, index) =>
-    files
-      .filter((file) => index === 0 || !saysTheSame(runtime.name, file))
-      .map((file) => ({
-        name: `${runtime.name.padEnd(7)} ${file}`,
-        command: isNode(runtime) ? [runtime.command[0]!, ...bundled(file)] : [...runtime.command, file],
-        limitMs: unitLimitMs,
-        judge: judgeSuite,
-      })),
-  );
-  await runJobs(plan, jobs);
+  const jobsOf = (some: readonly string[]): Job[] =>
+    plan.runtimes.flatMap((runtime, index) =>
+      some
+        .filter((file) => index === 0 || !saysTheSame(runtime.name, file))
+        .map((file) => ({
+          name: `${runtime.name.padEnd(7)} ${file}`,
+          command: isNode(runtime) ? [runtime.command[0]!, ...bundled(file)] : [...runtime.command, file],
+          limitMs: unitLimitMs,
+          judge: judgeSuite,
+        })),
+    );
+  await runJobs(plan, jobsOf(files.filter(waitsMuch)), 2 * plan.jobs);
+  await runJobs(plan, jobsOf(files.filter((file) => !waitsMuch(file))));
+}
+
+/** These use a processor for half of their time: they wait for processes, and for what those do in real time. */
+function waitsMuch(file: string): boolean {
+  return file.startsWith("test/cli/");
 }
 
 /** What a suite of these folders comes to depends on files, sockets or processes, which change from Node to Node. */
