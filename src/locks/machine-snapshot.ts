@@ -120,16 +120,24 @@ function addPart(table: LockTable, [name, holderRows, queueRows, stolenRows, dec
   const { holders, queue, stolen, declined, barred } = table.get(name);
   const waiters = queueRows.map(waiterFromRow);
   table.put(name, {
-    holders: [...holders, ...holderRows.map(tenureFromRow)],
+    holders: joined(holders, holderRows.map(tenureFromRow)),
     queue: waiters.reduce((line, waiter) => line.plus(waiter), queue),
-    stolen: [...stolen, ...stolenRows.map(tenureFromRow)],
-    declined: [...declined, ...declinedRows.map(([session, xid]) => ({ session, xid }))],
+    stolen: joined(stolen, stolenRows.map(tenureFromRow)),
+    declined: joined(
+      declined,
+      declinedRows.map(([session, xid]) => ({ session, xid })),
+    ),
     barred: barRow === null ? barred : barFromRow(barRow),
   });
   for (const [session, xid] of [...holderRows, ...queueRows, ...stolenRows, ...declinedRows]) {
     table.enter({ session, xid }, name);
   }
   return waiters.filter(({ group }) => group > 0);
+}
+
+/** No list more than there has to be, and none with room to grow: a garbage collector stops the process to move them. */
+function joined<Item>(first: readonly Item[], rest: readonly Item[]): readonly Item[] {
+  return rest.length === 0 ? first : first.concat(rest);
 }
 
 function bytesOf([name, holders, queue, stolen, declined]: Part): number {

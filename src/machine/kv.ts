@@ -3,8 +3,8 @@
  * @module
  */
 import * as v from "valibot";
-import { badMessage } from "../protocol/bytes.ts";
-import { decodeValue, encodeValue } from "../protocol/values.ts";
+import { badMessage, Reader, Writer } from "../protocol/bytes.ts";
+import { decodeValue, encodeValue, readValue, writeValue } from "../protocol/values.ts";
 import { VersionedMap } from "../protocol/versioned-map.ts";
 import { command, defineMachine, query } from "./define.ts";
 import type { Command, Machine, Query, StateRestoration } from "./definition.ts";
@@ -87,8 +87,24 @@ export interface KvLongText {
   readonly version: number;
 }
 
+/**
+ * A few short entries of a snapshot as the state keeps them, for the same reason: each of the keys stands for this one object until
+ * it is written anew. So their memory is free when the last of them is written or deleted.
+ */
+export interface KvPack {
+  /** Whose entries they are. */
+  readonly keys: readonly string[];
+  /** For each of the keys, where its entry begins in `bytes`. */
+  readonly starts: readonly number[];
+  /** Of each entry the version and the value, encoded. */
+  readonly bytes: Uint8Array;
+}
+
+/** What the state has for a key. */
+export type KvKept = KvVersioned | KvLongText | KvPack;
+
 /** The state of `kv`. */
-export type KvState = VersionedMap<string, KvVersioned | KvLongText>;
+export type KvState = VersionedMap<string, KvKept>;
 
 /** The commands of `kv`. */
 export type KvCommands = {
@@ -129,8 +145,11 @@ const MAX_PAGE = 1000;
 const PAGE_BYTES = 64 * 1024;
 const SLICE_BYTES = 32 * 1024;
 
-/** A text of more UTF-16 code units is long. Below that, bytes cost more than they spare. */
-const SHORT_TEXT = 1024;
+/** A value of more bytes or UTF-16 code units is long. Below that, an array of bytes for it alone costs more than it spares. */
+const SHORT_VALUE = 1024;
+
+/** The most entries of a `KvPack`: a read looks through its keys. */
+const PACKED_ENTRIES = 32;
 
 /** What an entry weighs beside its key and value. */
 const ENTRY_BYTES = 16;
@@ -172,7 +191,7 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> = defineMachine({
   queries: {
     get: query(key, (state, name) => {
       const found = state.get(name);
-      return found && shown(found);
+      return found && shown(name, found);
     }),
     list: query(
       v.strictObject({
@@ -188,7 +207,7 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> = defineMachine({
 });
 
 function compareAndSet(state: KvState, wanted: KvCompareAndSet, seqno: number): KvCompared {
-  const current = state.get(wanted.key)?.version ?? 0;
+  const current = versionOf(wanted.key, state.get(wanted.key));
   if (current !== wanted.version) return { done: false, version: current };
   if (wanted.value === undefined) {
     state.delete(wanted.key);
@@ -205,7 +224,7 @@ function listPage(state: KvState, { prefix, after, limit }: KvWanted): KvPage {
   let last = prefix;
   for (const [key, found] of state.entries(firstKey(prefix, after))) {
     if (!key.startsWith(prefix)) break;
-    const { value, version } = shown(found);
+    const { value, version } = shown(key, found);
     bytes += key.length * 2 + weightOf(value) + ENTRY_BYTES;
     if (entries.length > 0 && (entries.length >= limit || bytes > PAGE_BYTES)) return { entries, next: last };
     entries.push({ key, value, version });
@@ -220,12 +239,21 @@ function firstKey(prefix: string, after: string | undefined): string {
 }
 
 function kept(value: KvValue, version: number): KvVersioned | KvLongText {
-  const isLong = typeof value === "string" && value.length > SHORT_TEXT;
+  const isLong = typeof value === "string" && value.length > SHORT_VALUE;
   return isLong ? { text: encodeValue(value), version } : { value, version };
 }
 
-function shown(found: KvVersioned | KvLongText): KvVersioned {
-  return "text" in found ? { value: decodeValue(found.text) as string, version: found.version } : found;
+function shown(key: string, found: KvKept): KvVersioned {
+  if ("value" in found) return found;
+  if ("text" in found) return { value: decodeValue(found.text) as string, version: found.version };
+  const reader = new Reader(found.bytes, found.starts[found.keys.indexOf(key)]);
+  const version = readValue(reader) as number;
+  return { value: readValue(reader) as KvValue, version };
+}
+
+function versionOf(key: string, found: KvKept | undefined): number {
+  if (found === undefined) return 0;
+  return "version" in found ? found.version : shown(key, found).version;
 }
 
 function isValue(given: unknown): given is KvValue {
@@ -237,11 +265,11 @@ function weightOf(value: KvValue): number {
 }
 
 /** Flat lists: key, value, version, key … */
-function* slices(entries: Iterable<[string, KvVersioned | KvLongText]>): Generator<unknown, undefined, undefined> {
+function* slices(entries: Iterable<[string, KvKept]>): Generator<unknown, undefined, undefined> {
   let slice: unknown[] = [];
   let bytes = 0;
   for (const [key, found] of entries) {
-    const { value, version } = shown(found);
+    const { value, version } = shown(key, found);
     slice.push(key, value, version);
     bytes += key.length * 2 + weightOf(value) + ENTRY_BYTES;
     if (bytes < SLICE_BYTES) continue;
@@ -255,6 +283,10 @@ function* slices(entries: Iterable<[string, KvVersioned | KvLongText]>): Generat
 
 class KvRestoration implements StateRestoration<KvState> {
   readonly #state: KvState = new VersionedMap();
+  /** Of the pack that is being filled. */
+  readonly #keys: string[] = [];
+  readonly #starts: number[] = [];
+  readonly #writer = new Writer();
 
   chunk(slice: unknown): void {
     if (!Array.isArray(slice)) throw badMessage("no slice of a kv snapshot");
@@ -263,11 +295,32 @@ class KvRestoration implements StateRestoration<KvState> {
       if (typeof key !== "string" || !isValue(value) || typeof version !== "number") {
         throw badMessage("no entry of a kv snapshot");
       }
-      this.#state.set(key, kept(value, version));
+      this.#add(key, value, version);
     }
   }
 
   finish(): KvState {
+    this.#pack();
     return this.#state;
+  }
+
+  #add(key: string, value: KvValue, version: number): void {
+    if (value.length > SHORT_VALUE) {
+      // The map is filled in the order of its keys, which leaves no room unused.
+      this.#pack();
+      this.#state.set(key, kept(value, version));
+      return;
+    }
+    this.#starts.push(this.#writer.length);
+    writeValue(this.#writer, version);
+    writeValue(this.#writer, value);
+    if (this.#keys.push(key) === PACKED_ENTRIES) this.#pack();
+  }
+
+  #pack(): void {
+    if (this.#keys.length === 0) return;
+    const pack: KvPack = { keys: this.#keys.splice(0), starts: this.#starts.splice(0), bytes: this.#writer.finish() };
+    this.#writer.reset();
+    for (const key of pack.keys) this.#state.set(key, pack);
   }
 }

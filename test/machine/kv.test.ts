@@ -191,6 +191,34 @@ test("a text of any length is given back as it was put, from a restored state to
   for (const [index, chunk] of chunks.entries()) sameBytes(again[index] as Uint8Array, chunk);
 });
 
+test("a restored state answers as the one that it was made of, while its entries are written and deleted one by one", () => {
+  const keys = Array.from({ length: 100 }, (_, index) => `key ${index}`);
+  const values = [
+    "",
+    "short",
+    "\ud800",
+    new Uint8Array(0),
+    Uint8Array.of(1, 2),
+    "long".repeat(300),
+    new Uint8Array(2000),
+  ];
+  const store = new Store();
+  // Long ones stand between the short ones at first, and then no more.
+  for (const [index, key] of keys.entries()) store.put(key, values[index % (index < 20 ? values.length : 5)]!);
+  const restored = new Store().restore(drain(store.machine.snapshot()));
+  restored.seqno = store.seqno;
+  for (const [index, key] of keys.entries()) {
+    const before = store.get(key)!;
+    assert.equal(restored.get(key), before);
+    for (const one of [store, restored]) {
+      assert.equal(one.swap(key, before.version + 1), { done: false, version: before.version });
+      if (index % 3 < 2) one.swap(key, before.version, index % 3 === 0 ? "anew" : undefined);
+    }
+    if (index % 10 === 0) assert.equal(restored.pages("", 40), store.pages("", 40));
+  }
+  sameBytes(Buffer.concat(drain(restored.machine.snapshot())), Buffer.concat(drain(store.machine.snapshot())));
+});
+
 test("a snapshot is taken in small slices, however many entries there are and however large", () => {
   const { restore, snapshot } = kv as unknown as Required<Parts>;
   for (const [count, length] of [

@@ -135,8 +135,8 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/machine/kv.ts",
-        find: "this.#state.set(key, kept(value, version));",
-        replace: "this.#state.set(key, kept(value, version > 0 ? 1 : 0));",
+        find: "this.#add(key, value, version);",
+        replace: "this.#add(key, value, version > 0 ? 1 : 0);",
       },
     ],
   },
