@@ -66,6 +66,8 @@ export type PlanWishes = Partial<Pick<Plan, "nodes" | "clients" | "faults" | "fa
   /** `newestProgram`. */
   readonly versions?: number;
   readonly calls?: number;
+  /** The one fault that lasts into the healing, in a cluster that can miss a node. */
+  readonly lasting?: string;
   /** Only calls, and what goes wrong, or locks above all: see `callsAlone` and `locksMostly`. */
   readonly work?: Work;
 };
@@ -228,7 +230,7 @@ function drawWhole(random: Random, wishes: PlanWishes): Plan {
     changes: nodes < 3 || wishes.faults !== undefined ? 0 : random.fork("changes").pick([0, 0, 0, 0, 0, 0, 1, 2, 4]),
     isLastAdded: nodes > 3 && wishes.faults === undefined && random.fork("added later").chance(ADDED),
     restarts: wishes.faults === undefined,
-    lasting: nodes < 3 || wishes.faults?.length === 0 ? [] : drawLasting(random),
+    lasting: nodes < 3 ? [] : lastingOf(random, wishes),
   };
 }
 
@@ -284,6 +286,11 @@ function drawLeading(random: Random, calls: number): LeadingOptions {
 const UNDIALED = "stays undialed";
 const APART = "stays cut off from one";
 const APART_SHARE = 0.08;
+
+function lastingOf(random: Random, { lasting, faults }: PlanWishes): string[] {
+  if (lasting !== undefined) return [lasting];
+  return faults?.length === 0 ? [] : drawLasting(random);
+}
 
 function drawLasting(random: Random): string[] {
   const kinds = Object.keys(LASTING_FAULTS).filter((kind) => kind !== UNDIALED && kind !== APART);

@@ -3,6 +3,7 @@
  */
 import { parseArgs } from "node:util";
 import { DEMANDED_FAULTS, FAULTS, FAULTS_OF_THREE, PROGRAM_FAULTS } from "../../src/simulator/faults.ts";
+import { LASTING_FAULTS } from "../../src/simulator/lasting.ts";
 import { type PlanWishes, WORKS, type Work } from "../../src/simulator/plan.ts";
 import { type RuntimeName, runtimeNames } from "../runtimes.ts";
 
@@ -14,6 +15,7 @@ export const USAGE = `npm run sim -- [options]
                  nor faults that last; locks: these above all
   --versions N   machine versions that nodes are upgraded to, instead of a drawn number
   --faults A,B   only these kinds, beside those that last; "none" for none at all, "list" to see them
+  --lasting KIND this one lasts into the healing, where a node can be missed: "stays down", "stays deaf" …
   --workers N    so many processes (default 2; 1 with --trace)
   --runtime R    what they run on: node, bun, deno, or current for the newest Node (default: the fastest that is here);
                  with --trace and --hash it is the one that this program runs on
@@ -59,6 +61,7 @@ export function parseOptions(args: readonly string[]): SimOptions {
       versions: { type: "string" },
       work: { type: "string" },
       faults: { type: "string" },
+      lasting: { type: "string" },
       workers: { type: "string" },
       runtime: { type: "string" },
       mutants: { type: "string" },
@@ -81,6 +84,8 @@ export function parseOptions(args: readonly string[]): SimOptions {
     throw new TypeError(`--mutants takes no --${unheeded[0]}: each mutant says what it needs`);
   if (values.work === "calls" && values.versions !== undefined)
     throw new TypeError("--work calls takes no --versions: nothing is upgraded");
+  if (values.work === "calls" && values.lasting !== undefined)
+    throw new TypeError("--work calls takes no --lasting: no fault lasts");
   const nodes = count("nodes", values.nodes, 1, 7);
   const kinds = listFaults ? undefined : faults(values.faults);
   const tooMuch = kinds?.find((kind) => FAULTS_OF_THREE.includes(kind));
@@ -104,6 +109,7 @@ export function parseOptions(args: readonly string[]): SimOptions {
       ...wish("versions", count("versions", values.versions, 1, 9)),
       ...wish("work", work(values.work)),
       ...wish("faults", kinds),
+      ...wish("lasting", lasting(values.lasting)),
     },
     trace: values.trace,
     hash: values.hash,
@@ -142,6 +148,13 @@ function work(text: string | undefined): Work | undefined {
   const found = WORKS.find((one) => one === text);
   if (text === undefined || found !== undefined) return found;
   throw new TypeError(`--work must be one of ${WORKS.join(" and ")}, not ${JSON.stringify(text)}`);
+}
+
+function lasting(text: string | undefined): string | undefined {
+  if (text === undefined || Object.hasOwn(LASTING_FAULTS, text)) return text;
+  throw new TypeError(
+    `--lasting must be one of ${Object.keys(LASTING_FAULTS).join(", ")}, not ${JSON.stringify(text)}`,
+  );
 }
 
 function faults(text: string | undefined): readonly string[] | undefined {

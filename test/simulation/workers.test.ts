@@ -7,6 +7,8 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { drawPlan } from "../../src/simulator/plan.ts";
+import { Random } from "../../src/simulator/random.ts";
 import { within } from "../harness/within.ts";
 import { findRuntime, type RuntimeName } from "../runtimes.ts";
 import { runMutants } from "./mutants/run.ts";
@@ -89,6 +91,14 @@ test("a fault is one that there is, and a trace is of the process that tells it"
   assert.equal(parseOptions(["--faults=kill,lost fsync"]).wishes.faults, ["kill", "lost fsync"]);
   assert.throws(() => parseOptions(["--faults=constructor"]), /there is no fault "constructor"/);
   assert.throws(() => parseOptions(["--hash", "--runtime=bun"]), /are of this very process/);
+});
+
+test("a fault that lasts can be asked for", () => {
+  const { wishes } = parseOptions(["--nodes=3", "--lasting=stays deaf"]);
+  assert.equal(wishArguments(wishes), ["--nodes=3", "--lasting=stays deaf"]);
+  assert.equal(drawPlan(new Random(1), wishes).lasting, ["stays deaf"]);
+  assert.throws(() => parseOptions(["--lasting=kill"]), /--lasting must be one of stays down, /);
+  assert.throws(() => parseOptions(["--work=calls", "--lasting=stays down"]), /no fault lasts/);
 });
 
 test("what would not be heeded is refused", () => {

@@ -191,6 +191,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "an acceptor that is behind, and still hears the deposed primary, helps nobody",
+    wishes: { nodes: 3, lasting: "stays undialed" },
   },
   {
     name: "stickiness to a primary that cannot do its work",
