@@ -48,7 +48,7 @@ export class Session {
   #nextKeepAliveAt = 0;
 
   constructor(environment: Environment, ttlMs: number) {
-    this.#clock = new WakefulClock(environment);
+    this.#clock = WakefulClock.of(environment);
     this.#ttlMs = ttlMs;
   }
 

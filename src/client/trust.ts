@@ -13,12 +13,21 @@ const LEAST_MS = 2;
  * it. A wall clock that is set back hides no sleep of before or after, as long as the clock is looked at in between.
  */
 export class WakefulClock {
+  static readonly #ofEnvironment: WeakMap<Environment, WakefulClock> = new WeakMap();
+
   readonly #environment: Environment;
   /** By so much the wall clock was ahead when it was last found to have moved by itself. */
   #ahead: number;
   #asleep = 0;
 
-  constructor(environment: Environment) {
+  /** There is one for each: who only waits does not look at it in between, but each keep-alive does. */
+  static of(environment: Environment): WakefulClock {
+    let clock = WakefulClock.#ofEnvironment.get(environment);
+    if (clock === undefined) WakefulClock.#ofEnvironment.set(environment, (clock = new WakefulClock(environment)));
+    return clock;
+  }
+
+  private constructor(environment: Environment) {
     this.#environment = environment;
     this.#ahead = environment.wallNow() - environment.now();
   }

@@ -59,7 +59,7 @@ async function claimed(
   signal: AbortSignal | undefined,
 ): Promise<Trust | undefined> {
   const options = signal === undefined ? {} : { signal };
-  const clock = new WakefulClock(core.environment);
+  const clock = WakefulClock.of(core.environment);
   for (let trust: Trust | undefined; ; ) {
     const { driftPercent } = await core.openSession(options);
     trust ??= new Trust(clock, claim.ttlMs, clock.earliest(), driftPercent);

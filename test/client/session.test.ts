@@ -4,7 +4,8 @@ import * as assert from "uvu/assert";
 import type { SessionChange } from "../../src/client/contract.ts";
 import type { AdminCore } from "../../src/client/core.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
-import { encodeNotice } from "../../src/protocol/calls.ts";
+import { runOnceWith } from "../../src/locks/once.ts";
+import { encodeNotice, encodeReply } from "../../src/protocol/calls.ts";
 import { type Node, numbers, obey, onlySessions, refuse, replyTo, SESSION, World, watch } from "./world.ts";
 
 interface Scene {
@@ -185,6 +186,25 @@ test("a wall clock that was set back does not make the session live longer", asy
   world.wallAhead = -1_000_000;
   await world.pass(2970);
   assert.is(changes.at(-1)?.type, "lost");
+});
+
+test("a wall clock that was set back hides no later sleep from who waits for a claim to run something once", async () => {
+  const { world, a, client } = await opened({ sessionTtlMs: 3000, machines: [{ name: "locks", version: 1 }] });
+  a.answer = onlySessions;
+  const once = watch(runOnceWith(client, "job", { ttlMs: 2000 }, () => "ran"));
+  await world.settle();
+  const [claim] = a.requests();
+  world.wallAhead = -100_000;
+  await world.pass(1100);
+  world.wallAhead += 1000;
+  a.end.send({
+    type: "reply",
+    session: SESSION,
+    number: claim!.number,
+    body: encodeReply({ type: "ok", value: true }),
+  });
+  await world.settle();
+  assert.equal([once.state, numbers(a.requests())], ["waiting", "1 2"], "it claims anew");
 });
 
 test("a wall clock that jumps while the session is kept alive counts from the next confirmation", async () => {

@@ -199,6 +199,11 @@ const REGRESSIONS: readonly { readonly seed: number; readonly wishes: PlanWishes
     wishes: {},
     cause: "false alarm: connections of a dead process counted for the mesh, so that the last real ones were growth",
   },
+  {
+    seed: 1798234866579907,
+    wishes: {},
+    cause: "runOnce had a clock of its own, at which nobody looked while it waited: one that was set back hid a sleep",
+  },
 ];
 
 /** Known bugs, each caught within a few seeds by a rule of its own: so that none of them goes blind in silence. */
