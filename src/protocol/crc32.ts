@@ -1,14 +1,17 @@
 /**
- * CRC-32 (IEEE 802.3, as in zlib), four bytes at a time: not every runtime has it built in.
+ * CRC-32 (IEEE 802.3, as in zlib), several bytes at a time ("slicing": Kounavis and Berry, 2005): not every runtime has it built in.
  * @module
  */
 
 const POLYNOMIAL = 0xedb88320;
 const tables = makeTables();
 
+/** From so many bytes on it pays to make a DataView: it reads them in half the time. */
+const MANY_BYTES = 512;
+
 /** Table 0 is the classic one; table n advances a byte by n further places. */
 function makeTables(): Int32Array {
-  const made = new Int32Array(4 * 256);
+  const made = new Int32Array(8 * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
     for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ POLYNOMIAL : crc >>> 1;
@@ -23,17 +26,33 @@ function makeTables(): Int32Array {
 
 /** The checksum of `bytes` from `start` to `end`; of what stands before them as well, if `before` is that one's. */
 export function crc32(bytes: Uint8Array, start = 0, end: number = bytes.length, before = 0): number {
-  const whole = end - ((end - start) % 4);
   let crc = ~before;
   let at = start;
-  for (; at < whole; at += 4) {
-    crc ^= bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
-    crc =
-      tables[768 + (crc & 0xff)]! ^
-      tables[512 + ((crc >>> 8) & 0xff)]! ^
-      tables[256 + ((crc >>> 16) & 0xff)]! ^
-      tables[crc >>> 24]!;
+  if (end - start >= MANY_BYTES) {
+    at = end - ((end - start) % 8);
+    crc = byEights(new DataView(bytes.buffer, bytes.byteOffset + start, at - start), crc);
   }
+  for (; at + 4 <= end; at += 4)
+    crc = advanced(crc ^ (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)), 0);
   for (; at < end; at++) crc = (crc >>> 8) ^ tables[(crc ^ bytes[at]!) & 0xff]!;
   return ~crc >>> 0;
+}
+
+function byEights(view: DataView, before: number): number {
+  const { byteLength } = view;
+  let crc = before;
+  for (let at = 0; at < byteLength; at += 8)
+    crc = advanced(crc ^ view.getInt32(at, true), 4) ^ advanced(view.getInt32(at + 4, true), 0);
+  return crc;
+}
+
+/** What four bytes, the first the lowest, come to when so many others have followed them. */
+function advanced(word: number, following: number): number {
+  const from = 256 * following;
+  return (
+    tables[from + 768 + (word & 0xff)]! ^
+    tables[from + 512 + ((word >>> 8) & 0xff)]! ^
+    tables[from + 256 + ((word >>> 16) & 0xff)]! ^
+    tables[from + (word >>> 24)]!
+  );
 }
