@@ -3,7 +3,7 @@
 //   --only=types,package,consumer,unit,scenarios,sim   these stages
 //   --runtime=node,current,bun,deno                    these runtimes, for unit and consumer
 //   --match=text                                       suites whose path contains the text
-//   --jobs=2                                           processes at once; twice as many of the CLI's suites
+//   --jobs=2                                           processes at once; twice as many of suites that wait much
 //   --patience=1                                       multiplies every time limit; or VIEWSTAMP_PATIENCE
 //   --cache=both                                       all scenarios with locks, cache on and off; or on, or off
 import { mkdtempSync, rmSync } from "node:fs";

@@ -18,18 +18,26 @@ export async function checkTypes(plan: Plan): Promise<void> {
 
 /** Builds and packs, then lets the package tools judge the tarball and the sources that go to JSR. */
 export async function checkPackage(plan: Plan, folder: string): Promise<void> {
-  const tarball = await buildTarball(plan, folder);
+  await Promise.all([checkTarball(plan, folder), checkJsr(plan)]);
+}
+
+/** One at a time, beside the build. */
+async function checkJsr(plan: Plan): Promise<void> {
   const entries = Object.values(jsrExports());
   const jobs: Job[] = [
     { name: "deno publish --dry-run", command: deno("publish", "--dry-run", "--allow-dirty"), limitMs },
     { name: "deno doc --lint", command: deno("doc", "--lint", ...entries), limitMs },
   ];
-  if (tarball !== undefined) {
-    jobs.push({ name: "publint", command: tool("publint/src/cli.js", tarball, "--strict"), limitMs });
-    const attw = tool("@arethetypeswrong/cli/dist/index.js", tarball, "--profile", "esm-only");
-    jobs.push({ name: "attw", command: attw, limitMs });
-  }
-  await runJobs(plan, jobs);
+  await runJobs(plan, jobs, 1);
+}
+
+async function checkTarball(plan: Plan, folder: string): Promise<void> {
+  const tarball = await buildTarball(plan, folder);
+  if (tarball === undefined) return;
+  await runJobs(plan, [
+    { name: "publint", command: tool("publint/src/cli.js", tarball, "--strict"), limitMs },
+    { name: "attw", command: tool("@arethetypeswrong/cli/dist/index.js", tarball, "--profile", "esm-only"), limitMs },
+  ]);
 }
 
 let packed: string | undefined;

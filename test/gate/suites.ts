@@ -31,9 +31,11 @@ export async function runUnitSuites(plan: Plan): Promise<void> {
   await runJobs(plan, jobsOf(files.filter((file) => !waitsMuch(file))));
 }
 
-/** These use a processor for half of their time: they wait for processes, and for what those do in real time. */
+/** These use a processor for half of their time: they wait for processes, disks and sockets, in real time. */
+const waiting = ["cli/", "storage/file.", "storage/unreadable.", "transports/websocket."];
+
 function waitsMuch(file: string): boolean {
-  return file.startsWith("test/cli/");
+  return waiting.some((beginning) => file.startsWith(`test/${beginning}`));
 }
 
 /** What a suite of these folders comes to depends on files, sockets or processes, which change from Node to Node. */

@@ -254,7 +254,21 @@ test.before(async () => {
 
 test.after(() => program.remove());
 
-for (const { seed, wishes, cause } of REGRESSIONS) test(`seed ${seed}: ${cause}`, () => run(seed, 1, wishes));
+/** Each is a process, which is slow until it is warm: the next ones run beside the one that is waited for. */
+const regressions = new Map<number, Promise<void>>();
+
+for (const [index, { seed, cause }] of REGRESSIONS.entries()) {
+  test(`seed ${seed}: ${cause}`, async () => {
+    for (const next of REGRESSIONS.slice(index, index + WORKERS)) {
+      if (regressions.has(next.seed)) continue;
+      const running = run(next.seed, 1, next.wishes);
+      // It is its own test that fails.
+      running.catch(() => {});
+      regressions.set(next.seed, running);
+    }
+    await regressions.get(seed);
+  });
+}
 
 test("the rules catch the bugs that they are there for", async () => {
   const { trials, survivors, byAnother, broken } = await runMutants({ only: WITNESSES, seeds: 100, workers: WORKERS });

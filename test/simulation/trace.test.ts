@@ -2,15 +2,17 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { runCommand } from "../gate/process.ts";
+import { commandFor } from "../harness/program.ts";
 import { findRuntime, type Runtime, type RuntimeName } from "../runtimes.ts";
 
 const PROGRAM = "test/simulation/trace-hash.ts";
 const SEEDS = 10;
 const LIMIT_MS = 60_000;
 
-async function hashesOn({ name, command }: Runtime, ...args: string[]): Promise<string[]> {
-  const { code, output, timedOut } = await runCommand([...command, PROGRAM, ...args], { limitMs: LIMIT_MS });
-  if (code !== 0) throw new Error(`${name} ${timedOut ? "takes too long" : `ends with ${code}`}: ${output}`);
+async function hashesOn(runtime: Runtime, ...args: string[]): Promise<string[]> {
+  const command = [...commandFor(runtime, PROGRAM), ...args];
+  const { code, output, timedOut } = await runCommand(command, { limitMs: LIMIT_MS });
+  if (code !== 0) throw new Error(`${runtime.name} ${timedOut ? "takes too long" : `ends with ${code}`}: ${output}`);
   return output.trim().split("\n");
 }
 

@@ -11,10 +11,8 @@ Error.stackTraceLimit = 3;
 const { env } = process;
 const chosen = env["VIEWSTAMP_SCENARIO"] ?? "";
 const firstSeed = Number(env["VIEWSTAMP_SCENARIO_SEED"] ?? 1);
-/** A seed's story is the same on every runtime (trace.test.ts): all of them on one, and the first on the others. */
-const seeds = Number(
-  env["VIEWSTAMP_SCENARIO_SEEDS"] ?? ("bun" in process.versions || "deno" in process.versions ? 1 : 5),
-);
+/** A seed's story is the same on every runtime (trace.test.ts): all of them on the fastest, and the first on the others. */
+const seeds = Number(env["VIEWSTAMP_SCENARIO_SEEDS"] ?? ("deno" in process.versions ? 5 : 1));
 const isVerbose = env["VIEWSTAMP_VERBOSE"] !== undefined;
 
 /** `number` is that of scenarios.md. The cluster is up and in its first view when the script begins. */
