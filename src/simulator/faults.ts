@@ -8,7 +8,7 @@ import { type DiskOperation, QUICK_DISK, SLOW_DISK } from "./disk.ts";
 import { allHosts, cutFor, type Fault, isolate, later, onMessage, onNode, type Stage, startLater } from "./fault.ts";
 import { INSTANTS } from "./instants.ts";
 import type { SimNode } from "./node.ts";
-import { PLOTS } from "./plots.ts";
+import { LONG_PLOTS, PLOTS } from "./plots.ts";
 import type { Random } from "./random.ts";
 
 /** Any two clocks run apart by less than the one percent that is allowed. */
@@ -366,7 +366,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
 /** They do nothing to a smaller cluster. */
 export const FAULTS_OF_THREE: readonly string[] = [
   ...["lost disk", "interrupted transfer", "disk found again", "bit rot", "lost end of a log", "rot in a transfer"],
-  ...["two accepted values", "comes back with another log"],
+  ...["two accepted values", "comes back with another log", ...Object.keys(LONG_PLOTS)],
 ];
 
 /**

@@ -6,6 +6,7 @@ import { CORE_DEFAULTS, type CoreOptions } from "../protocol/options.ts";
 import { FAULTS, MOST_DRIFT, PROGRAM_FAULTS } from "./faults.ts";
 import { FOUNDING_FAULTS, INSTANTS } from "./instants.ts";
 import { LASTING_FAULTS } from "./lasting.ts";
+import { LONG_PLOTS } from "./plots.ts";
 import type { Random } from "./random.ts";
 import { LEAST_KV_KEYS } from "./workload/kv-calls.ts";
 import type { LeadingOptions } from "./workload/leading.ts";
@@ -162,7 +163,7 @@ function callsAlone(plan: Plan, calls: number): Plan {
 
 function drawWhole(random: Random, wishes: PlanWishes): Plan {
   const nodes = wishes.nodes ?? random.weighted(SIZES);
-  const kinds = Object.keys(FAULTS).filter((kind) => kind !== RESTARTED_IN_UPGRADE);
+  const kinds = Object.keys(FAULTS).filter((kind) => kind !== RESTARTED_IN_UPGRADE && !(kind in LONG_PLOTS));
   const density = random.pick([0.1, 0.25, 0.5, 0.8]);
   const calls = wishes.calls ?? CALLS;
   const clients = wishes.clients ?? random.integer(1, 5);
@@ -171,6 +172,7 @@ function drawWhole(random: Random, wishes: PlanWishes): Plan {
   const rounds = Math.round(calls * random.pick([0, 0.1, 0.25]));
   const instants = random.fork("instants");
   const drawn = kinds.filter((kind) => (kind in INSTANTS ? instants : random).chance(density));
+  drawn.push(...Object.keys(LONG_PLOTS).filter((kind) => random.fork(kind).chance(WITH_LONG_PLOT)));
   const founding = wishes.faults === undefined ? drawFounding(random.fork("founding")) : undefined;
   const upgrade = random.fork("upgrade");
   const newestProgram = wishes.versions ?? upgrade.pick([1, 1, 1, 2, 2, 3]);
@@ -238,6 +240,9 @@ function drawWhole(random: Random, wishes: PlanWishes): Plan {
 const LARGE_VALUES = 0.02;
 const LARGE_VALUE_BYTES = 20_000;
 const LARGE_VALUE_KEYS = 8;
+
+/** So many runs have each of the plots that take long. */
+const WITH_LONG_PLOT = 0.05;
 
 /** In so many runs some reads are answered by any node. */
 const LOCAL_READS = 0.05;

@@ -170,6 +170,67 @@ function sleepsAfterSetClock(stage: Stage, random: Random): boolean {
   return true;
 }
 
+/** All that a node and the others say to each other is lost while their connections stand, until what it gives is called. */
+function leaveOut(node: SimNode, stage: Stage): () => void {
+  return stage.aims.lose(({ from, to }) => from === node || to === node);
+}
+
+function restartAtOnce(nodes: readonly SimNode[]): void {
+  for (const node of nodes) node.die("kill");
+  for (const node of nodes) node.start();
+}
+
+/** The primary is replaced, and comes back; one who was about to be told of that hears nothing more until all heals. */
+function missesNewPrimary(stage: Stage, random: Random, struck: () => void): void {
+  const old = primaryAfter(stage, 0);
+  if (old === undefined) return;
+  old.die("kill");
+  later(stage, random, MOST_MS, MOST_MS, () => old.start());
+  stage.aims.arm({
+    isIt: ({ to, message }) => message.type === "decided" && message.view.primary !== old.id && to !== old,
+    spared: 0,
+    strike: ({ to }) => {
+      struck();
+      leaveOut(to, stage);
+      later(stage, random, 0, 100, () => old.start());
+      return false;
+    },
+  });
+}
+
+/** For so long no client asks for anything: only heartbeats tell what time it is. */
+const IDLE_MS = 900;
+
+/** One backup alone remembers how late it was: the others are restarted without it and go on from less, and again when it is back. */
+function timeForgotten(stage: Stage, random: Random, struck: () => void): void {
+  const hosts = stage.clients.map(({ host }) => host).filter((host) => host.pause());
+  later(stage, random, IDLE_MS, IDLE_MS, () => {
+    for (const host of hosts) host.resume();
+    const witness = stage.nodes.find(({ core }) => core?.role === "backup");
+    if (witness === undefined) return;
+    const vid = witness.core?.view?.vid ?? 0;
+    const others = stage.nodes.filter((node) => node !== witness);
+    const back = leaveOut(witness, stage);
+    later(stage, random, MOST_MS, MOST_MS, back);
+    restartAtOnce(others);
+    when(stage, () => primaryAfter(stage, vid) !== undefined, back);
+    when(
+      stage,
+      () => witness.core?.role === "backup" && (witness.core.view?.vid ?? 0) > vid,
+      () => {
+        struck();
+        restartAtOnce(others);
+      },
+    );
+  });
+}
+
+/** Each takes most of the time that the trouble has, and leaves little to other faults: few runs have them. */
+export const LONG_PLOTS: Readonly<Record<string, Fault>> = {
+  "misses a new primary": oneAtATime(missesNewPrimary),
+  "time forgotten": oneAtATime(timeForgotten),
+};
+
 export const PLOTS: Readonly<Record<string, Fault>> = {
   "messages lost": onNode((node, stage, random) => {
     const type = random.chance(0.4) ? "accept" : random.pick(TELLING);
@@ -183,4 +244,5 @@ export const PLOTS: Readonly<Record<string, Fault>> = {
   "two accepted values": oneAtATime(twoAccepted),
   "comes back with another log": anotherLog,
   "client sleeps after a set clock": sleepsAfterSetClock,
+  ...LONG_PLOTS,
 };

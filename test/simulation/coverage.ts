@@ -58,8 +58,13 @@ const TROUBLES: readonly string[] = [
 
 /** Wait for what does not come in every seed. */
 const PATIENT_FAULTS: readonly string[] = ["comes back with another log", "two accepted values"];
-const RARER_FAULTS: readonly string[] = ["interrupted transfer"];
-const RAREST_FAULTS: readonly string[] = ["rot in a transfer", "truncation lost", "restarted in an upgrade"];
+const RARER_FAULTS: readonly string[] = ["interrupted transfer", "misses a new primary"];
+const RAREST_FAULTS: readonly string[] = [
+  "rot in a transfer",
+  "truncation lost",
+  "restarted in an upgrade",
+  "time forgotten",
+];
 const LATE_FAULTS: ReadonlySet<string> = new Set([...PATIENT_FAULTS, ...RARER_FAULTS, ...RAREST_FAULTS]);
 
 /** Happen in a few hundred seeds already. */

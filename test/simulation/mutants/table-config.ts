@@ -191,7 +191,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "an acceptor that is behind, and still hears the deposed primary, helps nobody",
-    wishes: { nodes: 3, lasting: "stays undialed" },
+    wishes: { nodes: 3, versions: 1, faults: ["misses a new primary"], lasting: "stays down" },
   },
   {
     name: "stickiness to a primary that cannot do its work",

@@ -62,6 +62,7 @@ export const FOUND_MUTANTS: readonly Mutant[] = [
         replace: "if (moved < LEAST_MS) return moved;",
       },
     ],
+    wishes: { nodes: 1, faults: ["client sleeps after a set clock"] },
   },
   {
     name: "found: grants before and after a probe's end share a token",

@@ -187,7 +187,6 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
   {
     name: "what time it was in an earlier view counts",
     rules: [13],
-    wishes: { nodes: 3, versions: 3 },
     why: "a primary has to lead again, after a restart that made it forget the time, and then another one",
     patches: [
       {
@@ -201,6 +200,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
         replace: "this.#told.time",
       },
     ],
+    wishes: { nodes: 3, faults: ["time forgotten"] },
   },
   {
     name: "a query is told no time",
@@ -213,6 +213,6 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "few ask for what depends on the time",
-    wishes: { work: "locks" },
+    wishes: { nodes: 1, work: "locks", faults: ["client dies"] },
   },
 ];

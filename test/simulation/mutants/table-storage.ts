@@ -145,5 +145,7 @@ one among forty, once in some thousand seeds`,
         replace: "this.#learn({ level: undefined });",
       },
     ],
+    why: "a learner has to be restarted between its promise and the view that admits it",
+    wishes: { nodes: 3, faults: ["kill", "crash at a message", "lost disk"] },
   },
 ];

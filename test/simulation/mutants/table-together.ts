@@ -166,6 +166,8 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     name: "election: two leaders, as one does not look whether its term is over",
     rules: [12, 13],
     patches: [{ file: ELECTION, find: "this.#lock.assertHeld();", replace: "" }],
+    why: "a leader has to outlive its session",
+    wishes: { nodes: 1, clients: 3, faults: ["client cut off", "client unheard"] },
   },
   {
     name: "election: two leaders, as one is not told that its term is over",
@@ -179,5 +181,6 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
       { file: ELECTION, find: "this.#lock.assertHeld();", replace: "this.signal.throwIfAborted();" },
     ],
     why: "whoever trusts its signal alone must be told",
+    wishes: { nodes: 1, clients: 3, faults: ["client cut off", "client unheard"] },
   },
 ];
