@@ -7,6 +7,7 @@
 import * as v from "valibot";
 import type { SessionId } from "../protocol/session.ts";
 import { VersionedMap } from "../protocol/versioned-map.ts";
+import { inSlices } from "./machine-slices.ts";
 
 type Key = readonly [session: SessionId, first: number];
 
@@ -15,9 +16,6 @@ export type GroupRow = [session: string, first: number, names: string[]];
 export const groupSliceSchema: v.GenericSchema<{ readonly groups: GroupRow[] }> = v.strictObject({
   groups: v.array(v.strictTuple([v.string(), v.number(), v.array(v.string())])),
 });
-
-/** A slice ends at about this many bytes. */
-const SLICE_BYTES = 32 * 1024;
 
 /** The locks that each group of waiting requests is for. */
 export class GroupTable {
@@ -55,17 +53,8 @@ export class GroupTable {
 }
 
 function* slicesOf(all: Iterable<readonly [Key, readonly string[]]>): Generator<{ groups: GroupRow[] }, void> {
-  let groups: GroupRow[] = [];
-  let room = SLICE_BYTES;
-  for (const [[session, first], names] of all) {
-    groups.push([session, first, [...names]]);
-    for (const name of names) room -= 3 * name.length + 8;
-    if (room > 0) continue;
-    yield { groups };
-    groups = [];
-    room = SLICE_BYTES;
-  }
-  if (groups.length > 0) yield { groups };
+  for (const slice of inSlices(all, ([, names]) => names.reduce((bytes, name) => bytes + 3 * name.length + 8, 0)))
+    yield { groups: slice.map(([[session, first], names]): GroupRow => [session, first, [...names]]) };
 }
 
 function bySession([one, a]: Key, [other, b]: Key): number {

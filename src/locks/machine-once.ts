@@ -6,6 +6,7 @@
 import * as v from "valibot";
 import { MachineError } from "../protocol/errors.ts";
 import { VersionedMap } from "../protocol/versioned-map.ts";
+import { inSlices } from "./machine-slices.ts";
 import { MAX_NAME_LENGTH } from "./machine-words.ts";
 
 /** What `once` takes. */
@@ -32,7 +33,8 @@ export const MAX_CLAIMS = 100_000;
 const MAX_ID_LENGTH = 64;
 /** More are forgotten by the next tick. */
 const FORGOTTEN_AT_ONCE = 256;
-const CLAIMS_PER_SLICE = 256;
+/** In a snapshot, beside its key. */
+const BYTES_PER_CLAIM = 128;
 
 const idSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(MAX_ID_LENGTH));
 
@@ -105,14 +107,8 @@ export class OnceTable {
 }
 
 function* slicesOf(claims: Iterable<readonly [string, Claimed]>): Generator<{ once: OnceRow[] }, void> {
-  let once: OnceRow[] = [];
-  for (const [key, { id, until }] of claims) {
-    once.push([key, id, until]);
-    if (once.length < CLAIMS_PER_SLICE) continue;
-    yield { once };
-    once = [];
-  }
-  if (once.length > 0) yield { once };
+  for (const slice of inSlices(claims, ([key]) => 3 * key.length + BYTES_PER_CLAIM))
+    yield { once: slice.map(([key, { id, until }]): OnceRow => [key, id, until]) };
 }
 
 function byTime([a, one]: Due, [b, other]: Due): number {

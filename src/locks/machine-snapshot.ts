@@ -5,8 +5,10 @@
 import * as v from "valibot";
 import type { StateRestoration } from "../machine/definition.ts";
 import { badMessage } from "../protocol/bytes.ts";
+import { VersionedMap } from "../protocol/versioned-map.ts";
 import { groupSliceSchema } from "./machine-groups.ts";
 import { onceSliceSchema } from "./machine-once.ts";
+import { inSlices } from "./machine-slices.ts";
 import { type Bar, type Lock, LockTable, type Tenure, type Waiter } from "./machine-state.ts";
 import { modeSchema } from "./machine-words.ts";
 
@@ -46,27 +48,13 @@ const partSchema: v.GenericSchema<Part> = v.strictTuple([
 ]);
 const sliceSchema = v.array(partSchema);
 
-/** A slice ends at about this many bytes. */
-const SLICE_BYTES = 32 * 1024;
 const BYTES_PER_REQUEST = 40;
 const REQUESTS_PER_PART = 512;
 
 export function* sliceTable(table: LockTable): Generator<unknown, void> {
   const once = table.once.slices();
   const groups = table.groups.slices();
-  let slice: Part[] = [];
-  let room = SLICE_BYTES;
-  for (const [name, lock] of table.snapshot()) {
-    for (const part of partsOf(name, lock)) {
-      slice.push(part);
-      room -= bytesOf(part);
-      if (room > 0) continue;
-      yield slice;
-      slice = [];
-      room = SLICE_BYTES;
-    }
-  }
-  if (slice.length > 0) yield slice;
+  yield* inSlices(allParts(table.snapshot()), bytesOf);
   yield* groups;
   yield* once;
 }
@@ -74,7 +62,7 @@ export function* sliceTable(table: LockTable): Generator<unknown, void> {
 export function restoreTable(): StateRestoration<LockTable> {
   const table = new LockTable();
   /** The groups that stand in line, by their names. */
-  const groups = new Map<string, Pick<Waiter, "session" | "group">>();
+  const groups = new VersionedMap<string, Pick<Waiter, "session" | "group">>();
   return {
     chunk: (slice) => {
       if (Array.isArray(slice)) {
@@ -90,11 +78,15 @@ export function restoreTable(): StateRestoration<LockTable> {
     },
     finish: () => {
       // Of all locks of no group it can be said that they are free: it would be let in for ever.
-      for (const { session, group } of groups.values())
+      for (const [, { session, group }] of groups)
         throw badMessage(`nothing says for which locks the group ${session}/${group} stands in line`);
       return table;
     },
   };
+}
+
+function* allParts(locks: Iterable<[string, Lock]>): Generator<Part> {
+  for (const [name, lock] of locks) yield* partsOf(name, lock);
 }
 
 function* partsOf(name: string, { holders, queue, stolen, declined, barred }: Lock): Generator<Part> {

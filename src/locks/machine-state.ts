@@ -122,9 +122,9 @@ export class LockTable {
   readonly #due: VersionedMap<Due, true> = new VersionedMap<Due, true>(byTime);
   /** Derived: where a group is first in line and somebody does not wait, or inquires: what becomes of him depends on other locks. */
   readonly #heldUp: Set<string> = new Set();
-  readonly #parts: Map<SessionId, Part> = new Map();
+  readonly #parts: VersionedMap<SessionId, Part> = new VersionedMap();
   /** Derived: by lock, how many clients have at least 2 parts in it, 3, and so on. */
-  readonly #crowds: Map<string, number[]> = new Map();
+  readonly #crowds: VersionedMap<string, number[]> = new VersionedMap();
 
   /** The lock of this name; one that nobody wants has nobody in it. */
   get(name: string): Lock {

@@ -5,6 +5,7 @@ import { acquire, acquireAll } from "../../src/locks/machine-grants.ts";
 import type { At } from "../../src/locks/machine-line.ts";
 import { restoreTable, sliceTable } from "../../src/locks/machine-snapshot.ts";
 import { LockTable } from "../../src/locks/machine-state.ts";
+import { MAX_NAME_LENGTH } from "../../src/locks/machine-words.ts";
 import { encodeValue } from "../../src/protocol/values.ts";
 import { throwsCode } from "./machine-support.ts";
 
@@ -47,6 +48,14 @@ test("a snapshot is taken in small slices, however many locks there are and howe
 test("a snapshot in which a group stands in line, and nothing says for which locks, is refused", () => {
   const lines = withGroup().filter((slice) => Array.isArray(slice));
   throwsCode("BadMessage", () => restored(lines));
+});
+
+test("claims with the longest keys come in short slices, too", () => {
+  const table = new LockTable();
+  for (let count = 0; count < 20; count++) table.once.put([`${count}`.padEnd(MAX_NAME_LENGTH, "鍵"), "id", 1000]);
+  const slices = [...sliceTable(table)];
+  assert.ok(Math.max(...slices.map((slice) => encodeValue(slice).length)) < 100_000);
+  assert.equal([...sliceTable(restored(slices))], slices);
 });
 
 test.run();

@@ -1,0 +1,21 @@
+/**
+ * What a table of the lock machine has, in slices of a snapshot: none so large that it is a pause to make or to restore it.
+ * @module
+ */
+
+/** A slice ends at about this many bytes. */
+const SLICE_BYTES = 32 * 1024;
+
+export function* inSlices<Row>(rows: Iterable<Row>, bytesOf: (row: Row) => number): Generator<Row[], void> {
+  let slice: Row[] = [];
+  let room = SLICE_BYTES;
+  for (const row of rows) {
+    slice.push(row);
+    room -= bytesOf(row);
+    if (room > 0) continue;
+    yield slice;
+    slice = [];
+    room = SLICE_BYTES;
+  }
+  if (slice.length > 0) yield slice;
+}
