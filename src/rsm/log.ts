@@ -6,6 +6,7 @@ import type { Entry } from "../protocol/entry.ts";
 import { assert } from "../protocol/errors.ts";
 import type { Run } from "../protocol/messages.ts";
 import { sameViewstamp, type Viewstamp } from "../protocol/view.ts";
+import { PagedList } from "./paged-list.ts";
 
 interface OpenRun {
   readonly vid: number;
@@ -14,14 +15,14 @@ interface OpenRun {
 
 export class Log {
   #base: Viewstamp;
-  #entries: Entry[];
+  readonly #entries: PagedList<Entry>;
   /** Ascending in both fields; covers the entries after `base`. */
   #runs: OpenRun[];
 
   /** There may be very many entries: they are not looked at one by one. */
   constructor(base: Viewstamp, entries: readonly Entry[]) {
     this.#base = base;
-    this.#entries = entries.slice();
+    this.#entries = new PagedList(entries);
     this.#runs = runsOf(base, entries);
     const [first, last] = [entries[0]?.seqno ?? this.end + 1, entries.at(-1)?.seqno ?? this.end];
     assert(first === base.seqno + 1 && last === this.end, "a log's entries follow its base");
@@ -38,7 +39,7 @@ export class Log {
   }
 
   get last(): Viewstamp {
-    const entry = this.#entries.at(-1);
+    const entry = this.#entries.get(this.#entries.length - 1);
     return entry === undefined ? this.#base : { vid: entry.vid, seqno: entry.seqno };
   }
 
@@ -49,7 +50,7 @@ export class Log {
   /** The view in which the entry at this place was stamped; `undefined` where the log holds nothing. */
   vidAt(seqno: number): number | undefined {
     if (seqno === this.#base.seqno) return this.#base.vid;
-    return this.#entries[seqno - this.#base.seqno - 1]?.vid;
+    return this.#entries.get(seqno - this.#base.seqno - 1)?.vid;
   }
 
   viewstampAt(seqno: number): Viewstamp {
@@ -63,7 +64,7 @@ export class Log {
   }
 
   entry(seqno: number): Entry {
-    const entry = this.#entries[seqno - this.#base.seqno - 1];
+    const entry = this.#entries.get(seqno - this.#base.seqno - 1);
     if (entry === undefined) assert(false, `the log holds entry ${seqno}`);
     return entry;
   }
@@ -73,7 +74,7 @@ export class Log {
     const taken: Entry[] = [];
     let bytes = 0;
     for (let index = seqno - this.#base.seqno - 1; index < this.#entries.length; index++) {
-      const entry = this.#entries[index] as Entry;
+      const entry = this.#entries.get(index) as Entry;
       if (taken.length > 0 && bytes + entry.bytes.length > maxBytes) break;
       taken.push(entry);
       bytes += entry.bytes.length;
@@ -101,7 +102,7 @@ export class Log {
   /** Drops the entries beyond `seqno`. */
   truncate(seqno: number): void {
     assert(seqno >= this.#base.seqno, "what a snapshot covers is never dropped");
-    while (this.end > seqno) this.#entries.pop();
+    this.#entries.keepFirst(seqno - this.#base.seqno);
     while ((this.#runs.at(-1)?.lastSeqno ?? 0) > seqno) {
       const run = this.#runs.pop() as Run;
       const before = this.#runs.at(-1)?.lastSeqno ?? this.#base.seqno;
@@ -113,7 +114,7 @@ export class Log {
   startAfter(at: Viewstamp): void {
     const dropped = this.contains(at) ? at.seqno - this.#base.seqno : this.#entries.length;
     const keeps = dropped < this.#entries.length;
-    this.#entries = this.#entries.slice(dropped);
+    this.#entries.dropFirst(dropped);
     this.#runs = keeps ? this.#runs.filter((run) => run.lastSeqno > at.seqno) : [];
     this.#base = at;
   }

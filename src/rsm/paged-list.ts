@@ -1,0 +1,54 @@
+/**
+ * A list that grows at its end and shrinks at both, in pages: an array of a million items is copied as a whole when it grows or
+ * loses its beginning, which stops the process for tens of milliseconds.
+ * @module
+ */
+
+const PAGE_ITEMS = 4096;
+
+export class PagedList<Item> {
+  /** All but the last are full, and that is not empty. */
+  readonly #pages: (Item | undefined)[][] = [];
+  /** So many places at the beginning of the first page are no part of the list any more. */
+  #dropped = 0;
+  #length: number;
+
+  constructor(items: readonly Item[]) {
+    for (let from = 0; from < items.length; from += PAGE_ITEMS) this.#pages.push(items.slice(from, from + PAGE_ITEMS));
+    this.#length = items.length;
+  }
+
+  get length(): number {
+    return this.#length;
+  }
+
+  /** `undefined` before the first and after the last. */
+  get(index: number): Item | undefined {
+    if (index < 0 || index >= this.#length) return undefined;
+    const place = this.#dropped + index;
+    return this.#pages[Math.floor(place / PAGE_ITEMS)]![place % PAGE_ITEMS];
+  }
+
+  push(item: Item): void {
+    if ((this.#dropped + this.#length++) % PAGE_ITEMS === 0) this.#pages.push([item]);
+    else this.#pages[this.#pages.length - 1]!.push(item);
+  }
+
+  /** Keeps the first so many, or all if there are fewer. */
+  keepFirst(count: number): void {
+    if (count >= this.#length) return;
+    this.#length = count;
+    const end = this.#dropped + count;
+    this.#pages.length = Math.ceil(end / PAGE_ITEMS);
+    if (end % PAGE_ITEMS > 0) this.#pages[this.#pages.length - 1]!.length = end % PAGE_ITEMS;
+  }
+
+  /** There must be so many. */
+  dropFirst(count: number): void {
+    const start = this.#dropped + count;
+    this.#length -= count;
+    this.#pages.splice(0, Math.floor(start / PAGE_ITEMS));
+    this.#dropped = start % PAGE_ITEMS;
+    this.#pages[0]?.fill(undefined, 0, this.#dropped);
+  }
+}
