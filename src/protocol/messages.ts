@@ -245,7 +245,7 @@ export interface SnapshotOffer {
   readonly chunks: number;
 }
 
-/** Learner -> primary of `vid`: send chunks of the snapshot at `at` from `next` on. */
+/** Learner -> primary of `vid`: it has stored the chunks of the snapshot at `at` before `next`; send the next few. */
 export interface SnapshotWant {
   readonly type: "snapshotWant";
   readonly vid: number;

@@ -31,7 +31,7 @@ const FORGOTTEN_AFTER = 20;
 /** In `snapshotEveryBytes`: so much of the log is kept for any learner that gets on. */
 const KEPT_SNAPSHOTS = 4;
 
-/** And so many times what it has been sent of its snapshot. */
+/** And so many times what it has been sent of its snapshot, and what was written while that was saved. */
 const KEPT_LOADS = 2;
 
 /** In `suspectMs`: a backup that logs answers within this, however far away it is. */
@@ -82,13 +82,14 @@ export class Leadership {
    * be level, and the log grow without end.
    */
   keepsLog(now: number): boolean {
-    const { log, options, grown } = this.#replica;
+    const { log, options, grown, grownWhileSaved } = this.#replica;
     const { suspectMs, snapshotEveryBytes } = options;
     for (const progress of this.#progress.values()) {
       if (!progress.isLearner || !progress.isBehind(log.end)) continue;
       const keptFor = this.#hasPart(progress) ? KEPT_FOR_BROKEN : KEPT_FOR;
       if (now - progress.gotOnAt > keptFor * suspectMs) continue;
-      if (grown > KEPT_SNAPSHOTS * snapshotEveryBytes + KEPT_LOADS * progress.loadedBytes) continue;
+      const load = progress.loadedBytes + grownWhileSaved;
+      if (grown - grownWhileSaved > KEPT_SNAPSHOTS * snapshotEveryBytes + KEPT_LOADS * load) continue;
       this.#replica.keptUntil = now + suspectMs;
       return true;
     }

@@ -61,7 +61,7 @@ export class Reception {
   /** Where to resume, for the primary. */
   get position(): { readonly at: Viewstamp; readonly next: number } | undefined {
     const receiving = this.#receiving;
-    return receiving === undefined ? undefined : { at: receiving.info.at, next: nextToCome(receiving) };
+    return receiving === undefined ? undefined : { at: receiving.info.at, next: receiving.stored };
   }
 
   bindTo(seqno: number): void {
@@ -190,10 +190,11 @@ export class Reception {
     this.#want(receiving);
   }
 
+  /** From what is stored, not from what has come: else a slow disk would leave the whole snapshot waiting in memory. */
   #want(receiving: Receiving): void {
     const { output, config } = this.#replica;
     const { at } = receiving.info;
-    const want = { type: "snapshotWant", vid: this.#vid, at, next: nextToCome(receiving) } as const;
+    const want = { type: "snapshotWant", vid: this.#vid, at, next: receiving.stored } as const;
     output.send(this.#primary, want, config.viewWrite);
   }
 }

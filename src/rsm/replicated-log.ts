@@ -81,6 +81,7 @@ export class ReplicatedLog {
   #besidesBefore = 0;
   /** What that was when the snapshot that is being taken was begun. */
   #sinceSaving = 0;
+  #grownWhileSaved = 0;
   #isSaving = false;
   #whyUnsaved = "";
   readonly admissionPace: AdmissionPace;
@@ -400,6 +401,7 @@ export class ReplicatedLog {
     this.switches.startAfter(at.seqno);
     this.switches.truncate(this.log.end);
     this.#sinceSnapshot = 0;
+    this.#grownWhileSaved = 0;
     this.#handedThrough = this.log.end;
     this.#hashes.note(at.seqno, this.state.hash);
     this.output.persist({ kind: "base", at });
@@ -415,6 +417,11 @@ export class ReplicatedLog {
   /** By so many bytes has the log grown since the newest snapshot, or since it was last compacted. */
   get grown(): number {
     return Math.max(this.#sinceSnapshot, (this.output.besides - this.#besidesBefore) * BESIDES_BYTES);
+  }
+
+  /** So much of that was there already when the newest snapshot could first be sent. */
+  get grownWhileSaved(): number {
+    return this.#grownWhileSaved;
   }
 
   maybeSaveSnapshot(): void {
@@ -454,6 +461,7 @@ export class ReplicatedLog {
     if (snapshot.at.seqno <= before.seqno) return;
     this.#snapshot = snapshot;
     this.#sinceSnapshot -= this.#sinceSaving;
+    this.#grownWhileSaved = this.#sinceSnapshot;
     this.#compact(before);
   }
 

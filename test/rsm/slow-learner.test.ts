@@ -92,6 +92,56 @@ test("the log does not grow without end for a learner that takes less than is wr
   assert.match(answer(world, "c", "status").status.trouble, /begun \d+ times to load the state/, "people are told why");
 });
 
+interface Paces {
+  /** From write to write. */
+  readonly writeMs: number;
+  /** To save a snapshot. */
+  readonly saveMs: number;
+  /** What c takes for each of the slow events, one after another. */
+  readonly slowMs: number;
+  readonly isSlow: (event: CoreEvent) => boolean;
+}
+
+/** c comes back to a state of hundreds of chunks: the members a minute later at the latest, and how many slow events waited at once. */
+function joining({ writeMs, saveMs, slowMs, isSlow }: Paces): { members: string; mostWaiting: number } {
+  const world = start(["a", "b", "c"], { snapshotEveryBytes: SNAPSHOT_EVERY });
+  const session = open(world, "a", 600_000);
+  loseNode(world, "c", "a", "ab");
+  const { core } = world.node("a");
+  const pass = (everyMs: number, ms: number): void => {
+    const next = (core.state.sessions.get(session)?.lastNumber ?? 0) + 1;
+    if (ms % everyMs === 0 && core.isTaking) request(world, "a", session, next, BODY);
+    world.run(10);
+  };
+  for (let ms = 0; ms < 6000; ms += 10) pass(10, ms);
+  world.saveMs = saveMs;
+  const waiting: CoreEvent[] = [];
+  let through: CoreEvent | undefined;
+  world.intercept = (id, event) => id === "c" && event !== through && isSlow(event) && waiting.push(event) > 0;
+  for (let ms = 0; ms <= 2 * saveMs; ms += 10) pass(writeMs, ms);
+  world.restart("c");
+  let mostWaiting = 0;
+  for (let ms = 0; ms < 60_000 && world.members("a") !== "abc"; ms += 10) {
+    mostWaiting = Math.max(mostWaiting, waiting.length);
+    through = ms % slowMs === 0 ? waiting.shift() : undefined;
+    if (through !== undefined) world.step("c", through);
+    pass(writeMs, ms);
+  }
+  return { members: world.members("a"), mostWaiting };
+}
+
+test("a learner whose disk is slower than its connection is sent no more than it stores, and is admitted", () => {
+  const isSlow = ({ type }: CoreEvent): boolean => type === "chunkStored";
+  const { members, mostWaiting } = joining({ writeMs: 200, saveMs: 2000, slowMs: 30, isSlow });
+  assert.ok(mostWaiting <= 8, `${mostWaiting} chunks wait for its disk`);
+  assert.is(members, "abc");
+});
+
+test("a learner is admitted however much is written while a snapshot is saved", () => {
+  const isSlow = (event: CoreEvent): boolean => event.type === "message" && event.message.type === "snapshotChunk";
+  assert.is(joining({ writeMs: 20, saveMs: 7000, slowMs: 10, isSlow }).members, "abc");
+});
+
 test("a learner is admitted however much is under way all the time", () => {
   for (const kilobytes of [30, 60]) {
     const world = start(["a", "b", "c"], { snapshotEveryBytes: 1e12 });
