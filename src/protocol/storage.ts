@@ -47,6 +47,8 @@ export interface DurableMachines {
   readonly origin: readonly MachineVersion[];
   /** That every program which starts on this data can run. */
   readonly promised: readonly MachineVersion[];
+  /** The places of upgrades that have failed at this node, if there are any: the log does not say so. */
+  readonly notMigrated?: readonly number[];
 }
 
 /** A durable snapshot: the applied state at `at`, as `chunks` chunks. */

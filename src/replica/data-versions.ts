@@ -4,8 +4,8 @@
  */
 import type { Entry } from "../protocol/entry.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
-import type { MachineAbility } from "../protocol/machine.ts";
-import { cannotRun, canRun } from "../protocol/machine-versions.ts";
+import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
+import { cannotRun, canRun, oldestOf } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { decodeUpgrade } from "../protocol/upgrade-body.ts";
 
@@ -21,7 +21,7 @@ export function refuseData(
   const { identity, machines, snapshot, view, entries } = durable;
   const restored = snapshot?.at.seqno ?? 0;
   const { origin = [], promised = [] } = machines ?? {};
-  if (promised.length > 0 && !canRun(able, promised)) {
+  if (promised.length > 0 && !canRun(able, stillBinding(promised, able))) {
     return cannotRun(able, promised, "this node has promised its cluster that it can run");
   }
   // A member counts as a copy of what is to come: it must be able to execute it, also while its log is empty.
@@ -34,4 +34,13 @@ export function refuseData(
     if (!canRun(able, to)) return cannotRun(able, to, "the log in the data goes on with");
   }
   return undefined;
+}
+
+/**
+ * A node that was away for an upgrade has promised less than it runs. A program that has only newer versions than those promised
+ * starts on no other data than such: the beginning of the log, or the snapshot, sees to that.
+ */
+function stillBinding(promised: readonly MachineVersion[], able: readonly MachineAbility[]): MachineVersion[] {
+  const oldest = oldestOf(able);
+  return promised.map(({ name, version }, at) => ({ name, version: Math.max(version, oldest[at]?.version ?? 0) }));
 }

@@ -102,7 +102,7 @@ export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { read
   const machines = machinesKnown(found) ?? (stored === undefined ? machinesGuessed(remains) : undefined);
   if (machines === undefined && stored === undefined && versionsCalled(entries).size > 0)
     return failed(unknownBeginning(entries, machine));
-  const given = { ...common, machines };
+  const given = { ...common, machines: forEntries(machines, entries, 0) };
   if (remains.skip === 0)
     return done(undefined, { ...given, snapshot: atPlace(base, stored), entries, isStampedAnew: false });
   const skip = highest - end.seqno + remains.skip;
@@ -122,7 +122,8 @@ export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { read
       });
     if (begun === undefined) return failed(lacking!);
     done(undefined, {
-      ...given,
+      ...common,
+      machines: forEntries(machines, entries, skip),
       snapshot: movedSnapshot(movedPlace(base, skip), begun),
       entries: movedEntries(entries, base, skip),
       isStampedAnew: entries.length > 0,
@@ -199,7 +200,7 @@ function executeAll(
   const execute = (): void => {
     let chunks: ChunkList | undefined;
     const refusal = errorOf(() => {
-      for (const entry of entries) state.apply(entry);
+      for (const entry of entries) state.apply(entry, found.facts.machines?.notMigrated);
       chunks = chunksOf(state);
     });
     done(undefined, refusal === undefined ? chunks : undefined);
@@ -249,6 +250,18 @@ function writeSnapshot(storage: Storage, { at, count, chunk }: NewSnapshot, done
     );
   };
   next(0);
+}
+
+/** For a log of these entries, so many places later: of no other place may it be said that an upgrade has failed there. */
+function forEntries(
+  known: DurableMachines | undefined,
+  entries: readonly Entry[],
+  skip: number,
+): DurableMachines | undefined {
+  if (known === undefined) return undefined;
+  const { notMigrated: before = [], ...rest } = known;
+  const notMigrated = entries.filter(({ seqno }) => before.includes(seqno)).map(({ seqno }) => seqno + skip);
+  return notMigrated.length > 0 ? { ...rest, notMigrated } : rest;
 }
 
 /** The same state at another place. */

@@ -104,7 +104,7 @@ export class Following {
       if (this.#replica.hasFailedToMigrate && !this.#isUnwilling) this.sendLocated();
       return;
     }
-    const after = Math.max(this.#replica.promise(versions), config.viewWrite);
+    const after = Math.max(this.#replica.machinesRecord.promise(versions), config.viewWrite);
     this.#replica.output.send(this.view.primary, { type: "readied", vid: this.view.vid, versions }, after);
   }
 

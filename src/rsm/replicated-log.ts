@@ -19,6 +19,7 @@ import { Durability } from "./durability.ts";
 import type { CoreEvent } from "./events.ts";
 import { HashTrail } from "./hash-trail.ts";
 import { Log } from "./log.ts";
+import { MachinesRecord } from "./machines-record.ts";
 import type { Output } from "./output.ts";
 import { ReplicatedTime } from "./replicated-time.ts";
 import { Slice } from "./slice.ts";
@@ -67,6 +68,7 @@ export class ReplicatedLog {
   readonly durability: Durability;
   readonly state: ReplicatedState;
   readonly switches: Switches;
+  readonly machinesRecord: MachinesRecord;
   readonly time: ReplicatedTime;
   readonly #hashes: HashTrail = new HashTrail();
   #snapshot: SnapshotInfo | undefined;
@@ -97,9 +99,6 @@ export class ReplicatedLog {
   #handedThrough: number;
   /** The empty state is that of the versions in which the cluster began. */
   #hasBegun = false;
-  #promised: readonly MachineVersion[];
-  /** The write that made the promise durable. */
-  #promiseWrite = 0;
   /** The last upgrade executed: the snapshot that it calls for lets newer programs do without older versions. */
   #upgradedAt = 0;
   #hasFailedToMigrate = false;
@@ -122,7 +121,7 @@ export class ReplicatedLog {
     this.log = new Log(durable.base, durable.entries);
     this.durability = new Durability(this.log.end);
     this.switches = new Switches(upgrades ?? durable.entries);
-    this.#promised = durable.machines?.promised ?? [];
+    this.machinesRecord = new MachinesRecord(durable.machines, config, output);
     this.#snapshot = durable.snapshot;
     this.#sliceEntries = setup.sliceEntries;
     this.sliceSessions = setup.sliceSessions;
@@ -232,21 +231,6 @@ export class ReplicatedLog {
     return this.switches.hasFailedAfter(seqno, this.applied, this.state.versions);
   }
 
-  /**
-   * Promises that no program which cannot run these versions ever starts on this data; gives the write that makes the
-   * promise durable. It never promises less than before.
-   */
-  promise(versions: readonly MachineVersion[]): number {
-    const promised = versions.map(({ name, version }) => {
-      const before = this.#promised.find((one) => one.name === name)?.version ?? 0;
-      return { name, version: Math.max(version, before) };
-    });
-    if (sameVersions(promised, this.#promised)) return this.#promiseWrite;
-    this.#promised = promised;
-    this.#promiseWrite = this.output.persist({ kind: "machines", origin: this.config.origin ?? [], promised });
-    return this.#promiseWrite;
-  }
-
   /** Known to be committed through this place, executed or not. */
   get commit(): number {
     return this.#commit;
@@ -341,7 +325,7 @@ export class ReplicatedLog {
     const slice = this.newSlice();
     while (!slice.isFull && this.applied < this.#commit) {
       const entry = this.log.entry(this.applied + 1);
-      const applied = this.state.apply(entry);
+      const applied = this.state.apply(entry, this.machinesRecord.notMigrated);
       slice.add(entry.bytes.length);
       this.#sinceSnapshot += entry.bytes.length;
       this.#hashes.note(entry.seqno, this.state.hash);
@@ -378,6 +362,9 @@ export class ReplicatedLog {
     this.#upgradedAt = seqno;
     this.#endRehearsal();
     this.#hasFailedToMigrate = !sameVersions(decodeUpgrade(body).to, this.state.versions);
+    // That may have been another program: this one has not tried.
+    if (this.machinesRecord.notMigrated.includes(seqno)) this.#beginRehearsal();
+    else if (this.#hasFailedToMigrate) this.machinesRecord.failed(seqno, this.#snapshot?.at.seqno ?? 0);
     this.output.happened({ event: "upgraded", machines: this.state.versions });
     this.output.path("machineUpgraded");
   }

@@ -36,6 +36,8 @@ export interface AppliedEntry {
 }
 
 const NOTHING: AppliedEntry = { reply: undefined, duplicate: false, notices: [] };
+const FAILED_BEFORE: AppliedEntry = { ...NOTHING, reply: NOT_MIGRATED };
+const NOWHERE: readonly number[] = [];
 
 export class ReplicatedState {
   readonly machine: ReplicatedMachine;
@@ -81,15 +83,18 @@ export class ReplicatedState {
   }
 
   /**
-   * Executes the next committed entry.
+   * Executes the next committed entry. `notMigrated`: the places of upgrades that failed when they were first executed; they do so again,
+   * whatever this program could make of them.
    * @throws {ViewstampError} `WrongMachine` if it is not for the versions that this program can run
    */
-  apply(entry: Entry): AppliedEntry {
+  apply(entry: Entry, notMigrated: readonly number[] = NOWHERE): AppliedEntry {
     if (this.#lacks !== undefined) throw cannotRun(this.machine.able, this.#lacks, "the cluster's log begins with");
     assert(entry.seqno === this.#applied.seqno + 1, "entries are executed in order, each once");
     this.#applied = { vid: entry.vid, seqno: entry.seqno };
     this.#time = Math.max(this.#time, entry.time);
-    const result = this.#execute(entry, { now: this.#time, viewstamp: this.#applied });
+    const context = { now: this.#time, viewstamp: this.#applied };
+    const hasFailed = entry.kind === "upgrade" && notMigrated.includes(entry.seqno);
+    const result = hasFailed ? FAILED_BEFORE : this.#execute(entry, context);
     this.#hash = extendHash(this.#hash, entry, result.reply ?? EMPTY);
     return result;
   }

@@ -55,7 +55,7 @@ export class Upgrade {
     if (to === undefined) return;
     if (this.#attempt === undefined || !sameVersions(this.#attempt.to, to)) {
       if (!this.#replica.canPromise(to)) return;
-      const ownWrite = this.#replica.promise(to);
+      const ownWrite = this.#replica.machinesRecord.promise(to);
       this.#attempt = { to, ownWrite, askedAt: Number.NEGATIVE_INFINITY };
     }
     const attempt = this.#attempt;

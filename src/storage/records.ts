@@ -70,7 +70,11 @@ export interface Checkpoint {
 }
 
 const identity = v.strictObject({ incarnation, clusterId: v.undefinedable(clusterId) });
-const machines = v.strictObject({ origin: versions, promised: versions });
+const machines = v.strictObject({
+  origin: versions,
+  promised: versions,
+  notMigrated: v.exactOptional(v.array(positive)),
+});
 const promised = v.strictObject({ instance: positive, ballot });
 const acceptedIn = v.strictObject({ instance: positive, accepted });
 const level = v.strictObject({ vid: count, through: viewstamp });

@@ -91,9 +91,11 @@ export class Remembered {
       case "identity":
         this.#learn({ identity: { incarnation: record.incarnation, clusterId: record.clusterId } });
         break;
-      case "machines":
-        this.#learn({ machines: { origin: record.origin, promised: record.promised } });
+      case "machines": {
+        const { kind: _, ...machines } = record;
+        this.#learn({ machines });
         break;
+      }
       case "view":
         this.#learnView(record.view);
         break;

@@ -14,7 +14,7 @@ import { ORIGIN, type Viewstamp } from "../../src/protocol/view.ts";
 import { clusterOfRemains, type NewCluster } from "../../src/replica/new-cluster.ts";
 import { ReplicatedState } from "../../src/rsm/state.ts";
 import { askState } from "../../src/simulator/ledger/replay.ts";
-import { tester } from "../../src/simulator/workload/tester-machine.ts";
+import { tester, testerOf } from "../../src/simulator/workload/tester-machine.ts";
 import { ReadEntry } from "../../src/storage/read-entry.ts";
 import type { Salvaged } from "../../src/storage/salvage.ts";
 
@@ -55,16 +55,19 @@ function recovered(
   return result;
 }
 
+function restoreInto(state: ReplicatedState, snapshot: Made["snapshot"]): void {
+  if (snapshot === undefined) return;
+  const restoration = state.restore(snapshot.at);
+  for (let index = 0; index < snapshot.count; index++)
+    snapshot.chunk(index, (_error, bytes) => restoration.chunk(bytes as Uint8Array));
+  restoration.finish();
+}
+
 /** The state that a node of the new cluster comes to. */
 function stateOf({ snapshot, entries }: Made): ReplicatedState {
   const state = new ReplicatedState(replicated([kv]));
   state.begin([{ name: "kv", version: 1 }]);
-  if (snapshot !== undefined) {
-    const restoration = state.restore(snapshot.at);
-    for (let index = 0; index < snapshot.count; index++)
-      snapshot.chunk(index, (_error, bytes) => restoration.chunk(bytes as Uint8Array));
-    restoration.finish();
-  }
+  restoreInto(state, snapshot);
   for (const one of entries) state.apply(one);
   return state;
 }
@@ -89,6 +92,17 @@ test("what a program executed before it met versions that it lacks is not execut
   const begun = stateOf({ ...(made as Made), entries: [] });
   assert.is(begun.sessions.size, 0);
   assert.is(askState(begun, "kv", "get", "color"), undefined);
+});
+
+test("an upgrade that had failed does so in the new cluster too, and none that is lost is said to have", () => {
+  const [from, to] = [[{ name: "tester", version: 1 }], [{ name: "tester", version: 2 }]];
+  const entries = [entry(1, { kind: "upgrade", body: encodeUpgrade({ from, to }) })];
+  const facts = { machines: { origin: from, promised: to, notMigrated: [1, 7] } };
+  assert.equal(recovered([tester], 0, entries, facts).made?.machines?.notMigrated, [1]);
+  const { snapshot } = recovered([testerOf(2)], SKIP, entries, facts).made as Made;
+  const state = new ReplicatedState(replicated([testerOf(2)]));
+  restoreInto(state, snapshot);
+  assert.equal(state.versions, from);
 });
 
 test("a log whose beginning is damaged is executed in the versions that its commands name", () => {

@@ -22,9 +22,11 @@ export class Disk {
       case "identity":
         this.identity = record;
         return;
-      case "machines":
-        this.machines = { origin: record.origin, promised: record.promised };
+      case "machines": {
+        const { kind: _, ...machines } = record;
+        this.machines = machines;
         return;
+      }
       case "view":
         this.view = record.view;
         this.promised = undefined;

@@ -65,6 +65,27 @@ test("a mended migration is tried once every member has it, and not while some w
   for (const id of IDS) assert.is(world.node(id).halted, undefined, id);
 });
 
+test("an upgrade that has failed fails again when a mended program executes the log, and is tried anew after it", () => {
+  const world = start(IDS);
+  const session = open(world, "a");
+  const restartAll = (broken: number): void => {
+    world.broken = broken;
+    for (const id of IDS) world.kill(id);
+    for (const id of IDS) world.programs.set(id, BOTH);
+    for (const id of IDS) world.restart(id);
+  };
+  world.saveMs = 1_000_000;
+  world.deceives = true;
+  restartAll(1);
+  world.until("it was tried", () => IDS.every((id) => upgradesIn(world, id).length === 1), 5000);
+  request(world, primary(world), session, 1);
+  world.run(300);
+  assert.equal(commandsAt(world, primary(world)), ["c1"]);
+  restartAll(Number.POSITIVE_INFINITY);
+  world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2), 5000);
+  for (const id of IDS) assert.equal(commandsAt(world, id), ["c1", "v2"], id);
+});
+
 test("a node that was away while a migration failed may come back with the mended program, or anew", () => {
   for (const isNew of [false, true]) {
     const world = start(IDS);

@@ -276,6 +276,20 @@ test("the switch is followed by a snapshot, from which a program without the old
   assert.is(world.node("c").halted, undefined);
 });
 
+test("a promise binds no more when the data is beyond it, by an upgrade that its node was away for", () => {
+  const world = start(IDS);
+  for (const id of ["c", "b", "a"]) upgrade(world, id);
+  const isSaved = (id: string): boolean => world.node(id).disk.snapshot?.at.seqno === world.node(id).core.applied;
+  world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2 && isSaved(id)));
+  for (const id of ["b", "a"]) upgrade(world, id, [2, 3]);
+  world.kill("c");
+  world.until("the others switched", () => versionAt(world, "a") === 3, 5000);
+  upgrade(world, "c", [2, 3]);
+  world.until("c has followed", () => versionAt(world, "c") === 3 && isSaved("c"));
+  upgrade(world, "c", [3]);
+  assert.is(world.node("c").halted, undefined);
+});
+
 test("a member that has to try an upgrade once more, after a restart, does not take the cluster back", () => {
   const world = start(["a", "b"], { snapshotEveryBytes: 2000 });
   const session = open(world, "a");

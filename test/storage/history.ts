@@ -63,7 +63,8 @@ function fitting(state: DurableState, { what, number, size }: Choice): Happening
   switch (what) {
     case "machines": {
       const version = { name: "kv", version: 1 + number };
-      return [{ kind: "machines", origin: [version], promised: size % 2 === 0 ? [] : [version] }];
+      const later = size % 2 === 0 ? { promised: [] } : { promised: [version], notMigrated: [1 + number] };
+      return [{ kind: "machines", origin: [version], ...later }];
     }
     case "view":
       return [{ kind: "view", view: viewNumbered(vid + 1 + (number % 2)) }];

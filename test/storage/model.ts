@@ -27,8 +27,10 @@ export function after(state: DurableState, what: Happening): DurableState {
   switch (what.kind) {
     case "identity":
       return { ...state, identity: { incarnation: what.incarnation, clusterId: what.clusterId } };
-    case "machines":
-      return { ...state, machines: { origin: what.origin, promised: what.promised } };
+    case "machines": {
+      const { kind: _, ...machines } = what;
+      return { ...state, machines };
+    }
     case "view": {
       const { level } = state;
       const kept = level !== undefined && level.vid >= what.view.vid ? level : undefined;

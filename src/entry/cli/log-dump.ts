@@ -53,8 +53,9 @@ function linesOf(record: LogRecord): string[] {
     case "identity":
       return [`identity: incarnation ${record.incarnation}, cluster ${record.clusterId ?? "not known yet"}`];
     case "machines": {
-      const { origin, promised } = record;
-      return [`machines: begun with ${textOfVersions(origin)}, promised to run ${textOfVersions(promised)}`];
+      const { origin, promised, notMigrated } = record;
+      const failed = notMigrated === undefined ? "" : `, not migrated at ${notMigrated.join(", ")}`;
+      return [`machines: begun with ${textOfVersions(origin)}, promised to run ${textOfVersions(promised)}${failed}`];
     }
     case "view":
       return [`view ${textOfView(record.view)}`];

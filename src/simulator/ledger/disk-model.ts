@@ -83,9 +83,11 @@ export class DiskModel {
       case "identity":
         this.identity = { incarnation: record.incarnation, clusterId: record.clusterId };
         break;
-      case "machines":
-        this.machines = { origin: record.origin, promised: record.promised };
+      case "machines": {
+        const { kind: _, ...machines } = record;
+        this.machines = machines;
         break;
+      }
       case "view":
         this.view = record.view;
         this.#dropInstances(record.view.vid);

@@ -72,8 +72,8 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/replica/new-cluster.ts",
-        find: "for (const entry of entries) state.apply(entry);",
-        replace: "for (const entry of entries.slice(0, entries.length >> 1)) state.apply(entry);",
+        find: "for (const entry of entries) state.apply(",
+        replace: "for (const entry of entries.slice(0, entries.length >> 1)) state.apply(",
       },
     ],
   },

@@ -50,8 +50,8 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/following.ts",
-        find: "const after = Math.max(this.#replica.promise(versions), config.viewWrite);",
-        replace: "this.#replica.promise(versions);\n    const after = config.viewWrite;",
+        find: "const after = Math.max(this.#replica.machinesRecord.promise(versions), config.viewWrite);",
+        replace: "this.#replica.machinesRecord.promise(versions);\n    const after = config.viewWrite;",
       },
     ],
   },
