@@ -47,8 +47,8 @@ export interface DurableMachines {
   readonly origin: readonly MachineVersion[];
   /** That every program which starts on this data can run. */
   readonly promised: readonly MachineVersion[];
-  /** The places of upgrades that have failed at this node, if there are any: the log does not say so. */
-  readonly notMigrated?: readonly number[];
+  /** What came of the upgrades that this node has executed, by their places, if there were any: the log does not say. */
+  readonly outcomes?: readonly { readonly seqno: number; readonly isMigrated: boolean }[];
 }
 
 /** A durable snapshot: the applied state at `at`, as `chunks` chunks. */

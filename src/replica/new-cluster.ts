@@ -200,7 +200,7 @@ function executeAll(
   const execute = (): void => {
     let chunks: ChunkList | undefined;
     const refusal = errorOf(() => {
-      for (const entry of entries) state.apply(entry, found.facts.machines?.notMigrated);
+      for (const entry of entries) state.apply(entry, found.facts.machines?.outcomes);
       chunks = chunksOf(state);
     });
     done(undefined, refusal === undefined ? chunks : undefined);
@@ -252,16 +252,18 @@ function writeSnapshot(storage: Storage, { at, count, chunk }: NewSnapshot, done
   next(0);
 }
 
-/** For a log of these entries, so many places later: of no other place may it be said that an upgrade has failed there. */
+/** For a log of these entries, so many places later: of no other place may it be said what came of an upgrade there. */
 function forEntries(
   known: DurableMachines | undefined,
   entries: readonly Entry[],
   skip: number,
 ): DurableMachines | undefined {
   if (known === undefined) return undefined;
-  const { notMigrated: before = [], ...rest } = known;
-  const notMigrated = entries.filter(({ seqno }) => before.includes(seqno)).map(({ seqno }) => seqno + skip);
-  return notMigrated.length > 0 ? { ...rest, notMigrated } : rest;
+  const { outcomes: before = [], ...rest } = known;
+  const outcomes = before
+    .filter(({ seqno }) => entries.some((entry) => entry.seqno === seqno))
+    .map(({ seqno, isMigrated }) => ({ seqno: seqno + skip, isMigrated }));
+  return outcomes.length > 0 ? { ...rest, outcomes } : rest;
 }
 
 /** The same state at another place. */

@@ -1,5 +1,5 @@
 /**
- * What a node's data says of the versions of machines, beside its log: what it has promised to run, and which upgrades have failed.
+ * What a node's data says of the versions of machines, beside its log: what it has promised to run, and what came of upgrades.
  * @module
  */
 import type { Config } from "../config/config.ts";
@@ -8,11 +8,13 @@ import { sameVersions } from "../protocol/machine-versions.ts";
 import type { DurableMachines } from "../protocol/storage.ts";
 import type { Output } from "./output.ts";
 
+export type Outcomes = NonNullable<DurableMachines["outcomes"]>;
+
 export class MachinesRecord {
   readonly #config: Config;
   readonly #output: Output;
   #promised: readonly MachineVersion[];
-  #notMigrated: readonly number[];
+  #outcomes: Outcomes;
   /** The write that made the promise durable. */
   #promiseWrite = 0;
 
@@ -20,12 +22,11 @@ export class MachinesRecord {
     this.#config = config;
     this.#output = output;
     this.#promised = durable?.promised ?? [];
-    this.#notMigrated = durable?.notMigrated ?? [];
+    this.#outcomes = durable?.outcomes ?? [];
   }
 
-  /** The places of upgrades that have failed here. */
-  get notMigrated(): readonly number[] {
-    return this.#notMigrated;
+  get outcomes(): Outcomes {
+    return this.#outcomes;
   }
 
   /**
@@ -43,19 +44,24 @@ export class MachinesRecord {
     return this.#promiseWrite;
   }
 
-  /** The upgrade at this place has failed; those through `savedThrough` are in a snapshot, and never executed again. */
-  failed(seqno: number, savedThrough: number): void {
-    this.#notMigrated = [...this.#notMigrated.filter((one) => one > savedThrough), seqno];
+  /**
+   * The upgrade at this place is executed; whether for the first time. Those through `savedThrough` are in a snapshot, and
+   * never executed again.
+   */
+  note(seqno: number, isMigrated: boolean, savedThrough: number): boolean {
+    if (this.#outcomes.some((one) => one.seqno === seqno)) return false;
+    this.#outcomes = [...this.#outcomes.filter((one) => one.seqno > savedThrough), { seqno, isMigrated }];
     this.#persist();
+    return true;
   }
 
   #persist(): number {
-    const notMigrated = this.#notMigrated;
+    const outcomes = this.#outcomes;
     return this.#output.persist({
       kind: "machines",
       origin: this.#config.origin ?? [],
       promised: this.#promised,
-      ...(notMigrated.length > 0 && { notMigrated }),
+      ...(outcomes.length > 0 && { outcomes }),
     });
   }
 }

@@ -7,9 +7,9 @@ import type { Entry } from "../protocol/entry.ts";
 import { makeEntry } from "../protocol/entry-codec.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 
-/** A place moved on by `skip`, in a view that was. */
+/** A place moved on by `skip`, in a view that was, and beyond the beginning: of that no learner would take a snapshot. */
 export function movedPlace({ vid, seqno }: Viewstamp, skip: number): Viewstamp {
-  return { vid: Math.max(1, vid), seqno: seqno + skip };
+  return { vid: Math.max(1, vid), seqno: Math.max(1, seqno + skip) };
 }
 
 /** The entries after `base`, moved on by `skip`. A session that was opened before `base` keeps its id, which the state has. */

@@ -132,6 +132,7 @@ export class ReplicatedLog {
     this.#endBefore = this.log.end;
     if (durable.view !== undefined) this.begin();
     if (durable.snapshot !== undefined) {
+      this.#hashes.note(state.applied.seqno, state.hash);
       this.#beginRehearsal();
       this.#rehearse();
     }
@@ -325,7 +326,7 @@ export class ReplicatedLog {
     const slice = this.newSlice();
     while (!slice.isFull && this.applied < this.#commit) {
       const entry = this.log.entry(this.applied + 1);
-      const applied = this.state.apply(entry, this.machinesRecord.notMigrated);
+      const applied = this.state.apply(entry, this.machinesRecord.outcomes);
       slice.add(entry.bytes.length);
       this.#sinceSnapshot += entry.bytes.length;
       this.#hashes.note(entry.seqno, this.state.hash);
@@ -362,9 +363,9 @@ export class ReplicatedLog {
     this.#upgradedAt = seqno;
     this.#endRehearsal();
     this.#hasFailedToMigrate = !sameVersions(decodeUpgrade(body).to, this.state.versions);
-    // That may have been another program: this one has not tried.
-    if (this.machinesRecord.notMigrated.includes(seqno)) this.#beginRehearsal();
-    else if (this.#hasFailedToMigrate) this.machinesRecord.failed(seqno, this.#snapshot?.at.seqno ?? 0);
+    const isNew = this.machinesRecord.note(seqno, !this.#hasFailedToMigrate, this.#snapshot?.at.seqno ?? 0);
+    // What failed may have been another program: this one has not tried.
+    if (!isNew && this.#hasFailedToMigrate) this.#beginRehearsal();
     this.output.happened({ event: "upgraded", machines: this.state.versions });
     this.output.path("machineUpgraded");
   }

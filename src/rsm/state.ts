@@ -11,12 +11,13 @@ import type {
   Notice,
   ReplicatedMachine,
 } from "../protocol/machine.ts";
-import { cannotRun, canRun, isOlder, sameVersions } from "../protocol/machine-versions.ts";
+import { cannotRun, canRun, isOlder, sameVersions, versionsText } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { decodeUpgrade } from "../protocol/upgrade-body.ts";
 import { decodeValue } from "../protocol/values.ts";
 import { ORIGIN, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import { extendHash } from "./hash.ts";
+import type { Outcomes } from "./machines-record.ts";
 import { type Session, SessionTable } from "./sessions.ts";
 import { chunksOfState, type StateHeader, StateRestoration } from "./state-chunks.ts";
 
@@ -36,8 +37,7 @@ export interface AppliedEntry {
 }
 
 const NOTHING: AppliedEntry = { reply: undefined, duplicate: false, notices: [] };
-const FAILED_BEFORE: AppliedEntry = { ...NOTHING, reply: NOT_MIGRATED };
-const NOWHERE: readonly number[] = [];
+const NONE: Outcomes = [];
 
 export class ReplicatedState {
   readonly machine: ReplicatedMachine;
@@ -83,18 +83,15 @@ export class ReplicatedState {
   }
 
   /**
-   * Executes the next committed entry. `notMigrated`: the places of upgrades that failed when they were first executed; they do so again,
-   * whatever this program could make of them.
+   * Executes the next committed entry; an upgrade that was executed before, with one of these `outcomes`, comes to the same.
    * @throws {ViewstampError} `WrongMachine` if it is not for the versions that this program can run
    */
-  apply(entry: Entry, notMigrated: readonly number[] = NOWHERE): AppliedEntry {
+  apply(entry: Entry, outcomes: Outcomes = NONE): AppliedEntry {
     if (this.#lacks !== undefined) throw cannotRun(this.machine.able, this.#lacks, "the cluster's log begins with");
     assert(entry.seqno === this.#applied.seqno + 1, "entries are executed in order, each once");
     this.#applied = { vid: entry.vid, seqno: entry.seqno };
     this.#time = Math.max(this.#time, entry.time);
-    const context = { now: this.#time, viewstamp: this.#applied };
-    const hasFailed = entry.kind === "upgrade" && notMigrated.includes(entry.seqno);
-    const result = hasFailed ? FAILED_BEFORE : this.#execute(entry, context);
+    const result = this.#execute(entry, { now: this.#time, viewstamp: this.#applied }, outcomes);
     this.#hash = extendHash(this.#hash, entry, result.reply ?? EMPTY);
     return result;
   }
@@ -136,7 +133,7 @@ export class ReplicatedState {
     };
   }
 
-  #execute(entry: Entry, context: EntryContext): AppliedEntry {
+  #execute(entry: Entry, context: EntryContext, outcomes: Outcomes): AppliedEntry {
     switch (entry.kind) {
       case "open":
         this.#sessions.open(entry, ttlOf(entry));
@@ -152,7 +149,7 @@ export class ReplicatedState {
       case "tick":
         return { ...NOTHING, notices: this.machine.tick(context) };
       case "upgrade":
-        return this.#upgrade(entry);
+        return this.#upgrade(entry, outcomes.find(({ seqno }) => seqno === entry.seqno)?.isMigrated);
     }
   }
 
@@ -171,12 +168,17 @@ export class ReplicatedState {
     return { reply, duplicate: false, notices };
   }
 
-  #upgrade(entry: Entry): AppliedEntry {
+  #upgrade(entry: Entry, wasMigrated: boolean | undefined): AppliedEntry {
     const { from, to } = decodeUpgrade(entry.body);
     assert(sameVersions(from, this.machine.versions), "an upgrade begins with the versions that run");
     assert(!isOlder(to, from), "versions never fall: no machine has a way back");
     if (!canRun(this.machine.able, to)) throw cannotRun(this.machine.able, to, "the log goes on with");
-    return { ...NOTHING, reply: this.machine.upgrade(to) ? MIGRATED : NOT_MIGRATED };
+    const isMigrated = wasMigrated !== false && this.machine.upgrade(to);
+    if (wasMigrated === true && !isMigrated) {
+      const text = `the log goes on with ${versionsText(to)} at place ${entry.seqno}, and this program's migrate fails there: start this node with one whose migrate does what it did then`;
+      throw new ViewstampError("WrongMachine", text);
+    }
+    return { ...NOTHING, reply: isMigrated ? MIGRATED : NOT_MIGRATED };
   }
 
   #run(entry: Entry, session: SessionId, context: EntryContext): { reply: Uint8Array; notices: readonly Notice[] } {

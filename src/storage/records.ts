@@ -70,10 +70,11 @@ export interface Checkpoint {
 }
 
 const identity = v.strictObject({ incarnation, clusterId: v.undefinedable(clusterId) });
+const outcome = v.strictObject({ seqno: positive, isMigrated: v.boolean() });
 const machines = v.strictObject({
   origin: versions,
   promised: versions,
-  notMigrated: v.exactOptional(v.array(positive)),
+  outcomes: v.exactOptional(v.array(outcome)),
 });
 const promised = v.strictObject({ instance: positive, ballot });
 const acceptedIn = v.strictObject({ instance: positive, accepted });

@@ -97,8 +97,9 @@ test("what a program executed before it met versions that it lacks is not execut
 test("an upgrade that had failed does so in the new cluster too, and none that is lost is said to have", () => {
   const [from, to] = [[{ name: "tester", version: 1 }], [{ name: "tester", version: 2 }]];
   const entries = [entry(1, { kind: "upgrade", body: encodeUpgrade({ from, to }) })];
-  const facts = { machines: { origin: from, promised: to, notMigrated: [1, 7] } };
-  assert.equal(recovered([tester], 0, entries, facts).made?.machines?.notMigrated, [1]);
+  const outcomes = [1, 7].map((seqno) => ({ seqno, isMigrated: false }));
+  const facts = { machines: { origin: from, promised: to, outcomes } };
+  assert.equal(recovered([tester], 0, entries, facts).made?.machines?.outcomes, outcomes.slice(0, 1));
   const { snapshot } = recovered([testerOf(2)], SKIP, entries, facts).made as Made;
   const state = new ReplicatedState(replicated([testerOf(2)]));
   restoreInto(state, snapshot);

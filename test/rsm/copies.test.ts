@@ -114,6 +114,7 @@ test("entries move with the sessions that they open, not with those that the sta
     ],
   );
   assert.equal(movedPlace({ vid: 0, seqno: 0 }, skip), { vid: 1, seqno: skip });
+  assert.equal(movedPlace({ vid: 0, seqno: 0 }, 0), { vid: 1, seqno: 1 }, "no learner takes a snapshot of place 0");
 });
 
 test.run();

@@ -4,6 +4,15 @@ import * as assert from "uvu/assert";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { loseNode, open, replies, request, start, text, versionAt } from "./kit.ts";
 import { BOTH, commandsAt, IDS, primary, replace, upgrade, upgradesIn } from "./programs.ts";
+import type { World } from "./world.ts";
+
+/** All at once, with a program of both versions that cannot migrate beyond `broken`. */
+function restartAll(world: World, broken: number): void {
+  world.broken = broken;
+  for (const id of IDS) world.kill(id);
+  for (const id of IDS) world.programs.set(id, BOTH);
+  for (const id of IDS) world.restart(id);
+}
 
 test("a migration that fails leaves the cluster at the old version, and is not tried again and again", () => {
   const world = start(IDS);
@@ -68,22 +77,33 @@ test("a mended migration is tried once every member has it, and not while some w
 test("an upgrade that has failed fails again when a mended program executes the log, and is tried anew after it", () => {
   const world = start(IDS);
   const session = open(world, "a");
-  const restartAll = (broken: number): void => {
-    world.broken = broken;
-    for (const id of IDS) world.kill(id);
-    for (const id of IDS) world.programs.set(id, BOTH);
-    for (const id of IDS) world.restart(id);
-  };
   world.saveMs = 1_000_000;
   world.deceives = true;
-  restartAll(1);
+  restartAll(world, 1);
   world.until("it was tried", () => IDS.every((id) => upgradesIn(world, id).length === 1), 5000);
   request(world, primary(world), session, 1);
   world.run(300);
   assert.equal(commandsAt(world, primary(world)), ["c1"]);
-  restartAll(Number.POSITIVE_INFINITY);
+  restartAll(world, Number.POSITIVE_INFINITY);
   world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2), 5000);
   for (const id of IDS) assert.equal(commandsAt(world, id), ["c1", "v2"], id);
+});
+
+test("a program that fails at an upgrade which has succeeded stops, and the one before it goes on", () => {
+  const world = start(IDS);
+  const session = open(world, "a");
+  world.saveMs = 1_000_000;
+  restartAll(world, Number.POSITIVE_INFINITY);
+  world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2), 5000);
+  request(world, primary(world), session, 1);
+  world.run(300);
+  restartAll(world, 1);
+  world.run(3000);
+  const codes = IDS.map((id) => (world.node(id).halted as ViewstampError | undefined)?.code);
+  assert.ok(codes.includes("WrongMachine") && primary(world) === "none", codes.join());
+  restartAll(world, Number.POSITIVE_INFINITY);
+  world.until("all have executed the log", () => IDS.every((id) => commandsAt(world, id).length === 2), 5000);
+  for (const id of IDS) assert.equal(commandsAt(world, id), ["v2", "c1"], id);
 });
 
 test("a node that was away while a migration failed may come back with the mended program, or anew", () => {
@@ -176,6 +196,25 @@ test("replicas of which only some can migrate notice that they differ", () => {
   const halted = IDS.filter((id) => world.node(id).halted !== undefined);
   assert.ok(halted.length > 0);
   for (const id of halted) assert.is((world.node(id).halted as ViewstampError).code, "Diverged");
+});
+
+test("a replica that differs notices it again when it starts from its snapshot, though nothing is asked", () => {
+  const world = start(IDS);
+  world.deceives = true;
+  for (const id of ["c", "b", "a"]) {
+    world.broken = id === "c" ? 1 : Number.POSITIVE_INFINITY;
+    // It has the time for its snapshot.
+    if (id === "a")
+      world.drop = (_from, to, message) =>
+        to === "c" && message.type === "heartbeat" && message.applied > 0 && world.node("c").core.applied > 0;
+    replace(world, id);
+    world.run(3000);
+  }
+  assert.equal([versionAt(world, "a"), world.node("c").disk.snapshot?.at.seqno], [2, 1]);
+  world.drop = () => false;
+  replace(world, "c");
+  world.run(3000);
+  assert.is((world.node("c").halted as ViewstampError | undefined)?.code, "Diverged");
 });
 
 test.run();

@@ -63,7 +63,10 @@ function fitting(state: DurableState, { what, number, size }: Choice): Happening
   switch (what) {
     case "machines": {
       const version = { name: "kv", version: 1 + number };
-      const later = size % 2 === 0 ? { promised: [] } : { promised: [version], notMigrated: [1 + number] };
+      const later =
+        size % 2 === 0
+          ? { promised: [] }
+          : { promised: [version], outcomes: [{ seqno: 1 + number, isMigrated: size % 3 === 0 }] };
       return [{ kind: "machines", origin: [version], ...later }];
     }
     case "view":

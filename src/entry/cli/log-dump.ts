@@ -53,9 +53,11 @@ function linesOf(record: LogRecord): string[] {
     case "identity":
       return [`identity: incarnation ${record.incarnation}, cluster ${record.clusterId ?? "not known yet"}`];
     case "machines": {
-      const { origin, promised, notMigrated } = record;
-      const failed = notMigrated === undefined ? "" : `, not migrated at ${notMigrated.join(", ")}`;
-      return [`machines: begun with ${textOfVersions(origin)}, promised to run ${textOfVersions(promised)}${failed}`];
+      const { origin, promised, outcomes = [] } = record;
+      const done = outcomes
+        .map(({ seqno, isMigrated }) => `, ${isMigrated ? "" : "not "}migrated at ${seqno}`)
+        .join("");
+      return [`machines: begun with ${textOfVersions(origin)}, promised to run ${textOfVersions(promised)}${done}`];
     }
     case "view":
       return [`view ${textOfView(record.view)}`];

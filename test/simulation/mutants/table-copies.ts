@@ -61,7 +61,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/relocation.ts",
-        find: "return { vid: Math.max(1, vid), seqno: seqno + skip };",
+        find: "return { vid: Math.max(1, vid), seqno: Math.max(1, seqno + skip) };",
         replace: "return { vid: Math.max(1, vid), seqno: seqno + 0 * skip };",
       },
     ],
