@@ -381,6 +381,9 @@ export class SimCluster {
       const vid = data.durable.view?.vid;
       return vid === facts.newestChosen && identity !== undefined && this.#hasJoined(identity, vid);
     };
+    // Where one copy is enough, a view of it alone may be on its way to being chosen.
+    const proposals = facts.proposals.get(facts.newestChosen + 1) ?? [];
+    if (proposals.some(({ value }) => value.members.every(({ id }) => id === node.id))) return false;
     return this.canDoWithout([node]) && this.nodes.every(isInUse);
   }
 

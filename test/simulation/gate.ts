@@ -204,6 +204,11 @@ const REGRESSIONS: readonly { readonly seed: number; readonly wishes: PlanWishes
     wishes: {},
     cause: "runOnce had a clock of its own, at which nobody looked while it waited: one that was set back hid a sleep",
   },
+  {
+    seed: 1798248698518090,
+    wishes: {},
+    cause: "false alarm: with minCopies 1, the disk of the only member of a view that was being chosen was made to rot",
+  },
 ];
 
 /** Known bugs, each caught within a few seeds by a rule of its own: so that none of them goes blind in silence. */
