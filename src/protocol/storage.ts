@@ -21,7 +21,8 @@ export type StorageRecord =
   | { readonly kind: "identity"; readonly incarnation: Incarnation; readonly clusterId: ClusterId | undefined }
   /**
    * What this data has to do with the versions of machines; each replaces the one before. `origin`: in which the cluster's
-   * log begins. `promised`: the newest that its node has said it can run (`readied`), empty before.
+   * log begins. `promised`: the newest that its node has said it can run (`readied`), empty before. `outcomes`: what
+   * came of the upgrades that it has executed. A storage keeps all fields.
    */
   | ({ readonly kind: "machines" } & DurableMachines)
   /** The newest decided view. In the same record: promised and accepted of instances up to `view.vid` are dropped. */
