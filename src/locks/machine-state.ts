@@ -106,7 +106,7 @@ const UNWANTED: Lock = { holders: NOBODY, queue: Queue.EMPTY, stolen: NOBODY, de
 
 /** How many requests a session has at each name, and in all; none of them has a greater number than `newest`. */
 interface Part {
-  readonly names: Map<string, number>;
+  readonly names: VersionedMap<string, number>;
   requests: number;
   newest: number;
 }
@@ -121,7 +121,7 @@ export class LockTable {
   /** Derived: where something happens by itself, and when. */
   readonly #due: VersionedMap<Due, true> = new VersionedMap<Due, true>(byTime);
   /** Derived: where a group is first in line and somebody does not wait, or inquires: what becomes of him depends on other locks. */
-  readonly #heldUp: Set<string> = new Set();
+  readonly #heldUp: VersionedMap<string, true> = new VersionedMap();
   readonly #parts: VersionedMap<SessionId, Part> = new VersionedMap();
   /** Derived: by lock, how many clients have at least 2 parts in it, 3, and so on. */
   readonly #crowds: VersionedMap<string, number[]> = new VersionedMap();
@@ -139,7 +139,7 @@ export class LockTable {
       if (before !== undefined) this.#due.delete([before, name]);
       if (due !== undefined) this.#due.set([due, name], true);
     }
-    if (isHeldUp(lock)) this.#heldUp.add(name);
+    if (isHeldUp(lock)) this.#heldUp.set(name, true);
     else this.#heldUp.delete(name);
     if (partsIn(lock) > 0) this.#locks.set(name, lock);
     else this.#locks.delete(name);
@@ -188,7 +188,7 @@ export class LockTable {
   /** Counts a request that came. */
   enter({ session, xid }: Named, name: string): void {
     let part = this.#parts.get(session);
-    if (part === undefined) this.#parts.set(session, (part = { names: new Map(), requests: 0, newest: xid }));
+    if (part === undefined) this.#parts.set(session, (part = { names: new VersionedMap(), requests: 0, newest: xid }));
     const count = (part.names.get(name) ?? 0) + 1;
     part.names.set(name, count);
     if (count > 1) {
@@ -239,10 +239,9 @@ export class LockTable {
     return this.#parts.get(session)?.requests ?? 0;
   }
 
-  /** The locks in which the session has a part, in the same order on every replica. */
+  /** The locks in which the session has a part, by name: so in the same order on every replica, however its index was filled. */
   namesOf(session: SessionId): string[] {
-    // The index of a replica restored from a snapshot was filled in another order: sorted (by code units) they agree.
-    return [...(this.#parts.get(session)?.names.keys() ?? [])].sort();
+    return Array.from(this.#parts.get(session)?.names ?? [], ([name]) => name);
   }
 }
 
