@@ -209,6 +209,11 @@ const REGRESSIONS: readonly { readonly seed: number; readonly wishes: PlanWishes
     wishes: {},
     cause: "false alarm: with minCopies 1, the disk of the only member of a view that was being chosen was made to rot",
   },
+  {
+    seed: 1798260300813595,
+    wishes: {},
+    cause: "false alarm: the ledger put a thief before an earlier one that stood behind somebody who only waits",
+  },
 ];
 
 /** Known bugs, each caught within a few seeds by a rule of its own: so that none of them goes blind in silence. */

@@ -166,10 +166,10 @@ export class LockModel {
     const standing = lock.tenures.findLast(isIt);
     if (standing !== undefined && standing.state !== "over" && standing.token === reply.token) return;
     if (reply.status === "queued" && !lock.queue.some(isIt)) {
-      // Those who have to wait in any case wait for a thief, too.
+      // Those who have to wait in any case wait for a thief, too; but it passes no earlier thief, wherever that stands.
       const isFirst = stealsSince !== undefined && isStuck(this, lock);
-      const place = isFirst ? lock.queue.findIndex(isNoThief) : placeAmongClients(this, lock, asked);
-      lock.queue.splice(place === -1 ? lock.queue.length : place, 0, asked);
+      const place = isFirst ? lock.queue.findLastIndex(isThief) + 1 : placeAmongClients(this, lock, asked);
+      lock.queue.splice(place, 0, asked);
       this.#touched.add(lock);
     }
     if (reply.status !== "granted" || reply.token === undefined) return;
@@ -363,8 +363,8 @@ export function wasHeldUnder(lock: ModelLock | undefined, token: bigint, session
   return lock?.tenures.some(isIt) === true;
 }
 
-function isNoThief({ stealsSince }: Asked): boolean {
-  return stealsSince === undefined;
+function isThief({ stealsSince }: Asked): boolean {
+  return stealsSince !== undefined;
 }
 
 function blockOf(token: bigint, keep: number): Block {
