@@ -9,8 +9,6 @@ import { type Outcome, type Parts, simulateSeed } from "./simulation.ts";
 export interface CampaignOptions {
   readonly firstSeed: number;
   readonly seeds: number;
-  /** Takes every `stride`-th seed: several workers share a campaign. */
-  readonly stride?: number;
   readonly wishes?: PlanWishes;
   readonly tell?: boolean;
   /** Stop at the first failure. */
@@ -43,8 +41,8 @@ export async function campaign(
   each: (outcome: Outcome) => void = () => {},
 ): Promise<Totals> {
   const totals = noTotals();
-  const { firstSeed, seeds, stride = 1 } = options;
-  for (let seed = firstSeed; seed < firstSeed + seeds * stride; seed += stride) {
+  const { firstSeed, seeds } = options;
+  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const plan = drawPlan(new Random(seed).fork("plan"), options.wishes);
     const outcome = await simulateSeed(seed, plan, parts, options.tell);
     take(totals, outcome);

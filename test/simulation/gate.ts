@@ -4,14 +4,14 @@
  */
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { addTotals, noTotals, type Totals } from "../../src/simulator/campaign.ts";
+import { addTotals, type Failure, noTotals, type Totals } from "../../src/simulator/campaign.ts";
 import type { PlanWishes } from "../../src/simulator/plan.ts";
 import { FAULT_KINDS } from "./coverage.ts";
 import { runMutants } from "./mutants/run.ts";
-import { replayOf, WorkerProgram } from "./workers.ts";
+import { type Run, replayOf, runsFrom, WorkerProgram } from "./workers.ts";
 
 /** Each with the cause of what it found. (How seeds are drawn has changed since: each is also a mutant, or a test by name.) */
-const REGRESSIONS: readonly { readonly seed: number; readonly wishes: PlanWishes; readonly cause: string }[] = [
+const REGRESSIONS: readonly (Run & { readonly cause: string })[] = [
   {
     seed: 4,
     wishes: { nodes: 3 },
@@ -237,21 +237,21 @@ const firstFresh = Number(process.env["VIEWSTAMP_SIM_SEED"] ?? Date.now() * 1000
 const all = noTotals();
 let program: WorkerProgram;
 
-function failuresOf(totals: Totals, wishes: PlanWishes): string[] {
-  return totals.failures.map(
+function textsOf(failures: readonly Failure[], wishes: PlanWishes): string[] {
+  return failures.map(
     ({ seed, rule, statement, text }) => `rule ${rule} (${statement}): ${text}; replay: ${replayOf(seed, wishes)}`,
   );
 }
 
-async function run(firstSeed: number, seeds: number, wishes: PlanWishes = {}): Promise<void> {
+async function run(firstSeed: number, seeds: number): Promise<void> {
   const began = performance.now();
-  const totals = await program.runTogether({ firstSeed, seeds, stride: 1, wishes, keepGoing: false }, WORKERS);
+  const totals = await program.run(runsFrom(firstSeed, seeds, {}), { workers: WORKERS });
   const minutes = (totals.simulatedMs / 60_000).toFixed(1);
   const seconds = ((performance.now() - began) / 1000).toFixed(1);
   console.log(
     `\n  ${seeds} seeds from ${firstSeed}: ${totals.steps} steps, ${minutes} simulated minutes in ${seconds} s`,
   );
-  assert.equal(failuresOf(totals, wishes), []);
+  assert.equal(textsOf(totals.failures, {}), []);
   assert.is(totals.seeds, seeds);
   addTotals(all, totals);
 }
@@ -264,19 +264,21 @@ test.before(async () => {
 
 test.after(() => program.remove());
 
-/** Each is a process, which is slow until it is warm: the next ones run beside the one that is waited for. */
-const regressions = new Map<number, Promise<void>>();
+/** A process is slow until it is warm: they are run together, and each is judged by a test of its own. */
+let regressions: Promise<Totals> | undefined;
 
-for (const [index, { seed, cause }] of REGRESSIONS.entries()) {
+for (const { seed, wishes, cause } of REGRESSIONS) {
   test(`seed ${seed}: ${cause}`, async () => {
-    for (const next of REGRESSIONS.slice(index, index + WORKERS)) {
-      if (regressions.has(next.seed)) continue;
-      const running = run(next.seed, 1, next.wishes);
-      // It is its own test that fails.
-      running.catch(() => {});
-      regressions.set(next.seed, running);
-    }
-    await regressions.get(seed);
+    regressions ??= program.run(REGRESSIONS, { workers: WORKERS, keepGoing: true });
+    const { seeds, failures } = await regressions;
+    assert.is(seeds, REGRESSIONS.length);
+    assert.equal(
+      textsOf(
+        failures.filter((one) => one.seed === seed),
+        wishes,
+      ),
+      [],
+    );
   });
 }
 

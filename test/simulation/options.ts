@@ -1,5 +1,5 @@
 /**
- * The arguments of `npm run sim`, and of the workers that share a campaign.
+ * The arguments of `npm run sim`.
  */
 import { parseArgs } from "node:util";
 import { DEMANDED_FAULTS, FAULTS, FAULTS_OF_THREE, PROGRAM_FAULTS } from "../../src/simulator/faults.ts";
@@ -28,7 +28,6 @@ export const USAGE = `npm run sim -- [options]
 export interface SimOptions {
   readonly firstSeed: number;
   readonly seeds: number;
-  readonly stride: number;
   readonly workers: number;
   readonly runtime: RuntimeName | undefined;
   readonly wishes: PlanWishes;
@@ -42,7 +41,6 @@ export interface SimOptions {
 }
 
 const MOST_SEEDS = 1e9;
-const MOST_STRIDE = 1000;
 
 /** What may be said beside `--mutants`. */
 const WITH_MUTANTS: ReadonlySet<string> = new Set(["mutants", "seeds", "seed", "workers", "runtime", "json", "help"]);
@@ -54,7 +52,6 @@ export function parseOptions(args: readonly string[]): SimOptions {
     options: {
       seeds: { type: "string" },
       seed: { type: "string" },
-      stride: { type: "string" },
       nodes: { type: "string" },
       clients: { type: "string" },
       calls: { type: "string" },
@@ -95,11 +92,10 @@ export function parseOptions(args: readonly string[]): SimOptions {
   if (values.work === "calls" && ofPrograms !== undefined)
     throw new TypeError(`--work calls has no fault ${JSON.stringify(ofPrograms)}: nothing is upgraded`);
   return {
-    firstSeed: count("seed", values.seed, 0, Number.MAX_SAFE_INTEGER - MOST_SEEDS * MOST_STRIDE) ?? Date.now() * 1000,
+    firstSeed: count("seed", values.seed, 0, Number.MAX_SAFE_INTEGER - MOST_SEEDS) ?? Date.now() * 1000,
     seeds:
       count("seeds", values.seeds, 1, MOST_SEEDS) ??
       (values.mutants !== undefined ? 2000 : values.seed === undefined ? 100 : 1),
-    stride: count("stride", values.stride, 1, MOST_STRIDE) ?? 1,
     workers: alone ? 1 : (count("workers", values.workers, 1, 64) ?? 2),
     runtime: runtime(values.runtime),
     wishes: {
@@ -121,7 +117,7 @@ export function parseOptions(args: readonly string[]): SimOptions {
   };
 }
 
-/** What a worker needs to draw the same plans. */
+/** What has to be typed to draw the same plans. */
 export function wishArguments(wishes: PlanWishes): string[] {
   const given = Object.entries({ ...wishes, faults: wishes.faults && (wishes.faults.join(",") || "none") });
   return given.filter(([, value]) => value !== undefined).map(([name, value]) => `--${name}=${value}`);

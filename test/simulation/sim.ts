@@ -7,7 +7,7 @@ import { REAL_PARTS } from "../../src/simulator/parts.ts";
 import { missing, notMet, whyNotJudged } from "./coverage.ts";
 import { runMutants } from "./mutants/run.ts";
 import { parseOptions, type SimOptions, USAGE } from "./options.ts";
-import { replayOf, WorkerProgram } from "./workers.ts";
+import { replayOf, runsFrom, WorkerProgram } from "./workers.ts";
 
 const PROGRESS_MS = 60_000;
 const INTERRUPTIONS = [
@@ -20,21 +20,27 @@ function say(line: string): void {
 }
 
 async function run(options: SimOptions): Promise<Totals> {
-  const { firstSeed, seeds, stride, wishes, keepGoing, trace, hash, workers, json } = options;
+  const { firstSeed, seeds, wishes, keepGoing, trace, hash, workers, json } = options;
   const found = (failure: Failure): void => {
     if (!json) reportFailure(failure, options);
   };
   if (!trace && !hash) {
     // Before there is anything to be seen of it: whoever interrupts it then is told, too.
-    const { done, end } = tellProgress(seeds);
+    const { count, end } = tellProgress(seeds);
+    const done = (_seed: number, { failures }: Totals): void => {
+      count();
+      for (const failure of failures) found(failure);
+    };
     try {
       const program = await WorkerProgram.build({ runtime: options.runtime });
-      return await program.runTogether(options, workers, { found, done }).finally(program.remove);
+      return await program
+        .run(runsFrom(firstSeed, seeds, wishes), { workers, keepGoing, done })
+        .finally(program.remove);
     } finally {
       end();
     }
   }
-  return campaign({ firstSeed, seeds, stride, wishes, tell: trace, failFast: !keepGoing }, REAL_PARTS, (outcome) => {
+  return campaign({ firstSeed, seeds, wishes, tell: trace, failFast: !keepGoing }, REAL_PARTS, (outcome) => {
     for (const line of outcome.story) say(line);
     if (hash) say(`${outcome.seed} ${outcome.hash}`);
     if (outcome.violation !== undefined) found({ seed: outcome.seed, ...outcome.violation });
@@ -42,7 +48,7 @@ async function run(options: SimOptions): Promise<Totals> {
 }
 
 /** A campaign of an hour that says nothing looks like one that hangs; beside what it prints, which may be read by a program. */
-function tellProgress(seeds: number): { readonly done: () => void; readonly end: () => void } {
+function tellProgress(seeds: number): { readonly count: () => void; readonly end: () => void } {
   const began = performance.now();
   let done = 0;
   const tell = (): void => {
@@ -57,7 +63,7 @@ function tellProgress(seeds: number): { readonly done: () => void; readonly end:
     clearInterval(timer);
     process.off("exit", tell);
   };
-  return { done: () => void done++, end };
+  return { count: () => void done++, end };
 }
 
 function report(totals: Totals, seconds: number): void {

@@ -14,7 +14,7 @@ import { findRuntime, type RuntimeName } from "../runtimes.ts";
 import { runMutants } from "./mutants/run.ts";
 import { parseOptions, wishArguments } from "./options.ts";
 import { workerCommand } from "./worker-runtime.ts";
-import { WorkerHangs, WorkerProgram } from "./workers.ts";
+import { runsFrom, WorkerHangs, WorkerProgram } from "./workers.ts";
 
 const LIMIT_MS = 60_000;
 
@@ -25,15 +25,13 @@ function present(): RuntimeName[] {
 }
 
 test("a campaign comes to the same on the workers of every runtime", async () => {
-  const { firstSeed, stride, wishes, keepGoing } = parseOptions(["--seed=1", "--nodes=3", "--calls=40"]);
   const began = performance.now();
   const totals = await Promise.all(
     present().map(async (runtime) => {
       const program = await WorkerProgram.build({ runtime, limitMs: LIMIT_MS });
       const told: number[] = [];
       try {
-        const share = { firstSeed, seeds: 2, stride, wishes, keepGoing };
-        const totals = await program.run(share, { done: (seed) => told.push(seed) });
+        const totals = await program.run(runsFrom(1, 2, { nodes: 3, calls: 40 }), { done: (seed) => told.push(seed) });
         assert.equal(told, [1, 2], "it tells how far it is");
         return totals;
       } finally {
@@ -51,8 +49,7 @@ test("a seed that spins is ended, and named", async () => {
   const patches = [{ file: "src/simulator/simulation.ts", find, replace: `${find} for (;;) await null;` }];
   for (const runtime of present().slice(0, 1)) {
     const program = await WorkerProgram.build({ runtime, limitMs: 1000, patches });
-    const share = { firstSeed: 7, seeds: 3, stride: 1, wishes: {}, keepGoing: false };
-    const error = await program.run(share).catch((reason: unknown) => reason);
+    const error = await program.run(runsFrom(7, 3, {})).catch((reason: unknown) => reason);
     program.remove();
     assert.ok(error instanceof WorkerHangs && error.seed === 7, String(error));
   }
@@ -64,11 +61,29 @@ test("a seed that ends its process is named, with what shows it again", async ()
     const replace = `${find} if (seed === 2) void Promise.reject(new Error("planted"));`;
     const patches = [{ file: "src/simulator/simulation.ts", find, replace }];
     const program = await WorkerProgram.build({ runtime, limitMs: LIMIT_MS, patches });
-    const share = { firstSeed: 1, seeds: 3, stride: 1, wishes: { nodes: 3, calls: 20 }, keepGoing: false };
-    const error = await program.run(share).catch((reason: unknown) => reason);
+    const error = await program.run(runsFrom(1, 3, { nodes: 3, calls: 20 })).catch((reason: unknown) => reason);
     program.remove();
     assert.match(String(error), "seed 2 ends its process (1); replay: npm run sim -- --seed=2 --trace", runtime);
     assert.match(String(error), "planted");
+  }
+});
+
+test("workers run each seed once, and begin none after one has failed unless they are to keep going", async () => {
+  const file = "src/simulator/campaign.ts";
+  const find = "await simulateSeed(seed, plan, parts, options.tell)";
+  const replace = "{ seed, counts: [], violation: seed % 10 === 0 ? { rule: 1 } : undefined }";
+  for (const runtime of present().slice(0, 1)) {
+    const program = await WorkerProgram.build({ runtime, limitMs: LIMIT_MS, patches: [{ file, find, replace }] });
+    const told: number[] = [];
+    const all = await program.run(runsFrom(1, 30, {}), {
+      workers: 3,
+      keepGoing: true,
+      done: (seed) => told.push(seed),
+    });
+    const some = await program.run(runsFrom(1, 30, {}));
+    program.remove();
+    assert.equal([told.length, new Set(told).size, all.failures.length], [30, 30, 3]);
+    assert.equal([some.seeds, some.failures.length], [10, 1]);
   }
 });
 
@@ -162,10 +177,9 @@ for (const runtime of process.platform === "linux" ? present() : []) {
 /** A program that has a worker run seeds for days. */
 function campaignOn(runtime: RuntimeName): string {
   return `
-    import { WorkerProgram } from ${JSON.stringify(new URL("./workers.ts", import.meta.url).href)};
+    import { runsFrom, WorkerProgram } from ${JSON.stringify(new URL("./workers.ts", import.meta.url).href)};
     const program = await WorkerProgram.build({ runtime: ${JSON.stringify(runtime)} });
-    const wishes = { nodes: 3, calls: 20 };
-    void program.run({ firstSeed: 1, seeds: 1e6, stride: 1, wishes, keepGoing: true });
+    void program.run(runsFrom(1, 1e6, { nodes: 3, calls: 20 }), { keepGoing: true });
     console.log("it runs");
   `;
 }

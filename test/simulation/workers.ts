@@ -1,28 +1,33 @@
 /**
- * Campaigns on several processes: the simulator is bundled once, and each worker takes every n-th seed.
+ * Campaigns on several processes: the simulator is bundled once, and each worker is given the next seed when it is done with one.
  */
-import { spawn } from "node:child_process";
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { addTotals, type Failure, noTotals, type Totals } from "../../src/simulator/campaign.ts";
+import { addTotals, noTotals, type Totals } from "../../src/simulator/campaign.ts";
 import type { PlanWishes } from "../../src/simulator/plan.ts";
 import type { RuntimeName } from "../runtimes.ts";
 import { bundleSimulator, type Patch } from "./build.ts";
-import { type SimOptions, wishArguments } from "./options.ts";
+import { wishArguments } from "./options.ts";
 import { workerCommand } from "./worker-runtime.ts";
 
-export type Share = Pick<SimOptions, "firstSeed" | "seeds" | "stride" | "wishes" | "keepGoing">;
+/** What a worker is asked for. */
+export interface Run {
+  readonly seed: number;
+  readonly wishes: PlanWishes;
+}
 
-/** What a worker says, as a line of JSON: a failure when it is found, that a seed is done, and last the totals. */
-export type Line = { readonly failure: Failure } | { readonly done: number } | { readonly totals: Totals };
-
-/** Is told of a campaign while it runs. */
-export interface Watcher {
-  found?(failure: Failure): void;
-  done?(seed: number): void;
+export interface RunOptions {
+  /** How many processes share the runs; 1 by default. */
+  readonly workers?: number;
+  /** Else none is begun after the first that has failed. */
+  readonly keepGoing?: boolean;
+  /** Is told what each came to. */
+  readonly done?: (seed: number, totals: Totals) => void;
 }
 
 export interface ProgramOptions {
@@ -47,6 +52,11 @@ export class WorkerHangs extends Error {
     super(text);
     this.seed = seed;
   }
+}
+
+/** So many seeds, one after another. */
+export function* runsFrom(firstSeed: number, seeds: number, wishes: PlanWishes): Generator<Run> {
+  for (let index = 0; index < seeds; index++) yield { seed: firstSeed + index, wishes };
 }
 
 /** What shows a seed again, typed by a person. */
@@ -77,82 +87,28 @@ export class WorkerProgram {
     return program;
   }
 
-  /**
-   * `enough`: it ends after the seed that it is at.
-   * @throws if the worker ends without totals, with what it complained of
-   */
-  run(share: Share, watcher: Watcher = {}, enough?: AbortSignal): Promise<Totals> {
-    const { firstSeed, seeds, stride, wishes, keepGoing } = share;
-    const own = [
-      `--seed=${firstSeed}`,
-      `--seeds=${seeds}`,
-      `--stride=${stride}`,
-      ...(keepGoing ? ["--keep-going"] : []),
-    ];
-    const [binary, ...flags] = this.#command as [string, ...string[]];
-    return new Promise((resolve, reject) => {
-      const child = spawn(binary, [...flags, this.#file, ...own, ...wishArguments(wishes)], {
-        // Its input ends with this process, however that ends, and so does the worker.
-        stdio: ["pipe", "pipe", "pipe"],
-      });
-      // It may have ended in this moment.
-      child.stdin.on("error", () => {});
-      const end = (): unknown => child.stdin.write("enough\n");
-      enough?.addEventListener("abort", end);
-      // Seeds come one after another: it is at the one after the last that is done.
-      let seed = firstSeed;
-      let isStuck = false;
-      const stuck = (): void => {
-        isStuck = true;
-        child.kill("SIGKILL");
-      };
-      let patience = setTimeout(stuck, this.#limitMs);
-      let totals: Totals | undefined;
-      let complaint = "";
-      createInterface({ input: child.stdout }).on("line", (text) => {
-        const line = JSON.parse(text) as Line;
-        if ("failure" in line) watcher.found?.(line.failure);
-        else if ("done" in line) {
-          seed = line.done + stride;
-          clearTimeout(patience);
-          patience = setTimeout(stuck, this.#limitMs);
-          watcher.done?.(line.done);
-        } else totals = line.totals;
-      });
-      child.stderr.on("data", (chunk) => (complaint = `${complaint}${String(chunk)}`.slice(0, MOST_COMPLAINT)));
-      child.on("error", reject);
-      child.on("close", (code, signal) => {
-        clearTimeout(patience);
-        enough?.removeEventListener("abort", end);
-        if (totals !== undefined) resolve(totals);
-        else {
-          const what = isStuck
-            ? `comes to no end in ${this.#limitMs / 1000} s`
-            : `ends its process (${signal ?? code})`;
-          const text = `seed ${seed} ${what}; replay: ${replayOf(seed, wishes)}\n${complaint}`;
-          reject(isStuck ? new WorkerHangs(seed, text) : new Error(text));
+  /** @throws if a worker ends by itself, with what it complained of; {@link WorkerHangs} if it had to be ended */
+  async run(runs: Iterable<Run>, { workers = 1, keepGoing = false, done }: RunOptions = {}): Promise<Totals> {
+    const all = noTotals();
+    const waiting = runs[Symbol.iterator]();
+    let isOver = false;
+    const work = async (): Promise<void> => {
+      let worker: Worker | undefined;
+      try {
+        for (let next = waiting.next(); next.done !== true && !isOver; next = waiting.next()) {
+          worker ??= new Worker([...this.#command, this.#file], this.#limitMs);
+          const totals = await worker.run(next.value);
+          addTotals(all, totals);
+          done?.(next.value.seed, totals);
+          if (totals.failures.length > 0 && !keepGoing) break;
         }
-      });
-    });
-  }
-
-  /** Shares the seeds among so many processes; where one failure is enough, they end with the first. */
-  async runTogether(share: Share, workers: number, watcher?: Watcher): Promise<Totals> {
-    const totals = noTotals();
-    const enough = new AbortController();
-    const running = Array.from({ length: Math.min(workers, share.seeds) }, async (_, i) => {
-      const own = {
-        ...share,
-        firstSeed: share.firstSeed + i * share.stride,
-        seeds: Math.ceil((share.seeds - i) / workers),
-        stride: share.stride * workers,
-      };
-      const part = await this.run(own, watcher, enough.signal);
-      if (part.failures.length > 0 && !share.keepGoing) enough.abort();
-      return part;
-    });
-    for (const part of await Promise.all(running)) addTotals(totals, part);
-    return totals;
+      } finally {
+        isOver = true;
+        await worker?.end();
+      }
+    };
+    await Promise.all(Array.from({ length: workers }, work));
+    return all;
   }
 
   /** Whoever ends before that leaves nothing either. */
@@ -160,4 +116,43 @@ export class WorkerProgram {
     process.off("exit", this.remove);
     rmSync(this.#folder, { recursive: true, force: true });
   };
+}
+
+/** A process that runs one seed at a time. Its input ends with this process, however that ends, and so does it. */
+class Worker {
+  readonly #child: ChildProcessWithoutNullStreams;
+  readonly #lines: AsyncIterator<string>;
+  /** With its exit code or signal, or why it could not be started. */
+  readonly #ended: Promise<string>;
+  readonly #limitMs: number;
+  #complaint = "";
+
+  constructor([binary = "", ...args]: readonly string[], limitMs: number) {
+    const child = spawn(binary, args);
+    this.#child = child;
+    this.#limitMs = limitMs;
+    this.#lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+    this.#ended = once(child, "close").then(([code, signal]) => String(signal ?? code), String);
+    // It may have ended in this moment.
+    child.stdin.on("error", () => {});
+    child.stderr.on("data", (chunk) => (this.#complaint = `${this.#complaint}${chunk}`.slice(0, MOST_COMPLAINT)));
+  }
+
+  async run({ seed, wishes }: Run): Promise<Totals> {
+    this.#child.stdin.write(`${JSON.stringify({ seed, wishes } satisfies Run)}\n`);
+    const patience = setTimeout(() => this.#child.kill("SIGKILL"), this.#limitMs);
+    const line = await this.#lines.next();
+    clearTimeout(patience);
+    if (line.done !== true) return JSON.parse(line.value) as Totals;
+    const how = await this.#ended;
+    const isStuck = this.#child.killed;
+    const what = isStuck ? `comes to no end in ${this.#limitMs / 1000} s` : `ends its process (${how})`;
+    const text = `seed ${seed} ${what}; replay: ${replayOf(seed, wishes)}\n${this.#complaint}`;
+    throw isStuck ? new WorkerHangs(seed, text) : new Error(text);
+  }
+
+  async end(): Promise<void> {
+    this.#child.kill("SIGKILL");
+    await this.#ended;
+  }
 }

@@ -3,9 +3,9 @@
  * real code passes the same seed.
  * @module
  */
-import type { Failure, Totals } from "../../../src/simulator/campaign.ts";
+import type { Failure } from "../../../src/simulator/campaign.ts";
 import type { RuntimeName } from "../../runtimes.ts";
-import { WorkerHangs, WorkerProgram } from "../workers.ts";
+import { runsFrom, WorkerHangs, WorkerProgram } from "../workers.ts";
 import { type Mutant, RULES } from "./mutant.ts";
 import { MUTANTS } from "./table.ts";
 
@@ -100,12 +100,10 @@ async function hunted(
   const over = (verdict: Verdict): Trial => {
     return { mutant, verdict, seeds: done, seconds: (performance.now() - began) / 1000, voidSeeds };
   };
-  const run = (of: WorkerProgram, first: number, count: number): Promise<Totals> =>
-    of.run({ firstSeed: first, seeds: count, stride: 1, wishes, keepGoing: false });
   while (done < seeds) {
     let failure: Failure | undefined;
     try {
-      [failure] = (await run(program, firstSeed + done, seeds - done)).failures;
+      [failure] = (await program.run(runsFrom(firstSeed + done, seeds - done, wishes))).failures;
     } catch (error) {
       const text = (error as Error).message;
       if (!(error instanceof WorkerHangs)) return over({ kind: "broke", text });
@@ -114,7 +112,7 @@ async function hunted(
     }
     done = failure === undefined ? seeds : failure.seed - firstSeed + 1;
     if (failure === undefined) break;
-    const same = await run(real, failure.seed, 1);
+    const same = await real.run([{ seed: failure.seed, wishes }]);
     if (same.failures.length === 0) return over({ kind: "caught", failure });
     voidSeeds.push(failure.seed);
   }
