@@ -30,8 +30,8 @@ export class Story {
     this.#watchers = [exclusion, tokens, wakeUps].map((rule) =>
       rule.watch(this.#facts, () => this.#broken.add(rule.number)),
     );
-    this.one = this.#open();
-    this.two = this.#open();
+    this.one = this.open();
+    this.two = this.open();
   }
 
   get broken(): number[] {
@@ -139,7 +139,8 @@ export class Story {
     for (const { ended } of this.#watchers) ended?.();
   }
 
-  #open(): string {
+  /** One more session. */
+  open(): string {
     this.#take({ kind: "open", session: ORIGIN, number: 0 }, NOTHING);
     return `1.${this.#seqno}`;
   }

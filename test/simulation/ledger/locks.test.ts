@@ -424,6 +424,23 @@ fourteen("whoever was robbed is to be told until its client has let go", () => {
   assert.equal(story.broken, []);
 });
 
+fourteen("a thief may wait for an earlier one, also where that stands behind somebody who only waits", () => {
+  const brokenBehind = (how: string): number[] => {
+    const story = new Story();
+    const { one, two } = story;
+    const three = story.open();
+    story.keep(one, 1, 10n, "shared");
+    story.keep(two, 1, 20n, "shared");
+    const told = [revoke(one, 1, 10n, true), revoke(two, 1, 20n, true)];
+    story.acquire(three, 1, "queued", "wait", "exclusive", { told });
+    story.acquire(three, 2, "queued", how);
+    story.settle(one, [1, 10n], [[2, 11n, "shared"]]);
+    story.acquire(two, 2, "queued", "steal");
+    return story.broken;
+  };
+  assert.equal([brokenBehind("steal"), brokenBehind("wait")], [[], [14]]);
+});
+
 fourteen("a primary tells a session that comes to it what is outstanding", () => {
   const body = encodeNotice("locks", { type: "granted", name: "x", xid: 1, token: 1n });
   const told = Scene.of("a* b");
