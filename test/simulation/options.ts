@@ -23,7 +23,7 @@ export const USAGE = `npm run sim -- [options]
   --hash         print each run's hash
   --keep-going   do not end at the first failure
   --mutants      plant known bugs, one after another: each must be caught; --mutants=TEXT for those whose name has it
-  --json         totals as one line of JSON; not with --trace or --hash`;
+  --json         totals as one line of JSON, and each failure on stderr at once; not with --trace or --hash`;
 
 export interface SimOptions {
   readonly firstSeed: number;

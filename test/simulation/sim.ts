@@ -22,7 +22,9 @@ function say(line: string): void {
 async function run(options: SimOptions): Promise<Totals> {
   const { firstSeed, seeds, wishes, keepGoing, trace, hash, workers, json } = options;
   const found = (failure: Failure): void => {
-    if (!json) reportFailure(failure, options);
+    // Whatever ends the campaign before its time, what it has found is known.
+    process.exitCode = 1;
+    (json ? process.stderr : process.stdout).write(linesOf(failure, options));
   };
   if (!trace && !hash) {
     // Before there is anything to be seen of it: whoever interrupts it then is told, too.
@@ -77,10 +79,8 @@ function report(totals: Totals, seconds: number): void {
   if (totals.failures.length > 0) say(`FAILED: ${totals.failures.length} seeds`);
 }
 
-function reportFailure(failure: Failure, options: SimOptions): void {
-  const { rule, statement, text } = failure;
-  say(`FAILED rule ${rule} (${statement}): ${text}`);
-  say(`  replay: ${replayOf(failure.seed, options.wishes)}`);
+function linesOf({ seed, rule, statement, text }: Failure, { wishes }: SimOptions): string {
+  return `FAILED rule ${rule} (${statement}): ${text}\n  replay: ${replayOf(seed, wishes)}\n`;
 }
 
 async function main(): Promise<number> {
@@ -118,7 +118,7 @@ async function main(): Promise<number> {
 // A story is long, and whoever reads it may have read enough: `| head` closes the pipe.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (error.code !== "EPIPE") throw error;
-  process.exit(0);
+  process.exit();
 });
 
 try {

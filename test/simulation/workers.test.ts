@@ -1,5 +1,5 @@
 // Campaigns run on whichever runtime is fastest: what they find must not depend on it.
-import { spawn } from "node:child_process";
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,12 +11,20 @@ import { drawPlan } from "../../src/simulator/plan.ts";
 import { Random } from "../../src/simulator/random.ts";
 import { within } from "../harness/within.ts";
 import { findRuntime, type RuntimeName } from "../runtimes.ts";
+import type { Patch } from "./build.ts";
 import { runMutants } from "./mutants/run.ts";
 import { parseOptions, wishArguments } from "./options.ts";
 import { workerCommand } from "./worker-runtime.ts";
 import { runsFrom, WorkerHangs, WorkerProgram } from "./workers.ts";
 
 const LIMIT_MS = 60_000;
+const SIM = fileURLToPath(new URL("./sim.ts", import.meta.url));
+const SPINNING = eachSeedDoes("for (;;) await null;");
+
+function eachSeedDoes(code: string): readonly Patch[] {
+  const find = "const clusterParts = parts(plan);";
+  return [{ file: "src/simulator/simulation.ts", find, replace: `${find} ${code}` }];
+}
 
 /** Node asks for all: three answers to the same question would only cost time. */
 function present(): RuntimeName[] {
@@ -45,10 +53,8 @@ test("a campaign comes to the same on the workers of every runtime", async () =>
 });
 
 test("a seed that spins is ended, and named", async () => {
-  const find = "const clusterParts = parts(plan);";
-  const patches = [{ file: "src/simulator/simulation.ts", find, replace: `${find} for (;;) await null;` }];
   for (const runtime of present().slice(0, 1)) {
-    const program = await WorkerProgram.build({ runtime, limitMs: 1000, patches });
+    const program = await WorkerProgram.build({ runtime, limitMs: 1000, patches: SPINNING });
     const error = await program.run(runsFrom(7, 3, {})).catch((reason: unknown) => reason);
     program.remove();
     assert.ok(error instanceof WorkerHangs && error.seed === 7, String(error));
@@ -57,9 +63,7 @@ test("a seed that spins is ended, and named", async () => {
 
 test("a seed that ends its process is named, with what shows it again", async () => {
   for (const runtime of present()) {
-    const find = "const clusterParts = parts(plan);";
-    const replace = `${find} if (seed === 2) void Promise.reject(new Error("planted"));`;
-    const patches = [{ file: "src/simulator/simulation.ts", find, replace }];
+    const patches = eachSeedDoes('if (seed === 2) void Promise.reject(new Error("planted"));');
     const program = await WorkerProgram.build({ runtime, limitMs: LIMIT_MS, patches });
     const error = await program.run(runsFrom(1, 3, { nodes: 3, calls: 20 })).catch((reason: unknown) => reason);
     program.remove();
@@ -133,8 +137,7 @@ test("a campaign that is interrupted says how far it has come, and leaves nothin
   if (present().length === 0 || process.platform === "win32") return;
   const folder = mkdtempSync(join(tmpdir(), "interrupted-"));
   const left = (): string[] => readdirSync(folder).filter((name) => name.startsWith("viewstamp-sim-"));
-  const sim = fileURLToPath(new URL("./sim.ts", import.meta.url));
-  const campaign = spawn(process.execPath, ["--import", "tsx", sim, "--seeds=1000000", "--workers=1"], {
+  const campaign = spawn(process.execPath, ["--import", "tsx", SIM, "--seeds=1000000", "--workers=1"], {
     env: { ...process.env, TMPDIR: folder },
     stdio: ["ignore", "ignore", "pipe"],
   });
@@ -153,33 +156,65 @@ test("a campaign that is interrupted says how far it has come, and leaves nothin
   }
 });
 
-/** Only Linux lets us look. */
-for (const runtime of process.platform === "linux" ? present() : []) {
-  test(`a worker on ${runtime} ends when its parent is killed, however much it has still to do`, async () => {
-    const parent = spawn(process.execPath, ["--import", "tsx", "--input-type=module", "-e", campaignOn(runtime)], {
-      stdio: ["ignore", "pipe", "inherit"],
-    });
-    await within(LIMIT_MS, "the parent has started it", once(parent.stdout, "data"));
-    const [worker] = workersOf(parent.pid!);
-    assert.ok(worker !== undefined);
-    try {
-      await until("it is at work", () => Number(statOf(worker.pid)?.[11]) > 50);
-      parent.kill("SIGKILL");
-      await until("it ends", () => statOf(worker.pid) === undefined);
-    } finally {
-      parent.kill("SIGKILL");
-      if (statOf(worker.pid) !== undefined) process.kill(worker.pid, "SIGKILL");
-      rmSync(dirname(worker.file), { recursive: true, force: true });
-    }
-  });
+/** One of these seeds fails soon, whatever the draw: no protocol bears disks that lie. */
+function failingCampaign(...more: string[]): ChildProcessWithoutNullStreams {
+  const wishes = wishArguments({ nodes: 3, calls: 60, work: "calls", faults: ["lost fsync", "all lose power"] });
+  const seeds = ["--seed=1", "--seeds=1000000", "--keep-going", "--workers=1"];
+  return spawn(process.execPath, ["--import", "tsx", SIM, ...seeds, ...wishes, ...more]);
 }
 
-/** A program that has a worker run seeds for days. */
-function campaignOn(runtime: RuntimeName): string {
+test("what a campaign has found is known although it does not come to its end", async () => {
+  if (present().length === 0) return;
+  const [unread, json] = [failingCampaign(), failingCampaign("--json")];
+  try {
+    unread.stdout.destroy();
+    const ends = once(unread, "close");
+    const [said] = await within(LIMIT_MS, "it says something", once(json.stderr, "data"));
+    assert.match(String(said), /^FAILED rule .*\n {2}replay: /);
+    assert.equal(await within(LIMIT_MS, "it ends", ends), [1, null]);
+  } finally {
+    for (const campaign of [unread, json]) campaign.kill();
+  }
+});
+
+/** Only Linux lets us look. */
+const watched = process.platform === "linux" ? present() : [];
+
+for (const runtime of watched) {
+  test(`a worker on ${runtime} ends when its parent is killed, however much it has still to do`, () =>
+    endsWithParent(campaignOn(runtime, []), (parent) => parent.kill("SIGKILL")));
+}
+
+for (const runtime of watched.slice(0, 1)) {
+  test("a worker that spins ends with its parent", () =>
+    endsWithParent(campaignOn(runtime, SPINNING), (parent) => parent.stdin?.end()));
+}
+
+async function endsWithParent(program: string, end: (parent: ChildProcess) => void): Promise<void> {
+  const parent = spawn(process.execPath, ["--import", "tsx", "--input-type=module", "-e", program], {
+    stdio: ["pipe", "pipe", "inherit"],
+  });
+  await within(LIMIT_MS, "the parent has started it", once(parent.stdout, "data"));
+  const [worker] = workersOf(parent.pid!);
+  assert.ok(worker !== undefined);
+  try {
+    await until("it is at work", () => Number(statOf(worker.pid)?.[11]) > 50);
+    end(parent);
+    await until("it ends", () => statOf(worker.pid) === undefined);
+  } finally {
+    parent.kill("SIGKILL");
+    if (statOf(worker.pid) !== undefined) process.kill(worker.pid, "SIGKILL");
+    rmSync(dirname(worker.file), { recursive: true, force: true });
+  }
+}
+
+/** A program that has a worker run seeds for days, until its own input ends. */
+function campaignOn(runtime: RuntimeName, patches: readonly Patch[]): string {
   return `
     import { runsFrom, WorkerProgram } from ${JSON.stringify(new URL("./workers.ts", import.meta.url).href)};
-    const program = await WorkerProgram.build({ runtime: ${JSON.stringify(runtime)} });
+    const program = await WorkerProgram.build(${JSON.stringify({ runtime, patches })});
     void program.run(runsFrom(1, 1e6, { nodes: 3, calls: 20 }), { keepGoing: true });
+    process.stdin.on("end", () => process.exit()).resume();
     console.log("it runs");
   `;
 }

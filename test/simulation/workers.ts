@@ -118,7 +118,10 @@ export class WorkerProgram {
   };
 }
 
-/** A process that runs one seed at a time. Its input ends with this process, however that ends, and so does it. */
+/**
+ * A process that runs one seed at a time. It is ended with this process; if that is killed it ends with its input, unless its seed
+ * spins.
+ */
 class Worker {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #lines: AsyncIterator<string>;
@@ -133,6 +136,7 @@ class Worker {
     this.#limitMs = limitMs;
     this.#lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
     this.#ended = once(child, "close").then(([code, signal]) => String(signal ?? code), String);
+    process.once("exit", this.#kill);
     // It may have ended in this moment.
     child.stdin.on("error", () => {});
     child.stderr.on("data", (chunk) => (this.#complaint = `${this.#complaint}${chunk}`.slice(0, MOST_COMPLAINT)));
@@ -140,7 +144,7 @@ class Worker {
 
   async run({ seed, wishes }: Run): Promise<Totals> {
     this.#child.stdin.write(`${JSON.stringify({ seed, wishes } satisfies Run)}\n`);
-    const patience = setTimeout(() => this.#child.kill("SIGKILL"), this.#limitMs);
+    const patience = setTimeout(this.#kill, this.#limitMs);
     const line = await this.#lines.next();
     clearTimeout(patience);
     if (line.done !== true) return JSON.parse(line.value) as Totals;
@@ -152,7 +156,10 @@ class Worker {
   }
 
   async end(): Promise<void> {
-    this.#child.kill("SIGKILL");
+    process.off("exit", this.#kill);
+    this.#kill();
     await this.#ended;
   }
+
+  readonly #kill = (): void => void this.#child.kill("SIGKILL");
 }
