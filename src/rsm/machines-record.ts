@@ -29,6 +29,15 @@ export class MachinesRecord {
     return this.#outcomes;
   }
 
+  /** The place of the last upgrade through `end` that was executed here, in whatever life; 0 if there is none. */
+  lastExecuted(end: number): number {
+    return this.#outcomes.findLast(({ seqno }) => seqno <= end)?.seqno ?? 0;
+  }
+
+  hasFailedAfter(seqno: number): boolean {
+    return this.#outcomes.some((one) => !one.isMigrated && one.seqno > seqno);
+  }
+
   /**
    * Promises that no program which cannot run these versions ever starts on this data; gives the write that makes the
    * promise durable. It never promises less than before.
@@ -45,12 +54,12 @@ export class MachinesRecord {
   }
 
   /**
-   * The upgrade at this place is executed; whether for the first time. Those through `savedThrough` are in a snapshot, and
-   * never executed again.
+   * The upgrade at this place is executed; whether for the first time. None is forgotten: there are few, and a recovery by force
+   * may have to do without the snapshot that covers it.
    */
-  note(seqno: number, isMigrated: boolean, savedThrough: number): boolean {
+  note(seqno: number, isMigrated: boolean): boolean {
     if (this.#outcomes.some((one) => one.seqno === seqno)) return false;
-    this.#outcomes = [...this.#outcomes.filter((one) => one.seqno > savedThrough), { seqno, isMigrated }];
+    this.#outcomes = [...this.#outcomes, { seqno, isMigrated }];
     this.#persist();
     return true;
   }

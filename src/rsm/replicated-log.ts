@@ -126,7 +126,8 @@ export class ReplicatedLog {
     this.#sliceEntries = setup.sliceEntries;
     this.sliceSessions = setup.sliceSessions;
     this.#restorePauseMs = restorePauseMs;
-    this.#commit = state.applied.seqno;
+    // What was executed was committed. A learner may need the snapshot after an upgrade, and the view that learner to commit at all.
+    this.#commit = Math.max(state.applied.seqno, this.machinesRecord.lastExecuted(this.log.end));
     this.#handedThrough = this.log.end;
     this.#hasBegun = durable.snapshot !== undefined;
     this.#endBefore = this.log.end;
@@ -227,9 +228,10 @@ export class ReplicatedLog {
     return this.switches.versionsAfter(seqno, this.applied, this.state.versions);
   }
 
-  /** Whether the log has an upgrade after this place that failed here. */
+  /** Whether the log has an upgrade after this place that failed here, though it may not have been executed again yet. */
   hasFailedToMigrateAfter(seqno: number): boolean {
-    return this.switches.hasFailedAfter(seqno, this.applied, this.state.versions);
+    const { machinesRecord, switches } = this;
+    return machinesRecord.hasFailedAfter(seqno) || switches.hasFailedAfter(seqno, this.applied, this.state.versions);
   }
 
   /** Known to be committed through this place, executed or not. */
@@ -363,7 +365,7 @@ export class ReplicatedLog {
     this.#upgradedAt = seqno;
     this.#endRehearsal();
     this.#hasFailedToMigrate = !sameVersions(decodeUpgrade(body).to, this.state.versions);
-    const isNew = this.machinesRecord.note(seqno, !this.#hasFailedToMigrate, this.#snapshot?.at.seqno ?? 0);
+    const isNew = this.machinesRecord.note(seqno, !this.#hasFailedToMigrate);
     // What failed may have been another program: this one has not tried.
     if (!isNew && this.#hasFailedToMigrate) this.#beginRehearsal();
     this.output.happened({ event: "upgraded", machines: this.state.versions });

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { loseNode, open, replies, request, start, text, versionAt } from "./kit.ts";
-import { BOTH, commandsAt, IDS, primary, replace, upgrade, upgradesIn } from "./programs.ts";
+import { BOTH, commandsAt, IDS, OLD, primary, replace, upgrade, upgradesIn } from "./programs.ts";
 import type { World } from "./world.ts";
 
 /** All at once, with a program of both versions that cannot migrate beyond `broken`. */
@@ -135,6 +135,61 @@ test("a node that was away while a migration failed may come back with the mende
     world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2), 5000);
     for (const id of IDS) assert.equal(commandsAt(world, id), ["c1", "v2"], id);
   }
+});
+
+/** a and b execute an upgrade and a command while c is away, and die before their snapshots are durable. */
+function deadAfterUpgrade(broken: number, entriesBefore = 0): World {
+  const world = start(IDS, { minCopies: 2 });
+  const session = open(world, "a");
+  loseNode(world, "c", "a", "ab");
+  const { saveMs } = world;
+  Object.assign(world, { saveMs: 1_000_000, deceives: true, broken });
+  for (let xid = 1; xid <= entriesBefore; xid++) {
+    world.client("a", { type: "open", xid, ttlMs: 60_000 });
+    world.run(1);
+  }
+  for (const id of ["a", "b"]) world.kill(id);
+  for (const id of ["a", "b"]) replace(world, id);
+  world.until("it was tried", () => upgradesIn(world, "a").length === 1 && primary(world) !== "none", 5000);
+  request(world, primary(world), session, 1);
+  world.run(300);
+  for (const id of ["a", "b"]) world.kill(id);
+  return Object.assign(world, { saveMs, broken: Number.POSITIVE_INFINITY });
+}
+
+test("a primary that cannot commit yet gives no learner an upgrade that failed in its life before", () => {
+  // The learner comes before it has executed the upgrade again.
+  const world = deadAfterUpgrade(1, 3000);
+  world.sliceMs = 1000;
+  for (const id of ["c", "a"]) replace(world, id);
+  world.until("both have switched", () => ["a", "c"].every((id) => versionAt(world, id) === 2), 30_000);
+  world.run(1000);
+  for (const id of ["a", "c"]) assert.equal([world.node(id).halted, commandsAt(world, id)], [undefined, ["c1", "v2"]]);
+});
+
+test("a primary that cannot commit yet makes the snapshot that a learner without the old version needs", () => {
+  const world = deadAfterUpgrade(Number.POSITIVE_INFINITY);
+  replace(world, "c", OLD);
+  replace(world, "a");
+  world.run(3000);
+  world.kill("c");
+  world.programs.set("c", [2]);
+  world.wipe("c", "c2");
+  world.run(3000);
+  assert.equal([primary(world), commandsAt(world, "c")], ["none", ["v2"]]);
+});
+
+test("a node remembers a failed upgrade beyond the snapshot after it, for `recover` may have to do without that", () => {
+  const world = start(IDS);
+  Object.assign(world, { deceives: true, broken: 1 });
+  for (const id of ["c", "b", "a"]) upgrade(world, id);
+  world.run(5000);
+  const [failedAt] = upgradesIn(world, "b");
+  assert.is(world.node("b").disk.snapshot?.at.seqno, failedAt);
+  restartAll(world, Number.POSITIVE_INFINITY);
+  world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2), 5000);
+  world.run(300);
+  assert.equal(world.node("b").disk.machines?.outcomes?.[0], { seqno: failedAt, isMigrated: false });
 });
 
 test("a broken program is found out before the switch, also where no snapshot was ever taken", () => {
