@@ -170,8 +170,10 @@ export class Leadership {
     const isInLog = common !== undefined && common.seqno >= log.base.seqno;
     if (isInLog && this.#canFollow(progress, common.seqno)) progress.locate(common.seqno + 1);
     // Entries that its program may not execute as the members did are not for it: it waits for a snapshot that is beyond them.
-    else if (!this.#canFollow(progress, this.#replica.snapshot?.at.seqno ?? 0)) progress.needsNewer();
-    else if (progress.isLearner && message.snapshot !== undefined)
+    else if (!this.#canFollow(progress, this.#replica.snapshot?.at.seqno ?? 0)) {
+      progress.needsNewer();
+      this.#replica.needsNewerSnapshot(now);
+    } else if (progress.isLearner && message.snapshot !== undefined)
       resumeTransfer(this.#replica, this.view, progress, message.snapshot, now);
     else startTransfer(this.#replica, this.view, progress, now);
   }

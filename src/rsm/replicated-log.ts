@@ -60,6 +60,9 @@ const BESIDES_BYTES = 256;
 /** So often a learner may begin to load the state anew before people are to know of it. */
 const MANY_LOADS = 3;
 
+/** In `suspectMs`: between attempts at a snapshot that a learner waits for. */
+const BETWEEN_ATTEMPTS = 10;
+
 export class ReplicatedLog {
   readonly options: CoreOptions;
   readonly config: Config;
@@ -99,8 +102,10 @@ export class ReplicatedLog {
   #handedThrough: number;
   /** The empty state is that of the versions in which the cluster began. */
   #hasBegun = false;
-  /** The last upgrade executed: the snapshot that it calls for lets newer programs do without older versions. */
-  #upgradedAt = 0;
+  /** A snapshot of this place is due, however short the log: that after an upgrade lets newer programs do without older versions. */
+  #dueThrough = 0;
+  /** No learner has a failed snapshot tried again before. */
+  #nextAttemptAt = Number.NEGATIVE_INFINITY;
   #hasFailedToMigrate = false;
   #hasRehearsed = false;
   /** A migration that is being tried. */
@@ -362,7 +367,7 @@ export class ReplicatedLog {
   }
 
   #upgraded({ seqno, body }: Entry): void {
-    this.#upgradedAt = seqno;
+    this.#dueThrough = seqno;
     this.#endRehearsal();
     this.#hasFailedToMigrate = !sameVersions(decodeUpgrade(body).to, this.state.versions);
     const isNew = this.machinesRecord.note(seqno, !this.#hasFailedToMigrate);
@@ -414,10 +419,17 @@ export class ReplicatedLog {
     return this.#grownWhileSaved;
   }
 
+  /** A learner can do nothing with the newest snapshot, and without that learner the log may never grow. */
+  needsNewerSnapshot(now: number): void {
+    if (this.#whyUnsaved === "" || now < this.#nextAttemptAt) return;
+    this.#nextAttemptAt = now + BETWEEN_ATTEMPTS * this.options.suspectMs;
+    this.#dueThrough = this.applied;
+  }
+
   maybeSaveSnapshot(): void {
     if (this.#isSaving) return;
     const { at } = this.#snapshot ?? { at: ORIGIN };
-    if (this.grown < this.options.snapshotEveryBytes && this.#upgradedAt <= at.seqno) return;
+    if (this.grown < this.options.snapshotEveryBytes && this.#dueThrough <= at.seqno) return;
     this.#besidesBefore = this.output.besides;
     // Nothing to save: then it is views that the log is full of, and they are among the entries that it keeps.
     if (this.applied === at.seqno) return this.#compact(at);
@@ -439,7 +451,7 @@ export class ReplicatedLog {
     this.#isSaving = false;
     this.#whyUnsaved = reason;
     this.#sinceSnapshot -= this.#sinceSaving;
-    this.#upgradedAt = 0;
+    this.#dueThrough = 0;
   }
 
   /** The log keeps what came since the snapshot before: a node that was away shortly needs no snapshot. */

@@ -179,6 +179,22 @@ test("a primary that cannot commit yet makes the snapshot that a learner without
   assert.equal([primary(world), commandsAt(world, "c")], ["none", ["v2"]]);
 });
 
+test("a snapshot that a learner waits for is tried again, now and then, although the log does not grow", () => {
+  const world = deadAfterUpgrade(1);
+  for (const id of ["c", "a"]) replace(world, id);
+  const { machine } = world.node("a");
+  const { snapshot } = machine;
+  let attempts = 0;
+  machine.snapshot = () => {
+    attempts++;
+    throw new ViewstampError("MachineFailed", "not now");
+  };
+  world.run(20_000);
+  assert.ok(attempts > 1 && attempts < 10, `${attempts} attempts`);
+  machine.snapshot = snapshot;
+  world.until("requests are taken", () => primary(world) === "a", 20_000);
+});
+
 test("a node remembers a failed upgrade beyond the snapshot after it, for `recover` may have to do without that", () => {
   const world = start(IDS);
   Object.assign(world, { deceives: true, broken: 1 });
