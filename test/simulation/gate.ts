@@ -214,6 +214,12 @@ const REGRESSIONS: readonly (Run & { readonly cause: string })[] = [
     wishes: {},
     cause: "false alarm: the ledger put a thief before an earlier one that stood behind somebody who only waits",
   },
+  {
+    seed: 1798269687464487,
+    wishes: {},
+    cause:
+      "false alarm: the ledger forgot a received snapshot under way when the node's own, begun before, was durable",
+  },
 ];
 
 /** Known bugs, each caught within a few seeds by a rule of its own: so that none of them goes blind in silence. */

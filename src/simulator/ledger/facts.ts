@@ -25,7 +25,8 @@ export class DataFacts {
   readonly written: DiskModel = new DiskModel();
   /** Given and not yet durable, in order. */
   readonly pending: (readonly StorageRecord[])[] = [];
-  pendingSnapshot: SnapshotInfo | undefined;
+  /** The same of snapshots: one that is received may be whole while the node's own is past giving up. */
+  readonly pendingSnapshots: SnapshotInfo[] = [];
   /** A fault took something that it held: whatever its node says from now on must not count. */
   ruined: string | undefined;
 }

@@ -128,13 +128,13 @@ export class Ledger {
   /** All chunks have been given to the storage; `digest` is of them. */
   snapshotBegun(id: NodeId, snapshot: SnapshotInfo, digest?: number): void {
     const node = this.facts.node(id);
-    node.data.pendingSnapshot = snapshot;
+    node.data.pendingSnapshots.push(snapshot);
     for (const look of this.#moments.snapshot) look(node, snapshot, digest);
   }
 
   snapshotDurable(id: NodeId, snapshot: SnapshotInfo): void {
     const { data } = this.facts.node(id);
-    data.pendingSnapshot = undefined;
+    data.pendingSnapshots.splice(0, data.pendingSnapshots.indexOf(snapshot) + 1);
     data.durable.installed(snapshot, this.facts.chainOf);
     data.written.installed(snapshot, this.facts.chainOf);
   }

@@ -2,7 +2,7 @@
  * What a storage may say when it is opened: a prefix of what it was given, at least all that it called durable.
  * @module
  */
-import type { DurableState, StorageRecord } from "../../protocol/storage.ts";
+import type { DurableState, SnapshotInfo, StorageRecord } from "../../protocol/storage.ts";
 import { sameViewstamp } from "../../protocol/view.ts";
 import type { DiskModel } from "./disk-model.ts";
 import { DataFacts, type Facts, type NodeFacts } from "./facts.ts";
@@ -34,8 +34,8 @@ function matchingPrefix(facts: Facts, data: DataFacts, state: DurableState): Dis
   const pending = data.pending.flat();
   const plain = firstMatch(facts, data.durable.copy(), pending, state);
   if (typeof plain !== "string") return settle(facts, data, plain, state);
-  const { pendingSnapshot } = data;
-  if (pendingSnapshot === undefined || !isSnapshot(state, pendingSnapshot)) return plain;
+  const pendingSnapshot = pendingSnapshotIn(state, data);
+  if (pendingSnapshot === undefined) return plain;
   // The snapshot that was under way became the newest before the records that were.
   const model = data.durable.copy();
   model.installed(pendingSnapshot, facts.chainOf);
@@ -70,21 +70,22 @@ function beginningOf(record: StorageRecord, end: number | undefined): StorageRec
   return entries.length > 0 && entries.length < record.entries.length ? { kind: "append", entries } : undefined;
 }
 
-/** The snapshot that was under way may have become the newest. */
+/** A snapshot that was under way may have become the newest. */
 function settle(facts: Facts, data: DataFacts, model: DiskModel, state: DurableState): DiskModel | string {
   if (state.snapshot?.at.seqno === model.snapshot?.at.seqno) return model;
-  if (data.pendingSnapshot === undefined || !isSnapshot(state, data.pendingSnapshot)) return "snapshot";
-  model.installed(data.pendingSnapshot, facts.chainOf);
+  const pendingSnapshot = pendingSnapshotIn(state, data);
+  if (pendingSnapshot === undefined) return "snapshot";
+  model.installed(pendingSnapshot, facts.chainOf);
   return model;
 }
 
-function isSnapshot(state: DurableState, snapshot: NonNullable<DurableState["snapshot"]>): boolean {
-  return state.snapshot !== undefined && sameViewstamp(state.snapshot.at, snapshot.at);
+function pendingSnapshotIn({ snapshot }: DurableState, data: DataFacts): SnapshotInfo | undefined {
+  return snapshot && data.pendingSnapshots.findLast(({ at }) => sameViewstamp(at, snapshot.at));
 }
 
 function resume(data: DataFacts, disk: DiskModel): void {
   data.pending.length = 0;
-  data.pendingSnapshot = undefined;
+  data.pendingSnapshots.length = 0;
   // What rotted was nothing that counts.
   data.ruined = undefined;
   Object.assign(data.durable, disk);

@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import { replicated } from "../../../src/machine/replicated.ts";
 import { encodeCall } from "../../../src/protocol/calls.ts";
 import type { Entry } from "../../../src/protocol/entry.ts";
+import type { SnapshotInfo } from "../../../src/protocol/storage.ts";
 import { encodeValue } from "../../../src/protocol/values.ts";
 import { ORIGIN } from "../../../src/protocol/view.ts";
 import { digestOf } from "../../../src/simulator/ledger/chain.ts";
@@ -436,6 +437,20 @@ eleven("a snapshot under way may have become the newest, another one may not", (
   const other = begun();
   other.restart("b", { snapshot: { at: { vid: 1, seqno: 2 }, chunks: 1 } });
   assert.equal(other.broken, [11]);
+});
+
+eleven("of two snapshots under way either may have become the newest, but not the first after the second", () => {
+  const [first, second] = [1, 2].map((seqno) => ({ at: { vid: 1, seqno }, chunks: 1 })) as [SnapshotInfo, SnapshotInfo];
+  const brokenBy = (found: SnapshotInfo, durable?: SnapshotInfo): number[] => {
+    const scene = Scene.of("a* b");
+    scene.append("b", entry(1, 1), entry(1, 2));
+    for (const snapshot of [first, second]) scene.ledger.snapshotBegun("b", snapshot);
+    if (durable !== undefined) scene.ledger.snapshotDurable("b", durable);
+    scene.restart("b", { snapshot: found });
+    return scene.broken;
+  };
+  assert.equal([brokenBy(first), brokenBy(second), brokenBy(second, first)], [[], [], []]);
+  assert.equal(brokenBy(first, second), [11]);
 });
 
 eleven.run();
