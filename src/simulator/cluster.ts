@@ -371,19 +371,16 @@ export class SimCluster {
 
   /**
    * The protocol bears the loss of one disk at a time: all nodes' data must be in use, in the newest view, and none be
-   * taken out of it by an operator.
+   * taken out of it by an operator. Where one copy is enough it bears none: a view of that node alone may yet be chosen.
    */
   #maySpare(node: SimNode): boolean {
     const { facts } = this.ledger;
-    if (this.stage.removesUntil > 0) return false;
+    if (this.stage.removesUntil > 0 || facts.options?.minCopies === 1) return false;
     const isInUse = ({ id }: SimNode): boolean => {
       const { identity, data } = facts.node(id);
       const vid = data.durable.view?.vid;
       return vid === facts.newestChosen && identity !== undefined && this.#hasJoined(identity, vid);
     };
-    // Where one copy is enough, a view of it alone may be on its way to being chosen.
-    const proposals = facts.proposals.get(facts.newestChosen + 1) ?? [];
-    if (proposals.some(({ value }) => value.members.every(({ id }) => id === node.id))) return false;
     return this.canDoWithout([node]) && this.nodes.every(isInUse);
   }
 

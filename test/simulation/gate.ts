@@ -220,6 +220,11 @@ const REGRESSIONS: readonly (Run & { readonly cause: string })[] = [
     cause:
       "false alarm: the ledger forgot a received snapshot under way when the node's own, begun before, was durable",
   },
+  {
+    seed: 1798270001879515,
+    wishes: {},
+    cause: "false alarm: with minCopies 1, a disk was taken between its promise and the proposal of its node alone",
+  },
 ];
 
 /** Known bugs, each caught within a few seeds by a rule of its own: so that none of them goes blind in silence. */
