@@ -17,7 +17,8 @@ export interface CoreOptions {
    */
   readonly suspectMs: number;
   /**
-   * No view has fewer members than this; 1 in a one-node cluster. Must agree within a cluster.
+   * No view has fewer members than this; 1 in a one-node cluster. Must agree within a cluster. With 1 a single
+   * lost disk can end a cluster of any size.
    * @default 2, or 1 in a one-node cluster
    */
   readonly minCopies: number;
