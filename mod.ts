@@ -70,7 +70,6 @@ export type {
   StorageRecord,
 } from "./src/protocol/storage.ts";
 export type { Closed, Connection, ConnectionHandler, Listener, Transport } from "./src/protocol/transport.ts";
-export { type Compare, VersionedMap } from "./src/protocol/versioned-map.ts";
 export type {
   ClusterId,
   Identity,
@@ -84,3 +83,4 @@ export type {
 export type { ReplicaEvent } from "./src/replica/contract.ts";
 export type { Happening } from "./src/rsm/events.ts";
 export { memoryStorage } from "./src/storage/memory.ts";
+export { type Compare, VersionedMap } from "./src/util/versioned-map.ts";

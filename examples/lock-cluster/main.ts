@@ -77,7 +77,7 @@ function verdict({ ok, failures, grants, longestGapMs, longestWaitMs }: TesterRe
 }
 
 async function keep(): Promise<void> {
-  const program = "node --import tsx src/entry/cli.ts";
+  const program = "node --import tsx src/cli/main.ts";
   const where = `--cluster ${cluster.urls.join(",")}`;
   narrator.say("The cluster stays up. In another terminal, in this folder:\n");
   narrator.say(`  ${program} status ${where}`);

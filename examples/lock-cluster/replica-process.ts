@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import type { Runtime } from "../../test/runtimes.ts";
 
 /** The program `viewstamp`, from source. */
-export const program: string = fileURLToPath(new URL("../../src/entry/cli.ts", import.meta.url));
+export const program: string = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
 
 /** A line of `serve --json`. */
 export interface Fact {

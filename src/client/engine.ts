@@ -25,8 +25,8 @@ import {
   sameError,
   timeoutError,
 } from "./explain.ts";
-import { Follower, type FollowerOwner } from "./follower.ts";
 import type { ClientOptions, ClientSettings } from "./options.ts";
+import { Follower, type FollowerOwner } from "./primary-finder.ts";
 import { type Asked, Questions } from "./questions.ts";
 import { SessionKeeper } from "./session-keeper.ts";
 

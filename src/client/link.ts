@@ -3,12 +3,12 @@
  * @module
  */
 import type { ClientMessage, ServerMessage } from "../protocol/client-messages.ts";
+import { decodeHelloReply, encodeHello } from "../protocol/codec/hello-codec.ts";
+import { decodeServerFrame, encodeClientFrames } from "../protocol/codec/wire.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Hello, HelloReply, Welcome } from "../protocol/hello.ts";
-import { decodeHelloReply, encodeHello } from "../protocol/hello-codec.ts";
 import type { Closed, Connection, ConnectionHandler, Transport } from "../protocol/transport.ts";
-import { decodeServerFrame, encodeClientFrames } from "../protocol/wire.ts";
 import { patientTimer } from "./patient-timer.ts";
 
 /** Why a link came to its end. `rejection`: the node refuses this client for good. */

@@ -17,7 +17,6 @@ import type {
   Prepare,
 } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
-import type { SeededRandom } from "../protocol/random.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import {
   type ClusterId,
@@ -29,6 +28,7 @@ import {
   primaryOf,
   type View,
 } from "../protocol/view.ts";
+import type { SeededRandom } from "../util/random.ts";
 import { AddressBook } from "./address-book.ts";
 import type { Campaign } from "./campaign.ts";
 import { Campaigns } from "./campaigns.ts";

@@ -3,7 +3,6 @@
  * @module
  */
 import type { CoreOptions } from "../protocol/options.ts";
-import type { SeededRandom } from "../protocol/random.ts";
 import {
   findById,
   type Identity,
@@ -14,6 +13,7 @@ import {
   sameIdentity,
   type View,
 } from "../protocol/view.ts";
+import type { SeededRandom } from "../util/random.ts";
 import { Liveness } from "./liveness.ts";
 import type { NewestView } from "./newest-view.ts";
 import { forget } from "./next-view.ts";

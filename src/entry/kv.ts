@@ -13,8 +13,8 @@
  * @module
  */
 
+export * from "../kv/machine.ts";
 export type * from "../machine/definition.ts";
-export * from "../machine/kv.ts";
 export type {
   IsIdentifier,
   KnownKeys,
@@ -25,5 +25,5 @@ export type {
   ReservedName,
 } from "../machine/names.ts";
 export type { SessionId } from "../protocol/session.ts";
-export type { VersionedMap } from "../protocol/versioned-map.ts";
 export type { Viewstamp } from "../protocol/view.ts";
+export type { VersionedMap } from "../util/versioned-map.ts";

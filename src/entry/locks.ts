@@ -24,9 +24,9 @@ import {
   settingsOf,
   TUNING_NAMES,
 } from "../client/options.ts";
-import { type LockClientOptions, readClientOptions } from "../locks/client-options.ts";
+import { type LockClientOptions, readClientOptions } from "../locks/client/options.ts";
 import { ClusterLocks } from "../locks/cluster-locks.ts";
-import { locks } from "../locks/machine.ts";
+import { locks } from "../locks/machine/machine.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { systemEnvironment } from "./environment.ts";
 
@@ -78,8 +78,9 @@ export async function connectLocks(options: ConnectLocksOptions): Promise<Cluste
 
 export type { CallOptions, QueryOptions } from "../client/contract.ts";
 export type { ClientTuning, ClusterAddresses } from "../client/options.ts";
-export { LockClient } from "../locks/client.ts";
-export type { CacheOptions, LockClientOptions } from "../locks/client-options.ts";
+export { LockClient } from "../locks/client/client.ts";
+export type { CacheOptions, LockClientOptions } from "../locks/client/options.ts";
+export { Semaphore, type SemaphoreHost } from "../locks/client/semaphore.ts";
 export type {
   AcquiredLock,
   AcquiredLocks,
@@ -93,16 +94,13 @@ export type {
   LockQueryOptions,
   LockSnapshot,
   PermitOptions,
-} from "../locks/client-types.ts";
+} from "../locks/client/types.ts";
 export { ClusterLocks } from "../locks/cluster-locks.ts";
-export { Election, type ElectOptions, type Leadership } from "../locks/election.ts";
-export { Fence, type FenceHolder, type FenceMark, fence } from "../locks/fence.ts";
-export { type FenceSqlOptions, fenceSql, type PlaceholderStyle, type SqlFence } from "../locks/fence-sql.ts";
-export { type LockCommands, type LockQueries, locks } from "../locks/machine.ts";
-export type { GroupRow, GroupTable } from "../locks/machine-groups.ts";
-export type { OnceClaim, OnceRow, OnceTable } from "../locks/machine-once.ts";
-export type { Queue as LockQueue } from "../locks/machine-queue.ts";
-export type { Bar, Lock as LockState, LockTable, Named, Tenure, Waiter } from "../locks/machine-state.ts";
+export type { GroupRow, GroupTable } from "../locks/machine/groups.ts";
+export { type LockCommands, type LockQueries, locks } from "../locks/machine/machine.ts";
+export type { OnceClaim, OnceRow, OnceTable } from "../locks/machine/once.ts";
+export type { Queue as LockQueue } from "../locks/machine/queue.ts";
+export type { Bar, Lock as LockState, LockTable, Named, Tenure, Waiter } from "../locks/machine/state.ts";
 export type {
   AcquireAllReply,
   AcquireReply,
@@ -120,8 +118,10 @@ export type {
   TenureName,
   TokenBlock,
   Use,
-} from "../locks/machine-words.ts";
-export type { Leader, ObserveOptions } from "../locks/observer.ts";
-export type { OnceResult, RunOnceOptions } from "../locks/once.ts";
-export { Semaphore, type SemaphoreHost } from "../locks/semaphore.ts";
+} from "../locks/machine/words.ts";
+export { Election, type ElectOptions, type Leadership } from "../locks/recipes/election.ts";
+export { Fence, type FenceHolder, type FenceMark, fence } from "../locks/recipes/fence.ts";
+export { type FenceSqlOptions, fenceSql, type PlaceholderStyle, type SqlFence } from "../locks/recipes/fence-sql.ts";
+export type { Leader, ObserveOptions } from "../locks/recipes/observer.ts";
+export type { OnceResult, RunOnceOptions } from "../locks/recipes/once.ts";
 export { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";

@@ -23,5 +23,5 @@ export {
   type RedlockRoutine,
   type RedlockSettings,
   ResourceLockedError,
-} from "../locks/redlock.ts";
+} from "../locks/recipes/redlock.ts";
 export { ViewstampError } from "../protocol/errors.ts";

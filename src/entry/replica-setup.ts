@@ -12,8 +12,8 @@ import { CORE_DEFAULTS, type CoreOptions } from "../protocol/options.ts";
 import type { Storage } from "../protocol/storage.ts";
 import { MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
-import { realBrain } from "../replica/brain.ts";
 import { type Address, HAND_LIMITS, type ReplicaEvent, type ReplicaSetup, tellObserver } from "../replica/contract.ts";
+import { realBrain } from "../replica/core-factory.ts";
 import { systemEnvironment } from "./environment.ts";
 import { runtimeName } from "./runtime.ts";
 

@@ -6,12 +6,12 @@ import type { ClientCore } from "../client/contract.ts";
 import { refuseUnknown } from "../client/options.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import { endWaits, LockClient, whenReturned } from "./client.ts";
-import { requested } from "./client-hold.ts";
-import { type LockClientOptions, readTerms } from "./client-options.ts";
-import { Election, type ElectOptions } from "./election.ts";
-import { type Leader, type ObserveOptions, observeLeader } from "./observer.ts";
-import { type OnceResult, type RunOnceOptions, runOnceWith } from "./once.ts";
+import { endWaits, LockClient, whenReturned } from "./client/client.ts";
+import { requested } from "./client/hold.ts";
+import { type LockClientOptions, readTerms } from "./client/options.ts";
+import { Election, type ElectOptions } from "./recipes/election.ts";
+import { type Leader, type ObserveOptions, observeLeader } from "./recipes/observer.ts";
+import { type OnceResult, type RunOnceOptions, runOnceWith } from "./recipes/once.ts";
 
 let environmentIn: (locks: ClusterLocks) => Environment;
 

@@ -9,11 +9,11 @@
  * In a stream each value is its length (u32, never cut) and its encoding.
  * @module
  */
-import { badMessage, Reader, Writer } from "../protocol/bytes.ts";
+import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
+import { decodeValue, encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { type CheckedRestoration, MAX_CHUNK_BYTES, type MachineVersion } from "../protocol/machine.ts";
 import { abilitiesText, canRun, versionsText } from "../protocol/machine-versions.ts";
-import { decodeValue, encodeValue, STATE_DEPTH } from "../protocol/values.ts";
 import type { StateRestoration } from "./definition.ts";
 
 const FORMAT = 1;

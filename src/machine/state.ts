@@ -2,9 +2,9 @@
  * The state of one machine as a whole: the empty one, and its way into a snapshot and back.
  * @module
  */
-import { badMessage } from "../protocol/bytes.ts";
+import { badMessage } from "../protocol/codec/bytes.ts";
+import { decodeValue, encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import { decodeValue, encodeValue, STATE_DEPTH } from "../protocol/values.ts";
 import type { StateRestoration } from "./definition.ts";
 import { isThenable, type Parts } from "./parts.ts";
 

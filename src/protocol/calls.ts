@@ -3,9 +3,9 @@
  * cluster, which passes the bytes on untouched.
  * @module
  */
-import { badMessage } from "./bytes.ts";
+import { badMessage } from "./codec/bytes.ts";
+import { decodeValue, encodeValue } from "./codec/values.ts";
 import { ViewstampError } from "./errors.ts";
-import { decodeValue, encodeValue } from "./values.ts";
 
 /** A command or query: which machine, what, with which input. */
 export interface Call {

@@ -2,12 +2,13 @@
  * Whether a program may start on data: not if an older or newer one must, by what the data holds.
  * @module
  */
+
+import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
 import { cannotRun, canRun, oldestOf } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
-import { decodeUpgrade } from "../protocol/upgrade-body.ts";
 
 /**
  * Why this program must not start on this data, or `undefined`. What a snapshot holds is seen when it is restored.

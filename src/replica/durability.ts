@@ -4,7 +4,7 @@
  * @module
  */
 import type { Storage, StorageRecord } from "../protocol/storage.ts";
-import type { Sink } from "./outbox.ts";
+import type { Sink } from "./net/outbox.ts";
 
 interface Held {
   readonly after: number;

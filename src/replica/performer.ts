@@ -4,10 +4,10 @@
  */
 import type { Environment } from "../protocol/environment.ts";
 import type { Effect, StateWork } from "../rsm/events.ts";
-import type { Clients } from "./clients.ts";
 import type { ReplicaEvent } from "./contract.ts";
 import type { Durability } from "./durability.ts";
-import type { Mesh } from "./mesh.ts";
+import type { Clients } from "./net/clients.ts";
+import type { Mesh } from "./net/mesh.ts";
 import type { Snapshots } from "./snapshots.ts";
 
 /** After one of these nothing comes any more. */

@@ -6,7 +6,7 @@ import type { NodeStatus } from "../protocol/client-messages.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { NodeId } from "../protocol/view.ts";
 import { type ReplicaEvent, type ReplicaSetup, tellObserver } from "./contract.ts";
-import { type Ending, Life, type LifeOwner } from "./life.ts";
+import { type Ending, Life, type LifeOwner } from "./lifecycle.ts";
 
 /**
  * Starts a replica; resolves when it listens.

@@ -8,7 +8,6 @@ import type { ClientMessage, News, NodeStatus } from "../protocol/client-message
 import { ViewstampError } from "../protocol/errors.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
-import { SeededRandom } from "../protocol/random.ts";
 import type { DurableState, SnapshotInfo } from "../protocol/storage.ts";
 import {
   type ClusterId,
@@ -19,22 +18,23 @@ import {
   sameIdentity,
   type View,
 } from "../protocol/view.ts";
+import { SeededRandom } from "../util/random.ts";
 import { Attendance } from "./attendance.ts";
 import { AwakeClock } from "./awake-clock.ts";
+import { Following } from "./backup/following.ts";
+import { Reception } from "./backup/reception.ts";
 import { Changes } from "./changes.ts";
 import { Copies } from "./copies.ts";
 import type { Durability } from "./durability.ts";
 import type { CoreEvent, Effect } from "./events.ts";
-import { Following } from "./following.ts";
-import { Leadership } from "./leadership.ts";
 import { LocalReads } from "./local-reads.ts";
 import type { Log } from "./log.ts";
 import { Output } from "./output.ts";
-import { Reception } from "./reception.ts";
+import { Leadership } from "./primary/leadership.ts";
+import { Serving } from "./primary/serving.ts";
 import { type LogStart, ReplicatedLog } from "./replicated-log.ts";
 import { newsOf, statusOf } from "./report.ts";
-import { Serving } from "./serving.ts";
-import type { ReplicatedState } from "./state.ts";
+import type { ReplicatedState } from "./state/state.ts";
 
 export interface CoreSetup extends LogStart {
   readonly self: Member;

@@ -6,7 +6,7 @@ import type { Entry } from "../protocol/entry.ts";
 import { assert } from "../protocol/errors.ts";
 import type { Run } from "../protocol/messages.ts";
 import { sameViewstamp, type Viewstamp } from "../protocol/view.ts";
-import { PagedList } from "./paged-list.ts";
+import { PagedList } from "../util/paged-list.ts";
 
 interface OpenRun {
   readonly vid: number;

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Config } from "../config/config.ts";
+import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { assert, ViewstampError } from "../protocol/errors.ts";
 import type { MachineAbility, MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
@@ -11,19 +12,18 @@ import { canRun, sameVersions } from "../protocol/machine-versions.ts";
 import type { Heartbeat } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { DurableState, SnapshotInfo } from "../protocol/storage.ts";
-import { decodeUpgrade } from "../protocol/upgrade-body.ts";
 import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
-import { AdmissionPace } from "./admission-pace.ts";
 import type { AwakeClock } from "./awake-clock.ts";
 import { Durability } from "./durability.ts";
 import type { CoreEvent } from "./events.ts";
-import { HashTrail } from "./hash-trail.ts";
 import { Log } from "./log.ts";
 import { MachinesRecord } from "./machines-record.ts";
 import type { Output } from "./output.ts";
-import { ReplicatedTime } from "./replicated-time.ts";
+import { AdmissionPace } from "./primary/admission-pace.ts";
 import { Slice } from "./slice.ts";
-import type { AppliedEntry, ReplicatedState } from "./state.ts";
+import { HashTrail } from "./state/hash-trail.ts";
+import { ReplicatedTime } from "./state/replicated-time.ts";
+import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
 import { Switches } from "./switches.ts";
 
 /** How it begins, and goes on in slices. */

@@ -2,10 +2,11 @@
  * Where the machine versions change along a log: its `upgrade` entries.
  * @module
  */
+
+import { decodeUpgrade, type UpgradeBody } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 import { sameVersions } from "../protocol/machine-versions.ts";
-import { decodeUpgrade, type UpgradeBody } from "../protocol/upgrade-body.ts";
 
 interface Switch extends UpgradeBody {
   readonly seqno: number;

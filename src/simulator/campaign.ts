@@ -3,8 +3,8 @@
  * @module
  */
 import { drawPlan, type PlanWishes } from "./plan.ts";
-import { Random } from "./random.ts";
 import { type Outcome, type Parts, simulateSeed } from "./simulation.ts";
+import { Random } from "./world/random.ts";
 
 export interface CampaignOptions {
   readonly firstSeed: number;

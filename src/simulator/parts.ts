@@ -3,12 +3,12 @@
  * @module
  */
 import { startCore } from "../client/core.ts";
-import { locks } from "../locks/machine.ts";
+import { kv } from "../kv/machine.ts";
+import { locks } from "../locks/machine/machine.ts";
 import type { AnyMachine } from "../machine/definition.ts";
-import { kv } from "../machine/kv.ts";
 import { replicated } from "../machine/replicated.ts";
 import type { ReplicatedMachine } from "../protocol/machine.ts";
-import { realBrain } from "../replica/brain.ts";
+import { realBrain } from "../replica/core-factory.ts";
 import type { Parts } from "./simulation.ts";
 import { watchedLocks } from "./workload/lock-checks.ts";
 import { TesterWorkload } from "./workload/tester.ts";

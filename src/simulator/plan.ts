@@ -3,16 +3,16 @@
  * @module
  */
 import { CORE_DEFAULTS, type CoreOptions } from "../protocol/options.ts";
-import { FAULTS, MOST_DRIFT, PROGRAM_FAULTS } from "./faults.ts";
-import { FOUNDING_FAULTS, INSTANTS } from "./instants.ts";
-import { LASTING_FAULTS } from "./lasting.ts";
-import { LONG_PLOTS } from "./plots.ts";
-import type { Random } from "./random.ts";
+import { FAULTS, MOST_DRIFT, PROGRAM_FAULTS } from "./faults/faults.ts";
+import { FOUNDING_FAULTS, INSTANTS } from "./faults/instants.ts";
+import { LASTING_FAULTS } from "./faults/lasting.ts";
+import { LONG_PLOTS } from "./faults/plots.ts";
 import { LEAST_KV_KEYS } from "./workload/kv-calls.ts";
 import type { LeadingOptions } from "./workload/leading.ts";
 import { drawWishes } from "./workload/lock-wishes.ts";
 import type { LockingOptions } from "./workload/locking.ts";
 import type { LoadOptions } from "./workload/registers.ts";
+import type { Random } from "./world/random.ts";
 
 /** What a run is made of, all of it drawn from the seed unless asked for. */
 export interface Plan {

@@ -7,12 +7,11 @@ import type { AnyMachine } from "../machine/definition.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
-import { realBrain } from "../replica/brain.ts";
-import { FAULTS, PROGRAM_FAULTS } from "./faults.ts";
-import { FOUNDING_FAULTS } from "./instants.ts";
-import { LASTING_FAULTS } from "./lasting.ts";
+import { realBrain } from "../replica/core-factory.ts";
+import { FAULTS, PROGRAM_FAULTS } from "./faults/faults.ts";
+import { FOUNDING_FAULTS } from "./faults/instants.ts";
+import { LASTING_FAULTS } from "./faults/lasting.ts";
 import { drawPlan, type Plan, type PlanWishes } from "./plan.ts";
-import { Random } from "./random.ts";
 import {
   checked,
   faultKinds,
@@ -26,6 +25,7 @@ import { programsOf } from "./workload/programs.ts";
 import { setTraps } from "./workload/traps.ts";
 import { type UserSimulation, UserWorkload } from "./workload/user.ts";
 import { type Found, UserMachines } from "./workload/user-machine.ts";
+import { Random } from "./world/random.ts";
 
 /** What went wrong in one seed. */
 export interface SimulationFailure {

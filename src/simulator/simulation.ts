@@ -3,21 +3,22 @@
  * everything must come to a good end.
  * @module
  */
-import { Afterlife, type KnownCopy } from "./afterlife.ts";
-import type { Planned } from "./agenda.ts";
-import { type ClusterParts, SimCluster, stackOf } from "./cluster.ts";
-import { Copier } from "./copier.ts";
-import { heal, Trouble } from "./faults.ts";
-import { FOUNDING_FAULTS } from "./instants.ts";
-import { LASTING_FAULTS } from "./lasting.ts";
-import type { Violation } from "./ledger/ledger.ts";
-import { grown, type Sizes, sizesOf } from "./ledger/rules/good-end.ts";
-import type { SimNode } from "./node.ts";
+
+import { heal, Trouble } from "./faults/faults.ts";
+import { FOUNDING_FAULTS } from "./faults/instants.ts";
+import { LASTING_FAULTS } from "./faults/lasting.ts";
+import { Afterlife, type KnownCopy } from "./operators/afterlife.ts";
+import { Copier } from "./operators/copier.ts";
+import { Registrar } from "./operators/registrar.ts";
+import type { Violation } from "./oracle/ledger.ts";
+import { grown, type Sizes, sizesOf } from "./oracle/rules/good-end.ts";
 import type { Plan } from "./plan.ts";
-import type { Random } from "./random.ts";
-import { Registrar } from "./registrar.ts";
 import { changesOf } from "./view-changes.ts";
-import { Spinning } from "./world.ts";
+import type { Planned } from "./world/agenda.ts";
+import { type ClusterParts, SimCluster, stackOf } from "./world/cluster.ts";
+import type { SimNode } from "./world/node.ts";
+import type { Random } from "./world/random.ts";
+import { Spinning } from "./world/world.ts";
 
 /** The real parts that a run is about, as its plan wants them. */
 export type Parts = (plan: Plan) => ClusterParts;

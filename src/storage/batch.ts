@@ -2,7 +2,7 @@
  * What one append writes: records packed into blocks of a bounded size.
  * @module
  */
-import { Writer } from "../protocol/bytes.ts";
+import { Writer } from "../protocol/codec/bytes.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { BLOCK_HEAD_BYTES, type FileId, sealBlock } from "./blocks.ts";
 import { type LogRecord, writeRecord } from "./records.ts";

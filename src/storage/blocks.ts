@@ -8,8 +8,8 @@
  * and the offset tell a block from bytes of a user that look like one, of another file, or of another place.
  * @module
  */
-import { f64At, putF64, putU32, u32At } from "../protocol/bytes.ts";
-import { crc32 } from "../protocol/crc32.ts";
+import { f64At, putF64, putU32, u32At } from "../protocol/codec/bytes.ts";
+import { crc32 } from "../util/crc32.ts";
 import { Newer } from "./faults.ts";
 
 const MAGIC = [0x56, 0x53, 0x54, 0x41, 0x4d, 0x50];

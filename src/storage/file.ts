@@ -4,7 +4,7 @@
  */
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Storage } from "../protocol/storage.ts";
-import { fileDisk } from "./file-disk.ts";
+import { fileDisk } from "./file/disk.ts";
 import { logStorage } from "./log-storage.ts";
 
 /**

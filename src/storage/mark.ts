@@ -7,9 +7,10 @@
  * in the log's own blocks are what is known: they cover all but the last batch.
  * @module
  */
-import { BytePool } from "../protocol/byte-pool.ts";
-import { putF64, Reader } from "../protocol/bytes.ts";
+
+import { putF64, Reader } from "../protocol/codec/bytes.ts";
 import type { Done } from "../protocol/storage.ts";
+import { BytePool } from "../util/byte-pool.ts";
 import { BLOCK_HEAD_BYTES, type FileId, fileIdOf, HEAD_BYTES, headOf, ID_BYTES, sealBlock } from "./blocks.ts";
 import type { Disk, DiskFile, DiskReader, Got } from "./disk.ts";
 import { Damage } from "./faults.ts";

@@ -3,8 +3,9 @@
  * little is kept of each, for a garbage collector stops the process to move what is new and stays.
  * @module
  */
+
+import { readEntry } from "../protocol/codec/entry-codec.ts";
 import type { Entry, EntryKind } from "../protocol/entry.ts";
-import { readEntry } from "../protocol/entry-codec.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 
 /** The one whose fields were asked for last: whoever asks for one asks for others. */

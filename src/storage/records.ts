@@ -5,7 +5,7 @@
  */
 import * as v from "valibot";
 import type { AcceptedValue, Ballot } from "../protocol/ballot.ts";
-import { badMessage, Reader, type Writer } from "../protocol/bytes.ts";
+import { badMessage, Reader, type Writer } from "../protocol/codec/bytes.ts";
 import {
   readEntries,
   readRuns,
@@ -13,11 +13,8 @@ import {
   writeEntries,
   writeRuns,
   writeViewstamp,
-} from "../protocol/log-codec.ts";
-import type { Run } from "../protocol/messages.ts";
-import type { DurableMachines, StorageRecord } from "../protocol/storage.ts";
-import { readValue, writeValue } from "../protocol/values.ts";
-import type { ClusterId, Incarnation, View, Viewstamp } from "../protocol/view.ts";
+} from "../protocol/codec/log-codec.ts";
+import { readValue, writeValue } from "../protocol/codec/values.ts";
 import {
   accepted,
   ballot,
@@ -31,7 +28,10 @@ import {
   versions,
   view,
   viewstamp,
-} from "../protocol/wire-schemas.ts";
+} from "../protocol/codec/wire-schemas.ts";
+import type { Run } from "../protocol/messages.ts";
+import type { DurableMachines, StorageRecord } from "../protocol/storage.ts";
+import type { ClusterId, Incarnation, View, Viewstamp } from "../protocol/view.ts";
 
 /** The newest snapshot: the file of this number and id, whole, is the state at `at`. */
 export interface SnapshotNote {

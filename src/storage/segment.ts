@@ -2,7 +2,7 @@
  * Segments of the log: how one begins, and how a new one follows it.
  * @module
  */
-import { Reader, Writer } from "../protocol/bytes.ts";
+import { Reader, Writer } from "../protocol/codec/bytes.ts";
 import type { Done } from "../protocol/storage.ts";
 import { Batch } from "./batch.ts";
 import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";

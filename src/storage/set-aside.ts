@@ -4,11 +4,11 @@
  * @module
  */
 import * as v from "valibot";
+import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
+import { clusterId, count, parse, type Schema, text } from "../protocol/codec/wire-schemas.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Done } from "../protocol/storage.ts";
-import { decodeValue, encodeValue } from "../protocol/values.ts";
 import type { ClusterId } from "../protocol/view.ts";
-import { clusterId, count, parse, type Schema, text } from "../protocol/wire-schemas.ts";
 import { blockOf, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";
 import type { Disk, DiskReader, Got } from "./disk.ts";
 import { Damage } from "./faults.ts";

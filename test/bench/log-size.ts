@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "../../src/entry/client.ts";
 import { startReplica } from "../../src/entry/replica.ts";
-import { kv } from "../../src/machine/kv.ts";
+import { kv } from "../../src/kv/machine.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { webSocket } from "../../transports/websocket.ts";
 

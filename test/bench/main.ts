@@ -6,7 +6,7 @@
 //   --runtimes=node      of the three replicas, in turn
 import { cpus, release, totalmem } from "node:os";
 import { parseArgs } from "node:util";
-import { columns } from "../../src/entry/cli/table.ts";
+import { columns } from "../../src/cli/output/table.ts";
 import { Cluster } from "../harness/cluster.ts";
 import { Visitors } from "../harness/visitors.ts";
 import { getRuntime, type RuntimeName } from "../runtimes.ts";

@@ -57,7 +57,7 @@ async function measure(sessions: number, locksEach: number, runtime: RuntimeName
   const list = ids.map((id, index) => `${id}=${urls[index]}`).join(",");
   const nodes = ids.map((id) => {
     const own = ["--id", id, "--cluster", list, "--data", join(folder, id), "--json", "--with-parent"];
-    return new Child(id, getRuntime(runtime), join(root, "src/entry/cli.ts"), ["serve", ...own]);
+    return new Child(id, getRuntime(runtime), join(root, "src/cli/main.ts"), ["serve", ...own]);
   });
   const [primary] = nodes as [Child, ...Child[]];
   await Promise.all(nodes.map((node) => node.waitFor(({ event }) => event === "listening")));

@@ -1,13 +1,13 @@
 // Data as a node would have it after a long log, made without running a cluster for it.
-import { builtInMachines } from "../../src/entry/cli/built-in.ts";
+import { builtInMachines } from "../../src/cli/built-in.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
+import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
+import { encodeValue } from "../../src/protocol/codec/values.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
-import { makeEntry } from "../../src/protocol/entry-codec.ts";
 import type { Storage, StorageRecord } from "../../src/protocol/storage.ts";
-import { encodeValue } from "../../src/protocol/values.ts";
 import { type Member, ORIGIN, type View } from "../../src/protocol/view.ts";
-import { ReplicatedState } from "../../src/rsm/state.ts";
+import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { close, commit, open, write, writeChunk } from "../storage/drive.ts";
 

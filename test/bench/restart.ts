@@ -5,14 +5,14 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { builtInMachines } from "../../src/entry/cli/built-in.ts";
+import { builtInMachines } from "../../src/cli/built-in.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
+import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
+import { encodeValue } from "../../src/protocol/codec/values.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
-import { makeEntry } from "../../src/protocol/entry-codec.ts";
-import { encodeValue } from "../../src/protocol/values.ts";
 import { ORIGIN, type Viewstamp } from "../../src/protocol/view.ts";
-import { ReplicatedState } from "../../src/rsm/state.ts";
+import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
@@ -92,7 +92,7 @@ try {
   await makeData(url);
   const began = performance.now();
   const args = ["serve", "--id", "a", "--cluster", `a=${url}`, "--data", directory, "--json", "--with-parent"];
-  const node = new Child("a", getRuntime(runtime as RuntimeName), join(root, "src/entry/cli.ts"), args);
+  const node = new Child("a", getRuntime(runtime as RuntimeName), join(root, "src/cli/main.ts"), args);
   const seconds = (): string => ((performance.now() - began) / 1000).toFixed(1);
   await node.waitFor(({ event }) => event === "listening");
   const listening = seconds();

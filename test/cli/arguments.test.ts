@@ -1,8 +1,8 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { parseArguments, type Shape } from "../../src/entry/cli/arguments.ts";
-import { checkedAddress, parseClusterList, parseNamedCluster } from "../../src/entry/cli/cluster-list.ts";
-import { UsageError } from "../../src/entry/cli/exit-codes.ts";
+import { parseArguments, type Shape } from "../../src/cli/arguments.ts";
+import { checkedAddress, parseClusterList, parseNamedCluster } from "../../src/cli/cluster-list.ts";
+import { UsageError } from "../../src/cli/exit-codes.ts";
 
 const shape: Shape = {
   positionals: ["KEY", "[VALUE]"],

@@ -7,11 +7,11 @@ import process from "node:process";
 import { pathToFileURL } from "node:url";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { commands } from "../../src/entry/cli/commands.ts";
-import { interruptible } from "../../src/entry/cli/interruption.ts";
-import { makeAll, replaceData } from "../../src/entry/cli/new-data.ts";
-import { runProgram } from "../../src/entry/cli/program.ts";
-import { firstView, type NewCluster } from "../../src/replica/new-cluster.ts";
+import { commands } from "../../src/cli/command-list.ts";
+import { interruptible } from "../../src/cli/interruption.ts";
+import { makeAll, replaceData } from "../../src/cli/new-data.ts";
+import { runProgram } from "../../src/cli/program.ts";
+import { firstView, type NewCluster } from "../../src/offline/new-cluster.ts";
 import { Child } from "../harness/child.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
@@ -59,7 +59,7 @@ for (const [signal, code] of [
   const pipe = join(folder, "pipe");
   execFileSync("mkfifo", [pipe]);
   const program = join(folder, "hangs.mts");
-  const ending = pathToFileURL(join(root, "src/entry/cli/ending.ts")).href;
+  const ending = pathToFileURL(join(root, "src/cli/ending.ts")).href;
   // Nobody ever writes to it: the thread that opens it waits for ever.
   const lines = [
     `import { open } from "node:fs";`,

@@ -15,9 +15,9 @@ import { join } from "node:path";
 import process from "node:process";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { makeAll, replaceData } from "../../src/entry/cli/new-data.ts";
+import { makeAll, replaceData } from "../../src/cli/new-data.ts";
+import { firstView, type NewCluster } from "../../src/offline/new-cluster.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import { firstView, type NewCluster } from "../../src/replica/new-cluster.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { close, open } from "../storage/drive.ts";
 

@@ -5,12 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import type { Command } from "../../src/entry/cli/command.ts";
-import { UsageError } from "../../src/entry/cli/exit-codes.ts";
-import { runProgram } from "../../src/entry/cli/program.ts";
-import { columns } from "../../src/entry/cli/table.ts";
-import { makeStyle, wantsColor } from "../../src/entry/cli/terminal.ts";
-import { VERSION } from "../../src/entry/cli/version.ts";
+import type { Command } from "../../src/cli/command.ts";
+import { UsageError } from "../../src/cli/exit-codes.ts";
+import { columns } from "../../src/cli/output/table.ts";
+import { makeStyle, wantsColor } from "../../src/cli/output/terminal.ts";
+import { runProgram } from "../../src/cli/program.ts";
+import { VERSION } from "../../src/cli/version.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { thisRuntime } from "../runtimes.ts";
@@ -144,7 +144,7 @@ looks("has colours only where they are welcome", () => {
 });
 
 looks("keeps no program from its work that goes on without a reader, and waits for one that is slow", async () => {
-  const terminal = new URL("../../src/entry/cli/terminal.ts", import.meta.url);
+  const terminal = new URL("../../src/cli/output/terminal.ts", import.meta.url);
   const [binary = "", ...flags] = thisRuntime().command;
   const folder = mkdtempSync(join(tmpdir(), "viewstamp-terminal-"));
   const file = join(folder, "tells.ts");

@@ -1,5 +1,5 @@
 // A terminal that keeps what is written, without colours.
-import { makeStyle, type Terminal } from "../../src/entry/cli/terminal.ts";
+import { makeStyle, type Terminal } from "../../src/cli/output/terminal.ts";
 
 export function recordingTerminal(): { terminal: Terminal; data: string[]; messages: string[] } {
   const data: string[] = [];

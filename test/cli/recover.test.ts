@@ -3,18 +3,18 @@ import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { kv } from "../../src/machine/kv.ts";
+import { kv } from "../../src/kv/machine.ts";
 import { replicated } from "../../src/machine/replicated.ts";
+import { DEFAULT_SKIP, firstView } from "../../src/offline/new-cluster.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
+import { encodeValue } from "../../src/protocol/codec/values.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
 import type { DurableState } from "../../src/protocol/storage.ts";
-import { encodeValue } from "../../src/protocol/values.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
-import { DEFAULT_SKIP, firstView } from "../../src/replica/new-cluster.ts";
-import { ReplicatedState } from "../../src/rsm/state.ts";
+import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { writeSnapshot } from "../bench/prepared.ts";
-import { entry } from "../simulation/ledger/scene.ts";
+import { entry } from "../simulation/oracle/scene.ts";
 import { close, open, write } from "../storage/drive.ts";
 import { cleanUp, folder, viewstamp } from "./support.ts";
 

@@ -1,8 +1,8 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { factOf, storyOf } from "../../src/entry/cli/facts.ts";
-import { type NodeAnswer, reportLines, reportOf } from "../../src/entry/cli/status-report.ts";
-import { makeStyle } from "../../src/entry/cli/terminal.ts";
+import { factOf, storyOf } from "../../src/cli/output/facts.ts";
+import { type NodeAnswer, reportLines, reportOf } from "../../src/cli/output/status-report.ts";
+import { makeStyle } from "../../src/cli/output/terminal.ts";
 import type { NodeStatus } from "../../src/protocol/client-messages.ts";
 import type { Member, View } from "../../src/protocol/view.ts";
 

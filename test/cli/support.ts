@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
-import { commands } from "../../src/entry/cli/commands.ts";
-import { runProgram } from "../../src/entry/cli/program.ts";
+import { commands } from "../../src/cli/command-list.ts";
+import { runProgram } from "../../src/cli/program.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
@@ -30,7 +30,7 @@ export async function viewstamp(...args: string[]): Promise<Ended> {
 }
 
 export function start(...args: string[]): Child {
-  const child = new Child(args.join(" "), thisRuntime(), join(root, "src/entry/cli.ts"), args);
+  const child = new Child(args.join(" "), thisRuntime(), join(root, "src/cli/main.ts"), args);
   children.push(child);
   return child;
 }
@@ -38,7 +38,7 @@ export function start(...args: string[]): Child {
 /** A process of its own whose standard output nobody reads any more after the first line. */
 export async function startUnread(...args: string[]): Promise<ChildProcess> {
   const [binary = "", ...before] = thisRuntime().command;
-  const child = spawn(binary, [...before, join(root, "src/entry/cli.ts"), ...args], {
+  const child = spawn(binary, [...before, join(root, "src/cli/main.ts"), ...args], {
     stdio: ["pipe", "pipe", "ignore"],
   });
   await within(PROCESS_START_MS, "a first line", once(child.stdout, "data"));
@@ -49,7 +49,7 @@ export async function startUnread(...args: string[]): Promise<ChildProcess> {
 /** The exit code of a process of its own that has nobody to read what it says on this stream. */
 export async function unheard(stream: "stdout" | "stderr", ...args: string[]): Promise<unknown> {
   const [binary = "", ...before] = thisRuntime().command;
-  const child = spawn(binary, [...before, join(root, "src/entry/cli.ts"), ...args], {
+  const child = spawn(binary, [...before, join(root, "src/cli/main.ts"), ...args], {
     stdio: ["ignore", stream === "stdout" ? "pipe" : "ignore", stream === "stderr" ? "pipe" : "ignore"],
   });
   child[stream]?.destroy();

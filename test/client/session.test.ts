@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import type { SessionChange } from "../../src/client/contract.ts";
 import type { AdminCore } from "../../src/client/core.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
-import { runOnceWith } from "../../src/locks/once.ts";
+import { runOnceWith } from "../../src/locks/recipes/once.ts";
 import { encodeNotice, encodeReply } from "../../src/protocol/calls.ts";
 import { type Node, numbers, obey, onlySessions, refuse, replyTo, SESSION, World, watch } from "./world.ts";
 

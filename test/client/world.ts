@@ -4,11 +4,11 @@ import { type AdminCore, startCore } from "../../src/client/core.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
 import { decodeCall, encodeReply } from "../../src/protocol/calls.ts";
 import type { ClientMessage, News, Request, ServerMessage } from "../../src/protocol/client-messages.ts";
+import { decodeHello, encodeHelloReply } from "../../src/protocol/codec/hello-codec.ts";
+import { decodeClientFrame, encodeServerFrame } from "../../src/protocol/codec/wire.ts";
 import type { Environment, Timer } from "../../src/protocol/environment.ts";
 import type { Hello, HelloReply, Welcome } from "../../src/protocol/hello.ts";
-import { decodeHello, encodeHelloReply } from "../../src/protocol/hello-codec.ts";
 import type { Connection, ConnectionHandler, Listener, Transport } from "../../src/protocol/transport.ts";
-import { decodeClientFrame, encodeServerFrame } from "../../src/protocol/wire.ts";
 
 interface Due {
   readonly at: number;

@@ -3,8 +3,8 @@ import * as assert from "uvu/assert";
 import { NewestView } from "../../src/config/newest-view.ts";
 import { Suspicions } from "../../src/config/suspicions.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../../src/protocol/options.ts";
-import { SeededRandom } from "../../src/protocol/random.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
+import { SeededRandom } from "../../src/util/random.ts";
 import { member, viewOf } from "./views.ts";
 
 const { heartbeatMs, suspectMs } = CORE_DEFAULTS;

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startReplica } from "../../src/entry/replica.ts";
 import { type ReplicaOptions, setupOf } from "../../src/entry/replica-setup.ts";
-import { kv } from "../../src/machine/kv.ts";
+import { kv } from "../../src/kv/machine.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { memory } from "../../transports/memory.ts";

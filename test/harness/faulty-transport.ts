@@ -1,9 +1,9 @@
 // A transport whose links can be cut, one direction at a time, and whose messages spring traps. A cut is silent, like a
 // broken cable: frames wait and arrive late, in order, when it heals; ends of connections are not noticed meanwhile.
-import { decodeHello } from "../../src/protocol/hello-codec.ts";
+import { decodeHello } from "../../src/protocol/codec/hello-codec.ts";
+import { decodeClientFrame, decodePeerFrame, decodeServerFrame } from "../../src/protocol/codec/wire.ts";
 import type { Closed, Connection, ConnectionHandler, Listener, Transport } from "../../src/protocol/transport.ts";
 import type { NodeId } from "../../src/protocol/view.ts";
-import { decodeClientFrame, decodePeerFrame, decodeServerFrame } from "../../src/protocol/wire.ts";
 import type { Direction } from "./control.ts";
 import type { Sighting } from "./traps.ts";
 

@@ -3,14 +3,14 @@
 // does: a node must not outlive the test.
 import { writeSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { builtInMachines } from "../../src/entry/cli/built-in.ts";
-import { factOf } from "../../src/entry/cli/facts.ts";
+import { builtInMachines } from "../../src/cli/built-in.ts";
+import { factOf } from "../../src/cli/output/facts.ts";
 import { systemEnvironment } from "../../src/entry/environment.ts";
 import { type Replica, startReplica } from "../../src/entry/replica.ts";
 import type { Storage } from "../../src/protocol/storage.ts";
 import type { Transport } from "../../src/protocol/transport.ts";
 import type { ReplicaEvent } from "../../src/replica/contract.ts";
-import { fileDisk } from "../../src/storage/file-disk.ts";
+import { fileDisk } from "../../src/storage/file/disk.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { webSocket } from "../../transports/websocket.ts";

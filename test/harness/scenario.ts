@@ -1,6 +1,6 @@
 // A scenario: a cluster of its own, a story, and a clean end whatever happens in between.
 import { test } from "uvu";
-import type { CacheOptions } from "../../src/locks/client-options.ts";
+import type { CacheOptions } from "../../src/locks/client/options.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { Visitors } from "./visitors.ts";
 import { within } from "./within.ts";

@@ -1,7 +1,8 @@
 import { type Import, importsOf, type Source } from "./source.ts";
 
-/** Which rooms a room may import, besides itself (design.md, section 3). */
+/** The folders that each folder may import, besides itself and `util`. See ARCHITECTURE.md. */
 const law: Readonly<Record<string, readonly string[]>> = {
+  util: [],
   protocol: [],
   paxos: ["protocol"],
   config: ["protocol", "paxos"],
@@ -14,13 +15,15 @@ const law: Readonly<Record<string, readonly string[]>> = {
   locks: ["protocol", "machine", "client"],
   kv: ["protocol", "machine", "client"],
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage"],
+  offline: ["protocol", "rsm", "storage"],
 };
 
-/** A room with everything of src but these. */
+/** Folders that may import everything except the listed ones. */
 const exceptFor: Readonly<Record<string, readonly string[]>> = {
-  entry: [],
-  door: [],
-  simulator: ["entry", "transports"],
+  entry: ["cli"],
+  cli: [],
+  door: ["cli"],
+  simulator: ["entry", "cli", "transports"],
 };
 
 const sockets = ["ws", "isomorphic-ws"];
@@ -40,6 +43,7 @@ function whyNotFile(path: string, { target = "", specifier }: Import): string {
   if (from === to) return "";
   if (to === undefined || from === undefined) return "published code has no business there";
   if (to === "door") return "the front door is for users";
+  if (to === "util") return "";
   const allowed = from in exceptFor ? !exceptFor[from]!.includes(to) : law[from]?.includes(to);
   if (allowed === undefined) return `the import law does not know the room ${from}`;
   return allowed ? "" : `${from} must not know ${to}`;

@@ -28,16 +28,16 @@ law("goes one way through the core", () => {
 });
 
 law("keeps the edges apart", () => {
-  assert.not(breaks("src/locks/client.ts", "../client/session.ts"));
+  assert.not(breaks("src/locks/client/client.ts", "../client/session.ts"));
   assert.ok(breaks("src/client/session.ts", "../replica/replica.ts"));
   assert.ok(breaks("src/replica/replica.ts", "../simulator/world.ts"));
   assert.ok(breaks("src/client/session.ts", "../../transports/memory.ts"));
   assert.ok(breaks("transports/memory.ts", "../src/replica/replica.ts"));
   assert.not(breaks("src/entry/cluster.ts", "../../transports/memory.ts"));
-  assert.not(breaks("src/simulator/world.ts", "../replica/replica.ts"));
-  assert.ok(breaks("src/simulator/world.ts", "../../transports/websocket.ts"));
-  assert.ok(breaks("src/locks/client.ts", "../../mod.ts"));
-  assert.ok(breaks("src/locks/client.ts", "../../test/runtimes.ts"));
+  assert.not(breaks("src/simulator/world/world.ts", "../replica/replica.ts"));
+  assert.ok(breaks("src/simulator/world/world.ts", "../../transports/websocket.ts"));
+  assert.ok(breaks("src/locks/client/client.ts", "../../mod.ts"));
+  assert.ok(breaks("src/locks/client/client.ts", "../../test/runtimes.ts"));
   assert.ok(breaks("src/cellar/wine.ts", "../protocol/view.ts"));
 });
 
@@ -71,7 +71,7 @@ const campaigns: readonly string[] = ["src/simulator/campaign.ts", "src/simulato
 
 function entries(sources: readonly Source[]): string[] {
   const programs = sources.map(({ path }) => path).filter((path) => /^src\/entry\/[^/]+$/.test(path));
-  return [...exported.map((path) => path.replace("./", "")), ...programs, ...campaigns];
+  return [...exported.map((path) => path.replace("./", "")), ...programs, "src/cli/main.ts", ...campaigns];
 }
 
 life("are none: every file is reached from an entry point", () => {
@@ -100,6 +100,12 @@ purity("no clock, timer, randomness, waiting or output in it", () => {
   assert.equal(published.flatMap(impurities), []);
 });
 
+purity("a folder that the check does not know is an error", () => {
+  assert.is(impurities(source("src/cellar/wine.ts", "const a = 1;")).length, 1);
+  for (const path of ["src/util/a.ts", "src/kv/a.ts", "src/locks/machine/a.ts"])
+    assert.match(impurities(source(path, "Date.now();")).join(), "Date in the core");
+});
+
 purity("each of them is seen", () => {
   for (const text of [
     "const now = Date.now();",
@@ -123,7 +129,7 @@ purity("each of them is seen", () => {
 
 purity("a date is a value to the codec, and a clock everywhere else", () => {
   const value = "if (x instanceof Date && p === Date.prototype) read((at: number): Date => new Date(at));";
-  assert.equal(impurities(source("src/protocol/values.ts", value)), []);
+  assert.equal(impurities(source("src/protocol/codec/values.ts", value)), []);
   assert.is(impurities(source("src/rsm/log.ts", value)).length, 4);
   for (const text of [
     "Date.now();",
@@ -137,7 +143,7 @@ purity("a date is a value to the codec, and a clock everywhere else", () => {
     'Date["now"]();',
     "type Clock = typeof Date;",
   ]) {
-    assert.is(impurities(source("src/protocol/values.ts", text)).length, 1, text);
+    assert.is(impurities(source("src/protocol/codec/values.ts", text)).length, 1, text);
     assert.is(impurities(source("src/rsm/log.ts", text)).length, 1, text);
   }
 });

@@ -1,10 +1,19 @@
 import ts from "typescript";
 import { importsOf, lineOf, type Source, walk } from "./source.ts";
 
-const core = [/^src\/(protocol|paxos|config|rsm|machine|kv)\//, /^src\/locks\/machine/];
+/** Deterministic code. */
+const core = [/^src\/(util|protocol|paxos|config|rsm|machine|kv)\//, /^src\/locks\/machine\//];
+
+/** Code that may wait and read clocks. A path in neither list is an error, so that no new folder escapes the check. */
+const outsideCore = [
+  /^mod\.ts$/,
+  /^transports\//,
+  /^src\/(cli|client|entry|offline|replica|simulator|storage)\//,
+  /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,
+];
 
 /** Where the name of a runtime may be written at all. */
-const hands = [/^transports\/websocket/, /^src\/storage\/file/, /^src\/entry\//];
+const hands = [/^transports\/websocket/, /^src\/storage\/file/, /^src\/(entry|cli)\//];
 
 const impureNames = new Set([
   "Date",
@@ -33,7 +42,8 @@ const runtimeNames = new Set(["Deno", "Bun", "process", "Buffer"]);
 
 /** Clocks, timers, randomness, I/O and waiting in the core: replicas would differ. */
 export function impurities(source: Source): string[] {
-  if (!core.some((place) => place.test(source.path))) return [];
+  if (outsideCore.some((place) => place.test(source.path))) return [];
+  if (!core.some((place) => place.test(source.path))) return [`${source.path}: purity.ts does not know this folder`];
   const found: string[] = [];
   walk(source.tree, (node) => {
     const name = impurityOf(node);
@@ -51,7 +61,7 @@ function isContract({ path }: Source, node: ts.Node): boolean {
 /** Dates are values that the codec carries, and a clock only when nobody says which moment is meant. */
 function isDateValue({ path }: Source, node: ts.Node): boolean {
   const { parent } = node;
-  if (path !== "src/protocol/values.ts" || !ts.isIdentifier(node) || node.text !== "Date") return false;
+  if (path !== "src/protocol/codec/values.ts" || !ts.isIdentifier(node) || node.text !== "Date") return false;
   if (ts.isTypeReferenceNode(parent)) return true;
   if (ts.isPropertyAccessExpression(parent)) return parent.name.text === "prototype";
   if (ts.isBinaryExpression(parent)) return parent.operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword;

@@ -3,7 +3,7 @@
 //   VIEWSTAMP_MODEL_RUNS=1000 (fresh ones of each kind), VIEWSTAMP_MODEL_SEED=7 (of the fresh ones)
 import * as fc from "fast-check";
 import { test } from "uvu";
-import type { LockClientOptions } from "../../src/locks/client-options.ts";
+import type { LockClientOptions } from "../../src/locks/client/options.ts";
 import { ClusterRig } from "./model/cluster-rig.ts";
 import { Model } from "./model/model.ts";
 import { Performance } from "./model/performance.ts";

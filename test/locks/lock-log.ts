@@ -2,8 +2,8 @@
  * The real lock machine behind a log of one replica: what a cluster would do, without the cluster.
  * @module
  */
-import { locks } from "../../src/locks/machine.ts";
-import type { LockNotice } from "../../src/locks/machine-words.ts";
+import { locks } from "../../src/locks/machine/machine.ts";
+import type { LockNotice } from "../../src/locks/machine/words.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { MachineError, ViewstampError } from "../../src/protocol/errors.ts";

@@ -7,8 +7,8 @@ import {
   type TesterProgress,
   type TesterReport,
 } from "../../examples/lock-cluster/lock-tester.ts";
-import type { LockClient } from "../../src/locks/client.ts";
-import type { Lock } from "../../src/locks/client-types.ts";
+import type { LockClient } from "../../src/locks/client/client.ts";
+import type { Lock } from "../../src/locks/client/types.ts";
 import { eitherWay, watch } from "./support.ts";
 import { World } from "./world.ts";
 

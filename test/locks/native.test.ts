@@ -4,7 +4,7 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { LockClientOptions } from "../../src/locks/client-options.ts";
+import type { LockClientOptions } from "../../src/locks/client/options.ts";
 import { inTime } from "./support.ts";
 import { World } from "./world.ts";
 

@@ -3,9 +3,9 @@
  * @module
  */
 import { test } from "uvu";
-import type { LockClient } from "../../src/locks/client.ts";
-import type { CacheOptions } from "../../src/locks/client-options.ts";
-import type { LockSnapshot } from "../../src/locks/client-types.ts";
+import type { LockClient } from "../../src/locks/client/client.ts";
+import type { CacheOptions } from "../../src/locks/client/options.ts";
+import type { LockSnapshot } from "../../src/locks/client/types.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import type { World } from "./world.ts";
 

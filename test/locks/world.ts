@@ -4,8 +4,8 @@
  * @module
  */
 import type { ClientCore, CommandOptions, LiveSession, SessionChange } from "../../src/client/contract.ts";
-import { LockClient } from "../../src/locks/client.ts";
-import type { LockClientOptions } from "../../src/locks/client-options.ts";
+import { LockClient } from "../../src/locks/client/client.ts";
+import type { LockClientOptions } from "../../src/locks/client/options.ts";
 import { encodeCall, encodeReply } from "../../src/protocol/calls.ts";
 import type { Environment, Timer } from "../../src/protocol/environment.ts";
 import { type ErrorCode, ViewstampError } from "../../src/protocol/errors.ts";

@@ -1,9 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../mod.ts";
+import { kv } from "../../src/kv/machine.ts";
 import { combine } from "../../src/machine/combine.ts";
 import { defineMachine } from "../../src/machine/define.ts";
-import { kv } from "../../src/machine/kv.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 
 const other = defineMachine({ name: "other", version: 1, init: () => ({}), commands: {}, queries: {} });

@@ -2,9 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { kv } from "../../src/kv/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import type { StepContext } from "../../src/machine/definition.ts";
-import { kv } from "../../src/machine/kv.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { MachineError } from "../../src/protocol/errors.ts";
 import { Host, okValue, SESSION, sameBytes } from "./support.ts";

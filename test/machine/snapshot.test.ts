@@ -3,10 +3,10 @@ import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { kv } from "../../src/kv/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
-import { kv } from "../../src/machine/kv.ts";
+import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
 import { MAX_CHUNK_BYTES } from "../../src/protocol/machine.ts";
-import { decodeValue, encodeValue } from "../../src/protocol/values.ts";
 import { drain, Host, sameBytes, throwsCode } from "./support.ts";
 
 /** Plain data of every kind, changed in place, with an order that later replies show. */

@@ -2,9 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { type KvCompared, type KvEntry, type KvList, kv } from "../../src/kv/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import type { AnyMachine, InputOf, NoticeOf, OutputOf } from "../../src/machine/definition.ts";
-import { type KvCompared, type KvEntry, type KvList, kv } from "../../src/machine/kv.ts";
 import { throwsCode } from "./support.ts";
 
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;

@@ -2,14 +2,14 @@
 import { suite, test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { locks } from "../../src/locks/machine.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { locks } from "../../src/locks/machine/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import type { AnyMachine, Command, Machine, NoCalls, Query } from "../../src/machine/definition.ts";
-import { kv } from "../../src/machine/kv.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import type { MachineVersion, ReplicatedMachine } from "../../src/protocol/machine.ts";
-import { VersionedMap } from "../../src/protocol/versioned-map.ts";
+import { VersionedMap } from "../../src/util/versioned-map.ts";
 import { drain, Host, sameBytes, throwsCode } from "./support.ts";
 
 type First = { count: number };

@@ -10,8 +10,8 @@ import {
   encodeNotice,
   encodeReply,
 } from "../../src/protocol/calls.ts";
+import { encodeValue } from "../../src/protocol/codec/values.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import { encodeValue } from "../../src/protocol/values.ts";
 
 const values = [undefined, null, 0, "\ud800", 5n, [1, [2]], { a: { b: undefined } }, new Map([["k", 1]]), new Set([1])];
 

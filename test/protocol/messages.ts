@@ -1,8 +1,8 @@
 /** Random messages of every type; the tables are typed so that no type can be forgotten. */
 import fc from "fast-check";
 import type { ClientMessage, ServerMessage } from "../../src/protocol/client-messages.ts";
+import { type EntryFields, makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
-import { type EntryFields, makeEntry } from "../../src/protocol/entry-codec.ts";
 import type { Hello, HelloReply } from "../../src/protocol/hello.ts";
 import type { PeerMessage, Run } from "../../src/protocol/messages.ts";
 import type { View, Viewstamp } from "../../src/protocol/view.ts";

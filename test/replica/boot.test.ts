@@ -1,11 +1,11 @@
 // A node wakes up with a long log a slice at a time.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
+import { encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
-import { makeEntry } from "../../src/protocol/entry-codec.ts";
 import type { Environment } from "../../src/protocol/environment.ts";
 import type { DurableState, Storage } from "../../src/protocol/storage.ts";
-import { encodeUpgrade } from "../../src/protocol/upgrade-body.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import { type Booted, boot } from "../../src/replica/boot.ts";
 

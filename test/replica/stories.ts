@@ -1,10 +1,15 @@
 // Peers and clients that a test plays by hand, against the replica on a stage.
 import type { ClientMessage, ServerMessage, StatusMessage } from "../../src/protocol/client-messages.ts";
+import { decodeHello, decodeHelloReply, encodeHello, encodeHelloReply } from "../../src/protocol/codec/hello-codec.ts";
+import {
+  decodePeerFrame,
+  decodeServerFrame,
+  encodeClientFrame,
+  encodePeerFrame,
+} from "../../src/protocol/codec/wire.ts";
 import type { AgreedOptions, Hello, HelloReply, Welcome } from "../../src/protocol/hello.ts";
-import { decodeHello, decodeHelloReply, encodeHello, encodeHelloReply } from "../../src/protocol/hello-codec.ts";
 import type { Fetch, PeerMessage } from "../../src/protocol/messages.ts";
 import type { Connection } from "../../src/protocol/transport.ts";
-import { decodePeerFrame, decodeServerFrame, encodeClientFrame, encodePeerFrame } from "../../src/protocol/wire.ts";
 import { ABLE, type End, Puppet, Stage } from "./kit.ts";
 
 export { decodeServerFrame, Stage };

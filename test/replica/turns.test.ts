@@ -1,8 +1,8 @@
 // One batch per turn, and nothing leaves before what it promises is durable.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { decodePeerFrame } from "../../src/protocol/codec/wire.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import { decodePeerFrame } from "../../src/protocol/wire.ts";
 import { HAND_LIMITS } from "../../src/replica/contract.ts";
 import type { Effect } from "../../src/rsm/events.ts";
 import { decodeServerFrame, fetchOf, peerUp, Stage, status, visit } from "./stories.ts";

@@ -3,9 +3,10 @@
  * a client that retries. What must hold is looked at after every step; in the end all faults end and the cluster must heal.
  * @module
  */
-import { SeededRandom } from "../../src/protocol/random.ts";
+
 import type { Viewstamp } from "../../src/protocol/view.ts";
 import type { CoreEvent } from "../../src/rsm/events.ts";
+import { SeededRandom } from "../../src/util/random.ts";
 import { bytes, text } from "./kit.ts";
 import { type SimNode, World } from "./world.ts";
 

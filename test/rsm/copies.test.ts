@@ -1,8 +1,8 @@
 // Copies of the state for operators: of one moment, confirmed like a read, bounded, and gone with their client.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { makeEntry } from "../../src/protocol/entry-codec.ts";
-import { movedEntries, movedPlace } from "../../src/rsm/relocation.ts";
+import { movedEntries, movedPlace } from "../../src/offline/relocation.ts";
+import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import { answer, answers, bytes, open, pathCount, request, start } from "./kit.ts";
 import type { World } from "./world.ts";
 

@@ -2,8 +2,9 @@
  * Entries for tests of the log: the place and view matter, what they do does not.
  * @module
  */
+
+import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
-import { makeEntry } from "../../src/protocol/entry-codec.ts";
 
 export function entryAt(seqno: number, vid: number, size = 3): Entry {
   const session = { vid: 1, seqno: 1 };

@@ -6,8 +6,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { PeerMessage } from "../../src/protocol/messages.ts";
 import { MAX_FRAME_BYTES } from "../../src/protocol/transport.ts";
-import { SessionTable } from "../../src/rsm/sessions.ts";
-import { chunksOfState } from "../../src/rsm/state-chunks.ts";
+import { SessionTable } from "../../src/rsm/state/sessions.ts";
+import { chunksOfState } from "../../src/rsm/state/state-chunks.ts";
 import { answer, answers, bytes, loseNode, open, pathCount, request, start } from "./kit.ts";
 import { World } from "./world.ts";
 

@@ -7,13 +7,13 @@
 import type { ClientMessage, ServerMessage } from "../../src/protocol/client-messages.ts";
 import type { PeerMessage } from "../../src/protocol/messages.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../../src/protocol/options.ts";
-import type { SeededRandom } from "../../src/protocol/random.ts";
 import type { StorageRecord } from "../../src/protocol/storage.ts";
 import { type Identity, type Member, sameViewstamp, type Viewstamp } from "../../src/protocol/view.ts";
 import { refuseData } from "../../src/replica/data-versions.ts";
 import { Core } from "../../src/rsm/core.ts";
 import type { CoreEvent, Effect, Happening } from "../../src/rsm/events.ts";
-import { ReplicatedState } from "../../src/rsm/state.ts";
+import { ReplicatedState } from "../../src/rsm/state/state.ts";
+import type { SeededRandom } from "../../src/util/random.ts";
 import { Disk } from "./disk.ts";
 import { Promises } from "./promises.ts";
 import { type Tally, tally } from "./tally.ts";

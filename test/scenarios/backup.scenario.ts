@@ -6,7 +6,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, type MachineClient } from "../../src/entry/client.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
-import { kv } from "../../src/machine/kv.ts";
+import { kv } from "../../src/kv/machine.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";

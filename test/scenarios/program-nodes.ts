@@ -1,7 +1,7 @@
 /** Nodes of the program in processes of their own, and its commands in this one. */
 import { join } from "node:path";
-import { commands } from "../../src/entry/cli/commands.ts";
-import { runProgram } from "../../src/entry/cli/program.ts";
+import { commands } from "../../src/cli/command-list.ts";
+import { runProgram } from "../../src/cli/program.ts";
 import { recordingTerminal } from "../cli/recording-terminal.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
@@ -56,7 +56,7 @@ export class Nodes {
     const data = ["--data", this.directoryOf(id), "--json", "--with-parent"];
     const args = ["serve", "--id", id, "--cluster", this.list, ...data, ...quick];
     const runtime = getRuntime(runtimes[Object.keys(this.urls).indexOf(id) % runtimes.length]!);
-    const child = new Child(id, runtime, join(root, "src/entry/cli.ts"), args);
+    const child = new Child(id, runtime, join(root, "src/cli/main.ts"), args);
     this.#children.set(id, child);
     return child;
   }

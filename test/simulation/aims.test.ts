@@ -2,10 +2,10 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { PeerMessage } from "../../src/protocol/messages.ts";
-import { Aims, type Sending } from "../../src/simulator/aims.ts";
-import type { SimNode } from "../../src/simulator/node.ts";
-import { Host } from "../../src/simulator/process.ts";
-import { World } from "../../src/simulator/world.ts";
+import { Aims, type Sending } from "../../src/simulator/faults/aims.ts";
+import type { SimNode } from "../../src/simulator/world/node.ts";
+import { Host } from "../../src/simulator/world/process.ts";
+import { World } from "../../src/simulator/world/world.ts";
 
 const A = { id: "a" } as SimNode;
 const B = { id: "b" } as SimNode;

@@ -1,8 +1,8 @@
 // The monotonic clock of a simulated machine.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { Host } from "../../src/simulator/process.ts";
-import { World } from "../../src/simulator/world.ts";
+import { Host } from "../../src/simulator/world/process.ts";
+import { World } from "../../src/simulator/world/world.ts";
 
 test("a machine's clock that gets another rate while it sleeps goes on from where it stood", async () => {
   const world = new World(1);

@@ -3,12 +3,12 @@
  * @module
  */
 import type { Totals } from "../../src/simulator/campaign.ts";
-import { FAULTS } from "../../src/simulator/faults.ts";
-import { LOSSES } from "../../src/simulator/inode.ts";
-import { FOUNDING_FAULTS } from "../../src/simulator/instants.ts";
-import { LASTING_FAULTS } from "../../src/simulator/lasting.ts";
+import { FAULTS } from "../../src/simulator/faults/faults.ts";
+import { FOUNDING_FAULTS } from "../../src/simulator/faults/instants.ts";
+import { LASTING_FAULTS } from "../../src/simulator/faults/lasting.ts";
 import type { PlanWishes } from "../../src/simulator/plan.ts";
 import { VIEW_CHANGES } from "../../src/simulator/view-changes.ts";
+import { LOSSES } from "../../src/simulator/world/inode.ts";
 
 const RARE_PATHS: readonly string[] = [
   ...["acceptedValueAdopted", "activationInterrupted", "admitGivenUp", "campaignAbandoned"],

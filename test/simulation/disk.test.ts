@@ -1,9 +1,9 @@
 // The simulated disk: what a crash leaves of bytes and names that were not synced.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { SimDisk } from "../../src/simulator/disk.ts";
-import { type Death, Host, type Life } from "../../src/simulator/process.ts";
-import { World } from "../../src/simulator/world.ts";
+import { SimDisk } from "../../src/simulator/world/disk.ts";
+import { type Death, Host, type Life } from "../../src/simulator/world/process.ts";
+import { World } from "../../src/simulator/world/world.ts";
 import type { Disk, DiskFile, FileInfo } from "../../src/storage/disk.ts";
 
 class Bench {

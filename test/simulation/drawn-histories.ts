@@ -1,6 +1,6 @@
 // Histories of registers, drawn: long ones of many clients, and small ones with a search that leaves nothing out.
 import type { HistoryEntry, RegisterOp } from "../../src/simulator/checkers/history.ts";
-import type { Random } from "../../src/simulator/random.ts";
+import type { Random } from "../../src/simulator/world/random.ts";
 
 type Entry = HistoryEntry<RegisterOp>;
 

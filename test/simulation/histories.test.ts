@@ -5,7 +5,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { HistoryEntry, RegisterOp } from "../../src/simulator/checkers/history.ts";
 import { checkRegister, checkRegisters } from "../../src/simulator/checkers/linearizability.ts";
-import { Random } from "../../src/simulator/random.ts";
+import { Random } from "../../src/simulator/world/random.ts";
 import { drawHistories, drawSmallHistory, hasOrder, withStaleRead } from "./drawn-histories.ts";
 
 type Entry = HistoryEntry<RegisterOp>;

@@ -2,9 +2,9 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { Connection, ConnectionHandler } from "../../src/protocol/transport.ts";
-import { Network } from "../../src/simulator/network.ts";
-import { Host, type Life } from "../../src/simulator/process.ts";
-import { World } from "../../src/simulator/world.ts";
+import { Network } from "../../src/simulator/world/network.ts";
+import { Host, type Life } from "../../src/simulator/world/process.ts";
+import { World } from "../../src/simulator/world/world.ts";
 
 /** A host that writes down what happens on its connections. */
 class Toy {

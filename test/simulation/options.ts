@@ -2,8 +2,8 @@
  * The arguments of `npm run sim`.
  */
 import { parseArgs } from "node:util";
-import { DEMANDED_FAULTS, FAULTS, FAULTS_OF_THREE, PROGRAM_FAULTS } from "../../src/simulator/faults.ts";
-import { LASTING_FAULTS } from "../../src/simulator/lasting.ts";
+import { DEMANDED_FAULTS, FAULTS, FAULTS_OF_THREE, PROGRAM_FAULTS } from "../../src/simulator/faults/faults.ts";
+import { LASTING_FAULTS } from "../../src/simulator/faults/lasting.ts";
 import { type PlanWishes, WORKS, type Work } from "../../src/simulator/plan.ts";
 import { type RuntimeName, runtimeNames } from "../runtimes.ts";
 

@@ -2,8 +2,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { drawPlan, type PlanWishes } from "../../src/simulator/plan.ts";
-import { Random } from "../../src/simulator/random.ts";
 import { KvCalls } from "../../src/simulator/workload/kv-calls.ts";
+import { Random } from "../../src/simulator/world/random.ts";
 
 const MANY: PlanWishes = { clients: 40 };
 const SEEDS = Array.from({ length: 200 }, (_, seed) => seed);

@@ -2,7 +2,7 @@
  * The program `npm run sim`: campaigns of the simulator, from the command line.
  */
 import { campaign, type Failure, type Totals } from "../../src/simulator/campaign.ts";
-import { DEMANDED_FAULTS, FAULTS } from "../../src/simulator/faults.ts";
+import { DEMANDED_FAULTS, FAULTS } from "../../src/simulator/faults/faults.ts";
 import { REAL_PARTS } from "../../src/simulator/parts.ts";
 import { missing, notMet, whyNotJudged } from "./coverage.ts";
 import { runMutants } from "./mutants/run.ts";

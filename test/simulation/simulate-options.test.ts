@@ -2,8 +2,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { kv } from "../../src/kv/machine.ts";
 import { command, defineMachine } from "../../src/machine/define.ts";
-import { kv } from "../../src/machine/kv.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { simulate } from "../../src/simulator/simulate.ts";
 

@@ -3,8 +3,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
-import { VersionedMap } from "../../src/protocol/versioned-map.ts";
 import { simulate } from "../../src/simulator/simulate.ts";
+import { VersionedMap } from "../../src/util/versioned-map.ts";
 
 /** A map in slices; what a slice holds is looked at when it is asked for, or all of it when the snapshot is. */
 function sliced(slicesOf: (state: Map<string, number>) => Iterator<unknown>) {

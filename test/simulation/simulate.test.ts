@@ -2,9 +2,9 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { kv } from "../../src/kv/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
-import { kv } from "../../src/machine/kv.ts";
 import { MachineError, ViewstampError } from "../../src/protocol/errors.ts";
 import { type SimulationFailure, type SimulationReport, simulate } from "../../src/simulator/simulate.ts";
 

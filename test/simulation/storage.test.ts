@@ -1,8 +1,8 @@
 // The log storage keeps the contract on the simulator's disk, whatever the order and time in which that disk does things.
 
-import { QUICK_DISK, SimDisk, SLOW_DISK } from "../../src/simulator/disk.ts";
-import { Host, type Life } from "../../src/simulator/process.ts";
-import { World } from "../../src/simulator/world.ts";
+import { QUICK_DISK, SimDisk, SLOW_DISK } from "../../src/simulator/world/disk.ts";
+import { Host, type Life } from "../../src/simulator/world/process.ts";
+import { World } from "../../src/simulator/world/world.ts";
 import type { Disk } from "../../src/storage/disk.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { testStorage } from "../storage/conformance.ts";

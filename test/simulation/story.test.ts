@@ -3,8 +3,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { REAL_PARTS } from "../../src/simulator/parts.ts";
 import { drawPlan } from "../../src/simulator/plan.ts";
-import { Random } from "../../src/simulator/random.ts";
 import { simulateSeed } from "../../src/simulator/simulation.ts";
+import { Random } from "../../src/simulator/world/random.ts";
 
 /** What is told of a few seeds in which nothing but this goes wrong, without the moments. */
 async function storyOf(...faults: string[]): Promise<string[]> {

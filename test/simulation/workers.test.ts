@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { drawPlan } from "../../src/simulator/plan.ts";
-import { Random } from "../../src/simulator/random.ts";
+import { Random } from "../../src/simulator/world/random.ts";
 import { within } from "../harness/within.ts";
 import { findRuntime, type RuntimeName } from "../runtimes.ts";
 import type { Patch } from "./build.ts";

@@ -1,6 +1,7 @@
 /** A second, plain reading of the storage contract, to hold the real ones against; and records to feed them. */
+
+import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
-import { makeEntry } from "../../src/protocol/entry-codec.ts";
 import type { DurableState, StorageRecord } from "../../src/protocol/storage.ts";
 import { ORIGIN, type View, type Viewstamp } from "../../src/protocol/view.ts";
 import { hexOf } from "../protocol/hex.ts";

@@ -1,9 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { Reader, Writer } from "../../src/protocol/bytes.ts";
+import { Reader, Writer } from "../../src/protocol/codec/bytes.ts";
+import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
+import { readEntries, writeEntries } from "../../src/protocol/codec/log-codec.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
-import { makeEntry } from "../../src/protocol/entry-codec.ts";
-import { readEntries, writeEntries } from "../../src/protocol/log-codec.ts";
 import { ReadEntry } from "../../src/storage/read-entry.ts";
 
 const ENTRIES = Array.from({ length: 20 }, (_, index) =>

@@ -4,7 +4,7 @@
  * operations with the value they leave is never tried twice. Values that nobody can have seen count as one.
  * @module
  */
-import { Random } from "../random.ts";
+import { Random } from "../world/random.ts";
 import type { HistoryEntry, RegisterOp } from "./history.ts";
 
 export type Verdict = "linearizable" | "violated" | "unknown";

@@ -4,8 +4,8 @@
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
-import type { ClientsEye } from "../ledger/observer.ts";
-import { Life } from "../process.ts";
+import type { ClientsEye } from "../oracle/observer.ts";
+import { Life } from "../world/process.ts";
 
 /** Lets a client look at its own clock; `false` if it is dead or stands still, and so cannot look. */
 export type Inside = (client: number, look: () => boolean) => boolean;

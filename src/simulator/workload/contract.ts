@@ -3,7 +3,7 @@
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
-import type { Random } from "../random.ts";
+import type { Random } from "../world/random.ts";
 import type { Inside } from "./believers.ts";
 
 export type AskState = (machine: string, query: string, input: unknown) => unknown;

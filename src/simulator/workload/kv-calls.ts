@@ -4,9 +4,9 @@
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
-import type { KvCompared, KvEntry, KvPage, KvVersioned } from "../../machine/kv.ts";
+import type { KvCompared, KvEntry, KvPage, KvVersioned } from "../../kv/machine.ts";
 import type { RegisterOp } from "../checkers/history.ts";
-import type { Random } from "../random.ts";
+import type { Random } from "../world/random.ts";
 import type { Violated } from "./lock-checks.ts";
 
 /** Writes down operations of registers: `begin` gives a number, `close` takes what came out, `failed` an error. */

@@ -4,9 +4,9 @@
  * @module
  */
 import type { ClusterLocks } from "../../locks/cluster-locks.ts";
-import type { Election, Leadership } from "../../locks/election.ts";
-import type { Leader } from "../../locks/observer.ts";
-import type { Random } from "../random.ts";
+import type { Election, Leadership } from "../../locks/recipes/election.ts";
+import type { Leader } from "../../locks/recipes/observer.ts";
+import type { Random } from "../world/random.ts";
 import type { Inside } from "./believers.ts";
 import type { Witness } from "./contract.ts";
 import type { Violated } from "./lock-checks.ts";

@@ -3,11 +3,11 @@
  * @module
  */
 
-import { type LockCommands, locks } from "../../locks/machine.ts";
-import type { LockTable } from "../../locks/machine-state.ts";
+import { type LockCommands, locks } from "../../locks/machine/machine.ts";
+import type { LockTable } from "../../locks/machine/state.ts";
 import type { AnyMachine, Command, CommandContext, SessionEndContext, StepContext } from "../../machine/definition.ts";
-import { faultOfEnded, faultOfHolders } from "../ledger/rules/exclusion.ts";
-import { faultOfQueue } from "../ledger/rules/wake-ups.ts";
+import { faultOfEnded, faultOfHolders } from "../oracle/rules/exclusion.ts";
+import { faultOfQueue } from "../oracle/rules/wake-ups.ts";
 
 export type Violated = (rule: number, text: string) => void;
 

@@ -3,7 +3,7 @@
  * request while the callback still runs.
  * @module
  */
-import { ExecutionError } from "../../locks/redlock.ts";
+import { ExecutionError } from "../../locks/recipes/redlock.ts";
 import type { Witness } from "./contract.ts";
 import type { Violated } from "./lock-checks.ts";
 import { believes, type Hold } from "./lock-holds.ts";

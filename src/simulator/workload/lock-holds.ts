@@ -3,9 +3,9 @@
  * alone with it, and its tokens only ever grow.
  * @module
  */
-import { Use } from "../../locks/client-claim.ts";
-import type { Lock } from "../../locks/client-types.ts";
-import type { LockNotice } from "../../locks/machine-words.ts";
+import { Use } from "../../locks/client/claim.ts";
+import type { Lock } from "../../locks/client/types.ts";
+import type { LockNotice } from "../../locks/machine/words.ts";
 import type { Inside } from "./believers.ts";
 import type { Witness } from "./contract.ts";
 import type { Violated } from "./lock-checks.ts";

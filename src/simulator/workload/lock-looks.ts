@@ -2,7 +2,7 @@
  * What somebody who looks on is shown of the lock tester's locks.
  * @module
  */
-import type { LockInfo, LockSnapshot } from "../../locks/client-types.ts";
+import type { LockInfo, LockSnapshot } from "../../locks/client/types.ts";
 
 /** Whether two are shown that exclude each other. */
 export function faultOfHeld({ held }: LockSnapshot): string | undefined {

@@ -2,9 +2,9 @@
  * What the lock tester asks for as programs do that come from redlock.
  * @module
  */
-import type { Lock } from "../../locks/client-types.ts";
+import type { Lock } from "../../locks/client/types.ts";
 import type { ClusterLocks } from "../../locks/cluster-locks.ts";
-import { Redlock, type RedlockLock } from "../../locks/redlock.ts";
+import { Redlock, type RedlockLock } from "../../locks/recipes/redlock.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import type { Taken } from "./lock-holds.ts";
 import type { Wanted } from "./lock-wishes.ts";

@@ -3,7 +3,7 @@
  * which it made them, and one that is taken back is never granted.
  * @module
  */
-import type { LockMode } from "../../locks/client-types.ts";
+import type { LockMode } from "../../locks/client/types.ts";
 import type { Witness } from "./contract.ts";
 import type { Violated } from "./lock-checks.ts";
 import { believes, type Hold } from "./lock-holds.ts";

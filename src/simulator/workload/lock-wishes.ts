@@ -4,11 +4,11 @@
  * @module
  */
 
-import { semaphoreName } from "../../locks/client-names.ts";
-import type { Lock, LockGroup, LockMode } from "../../locks/client-types.ts";
+import { semaphoreName } from "../../locks/client/names.ts";
+import type { Lock, LockGroup, LockMode } from "../../locks/client/types.ts";
 import type { ClusterLocks } from "../../locks/cluster-locks.ts";
 import type { Environment } from "../../protocol/environment.ts";
-import type { Random } from "../random.ts";
+import type { Random } from "../world/random.ts";
 import type { Taken } from "./lock-holds.ts";
 import { byRedlock } from "./lock-redlock.ts";
 

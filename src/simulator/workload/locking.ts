@@ -3,10 +3,10 @@
  * may believe to hold the same lock.
  * @module
  */
-import type { LockMode } from "../../locks/client-types.ts";
+import type { LockMode } from "../../locks/client/types.ts";
 import { ClusterLocks } from "../../locks/cluster-locks.ts";
-import type { LockNotice } from "../../locks/machine-words.ts";
-import type { Random } from "../random.ts";
+import type { LockNotice } from "../../locks/machine/words.ts";
+import type { Random } from "../world/random.ts";
 import type { Inside } from "./believers.ts";
 import type { ClientLife, Witness } from "./contract.ts";
 import type { Violated } from "./lock-checks.ts";

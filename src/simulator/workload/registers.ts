@@ -6,7 +6,7 @@
 import type { ClientCore } from "../../client/contract.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { HistoryEntry, RegisterOp } from "../checkers/history.ts";
-import type { Random } from "../random.ts";
+import type { Random } from "../world/random.ts";
 import type { Witness } from "./contract.ts";
 import { KvCalls } from "./kv-calls.ts";
 

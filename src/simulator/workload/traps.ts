@@ -4,7 +4,7 @@
  * around the machines, clocks and chance are the simulation's, so that a workload that reads them can be replayed.
  * @module
  */
-import type { Random } from "../random.ts";
+import type { Random } from "../world/random.ts";
 
 /** What a run shows instead of the real clock and the real chance. */
 export interface Shown {

@@ -11,10 +11,10 @@ import type {
   SessionChange,
 } from "../../client/contract.ts";
 import type { AnyCommand, AnyMachine, AnyQuery, InputOf, OutputOf } from "../../machine/definition.ts";
+import { decodeValue, encodeValue } from "../../protocol/codec/values.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import { decodeValue, encodeValue } from "../../protocol/values.ts";
 
 /** How a call ended. `unknown`: it may have been done, or may not; `failed`: it surely was not. */
 export type SimulatedOutcome<Reply> =

@@ -6,9 +6,9 @@
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { MachineFault } from "../../machine/parts.ts";
 import { decodeNotice, decodeReply } from "../../protocol/calls.ts";
+import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Applied, ReplicatedMachine } from "../../protocol/machine.ts";
 import { versionsText } from "../../protocol/machine-versions.ts";
-import { encodeValue } from "../../protocol/values.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { differenceOf, shown } from "./difference.ts";
 import { Instance } from "./instance.ts";

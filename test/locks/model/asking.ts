@@ -2,10 +2,15 @@
  * How what the model wishes is asked of a real client.
  * @module
  */
-import type { Lock, LockGroup, LockOptions } from "../../../src/locks/client-types.ts";
+import type { Lock, LockGroup, LockOptions } from "../../../src/locks/client/types.ts";
 import type { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
-import type { Election, Leadership } from "../../../src/locks/election.ts";
-import { type ExecutionError, Redlock, type RedlockLock, ResourceLockedError } from "../../../src/locks/redlock.ts";
+import type { Election, Leadership } from "../../../src/locks/recipes/election.ts";
+import {
+  type ExecutionError,
+  Redlock,
+  type RedlockLock,
+  ResourceLockedError,
+} from "../../../src/locks/recipes/redlock.ts";
 import type { Wish } from "./model.ts";
 
 /** What a request comes to: a lock or several. */

@@ -3,7 +3,7 @@
  * nothing of machines, messages, sessions or caches.
  * @module
  */
-import type { LockMode } from "../../../src/locks/client-types.ts";
+import type { LockMode } from "../../../src/locks/client/types.ts";
 
 /** What somebody asks for. */
 export interface Wish {

@@ -3,8 +3,8 @@
  * @module
  */
 import * as assert from "uvu/assert";
-import type { Lock, LockGroup, LockInfo } from "../../../src/locks/client-types.ts";
-import type { Election, Leadership } from "../../../src/locks/election.ts";
+import type { Lock, LockGroup, LockInfo } from "../../../src/locks/client/types.ts";
+import type { Election, Leadership } from "../../../src/locks/recipes/election.ts";
 import type { ViewstampError } from "../../../src/protocol/errors.ts";
 import { codeOf, type Fate, gate, watch } from "../support.ts";
 import { type Acquired, type Held, nameOf, optionsOf, sourceOf, termsOf } from "./asking.ts";

@@ -3,7 +3,7 @@
  * it is told to.
  * @module
  */
-import type { LockClientOptions } from "../../../src/locks/client-options.ts";
+import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
 
 export interface RigOptions {

@@ -4,10 +4,10 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const LINE = "src/locks/machine-line.ts";
-const KEEPING = "src/locks/machine-keeping.ts";
-const CLAIMS = "src/locks/client-claims.ts";
-const CACHE = "src/locks/client-cache.ts";
+const LINE = "src/locks/machine/line.ts";
+const KEEPING = "src/locks/machine/keeping.ts";
+const CLAIMS = "src/locks/client/claims.ts";
+const CACHE = "src/locks/client/cache.ts";
 
 export const CACHE_MUTANTS: readonly Mutant[] = [
   {
@@ -15,7 +15,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [14],
     patches: [
       {
-        file: "src/locks/machine-asking.ts",
+        file: "src/locks/machine/asking.ts",
         find: `at.notify(session, { type: "revoke", name, xid, token, answer: asked, isWanted: !watched });`,
         replace: "",
       },
@@ -57,7 +57,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [10, 12, 14, 15],
     patches: [
       {
-        file: "src/locks/machine-snapshot.ts",
+        file: "src/locks/machine/snapshot.ts",
         find: "return { session, xid, mode, since, owner, permits, delayMs, token, waited, keep, asked, watched };",
         replace:
           "return { session, xid, mode, since, owner, permits, delayMs, token, waited, keep: 0 * keep, asked, watched };",
@@ -100,7 +100,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
   {
     name: "local token reused",
     rules: [13],
-    patches: [{ file: "src/locks/client-claim.ts", find: "claim.taken++", replace: "claim.taken" }],
+    patches: [{ file: "src/locks/client/claim.ts", find: "claim.taken++", replace: "claim.taken" }],
   },
   {
     name: "an exclusive use beside shared ones in the same client",
@@ -118,7 +118,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [12, 13],
     patches: [
       {
-        file: "src/locks/machine-state.ts",
+        file: "src/locks/machine/state.ts",
         find: `(isUse(first) && mode === "shared"`,
         replace: `(mode === "shared"`,
       },
@@ -130,7 +130,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [14],
     patches: [
       {
-        file: "src/locks/machine-asking.ts",
+        file: "src/locks/machine/asking.ts",
         find: `at.notify(session, { type: "waiting", name: other, xid });`,
         replace: "void [session, xid, at];",
       },
@@ -141,7 +141,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [14],
     patches: [
       {
-        file: "src/locks/machine-asking.ts",
+        file: "src/locks/machine/asking.ts",
         find: "setInquiry(table, other, waiter, true);\n  askFor(table, names, at);",
         replace: "setInquiry(table, other, waiter, true);",
       },
@@ -152,7 +152,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [12],
     patches: [
       {
-        file: "src/locks/machine-asking.ts",
+        file: "src/locks/machine/asking.ts",
         find: "if (isKept(lock, thief)) return true;",
         replace: "",
       },

@@ -50,7 +50,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     rules: [12, 13],
     patches: [
       {
-        file: "src/locks/client-claims.ts",
+        file: "src/locks/client/claims.ts",
         find: "return session?.id === claim.session ? session.trustedUntil : Number.NEGATIVE_INFINITY;",
         replace: "return session?.id === claim.session ? Infinity : -Infinity;",
       },

@@ -12,7 +12,7 @@ const VOTING = "src/config/voting.ts";
 const GENESIS = "src/config/genesis.ts";
 const LIVENESS = "src/config/liveness.ts";
 const CORE = "src/rsm/core.ts";
-const ADMISSION = "src/rsm/admission.ts";
+const ADMISSION = "src/rsm/primary/admission.ts";
 
 export const CONFIG_MUTANTS: readonly Mutant[] = [
   {

@@ -10,7 +10,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     rules: [8],
     patches: [
       {
-        file: "src/rsm/serving.ts",
+        file: "src/rsm/primary/serving.ts",
         find: 'this.#confirmation.add({ kind: "copy", client, xid });',
         replace: "this.#copies.begin(client, xid);",
       },
@@ -60,7 +60,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     rules: [13],
     patches: [
       {
-        file: "src/rsm/relocation.ts",
+        file: "src/offline/relocation.ts",
         find: "return { vid: Math.max(1, vid), seqno: Math.max(1, seqno + skip) };",
         replace: "return { vid: Math.max(1, vid), seqno: seqno + 0 * skip };",
       },
@@ -71,7 +71,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     rules: [7],
     patches: [
       {
-        file: "src/replica/new-cluster.ts",
+        file: "src/offline/new-cluster.ts",
         find: "for (const entry of entries) state.apply(",
         replace: "for (const entry of entries.slice(0, entries.length >> 1)) state.apply(",
       },

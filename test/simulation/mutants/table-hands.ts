@@ -10,7 +10,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [15],
     patches: [
       {
-        file: "src/replica/life.ts",
+        file: "src/replica/lifecycle.ts",
         find: "this.#tickTimer = this.#setup.environment.setTimer(",
         replace: `this.#setup.environment.setTimer(1e9, () => {});
     this.#tickTimer = this.#setup.environment.setTimer(`,
@@ -22,7 +22,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [2],
     patches: [
       {
-        file: "src/rsm/following.ts",
+        file: "src/rsm/backup/following.ts",
         find: "if (!durability.isTruncated || durability.write < config.viewWrite) return;",
         replace: "if (durability.write < config.viewWrite) return;",
       },
@@ -88,7 +88,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [8, 13],
     patches: [
       {
-        file: "src/rsm/confirmation.ts",
+        file: "src/rsm/primary/confirmation.ts",
         find: "if (config.acceptor.accepted !== undefined) {",
         replace: "if (config.acceptor.accepted !== undefined && config.viewWrite < 0) {",
       },
@@ -99,7 +99,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [15],
     patches: [
       {
-        file: "src/rsm/serving.ts",
+        file: "src/rsm/primary/serving.ts",
         find: "this.#refuseAll(this.#confirmation.cancel());\n    this.#refuseStamped();\n  }",
         replace: "this.#refuseAll(this.#confirmation.cancel());\n  }",
       },
@@ -110,7 +110,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [13],
     patches: [
       {
-        file: "src/rsm/serving.ts",
+        file: "src/rsm/primary/serving.ts",
         find: 'this.#confirmation.add({ kind: "keepAlive", client, xid: message.xid, seqno: message.session.seqno });',
         replace: "this.#keptAlive(client, message.xid, message.session.seqno);",
       },
@@ -121,7 +121,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [10],
     patches: [
       {
-        file: "src/rsm/state-chunks.ts",
+        file: "src/rsm/state/state-chunks.ts",
         find: "    session.acknowledge(acknowledgedThrough);\n",
         replace: "    void acknowledgedThrough;\n",
       },
@@ -132,7 +132,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [10],
     patches: [
       {
-        file: "src/rsm/state-chunks.ts",
+        file: "src/rsm/state/state-chunks.ts",
         find: "?? new Session({ vid, seqno }, ttlMs);",
         replace: "?? new Session({ vid, seqno }, Math.min(ttlMs, 1000));",
       },
@@ -176,7 +176,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [7],
     patches: [
       {
-        file: "src/replica/new-cluster.ts",
+        file: "src/offline/new-cluster.ts",
         find: "else executeAll(remains, machines?.origin, stored, executed);",
         replace: "else executed(undefined, undefined);",
       },

@@ -4,11 +4,11 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const GRANTS = "src/locks/machine-grants.ts";
-const LINE = "src/locks/machine-line.ts";
-const MACHINE = "src/locks/machine.ts";
-const STATE = "src/locks/machine-state.ts";
-const CLAIMS = "src/locks/client-claims.ts";
+const GRANTS = "src/locks/machine/grants.ts";
+const LINE = "src/locks/machine/line.ts";
+const MACHINE = "src/locks/machine/machine.ts";
+const STATE = "src/locks/machine/state.ts";
+const CLAIMS = "src/locks/client/claims.ts";
 
 export const LOCK_MUTANTS: readonly Mutant[] = [
   {
@@ -127,7 +127,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     rules: [14, 15],
     patches: [
       {
-        file: "src/locks/client-request.ts",
+        file: "src/locks/client/request.ts",
         find: "if (this.#claim !== undefined) claims.letGo(this.#claim);",
         replace: "",
       },
@@ -150,7 +150,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     rules: [14, 15],
     patches: [
       {
-        file: "src/locks/machine-keeping.ts",
+        file: "src/locks/machine/keeping.ts",
         find: "if (waited) yield",
         replace: "if (waited && token < 0n) yield",
       },
@@ -162,7 +162,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     rules: [10, 14],
     patches: [
       {
-        file: "src/locks/machine-snapshot.ts",
+        file: "src/locks/machine/snapshot.ts",
         find: "const named = declined.slice(from, to)",
         replace: "const named = declined.slice(to, to)",
       },
@@ -175,7 +175,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     rules: [10, 14, 15],
     patches: [
       {
-        file: "src/locks/machine-snapshot.ts",
+        file: "src/locks/machine/snapshot.ts",
         find: "queue.slice(from, to).map(waiterToRow)",
         replace: "queue.slice(to, to).map(waiterToRow)",
       },
@@ -270,7 +270,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     rules: [13],
     patches: [
       {
-        file: "src/locks/client-returns.ts",
+        file: "src/locks/client/returns.ts",
         find: "for (const use of uses) use.tellLoss();",
         replace: "",
       },
@@ -281,7 +281,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     rules: [12, 13],
     patches: [
       {
-        file: "src/locks/client-claim.ts",
+        file: "src/locks/client/claim.ts",
         find: `if (!this.isOver && !keeper.isTrusted(this.#claim)) keeper.distrust(this);`,
         replace: "",
       },
@@ -300,7 +300,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
         replace: "",
       },
       {
-        file: "src/locks/client-line.ts",
+        file: "src/locks/client/line.ts",
         find: "for (const use of uses) use.lookAtClock();\n",
         replace: "",
       },
@@ -313,7 +313,7 @@ comes, when the grant is taken, and when it is handed over: two of the three cha
     name: "who hears too late that it may run something once runs it",
     rules: [9],
     patches: [
-      { file: "src/locks/once.ts", find: "if (!trust.isOver()) return", replace: "if (trust !== null) return" },
+      { file: "src/locks/recipes/once.ts", find: "if (!trust.isOver()) return", replace: "if (trust !== null) return" },
     ],
     why: "another has claimed it by then, and runs it first",
     wishes: { faults: ["client pauses", "client cut off", "client unheard", "cut pair"] },
@@ -323,7 +323,7 @@ comes, when the grant is taken, and when it is handed over: two of the three cha
     rules: [9],
     patches: [
       {
-        file: "src/locks/machine-once.ts",
+        file: "src/locks/machine/once.ts",
         find: "this.put([key, id, now + ttlMs]);",
         replace: "this.put([key, id, now + ttlMs / 2]);",
       },

@@ -10,7 +10,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [9, 10],
     patches: [
       {
-        file: "src/locks/machine-snapshot.ts",
+        file: "src/locks/machine/snapshot.ts",
         find: "  yield* once;\n",
         replace: "",
       },
@@ -21,7 +21,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [12],
     patches: [
       {
-        file: "src/locks/machine-grants.ts",
+        file: "src/locks/machine/grants.ts",
         find: "  for (const group of table.groups.of(session)) table.groups.delete(session, group);\n",
         replace: "",
       },
@@ -32,7 +32,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [12],
     patches: [
       {
-        file: "src/locks/machine-line.ts",
+        file: "src/locks/machine/line.ts",
         find: 'queue.findIndex((waiter) => waiter.mode === "exclusive" || waiter.group > 0);',
         replace: 'queue.findIndex((waiter) => waiter.mode === "exclusive");',
       },
@@ -43,7 +43,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [14],
     patches: [
       {
-        file: "src/locks/machine-keeping.ts",
+        file: "src/locks/machine/keeping.ts",
         find: "  letIn(table, [name], at);\n  return true;",
         replace: "  return true;",
       },
@@ -54,7 +54,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [14],
     patches: [
       {
-        file: "src/locks/machine-keeping.ts",
+        file: "src/locks/machine/keeping.ts",
         find: "if (robbed === session) notices.push",
         replace: "if (robbed === session && xid < 0) notices.push",
       },
@@ -67,7 +67,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [7],
     patches: [
       {
-        file: "src/locks/machine-line.ts",
+        file: "src/locks/machine/line.ts",
         find: 'for (const { session, xid, token } of robbed) at.notify(session, { type: "stolen", name, xid, token });',
         replace: "void [name, robbed, at];",
       },
@@ -79,7 +79,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [13],
     patches: [
       {
-        file: "src/locks/client-claims.ts",
+        file: "src/locks/client/claims.ts",
         find: '} else this.#lose(claim, "stolen");',
         replace: "}",
       },
@@ -90,7 +90,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [15],
     patches: [
       {
-        file: "src/locks/machine.ts",
+        file: "src/locks/machine/machine.ts",
         find: "    table.once.tick(ctx.now);\n",
         replace: "",
       },
@@ -101,7 +101,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [0, 10],
     patches: [
       {
-        file: "src/protocol/versioned-map.ts",
+        file: "src/util/versioned-map.ts",
         find: "    this.#epoch++;\n",
         replace: "",
       },
@@ -112,7 +112,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [13],
     patches: [
       {
-        file: "src/locks/machine-keeping.ts",
+        file: "src/locks/machine/keeping.ts",
         find: "=== undefined ? null : wholeBlock(at);",
         replace: "=== undefined ? null : { ...wholeBlock(at), token: tenure.token };",
       },
@@ -123,7 +123,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [8],
     patches: [
       {
-        file: "src/machine/kv.ts",
+        file: "src/kv/machine.ts",
         find: "if (current !== wanted.version) return",
         replace: "if (current < wanted.version) return",
       },
@@ -134,7 +134,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [10],
     patches: [
       {
-        file: "src/machine/kv.ts",
+        file: "src/kv/machine.ts",
         find: "this.#add(key, value, version);",
         replace: "this.#add(key, value, version > 0 ? 1 : 0);",
       },
@@ -145,7 +145,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [8],
     patches: [
       {
-        file: "src/machine/kv.ts",
+        file: "src/kv/machine.ts",
         find: "`${after}\\0`",
         replace: "`${after}~`",
       },
@@ -156,7 +156,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [8],
     patches: [
       {
-        file: "src/machine/kv.ts",
+        file: "src/kv/machine.ts",
         find: "(state, name) => state.delete(name)",
         replace: "(state, name) => state.has(name)",
       },
@@ -167,7 +167,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [8],
     patches: [
       {
-        file: "src/machine/kv.ts",
+        file: "src/kv/machine.ts",
         find: "(state, name) => state.delete(name)",
         replace: "(state, name) => state.delete(name) || true",
       },
@@ -178,7 +178,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [8],
     patches: [
       {
-        file: "src/machine/kv.ts",
+        file: "src/kv/machine.ts",
         find: "if (current !== wanted.version) return { done: false, version: current };",
         replace: "if (current !== wanted.version) return { done: false, version: current + 1 };",
       },
@@ -190,12 +190,12 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     why: "a primary has to lead again, after a restart that made it forget the time, and then another one",
     patches: [
       {
-        file: "src/rsm/replicated-time.ts",
+        file: "src/rsm/state/replicated-time.ts",
         find: "vid === this.#told.vid ? Math.max(this.#told.time, time) : time",
         replace: "Math.max(this.#told.time, time)",
       },
       {
-        file: "src/rsm/replicated-time.ts",
+        file: "src/rsm/state/replicated-time.ts",
         find: "this.#told.vid >= lastVid ? this.#told.time : 0",
         replace: "this.#told.time",
       },
@@ -207,7 +207,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [8],
     patches: [
       {
-        file: "src/rsm/serving.ts",
+        file: "src/rsm/primary/serving.ts",
         find: "this.#replica.state.query(read.body, this.#replica.time.at(now))",
         replace: "this.#replica.state.query(read.body, 0)",
       },

@@ -4,8 +4,8 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const LEADERSHIP = "src/rsm/leadership.ts";
-const FOLLOWING = "src/rsm/following.ts";
+const LEADERSHIP = "src/rsm/primary/leadership.ts";
+const FOLLOWING = "src/rsm/backup/following.ts";
 const CORE = "src/rsm/core.ts";
 const LOG = "src/rsm/log.ts";
 const REPLICATED = "src/rsm/replicated-log.ts";
@@ -320,7 +320,7 @@ harmless without the first, and the first is without the second`,
     rules: [3, 4, 7],
     patches: [
       {
-        file: "src/rsm/serving.ts",
+        file: "src/rsm/primary/serving.ts",
         find: "if (blocked && !this.#blocked) this.#refuseStamped();",
         replace: `if (blocked && !this.#blocked) {
       this.#refuseStamped();

@@ -5,12 +5,12 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const SERVING = "src/rsm/serving.ts";
-const CONFIRMATION = "src/rsm/confirmation.ts";
-const STATE = "src/rsm/state.ts";
-const SESSIONS = "src/rsm/sessions.ts";
-const CHUNKS = "src/rsm/state-chunks.ts";
-const LIVE = "src/rsm/live-sessions.ts";
+const SERVING = "src/rsm/primary/serving.ts";
+const CONFIRMATION = "src/rsm/primary/confirmation.ts";
+const STATE = "src/rsm/state/state.ts";
+const SESSIONS = "src/rsm/state/sessions.ts";
+const CHUNKS = "src/rsm/state/state-chunks.ts";
+const LIVE = "src/rsm/primary/live-sessions.ts";
 
 export const SERVING_MUTANTS: readonly Mutant[] = [
   {
@@ -343,7 +343,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     rules: [15],
     patches: [
       {
-        file: "src/rsm/transfer.ts",
+        file: "src/rsm/primary/transfer.ts",
         find: "const end = Math.min(transfer.wanted + WINDOW, snapshot.chunks);",
         replace: "const end = Math.min(WINDOW, snapshot.chunks);",
       },

@@ -5,13 +5,13 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const GRANTS = "src/locks/machine-grants.ts";
-const LINE = "src/locks/machine-line.ts";
-const STATE = "src/locks/machine-state.ts";
-const CLAIM = "src/locks/client-claim.ts";
-const CLAIMS = "src/locks/client-claims.ts";
-const ELECTION = "src/locks/election.ts";
-const SNAPSHOT = "src/locks/machine-snapshot.ts";
+const GRANTS = "src/locks/machine/grants.ts";
+const LINE = "src/locks/machine/line.ts";
+const STATE = "src/locks/machine/state.ts";
+const CLAIM = "src/locks/client/claim.ts";
+const CLAIMS = "src/locks/client/claims.ts";
+const ELECTION = "src/locks/recipes/election.ts";
+const SNAPSHOT = "src/locks/machine/snapshot.ts";
 
 export const TOGETHER_MUTANTS: readonly Mutant[] = [
   {
@@ -42,7 +42,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     rules: [12, 13],
     patches: [
       {
-        file: "src/locks/client-group.ts",
+        file: "src/locks/client/group.ts",
         find: "this.uses[index] = use;",
         replace: "this.uses.fill(use);",
       },
@@ -151,7 +151,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     rules: [12],
     patches: [
       {
-        file: "src/rsm/state.ts",
+        file: "src/rsm/state/state.ts",
         find: "this.machine.endSession(session.id, entry.body.length > 0, context)",
         replace: "this.machine.endSession(session.id, entry.body.length > 1, context)",
       },

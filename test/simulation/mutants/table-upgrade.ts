@@ -25,7 +25,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [2],
     patches: [
       {
-        file: "src/rsm/upgrade.ts",
+        file: "src/rsm/primary/upgrade.ts",
         find: "return this.#members().every(({ readied }) => isReady(readied, to)) ? to : undefined;",
         replace: "return to;",
       },
@@ -36,7 +36,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [2],
     patches: [
       {
-        file: "src/rsm/upgrade.ts",
+        file: "src/rsm/primary/upgrade.ts",
         find: "if (this.#replica.durability.write < attempt.ownWrite) return undefined;",
         replace: "",
       },
@@ -49,7 +49,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [2],
     patches: [
       {
-        file: "src/rsm/following.ts",
+        file: "src/rsm/backup/following.ts",
         find: "const after = Math.max(this.#replica.machinesRecord.promise(versions), config.viewWrite);",
         replace: "this.#replica.machinesRecord.promise(versions);\n    const after = config.viewWrite;",
       },
@@ -60,12 +60,12 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [0, 2],
     patches: [
       {
-        file: "src/rsm/upgrade.ts",
+        file: "src/rsm/primary/upgrade.ts",
         find: 'const to = newestCommon([willing, ...(programs as NonNullable<Progress["able"]>[])]);',
         replace: "const to = newestCommon([willing]);",
       },
       {
-        file: "src/rsm/following.ts",
+        file: "src/rsm/backup/following.ts",
         find: "if (!this.#replica.canPromise(versions)) {",
         replace: "if (versions.length === 0) {",
       },
@@ -76,11 +76,11 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [0, 9, 10],
     patches: [
       {
-        file: "src/rsm/upgrade.ts",
+        file: "src/rsm/primary/upgrade.ts",
         find: "return isOlder(to, state.versions) ? undefined : to;",
         replace: "return to;",
       },
-      { file: "src/rsm/progress.ts", find: "    this.readied = undefined;\n", replace: "" },
+      { file: "src/rsm/primary/progress.ts", find: "    this.readied = undefined;\n", replace: "" },
     ],
     wishes: { nodes: 2, versions: 3, faults: ["newer program", "restarted in an upgrade"] },
     why: "one that cannot be missed must be restarted before it has saved the new state, and not be heard once it has tried anew",
@@ -106,7 +106,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [0, 10],
     patches: [
       {
-        file: "src/rsm/leadership.ts",
+        file: "src/rsm/primary/leadership.ts",
         find: "if (!this.#canFollow(progress, log.end)) return this.#refuseOld(progress, log.end);",
         replace: "",
       },

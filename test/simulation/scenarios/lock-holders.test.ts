@@ -1,7 +1,7 @@
 // Clients that die or stand still with a lock, and notices that are lost (scenarios 28 to 30).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { AcquiredLock } from "../../../src/locks/client-types.ts";
+import type { AcquiredLock } from "../../../src/locks/client/types.ts";
 import { decodeNotice } from "../../../src/protocol/calls.ts";
 import type { ServerMessage } from "../../../src/protocol/client-messages.ts";
 import { scenario } from "./scenario.ts";

@@ -1,10 +1,10 @@
 // Exact moments: what a node is about to say, or says of itself. Scripts wait for them, and let nodes die in them.
 import type { ServerMessage } from "../../../src/protocol/client-messages.ts";
+import { decodePeerFrame, decodeServerFrame } from "../../../src/protocol/codec/wire.ts";
 import type { PeerMessage } from "../../../src/protocol/messages.ts";
-import { decodePeerFrame, decodeServerFrame } from "../../../src/protocol/wire.ts";
 import type { ReplicaEvent } from "../../../src/replica/contract.ts";
-import type { SimCluster } from "../../../src/simulator/cluster.ts";
-import type { Host } from "../../../src/simulator/process.ts";
+import type { SimCluster } from "../../../src/simulator/world/cluster.ts";
+import type { Host } from "../../../src/simulator/world/process.ts";
 
 /** Whether this is the moment. */
 export type Saying = (message: PeerMessage) => boolean;

@@ -1,10 +1,10 @@
 // Asks one node for a session and listens to what it says, without a client library that would try again.
 import * as assert from "uvu/assert";
 import type { ServerMessage } from "../../../src/protocol/client-messages.ts";
+import { encodeHello } from "../../../src/protocol/codec/hello-codec.ts";
+import { decodeServerFrame, encodeClientFrame } from "../../../src/protocol/codec/wire.ts";
 import { PROTOCOL_LEAST, PROTOCOL_NEWEST } from "../../../src/protocol/hello.ts";
-import { encodeHello } from "../../../src/protocol/hello-codec.ts";
-import { decodeServerFrame, encodeClientFrame } from "../../../src/protocol/wire.ts";
-import { Host, type Life } from "../../../src/simulator/process.ts";
+import { Host, type Life } from "../../../src/simulator/world/process.ts";
 import type { Stage } from "./stage.ts";
 
 const hello = encodeHello({

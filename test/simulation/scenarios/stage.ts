@@ -1,13 +1,13 @@
 // One stage: a simulated cluster from one seed, and what a script can do to it. Time passes only while the script waits.
 
-import type { CacheOptions } from "../../../src/locks/client-options.ts";
+import type { CacheOptions } from "../../../src/locks/client/options.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../../../src/protocol/options.ts";
 import type { View } from "../../../src/protocol/view.ts";
-import { type ClusterParts, SimCluster } from "../../../src/simulator/cluster.ts";
-import { MOST_DRIFT } from "../../../src/simulator/faults.ts";
-import type { SimNode } from "../../../src/simulator/node.ts";
-import { Random } from "../../../src/simulator/random.ts";
-import type { World } from "../../../src/simulator/world.ts";
+import { MOST_DRIFT } from "../../../src/simulator/faults/faults.ts";
+import { type ClusterParts, SimCluster } from "../../../src/simulator/world/cluster.ts";
+import type { SimNode } from "../../../src/simulator/world/node.ts";
+import { Random } from "../../../src/simulator/world/random.ts";
+import type { World } from "../../../src/simulator/world/world.ts";
 import { LockTesterLoad } from "./lock-tester-load.ts";
 import { Moments } from "./moments.ts";
 import { SteadyLoad, type SteadyOptions } from "./steady-load.ts";

@@ -2,17 +2,17 @@
 import type { ClientCore } from "../../../src/client/contract.ts";
 import { startCore } from "../../../src/client/core.ts";
 import type { ClientOptions } from "../../../src/client/options.ts";
-import { LockClient } from "../../../src/locks/client.ts";
-import type { CacheOptions } from "../../../src/locks/client-options.ts";
-import { locks } from "../../../src/locks/machine.ts";
-import { type KvValue, kv } from "../../../src/machine/kv.ts";
+import { type KvValue, kv } from "../../../src/kv/machine.ts";
+import { LockClient } from "../../../src/locks/client/client.ts";
+import type { CacheOptions } from "../../../src/locks/client/options.ts";
+import { locks } from "../../../src/locks/machine/machine.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
-import { realBrain } from "../../../src/replica/brain.ts";
-import type { ClusterParts } from "../../../src/simulator/cluster.ts";
-import type { Host } from "../../../src/simulator/process.ts";
-import type { SimClient } from "../../../src/simulator/sim-client.ts";
+import { realBrain } from "../../../src/replica/core-factory.ts";
 import type { Workload } from "../../../src/simulator/workload/contract.ts";
 import { watchedLocks } from "../../../src/simulator/workload/lock-checks.ts";
+import type { ClusterParts } from "../../../src/simulator/world/cluster.ts";
+import type { Host } from "../../../src/simulator/world/process.ts";
+import type { SimClient } from "../../../src/simulator/world/sim-client.ts";
 import { tally } from "../../harness/tally.ts";
 import { drained } from "../fast-parts.ts";
 

@@ -1,0 +1,10 @@
+/**
+ * The machines that `viewstamp serve` runs.
+ * @module
+ */
+
+import { kv } from "../kv/machine.ts";
+import { locks } from "../locks/machine/machine.ts";
+import type { AnyMachine } from "../machine/definition.ts";
+
+export const builtInMachines: readonly AnyMachine[] = [locks, kv];

@@ -1,0 +1,118 @@
+/**
+ * `viewstamp elect NAME -- COMMAND`: runs a command while this process leads, and again after each loss.
+ * @module
+ */
+import type { Election } from "../../entry/locks.ts";
+import type { Arguments } from "../arguments.ts";
+import { runChild, signalCode } from "../child.ts";
+import { type Command, clusterOption } from "../command.ts";
+import {
+  type CommandTimes,
+  clientLimitOf,
+  closing,
+  connectAsHolder,
+  graceOption,
+  lockDelayOf,
+  lockDelayOption,
+  lossText,
+  maxHoldOption,
+  onEndSignal,
+  ownerOption,
+  type Stop,
+  signalDetails,
+  stopOf,
+  timesOf,
+  timeUpText,
+  ttlOption,
+} from "../lock-options.ts";
+import { tellOfWait } from "../lock-wait.ts";
+import type { Terminal } from "../output/terminal.ts";
+
+export const elect: Command = {
+  name: "elect",
+  summary: "Stand for election, and run a command while elected",
+  positionals: ["NAME"],
+  takesCommand: true,
+  options: {
+    cluster: clusterOption,
+    "max-hold-ms": maxHoldOption,
+    "lock-delay-ms": lockDelayOption,
+    owner: ownerOption,
+    "ttl-ms": ttlOption,
+    "grace-ms": graceOption,
+  },
+  details: [
+    "The command finds its term, a fencing token, in VIEWSTAMP_TERM and the name in VIEWSTAMP_ELECTION.",
+    "If the leadership is lost, or the time of --max-hold-ms is up, the command gets SIGTERM, then SIGKILL; when it has ended, this",
+    "program stands for election again.",
+    "When the command ends by itself so does this program, with its exit code; another can be elected then.",
+    ...signalDetails,
+  ],
+  run,
+};
+
+async function run(args: Arguments, terminal: Terminal): Promise<number> {
+  const lockDelayMs = lockDelayOf(args);
+  const times = timesOf(args);
+  const locks = await connectAsHolder(args);
+  return closing(locks, () => {
+    const [name] = args.positionals as [string];
+    const stand = (): Candidacy => ({
+      election: locks.elect(name, { lockDelayMs, ...clientLimitOf(times) }),
+      elected: tellOfWait(locks, [name], terminal),
+    });
+    return lead(stand, args.command, times, terminal);
+  });
+}
+
+interface Candidacy {
+  readonly election: Election;
+  /** Nobody needs to be told any more for whom it waits. */
+  readonly elected: () => void;
+}
+
+/** A candidacy for each term: one that went on could win another while the command of the last is still ending. */
+async function lead(
+  stand: () => Candidacy,
+  command: readonly string[],
+  { maxHoldMs, graceMs }: CommandTimes,
+  terminal: Terminal,
+): Promise<number> {
+  let { election, elected } = stand();
+  let isRunning = false;
+  let stop: Stop | undefined;
+  let ended: NodeJS.Signals | null = null;
+  const stopWatching = onEndSignal((signal) => {
+    // A running command gets the signal itself, and ends the program by its end; all but SIGTERM may mean to it what they like. One
+    // that is being stopped ends for that.
+    if (isRunning && signal !== "SIGTERM" && stop?.signal.aborted !== true) return;
+    ended = signal;
+    if (!isRunning) void election.close();
+  });
+  try {
+    for (;;) {
+      const { value: leadership } = await election[Symbol.asyncIterator]().next();
+      if (leadership === undefined) return signalCode(ended);
+      const { term, signal } = leadership;
+      isRunning = true;
+      elected();
+      signal.addEventListener("abort", () => void election.close());
+      terminal.message(`viewstamp: elected as the leader of "${election.name}", term ${term}`);
+      const env = { VIEWSTAMP_ELECTION: election.name, VIEWSTAMP_TERM: String(term) };
+      stop = stopOf(signal, maxHoldMs);
+      const outcome = await runChild(command, { env, signal: stop.signal, graceMs, tell: terminal.message });
+      stop.release();
+      isRunning = false;
+      if (outcome.trouble !== "") terminal.message(`viewstamp: cannot run ${command[0]}: ${outcome.trouble}`);
+      if (outcome.trouble !== "" || !(signal.aborted || stop.isTimeUp)) return outcome.code;
+      const what = `the leadership of "${election.name}"`;
+      terminal.message(signal.aborted ? lossText(what, signal) : timeUpText(what));
+      if (ended !== null) return signalCode(ended);
+      void election.close();
+      ({ election, elected } = stand());
+    }
+  } finally {
+    elected();
+    stopWatching();
+  }
+}

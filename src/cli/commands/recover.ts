@@ -1,0 +1,301 @@
+/**
+ * `viewstamp recover DIR --force`: a new cluster from the data of one surviving replica.
+ * @module
+ */
+import { existsSync } from "node:fs";
+import { lstat, readdir, readFile, realpath, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { AnyMachine } from "../../machine/definition.ts";
+import { replicated } from "../../machine/replicated.ts";
+import { clusterOfRemains, machinesKnown, type NewCluster } from "../../offline/new-cluster.ts";
+import { type Salvaged, salvage } from "../../offline/salvage.ts";
+import type { Entry } from "../../protocol/entry.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { MachineVersion } from "../../protocol/machine.ts";
+import { sameVersions, versionsText } from "../../protocol/machine-versions.ts";
+import { compareIds, type Member, type Viewstamp } from "../../protocol/view.ts";
+import { placeOfState } from "../../rsm/state/state-chunks.ts";
+import { asStorageError, Damage } from "../../storage/faults.ts";
+import { fileDisk } from "../../storage/file/disk.ts";
+import { holderOf } from "../../storage/file/lock.ts";
+import { asideName, keptBeforeRecovery } from "../../storage/names.ts";
+import { isOfMember } from "../../storage/remembered.ts";
+import type { Arguments } from "../arguments.ts";
+import { builtInMachines } from "../built-in.ts";
+import { checkedAddress, checkedId } from "../cluster-list.ts";
+import type { Command } from "../command.ts";
+import { exitCode, UsageError } from "../exit-codes.ts";
+import { holding } from "../hold.ts";
+import { interruptible } from "../interruption.ts";
+import { checkPlaces, newClusterId, newIncarnation, replaceData, skipSince } from "../new-data.ts";
+import { callIn } from "../output/log-dump.ts";
+import { placeOf } from "../output/log-report.ts";
+import type { Terminal } from "../output/terminal.ts";
+import { got } from "../promised.ts";
+import { placeOfData } from "./log.ts";
+
+export const recover: Command = {
+  name: "recover",
+  summary: "Make a new cluster from the data of one surviving replica, when no majority will ever come back",
+  positionals: ["DIR"],
+  options: {
+    force: { type: "boolean", help: "do it; without this it says what may be lost, and changes nothing" },
+    id: { type: "string", value: "ID", help: "the node's name (default: as the data says)" },
+    url: { type: "string", value: "URL", help: "the node's address (default: as the data says)" },
+    skip: { type: "string", value: "N", help: "go on N places later (default: 2^32, and 1000 a second since)" },
+    machines: {
+      type: "string",
+      value: "NAME=VERSION,…",
+      help: "all that the cluster was founded with, where damage has taken the record of that",
+    },
+    json: { type: "boolean", help: "as one JSON object" },
+  },
+  details: [
+    "For the case that too many nodes are lost for ever, or that no node has healthy data. Stop all nodes first. Look at",
+    "every copy with this command (without --force), and take a member's, of the newest view, and of several such the one",
+    "that reaches furthest: first the view of its last place counts, then the number.",
+    "What another node acknowledged and this one does not hold is lost; what was never acknowledged may come to count.",
+    "The new cluster has an id of its own: nodes and clients of the old one are refused. It has one member; start the",
+    "others with empty directories and the same --cluster, and they are caught up. Until one of them is, a cluster that",
+    "wants two copies takes no requests.",
+    "So that no fencing token is given twice, it goes on N places after the highest that any record here names. The seconds",
+    "count from when the data was last written: copy it with its times (cp -a, scp -p). Data without a snapshot that was written by",
+    "a program with machines of its own needs --skip 0; tokens that were issued and lost may then be given again. If it has a",
+    "snapshot, what came after that is executed anew, at later places: should a machine make something of its places, give",
+    "--skip 0 too.",
+    "The old data stays as DIR.before-recovery. Exit codes: 0 done; 1 refused without --force; 6 the data is damaged",
+    "beyond use.",
+  ],
+  run,
+};
+
+async function run(args: Arguments, terminal: Terminal): Promise<number> {
+  // Where a link leads: the new data belongs on the same disk.
+  const directory = await realpath(await placeOfData(args.positionals[0]!));
+  const holder = await got<string | undefined>((held) => holderOf(directory, held));
+  if (holder !== undefined)
+    throw new ViewstampError(
+      "DataInUse",
+      `${directory} is in use by ${holder}: stop it first, or, if this is a copy of its data, delete the lock-… in it`,
+    );
+  const written = await writtenAt(directory);
+  const skip = args.number("skip", skipSince(written));
+  if (!Number.isInteger(skip)) throw new UsageError("--skip must be a whole number");
+  const origin = args.has("machines") ? parseMachines(args.text("machines")) : undefined;
+  if (args.has("force")) {
+    return await holding(directory, async (letGo) => {
+      const found = await look(directory, skip, terminal);
+      if (found === undefined) return exitCode.damaged;
+      const leave = async (): Promise<void> => {
+        await writeFile(join(directory, RECOVERED), `${written}\n`);
+        await letGo();
+      };
+      return await renew(directory, beginningWith(origin, found), skip, leave, args, terminal);
+    });
+  }
+  const found = await look(directory, skip, terminal);
+  if (found === undefined) return exitCode.damaged;
+  if (args.has("json")) terminal.data(JSON.stringify(foundIn(found)));
+  terminal.message("viewstamp: nothing was changed; --force makes a new cluster of this");
+  return exitCode.failed;
+}
+
+/** In the order of their names. @throws {UsageError} */
+function parseMachines(text: string): MachineVersion[] {
+  const machines = text.split(",").map((part) => {
+    const [, name, version] = /^([^=\s]{1,64})=([1-9]\d{0,8})$/.exec(part.trim()) ?? [];
+    if (name === undefined) throw new UsageError(`--machines holds "${part}": it looks like locks=1,stock=2`);
+    return { name, version: Number(version) };
+  });
+  if (new Set(machines.map(({ name }) => name)).size < machines.length)
+    throw new UsageError("--machines names a machine twice");
+  return machines.sort((a, b) => compareIds(a.name, b.name));
+}
+
+/** @throws {UsageError} if the data knows better */
+function beginningWith(origin: readonly MachineVersion[] | undefined, found: Salvaged): Salvaged {
+  const machines = machinesKnown(found);
+  if (origin === undefined) return found;
+  if (machines === undefined) return { ...found, facts: { ...found.facts, machines: { origin, promised: [] } } };
+  if (sameVersions(origin, machines.origin)) return found;
+  throw new UsageError(`--machines: the data says that its log begins with ${versionsText(machines.origin)}`);
+}
+
+/**
+ * When data had been written last, of which a cluster was made: whoever starts a node on it once more writes it anew, and a second
+ * cluster has to begin beyond the first all the same.
+ */
+const RECOVERED = "recovered-of";
+
+/** When the data was last written, in milliseconds since 1970. Whatever else lies beside it says nothing of that. */
+async function writtenAt(directory: string): Promise<number> {
+  const before = Number(await readFile(join(directory, RECOVERED), "utf8").catch(() => Number.NaN));
+  const names = (await readdir(directory)).filter((name) => /^(aside-\d+-)?(log|snapshot|mark)-\d+$/.test(name));
+  const timeOf = ({ mtimeMs }: { readonly mtimeMs: number }): number => mtimeMs;
+  // Who may not look at a file learns that from whoever has to read it.
+  const times = names.map((name) => lstat(join(directory, name)).then(timeOf, () => 0));
+  const newest = Math.max(0, ...(await Promise.all(times)));
+  return before > 0 ? Math.min(before, newest) : newest;
+}
+
+/** Says what can be recovered, and what may be lost; `undefined` if nothing can. */
+async function look(directory: string, skip: number, terminal: Terminal): Promise<Salvaged | undefined> {
+  const found = await got<Salvaged>((read) => salvage(fileDisk(directory), placeOfState, read)).catch(
+    (error: unknown) => {
+      if (!(error instanceof Damage)) throw asStorageError(error, directory);
+      terminal.message(`viewstamp: nothing can be recovered from ${directory}: ${error.message}`);
+      return undefined;
+    },
+  );
+  if (found === undefined) return undefined;
+  checkPlaces(found.highest, skip);
+  for (const line of whatMayBeLost(found)) terminal.message(line);
+  return found;
+}
+
+async function renew(
+  directory: string,
+  found: Salvaged,
+  skip: number,
+  letGo: () => Promise<void>,
+  args: Arguments,
+  terminal: Terminal,
+): Promise<number> {
+  const member = memberOf(found, args);
+  const kept = keptBeforeRecovery(directory);
+  if (existsSync(kept)) throw new ViewstampError("InvalidInput", `${kept} is there already: move it away first`);
+  const machines = machinesOf(found);
+  const namesake = machines.find((one) => isNamesake(one, found.entries));
+  if (namesake !== undefined)
+    terminal.message(
+      `viewstamp: the log calls no command that this program's ${namesake.name} has: it is taken for another machine of that name`,
+    );
+  const machine = namesake === undefined ? replicated(machines) : undefined;
+  const cluster = await got<Made>((made) =>
+    clusterOfRemains({ clusterId: newClusterId(), found, member, skip, machine }, made),
+  );
+  if (cluster.machines !== undefined && machinesKnown(found) === undefined)
+    terminal.message(
+      `viewstamp: the data no longer says with which machines its log begins; taken: ${versionsText(cluster.machines.origin)}. ` +
+        "If the cluster was founded with others, put the old directory back, and name them in --machines",
+    );
+  if (cluster.isStampedAnew) terminal.message(STAMPED_ANEW);
+  else if (machine !== undefined && skip > 0 && found.entries.length > 0) terminal.message(EXECUTED);
+  await interruptible((interrupted) => replaceData(directory, kept, cluster, member, interrupted, letGo));
+  const { clusterId } = cluster;
+  if (args.has("json")) terminal.data(JSON.stringify({ clusterId, member, kept, ...foundIn(found) }));
+  else terminal.data(`cluster ${clusterId}, with ${member.id} at ${member.url}; the old data is in ${kept}`);
+  terminal.message(WHAT_NEXT);
+  return exitCode.ok;
+}
+
+type Made = NewCluster & { readonly isStampedAnew: boolean };
+
+const STAMPED_ANEW =
+  "viewstamp: this program does not have the machines of the data: what came after its snapshot will be executed anew at " +
+  "later places. If a machine makes something of its places (versions, tokens), what comes out may differ: see --skip 0";
+
+const EXECUTED =
+  "viewstamp: the log was executed by the kv and the locks of this program. If machines of your own have these names, their " +
+  "data is not in it: put the old directory back, and give --skip 0";
+
+const WHAT_NEXT =
+  "viewstamp: start this node, and the others with empty directories: a cluster of several takes requests once one of them " +
+  "has been caught up";
+
+/** Those of this program that the data is of, by their names; a program of its own may have had some of them only. */
+function machinesOf({ facts }: Salvaged): readonly AnyMachine[] {
+  const names = (facts.machines?.origin ?? []).map(({ name }) => name);
+  const known = builtInMachines.filter(({ name }) => names.includes(name));
+  return known.length === names.length && known.length > 0 ? known : builtInMachines;
+}
+
+/** Nothing that the log asks of it is a command of this machine: it was written for another of the same name. */
+function isNamesake({ name, commands }: AnyMachine, entries: readonly Entry[]): boolean {
+  const asked = new Set<string>();
+  for (const { kind, body } of entries) {
+    const call = kind === "command" ? callIn(body) : undefined;
+    if (call?.machine === name) asked.add(call.name);
+  }
+  return asked.size > 0 && ![...asked].some((command) => Object.hasOwn(commands, command));
+}
+
+/** The same node in the new cluster. @throws {UsageError} if the data does not know it */
+function memberOf({ facts }: Salvaged, args: Arguments): Member {
+  const known = [...(facts.view?.members ?? []), ...(facts.view?.acceptors ?? [])];
+  const self = known.find(({ incarnation }) => incarnation === facts.identity?.incarnation);
+  if (self === undefined && !(args.has("id") && args.has("url")))
+    throw new UsageError("the data does not say which node it belongs to: give --id and --url");
+  const id = checkedId(args.text("id", self?.id), "--id");
+  const knownUrl = known.find((one) => one.id === id)?.url;
+  return { id, incarnation: newIncarnation(), url: checkedAddress(args.text("url", knownUrl), "--url") };
+}
+
+/** What is to be known of one copy, to compare it with others. */
+interface Found {
+  /** The cluster whose data it is. */
+  readonly of: string | null;
+  /** The newest view known here. */
+  readonly vid: number;
+  readonly members: readonly string[];
+  /** The node is a member of that view: it held whatever was committed before it. */
+  readonly isMember: boolean;
+  /** The last entry that is kept. */
+  readonly through: Viewstamp;
+  readonly damage: string | null;
+  readonly wasAside: boolean;
+  /** The number in the names of its files, `aside-N-`. */
+  readonly aside: number | null;
+  readonly others: readonly {
+    readonly aside: number | null;
+    readonly vid: number;
+    readonly through: Viewstamp | null;
+  }[];
+}
+
+function foundIn({ facts, base, entries, damage, aside, others }: Salvaged): Found {
+  const { view, identity } = facts;
+  return {
+    of: identity?.clusterId ?? null,
+    vid: view?.vid ?? 0,
+    members: view?.members.map(({ id }) => id) ?? [],
+    isMember: isOfMember(facts),
+    through: placeIn(entries.at(-1) ?? base),
+    damage: damage ?? null,
+    wasAside: aside !== undefined,
+    aside: aside ?? null,
+    others: others.map((other) => ({ aside: other.aside ?? null, vid: other.vid, through: other.through ?? null })),
+  };
+}
+
+function placeIn({ vid, seqno }: Viewstamp): Viewstamp {
+  return { vid, seqno };
+}
+
+function filesOf(aside: number | null): string {
+  return aside === null ? "what was written since" : `${asideName("", aside)}*`;
+}
+
+function whatMayBeLost(found: Salvaged): string[] {
+  const { of, vid, members, isMember, through: last, aside, others } = foundIn(found);
+  const { damage, doubts } = found;
+  return [
+    `cluster ${of ?? "not known"}: the newest view known here is ${vid}, members ${members.join(" ") || "none"}`,
+    ...(aside === null ? [] : [`the data was set aside, and is read from there: ${filesOf(aside)}`]),
+    ...others.map(
+      (other) =>
+        `not taken: ${filesOf(other.aside)}: ` +
+        (other.through === null
+          ? "nothing can be read"
+          : `view ${other.vid}, everything through ${placeOf(other.through)}`),
+    ),
+    ...(damage === undefined ? [] : [`damaged: ${damage}; what came after ${placeOf(last)} in this copy is lost`]),
+    ...doubts,
+    last.seqno === 0
+      ? "kept: nothing but the cluster itself: no entry stands before the end of what can be read"
+      : `kept: everything through ${placeOf(last)}, also what was never acknowledged`,
+    isMember && damage === undefined && aside === null
+      ? `may be lost: what was acknowledged in views later than ${vid}, if there were any`
+      : `may be lost: whatever was acknowledged after ${placeOf(last)}; this copy is not that of a member with all its log`,
+  ];
+}

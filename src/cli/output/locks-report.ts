@@ -1,0 +1,107 @@
+/**
+ * Who holds and who waits: as a table for people, as JSON for programs.
+ * @module
+ */
+import type { LockInfo, LockSnapshot } from "../../entry/locks.ts";
+import { columns } from "./table.ts";
+
+/** The same of the locks whose names begin so. */
+export function beginningWith(prefix: string, { held, pending }: LockSnapshot): LockSnapshot {
+  const fits = ({ name }: LockInfo): boolean => name.startsWith(prefix);
+  return { held: held.filter(fits), pending: pending.filter(fits) };
+}
+
+/** One row for each holder and waiter, waiters in the order of their line. */
+export function locksTable(snapshot: LockSnapshot): string[] {
+  const rows = byLock(snapshot).flatMap(({ held, pending }) => [
+    ...held.map((one) => rowOf(one, stateOf(one), `${pending.length} waiting`)),
+    ...pending.map((one, index) => rowOf(one, `waits ${index + 1}`, "")),
+  ]);
+  return columns([["NAME", "STATE", "MODE", "AGE", "TOKEN", "LINE", "CLIENT", "OWNER"], ...rows]);
+}
+
+/** For each lock its own part; a lock and a semaphore of one name are two things. */
+function byLock({ held, pending }: LockSnapshot): LockSnapshot[] {
+  const parts = new Map<string, LockSnapshot>();
+  const partOf = ({ name, permits }: LockInfo): LockSnapshot => {
+    const key = `${permits === undefined ? "lock" : "semaphore"} ${name}`;
+    const part = parts.get(key) ?? { held: [], pending: [] };
+    parts.set(key, part);
+    return part;
+  };
+  for (const one of held) partOf(one).held.push(one);
+  for (const one of pending) partOf(one).pending.push(one);
+  return [...parts.values()];
+}
+
+/** Whose session was lost holds nothing, and nobody else does for a while. */
+function stateOf({ availableInMs, isKept }: LockInfo): string {
+  if (availableInMs !== undefined) return `lost, free in ${ageText(availableInMs)}`;
+  return isKept === true ? "kept" : "held";
+}
+
+function rowOf(info: LockInfo, state: string, line: string): string[] {
+  const { name, mode, permits, ageMs, token, clientId, owner } = info;
+  const what = permits === undefined ? mode : `permit of ${permits}`;
+  const number = token === undefined ? "-" : String(token);
+  return [shown(name), state, what, ageText(ageMs), number, line, clientId, inLine(owner)];
+}
+
+/** A holder in one line. */
+export function holderText({ name, mode, clientId, owner, ageMs, token }: LockInfo): string {
+  return `${shown(name)} ${mode} ${clientId} ${owner === "" ? "-" : shown(owner)} ${ageText(ageMs)} ${token}`;
+}
+
+/** One JSON object; tokens are strings, for they are too large for most readers of numbers. */
+export function locksJson(snapshot: LockSnapshot): string {
+  const locks = byLock(snapshot).map(({ held, pending }) => {
+    const { name = "", permits } = held[0] ?? pending[0] ?? {};
+    return { name, ...(permits !== undefined && { permits }), held: held.map(plain), waiting: pending.map(plain) };
+  });
+  return JSON.stringify({ event: "locks", locks });
+}
+
+export function plain({ mode, clientId, owner, ageMs, token, availableInMs, isKept }: LockInfo): object {
+  return {
+    ...{ mode, clientId, owner, ageMs },
+    ...(token !== undefined && { token: String(token) }),
+    ...(availableInMs !== undefined && { availableInMs }),
+    ...(isKept === true && { isKept }),
+  };
+}
+
+/** What is the same as long as nobody comes or goes. */
+export function fingerprint({ held, pending }: LockSnapshot): string {
+  const of = ({ name, mode, clientId, token, ...info }: LockInfo): string[] => [
+    ...[name, mode, clientId, String(token)],
+    `${info.permits} ${info.availableInMs !== undefined} ${info.isKept}`,
+  ];
+  return JSON.stringify([held.map(of), pending.map(of)]);
+}
+
+/** Names are any strings; those that would break a line or a column are quoted. */
+function shown(text: string): string {
+  return /^[\p{L}\p{N}\p{P}\p{S}]+$/u.test(text) ? text : quoted(text);
+}
+
+/** The same for the last column, where a space breaks nothing. */
+export function inLine(text: string): string {
+  return /^[\p{L}\p{N}\p{P}\p{S} ]*$/u.test(text) ? text : quoted(text);
+}
+
+/** JSON leaves some of what could speak to the terminal as it is. */
+function quoted(text: string): string {
+  return escaped(JSON.stringify(text));
+}
+
+/** Without whatever could speak to the terminal, or break a line. */
+export function escaped(text: string): string {
+  return text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (one) => `\\u{${one.codePointAt(0)?.toString(16)}}`);
+}
+
+export function ageText(ageMs: number): string {
+  const seconds = ageMs / 1000;
+  if (seconds < 60) return `${seconds.toFixed(1)}s`;
+  const minutes = Math.floor(seconds / 60);
+  return minutes < 60 ? `${minutes}m${Math.floor(seconds % 60)}s` : `${Math.floor(minutes / 60)}h${minutes % 60}m`;
+}

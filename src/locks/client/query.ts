@@ -1,0 +1,268 @@
+/**
+ * `query`: who uses a lock and who waits for it. The cluster knows who has the locks; where a client may keep one unused
+ * it is asked, which makes uses of what it keeps.
+ * @module
+ */
+import * as v from "valibot";
+import type { CallOptions, ClientCore, QueryOptions } from "../../client/contract.ts";
+import { checkQueryOptions } from "../../client/options.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import {
+  bytesOfTenure,
+  type KeptTenure,
+  type ListCursor,
+  type Listed,
+  type ListPage,
+  MAX_SURVEYED,
+  pageSchema,
+} from "../machine/words.ts";
+import type { KeptLock } from "./claims.ts";
+import { shownName } from "./names.ts";
+import type { LockInfo, LockQueryOptions, LockSnapshot } from "./types.ts";
+
+/** Clients that do not answer for so long are taken to use what they keep: the cluster cannot give it away either. */
+const ANSWER_MS = 1000;
+const LEAST_PAUSE_MS = 1;
+const MOST_PAUSE_MS = 50;
+
+/** More requests than a page ever has. */
+const FULL_PAGE = 1024;
+
+/** What the client that asks knows of its own. */
+export interface Own {
+  /** Has the cluster know what is used of its kept locks; gives all of them as they are now. */
+  tellUses(): readonly KeptLock[];
+  /** Tells whether the cluster has still to hear of something that came before this moment. */
+  backlog(): () => boolean;
+}
+
+/** By `keyOf`, what this client kept when it asked. */
+type Kept = ReadonlyMap<string, KeptLock>;
+
+/**
+ * What this client uses is shown as it was at the call, but not before the cluster knows of it: nobody is to be shown an older
+ * token after that. Where other clients keep locks all pages are read twice: all of them are asked before any is waited for.
+ */
+export async function querySnapshot(
+  core: ClientCore,
+  { showsKept = false, ...options }: LockQueryOptions,
+  own: Own,
+): Promise<LockSnapshot> {
+  checkQueryOptions(options);
+  const survey = new Survey(core, options);
+  if (options.consistency === "local") return snapshotOf(await survey.list());
+  const session = core.session?.id;
+  const isBehind = own.backlog();
+  if (showsKept) {
+    await survey.catchUp(isBehind);
+    return snapshotOf(await survey.list());
+  }
+  const mine = new Map(own.tellUses().map((lock) => [keyOf(lock), lock]));
+  const isUntold = own.backlog();
+  await survey.catchUp(isBehind);
+  const [listed] = await Promise.all([survey.list(), survey.catchUp(isUntold)]);
+  // What it never came to know of is not shown either.
+  if (isUntold() || core.session?.id !== session) mine.clear();
+  const end = core.environment.now() + ANSWER_MS;
+  let requests = withOwn(listed, mine);
+  // Whoever was asked keeps nothing for a moment: what is kept anew then is mostly that of clients that were not.
+  for (let kept = keptIn(requests); kept.length > 0 && core.environment.now() < end; kept = keptIn(requests)) {
+    await survey.ask(kept);
+    requests = withOwn(await survey.answered(kept, mine), mine);
+  }
+  return snapshotOf(requests);
+}
+
+/** With what this client kept as it was: what was free is there for all, unless somebody has come to wait for it since. */
+function withOwn(requests: readonly Listed[], mine: Kept): readonly Listed[] {
+  if (mine.size === 0) return requests;
+  const ownOf = (one: Listed): KeptLock | undefined =>
+    one.kept === undefined ? undefined : mine.get(keyOf({ ...one, xid: one.kept }));
+  const wanted = new Set(requests.filter(isWaiting).map(({ name }) => name));
+  // Those that waited here may have come to the cluster meanwhile.
+  const moved = new Set(requests.flatMap((one) => ownOf(one)?.requests.filter(isWaiting) ?? []).map(lineOf));
+  return requests.flatMap((one) => {
+    const own = ownOf(one);
+    if (own === undefined) return isWaiting(one) && moved.has(lineOf(one)) ? [] : one;
+    return own.requests.length === 0 && wanted.has(one.name) ? one : own.requests;
+  });
+}
+
+function isWaiting({ token }: Listed): boolean {
+  return token === undefined;
+}
+
+/** Where requests of one client for one lock stand. */
+function lineOf({ session, name }: Listed): string {
+  return `${session} ${name}`;
+}
+
+class Survey {
+  readonly #core: ClientCore;
+  readonly #options: QueryOptions;
+  readonly #since: number;
+  #answersUntil = 0;
+  #limit: number = FULL_PAGE;
+
+  constructor(core: ClientCore, options: QueryOptions) {
+    this.#core = core;
+    this.#options = options;
+    this.#since = core.environment.now();
+  }
+
+  /** A query sees what its own client has asked for and given back before, as in the standard. */
+  async catchUp(isBehind: () => boolean): Promise<void> {
+    const end = this.#core.environment.now() + ANSWER_MS;
+    while (isBehind()) {
+      // A command like any other: it is done after all that were sent before.
+      await this.#ask([]);
+      if (!isBehind() || this.#core.environment.now() >= end) return;
+      await this.#pause(LEAST_PAUSE_MS);
+    }
+  }
+
+  list(): Promise<Listed[]> {
+    return this.#all((from) => this.#page(from));
+  }
+
+  /** Has the clients of these tenures say what they use. */
+  async ask(kept: readonly KeptTenure[]): Promise<void> {
+    const { maxBodyBytes } = await this.#patiently(() => this.#core.openSession(this.#callInTime()));
+    for (const part of partsOf(kept, maxBodyBytes)) await this.#ask(part);
+  }
+
+  /** Lists them as far as their clients have answered in time; others may be kept by now. */
+  answered(kept: readonly KeptTenure[], mine: Kept): Promise<Listed[]> {
+    const { environment } = this.#core;
+    const asked = new Set([...mine.keys(), ...kept.map(keyOf)]);
+    return this.#all(async (from) => {
+      for (let pauseMs = LEAST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MOST_PAUSE_MS)) {
+        const page = await this.#page(from);
+        const isAnswered = !keptIn(withOwn(page.requests, mine)).some((tenure) => asked.has(keyOf(tenure)));
+        if (isAnswered || environment.now() >= this.#answersUntil) return page;
+        await this.#pause(pauseMs);
+      }
+    });
+  }
+
+  async #all(read: (from: ListCursor) => Promise<ListPage>): Promise<Listed[]> {
+    const pages: (readonly Listed[])[] = [];
+    let from: ListPage["next"] = { name: "", index: 0 };
+    while (from !== undefined) {
+      const page: ListPage = await read(from);
+      pages.push(page.requests);
+      from = page.next;
+    }
+    return pages.flat();
+  }
+
+  /** Where `maxBodyBytes` is small a full page is no reply: then they get shorter. */
+  async #page(from: ListCursor): Promise<ListPage> {
+    for (;;) {
+      const part = { ...from, limit: this.#limit };
+      try {
+        return v.parse(pageSchema, await this.#patiently(() => this.#core.ask("locks", "list", part, this.#inTime())));
+      } catch (error) {
+        const isTooLong = error instanceof ViewstampError && error.code === "MachineFailed";
+        if (!isTooLong || this.#limit === 1) throw error;
+        this.#limit /= 2;
+      }
+    }
+  }
+
+  /** What this client tells of its kept locks counts among its calls, and is none of the asker's doing. */
+  async #patiently<T>(call: () => Promise<T>): Promise<T> {
+    const end = this.#core.environment.now() + ANSWER_MS;
+    for (;;) {
+      try {
+        return await call();
+      } catch (error) {
+        const isPassing = error instanceof ViewstampError && error.code === "Overloaded";
+        if (!isPassing || this.#core.environment.now() >= end) throw error;
+        await this.#pause(LEAST_PAUSE_MS);
+      }
+    }
+  }
+
+  async #ask(kept: readonly KeptTenure[]): Promise<void> {
+    for (;;) {
+      await this.#patiently(() => this.#core.openSession(this.#callInTime()));
+      try {
+        await this.#patiently(() => this.#core.execute("locks", "survey", kept, this.#callInTime()));
+        break;
+      } catch (error) {
+        // Asking twice is asking once.
+        if (!(error instanceof ViewstampError && error.code === "SessionExpired")) throw error;
+      }
+    }
+    this.#answersUntil = this.#core.environment.now() + ANSWER_MS;
+  }
+
+  #pause(ms: number): Promise<void> {
+    const { timeoutMs = ms } = this.#inTime();
+    return new Promise((resume) => this.#core.environment.setTimer(Math.min(ms, timeoutMs), resume));
+  }
+
+  /** The options of one step of several: all of them have to be done within the time limit. */
+  #inTime(): QueryOptions {
+    const { timeoutMs } = this.#options;
+    if (timeoutMs === undefined) return this.#options;
+    const left = this.#since + timeoutMs - this.#core.environment.now();
+    if (left > 0) return { ...this.#options, timeoutMs: left };
+    const why = `the query was not done within ${timeoutMs} ms: clients that keep locks are asked for what they use`;
+    throw new ViewstampError("Timeout", why, { data: { timeoutMs } });
+  }
+
+  #callInTime(): CallOptions {
+    const { consistency: _, ...options } = this.#inTime();
+    return options;
+  }
+}
+
+/** Each fits into one command. */
+function* partsOf(kept: readonly KeptTenure[], maxBytes: number): Generator<readonly KeptTenure[], void> {
+  let part: KeptTenure[] = [];
+  let bytes = 0;
+  for (const tenure of kept) {
+    const more = bytesOfTenure(tenure.name);
+    if (part.length === MAX_SURVEYED || (part.length > 0 && bytes + more > maxBytes)) {
+      yield part;
+      part = [];
+      bytes = 0;
+    }
+    part.push(tenure);
+    bytes += more;
+  }
+  yield part;
+}
+
+function keptIn(requests: readonly Listed[]): KeptTenure[] {
+  return requests.flatMap(({ name, session, kept }) => (kept === undefined ? [] : { name, session, xid: kept }));
+}
+
+function keyOf({ session, xid, name }: KeptTenure): string {
+  return `${session} ${xid} ${name}`;
+}
+
+function snapshotOf(requests: readonly Listed[]): LockSnapshot {
+  const snapshot: LockSnapshot = { held: [], pending: [] };
+  for (const listed of requests) addTo(snapshot, listed);
+  return snapshot;
+}
+
+function addTo(snapshot: LockSnapshot, listed: Listed): void {
+  const { mode, session, owner, ageMs, token, kept, permits, availableInMs } = listed;
+  const info: LockInfo = {
+    ...{ name: shownName(listed.name), mode, clientId: session, owner, ageMs: Math.round(ageMs) },
+    ...(permits !== undefined && { permits }),
+    ...(availableInMs !== undefined && { availableInMs: Math.ceil(availableInMs) }),
+    ...(kept !== undefined && { isKept: true }),
+  };
+  if (token === undefined) snapshot.pending.push(info);
+  else snapshot.held.push(withJson({ ...info, token }, token));
+}
+
+/** Programs for `navigator.locks` log snapshots as JSON, which refuses a bigint: it gets a string. */
+function withJson(info: LockInfo, token: bigint): LockInfo {
+  return Object.defineProperty(info, "toJSON", { value: () => ({ ...info, token: String(token) }) });
+}

@@ -1,0 +1,315 @@
+/**
+ * One request for a lock, from the call until it is granted or given up. It outlives sessions; its claims do not.
+ * @module
+ */
+import { offAbort, onAbort } from "../../client/aborts.ts";
+import type { Environment, Timer } from "../../protocol/environment.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { SessionId } from "../../protocol/session.ts";
+import type { Cache, Keeping, LocalWaiter } from "./cache.ts";
+import type { Claim, Use } from "./claim.ts";
+import type { Claims } from "./claims.ts";
+import { closedError, isOfEndedSession, isStolen, titled } from "./errors.ts";
+import type { Line } from "./line.ts";
+import type { Terms, Wish } from "./options.ts";
+
+/** How a request ends: one of the two is called, once. */
+export interface Outcome<Given = Use> {
+  /** `undefined`: not available. */
+  granted(given: Given | undefined): void;
+  failed(error: unknown): void;
+  /** It calls back, which the standard does in a task of its own; else nothing comes between the grant and its holder. */
+  readonly isCallback: boolean;
+}
+
+/** What a request has been granted, and how it is handed over. */
+interface Grant {
+  readonly uses: readonly Use[];
+  readonly give: () => void;
+}
+
+/** Where requests stand. */
+export interface Desk {
+  readonly environment: Environment;
+  readonly line: Line;
+  readonly cache: Cache;
+  readonly claims: Claims;
+}
+
+/** What stands in a client's line: a request for one lock, or for several at once. */
+export abstract class LineRequest {
+  /** Among this client's requests, in the order they were made; given by the line. */
+  place = 0;
+  /** Where it stood before it was let in to a kept lock. */
+  protected formerPlace: number | undefined;
+  /** It was made in this turn, and gets no kept lock before its end. */
+  isFresh = false;
+  /** It does not wait, and cannot have what it asks for: it is told so in its turn. */
+  isDeclined = false;
+  protected readonly desk: Desk;
+  readonly #wish: Wish;
+  readonly #isCallback: boolean;
+  readonly #since: number;
+  #timer: Timer | undefined;
+  /** Granted, and not handed over yet. */
+  #grant: Grant | undefined;
+  /** On its way to its holder, or given up. While a loss is being told, a listener may end a request that is about to be moved. */
+  #isOver = false;
+
+  /** `since`: by `environment.now()`. */
+  constructor(wish: Wish, desk: Desk, isCallback: boolean, since: number = desk.environment.now()) {
+    this.desk = desk;
+    this.#wish = wish;
+    this.#isCallback = isCallback;
+    this.#since = since;
+    this.#watch();
+  }
+
+  /** Its session ended before it was told of its lock: it has had nothing, and waits on, from where it stood. */
+  waitOn(): void {
+    this.#isOver = false;
+    this.#goBack();
+    this.#watch();
+    this.desk.line.joinAgain(this);
+  }
+
+  #goBack(): void {
+    this.place = this.formerPlace ?? this.place;
+    this.formerPlace = undefined;
+  }
+
+  /** Whatever may end the wait. */
+  #watch(): void {
+    const { signal, timeoutMs } = this.#wish;
+    if (signal !== undefined) onAbort(signal, this.#aborted);
+    if (timeoutMs === undefined) return;
+    const left = Math.max(0, timeoutMs - this.ageMs);
+    this.#timer = this.desk.environment.setTimer(left, () => this.#timedOut(timeoutMs));
+  }
+
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  /** It is known what it comes to, and it is to be told in its turn. */
+  get isDecided(): boolean {
+    return this.#grant !== undefined || this.isDeclined;
+  }
+
+  /** It waits for as long as it takes, or robs: whoever comes after it finds the lock in use, or somebody in line. */
+  get isLasting(): boolean {
+    return this.how !== "ifAvailable";
+  }
+
+  /** Whether it does not wait, and what it asks for is in use here, or waited for. */
+  get isExcluded(): boolean {
+    return !this.isLasting && (this.findsInUse || this.desk.line.isBarred(this));
+  }
+
+  /** Whether somebody here uses what it asks for. */
+  get findsInUse(): boolean {
+    return this.names.some((name) => this.desk.cache.isInUse(name, this.#wish.mode));
+  }
+
+  /** Whether another that asks for the same cannot have it at the same time. */
+  excludes(other: LineRequest): boolean {
+    return this.#wish.mode === "exclusive" || other.#wish.mode === "exclusive";
+  }
+
+  /** Whoever made it may take it back. */
+  get isRevocable(): boolean {
+    return this.#wish.signal !== undefined;
+  }
+
+  /** What it asks for. */
+  abstract get names(): readonly string[];
+  /** What it does when it cannot have that at once. */
+  protected abstract get how(): Terms["how"];
+  /** Whether kept locks are there for it. If not, none of what it asks for is in service here afterwards. */
+  abstract isDecidedHere(): boolean;
+  /** Its turn has come, and kept locks are there for it. */
+  abstract decideHere(): void;
+  /** Its turn has come: it stands in line at the cluster now. */
+  abstract claim(session: SessionId): void;
+  abstract failed(error: unknown): void;
+  /** It waits nowhere any more. */
+  protected abstract letGo(): void;
+  /** Tells whoever made it that he cannot have what he asks for. */
+  protected abstract tellUnavailable(): void;
+
+  unavailable(): void {
+    this.isDeclined = true;
+    this.#tellInTurn();
+  }
+
+  /** Its turn has come to be told what was decided. */
+  tell(): void {
+    if (this.#grant !== undefined) {
+      this.#handOver(this.#grant);
+      return;
+    }
+    this.settle();
+    const { line } = this.desk;
+    line.handOver(this.#isCallback, [], () => (line.isClosed ? this.failed(closedError()) : this.tellUnavailable()));
+  }
+
+  /** For how long it has waited. */
+  get ageMs(): number {
+    return Math.max(0, this.desk.environment.now() - this.#since);
+  }
+
+  protected settle(): void {
+    this.#isOver = true;
+    this.desk.line.ended(this);
+    this.#timer?.cancel();
+    const { signal } = this.#wish;
+    if (signal !== undefined) offAbort(signal, this.#aborted);
+  }
+
+  /** It is granted: `give` hands over. */
+  protected grant(uses: readonly Use[], give: () => void): void {
+    this.#grant = { uses, give };
+    this.#tellInTurn();
+  }
+
+  #tellInTurn(): void {
+    const { line } = this.desk;
+    if (line.isDue(this)) {
+      this.tell();
+      return;
+    }
+    // Whoever was robbed meanwhile has had it in his turn.
+    for (const use of this.#grant?.uses ?? []) use.onLoss((loss) => isStolen(loss) || this.#askAnew());
+    line.rejoin(this);
+  }
+
+  /** The session ended before it was told of its lock: it has had nothing, and waits on. */
+  #askAnew(): void {
+    if (this.#isOver || this.#grant === undefined) return;
+    const { line } = this.desk;
+    line.leave(this);
+    const { uses } = this.#grant;
+    this.#grant = undefined;
+    this.#goBack();
+    releaseAll(uses);
+    line.rejoin(this);
+  }
+
+  /**
+   * A signal counts until the lock is handed over, which in the standard is never in the turn of the grant: whoever gives a
+   * lock back, or has it together with this request, may abort it in that turn.
+   */
+  #handOver({ uses, give }: Grant): void {
+    const { signal, maxHoldMs } = this.#wish;
+    this.settle();
+    if (signal?.aborted === true) {
+      // The abort is being told, and whoever was told before this request has given the lock back.
+      this.#aborted();
+      return;
+    }
+    if (signal !== undefined) onAbort(signal, this.#aborted);
+    this.desk.line.handOver(this.#isCallback || signal !== undefined, uses, () => {
+      if (this.#grant === undefined) return;
+      this.#grant = undefined;
+      this.settle();
+      if (this.#isCallback && uses.some(({ loss }) => isOfEndedSession(loss))) return this.waitOn();
+      if (maxHoldMs !== undefined) for (const use of uses) use.limit(maxHoldMs);
+      give();
+    });
+  }
+
+  readonly #aborted = (): void => this.#giveUp(this.#wish.signal?.reason);
+
+  #timedOut(timeoutMs: number): void {
+    if (this.isDecided) {
+      this.desk.line.hurry(this);
+      if (this.#isOver) return;
+    }
+    const cause = this.desk.line.trouble;
+    const because = cause === undefined ? "" : `: ${cause.message}`;
+    const why = `${titled(this.names)} was not granted within ${Math.round(timeoutMs)} ms${because}`;
+    this.#giveUp(new ViewstampError("Timeout", why, cause === undefined ? {} : { cause }));
+  }
+
+  #giveUp(reason: unknown): void {
+    this.settle();
+    // It may be in more than one: sending a claim can be what finds that the session is over.
+    this.desk.line.leave(this);
+    this.letGo();
+    const { uses = [] } = this.#grant ?? {};
+    this.#grant = undefined;
+    releaseAll(uses);
+    this.failed(reason);
+  }
+}
+
+export function releaseAll(uses: readonly (Use | undefined)[]): void {
+  for (const use of uses) if (use !== undefined) void use.release().catch(() => {});
+}
+
+/** A request for one lock. */
+export class LockRequest extends LineRequest implements LocalWaiter {
+  readonly terms: Terms;
+  keeping: Keeping | undefined;
+  readonly #outcome: Outcome;
+  #claim: Claim | undefined;
+
+  constructor(terms: Terms, desk: Desk, outcome: Outcome, since?: number) {
+    super(terms, desk, outcome.isCallback, since);
+    this.terms = terms;
+    this.#outcome = outcome;
+  }
+
+  get names(): readonly string[] {
+    return [this.terms.name];
+  }
+
+  protected get how(): Terms["how"] {
+    return this.terms.how;
+  }
+
+  isDecidedHere(): boolean {
+    return this.desk.cache.decides(this.terms);
+  }
+
+  decideHere(): void {
+    this.desk.cache.join(this);
+  }
+
+  claim(session: SessionId): void {
+    if (this.isOver) return;
+    this.#claim = this.desk.claims.open(session, this.terms, this.ageMs, this);
+  }
+
+  granted(use: Use): void {
+    this.grant([use], () => this.#outcome.granted(use));
+  }
+
+  /** What was asked for before the use ended, and is free, comes first; but nobody who stands behind it for the same lock. */
+  letIn(use: Use): void {
+    const { line } = this.desk;
+    this.formerPlace = this.place;
+    if (!line.isWanted(this.names)) this.place = line.newPlace();
+    this.granted(use);
+  }
+
+  failed(error: unknown): void {
+    this.settle();
+    this.#outcome.failed(error);
+  }
+
+  again(): void {
+    this.#claim = undefined;
+    this.desk.line.rejoin(this);
+  }
+
+  protected tellUnavailable(): void {
+    this.#outcome.granted(undefined);
+  }
+
+  protected letGo(): void {
+    const { cache, claims } = this.desk;
+    cache.leave(this);
+    if (this.#claim !== undefined) claims.letGo(this.#claim);
+  }
+}

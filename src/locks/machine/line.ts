@@ -1,0 +1,278 @@
+/**
+ * Whose turn it is: lets in those at the head of each line that may have the lock. Every grant of
+ * a request that has waited is made here.
+ * @module
+ */
+import type { SessionId } from "../../protocol/session.ts";
+import { answerInquiries, askFor, dependentOn, isSame, locksOf, mayBeUnused, Outlook } from "./asking.ts";
+import {
+  firstThief,
+  isCompatible,
+  isThief,
+  isUsedAgainst,
+  type Lock,
+  type LockTable,
+  type Named,
+  type Tenure,
+  timeToRob,
+  type Waiter,
+} from "./state.ts";
+import type { LockNotice, TokenBlock } from "./words.ts";
+
+/** The entry that is executed. */
+export interface At {
+  readonly now: number;
+  readonly seqno: number;
+  readonly notify: (session: SessionId, notice: LockNotice) => void;
+}
+
+/**
+ * Tokens from one entry to the next. The tenures that one entry grants on a lock share its block in equal parts, so
+ * that no token repeats; what a part has beyond its first token is room for taking the lock again without a message.
+ */
+const TOKENS_PER_ENTRY = 1 << 24;
+
+/** Who was let in by this entry. */
+interface Entered {
+  readonly byLock: Map<string, Waiter[]>;
+  /** How many at which lock, one after the other. */
+  readonly turns: (readonly [name: string, count: number])[];
+}
+
+/**
+ * Lets in, from the heads of the lines of these locks, whoever may have them now, and ends probes that have found a use. A
+ * group that enters or ends at one lock makes room at its others. When nobody moves any more it is the turn of those behind
+ * who do not wait, and so on. The tokens of this entry are shared out when it is known among how many; then those who have
+ * inquired hear that they wait.
+ */
+export function letIn(table: LockTable, changed: Iterable<string>, at: At): void {
+  const names = [...changed];
+  const entered: Entered = { byLock: new Map(), turns: [] };
+  for (let next = 0; next < names.length; next++) {
+    // One by one: the arguments of a call are too many for an engine long before the members of a line are.
+    for (const other of advance(table, names[next]!, entered, at)) names.push(other);
+    if (next === names.length - 1) for (const other of hurry(table, names, entered, at)) names.push(other);
+  }
+  if (entered.turns.length > 0) tell(table, entered, at);
+  const outlook = new Outlook(table);
+  for (const name of withHeldUp(table, names)) answerInquiries(table, name, outlook, at);
+}
+
+/** These, and those that may depend on them. */
+function withHeldUp(table: LockTable, names: readonly string[]): ReadonlySet<string> {
+  return table.isHeldUp ? dependentOn(table, names) : new Set(names);
+}
+
+/** Moves one line on as far as it goes; gives the locks where that makes room. */
+function advance(table: LockTable, name: string, entered: Entered, at: At): readonly string[] {
+  const others: string[] = [];
+  for (;;) {
+    const lock = table.get(name);
+    const head = lock.queue.first;
+    if (head === undefined) return others;
+    const names = locksOf(table, name, head);
+    const isMoved =
+      head.group > 0 ? advanceGroup(table, names, head, entered, at) : advanceOne(table, name, lock, entered, at);
+    if (!isMoved) return others;
+    if (head.group > 0) for (const other of names) others.push(other);
+  }
+}
+
+/** Those who do not wait, at these locks and where they stand behind a group; gives the locks where that changes something. */
+function hurry(table: LockTable, names: readonly string[], entered: Entered, at: At): string[] {
+  let outlook = new Outlook(table);
+  let asked = new Set<string>();
+  return [...withHeldUp(table, names)].flatMap((name) => {
+    const { queue } = table.get(name);
+    if (queue.probes + queue.thieves === 0) return [];
+    const isOpen = outlook.isUndecided(name);
+    if (isOpen) askFor(table, [name], at, asked);
+    const isLate = !isOpen && queue.probes > 0;
+    const changed = isLate ? declineLate(table, name, at) : rob(table, name, outlook, entered, at) ? [name] : [];
+    if (changed.length === 0) return changed;
+    outlook = new Outlook(table);
+    asked = new Set();
+    return changed;
+  });
+}
+
+/** The first that steals robs whoever holds the lock, unless somebody may not use what stands in its way, and can still say so. */
+function rob(table: LockTable, name: string, outlook: Outlook, entered: Entered, at: At): boolean {
+  const lock = table.get(name);
+  const thief = firstThief(lock);
+  if (thief === undefined || (mayBeUnused(table, name, thief, outlook) && timeToRob(lock)! > at.now)) return false;
+  const justIn = entered.byLock.get(name) ?? [];
+  const known = lock.holders.slice(0, lock.holders.length - justIn.length + robbedOf(justIn));
+  tellRobbed(name, known, at);
+  const queue = lock.queue.without((one) => one === thief).plusAt(0, thief);
+  const stolen = [...lock.stolen, ...lock.holders];
+  table.put(name, { ...lock, holders: [], queue, stolen, barred: undefined });
+  enter(table, name, 1, entered, at);
+  return true;
+}
+
+/** Of those that this entry lets in, how many are robbed by it: all before the last that steals. */
+function robbedOf(entered: readonly Waiter[]): number {
+  return Math.max(0, entered.findLastIndex(isThief));
+}
+
+function advanceOne(table: LockTable, name: string, lock: Lock, entered: Entered, at: At): boolean {
+  const count = grantable(lock);
+  const declined = count > 0 ? 0 : declinable(lock);
+  if (count > 0) enter(table, name, count, entered, at);
+  else if (declined > 0) decline(table, name, lock.queue.slice(0, declined), at);
+  return count + declined > 0;
+}
+
+/** All of the group have their locks now, or none has. */
+function advanceGroup(table: LockTable, names: readonly string[], head: Waiter, entered: Entered, at: At): boolean {
+  const isFirst = ({ queue }: Lock): boolean => isSame(queue.first, head);
+  if (head.probes && names.map((name) => table.get(name)).some((lock) => isFirst(lock) && isUsedAgainst(lock, head))) {
+    declineGroup(table, names, head, at);
+    return true;
+  }
+  // Looked up one by one: most groups that cannot enter have a lock among their first that is in the way.
+  const canEnter = names.every((name) => {
+    const lock = table.get(name);
+    return isFirst(lock) && isCompatible(lock, head);
+  });
+  if (!canEnter || names.length === 0) return false;
+  for (const name of names) enter(table, name, 1, entered, at);
+  table.groups.delete(head.session, head.group);
+  return true;
+}
+
+/** Makes holders of the first in line; their tokens are not shared out yet. */
+function enter(table: LockTable, name: string, count: number, entered: Entered, at: At): void {
+  const lock = table.get(name);
+  const queue = lock.queue.after(count);
+  // Whoever leaves others in line has nothing to keep, nor who shares.
+  const isAlone = lock.holders.length === 0 && count === 1 && queue.length === 0;
+  const entering = lock.queue.slice(0, count).map((waiter) => ({ ...waiter, keeps: waiter.keeps && isAlone }));
+  entered.turns.push([name, count]);
+  const before = entered.byLock.get(name);
+  if (before === undefined) entered.byLock.set(name, entering);
+  else for (const waiter of entering) before.push(waiter);
+  const tenures = entering.map((waiter) => tenureOf(waiter, at, true));
+  table.put(name, { ...lock, holders: [...lock.holders, ...tenures], queue });
+}
+
+/** In the order in which they were let in, so that a client has all of a group before what came later; then the robbed. */
+function tell(table: LockTable, { byLock, turns }: Entered, at: At): void {
+  const granted = new Map([...byLock].map(([name, waiters]) => [name, shareTokens(table, name, waiters, at)]));
+  const told = new Map<string, number>();
+  for (const [name, count] of turns) {
+    const from = told.get(name) ?? 0;
+    told.set(name, from + count);
+    for (const { session, xid, token, keep } of granted.get(name)!.slice(from, from + count)) {
+      at.notify(session, { type: "granted", name, xid, token, keep });
+    }
+  }
+  for (const [name, waiters] of byLock) tellRobbed(name, granted.get(name)!.slice(0, robbedOf(waiters)), at);
+}
+
+/** The last of the holders are those who were let in, the last of the robbed those who were let in and robbed at once. */
+function shareTokens(table: LockTable, name: string, entered: readonly Waiter[], at: At): readonly Tenure[] {
+  const lock = table.get(name);
+  // It has the whole block already, as it came in.
+  if (entered.length === 1) return lock.holders.slice(-1);
+  const tenures = entered.map((waiter, index) => tenureOf(waiter, at, true, index, entered.length));
+  const robbed = robbedOf(entered);
+  const holders = [...lock.holders.slice(0, robbed - entered.length), ...tenures.slice(robbed)];
+  const stolen = [...lock.stolen.slice(0, lock.stolen.length - robbed), ...tenures.slice(0, robbed)];
+  table.put(name, { ...lock, holders, stolen });
+  return tenures;
+}
+
+export function tellRobbed(name: string, robbed: readonly Tenure[], at: At): void {
+  for (const { session, xid, token } of robbed) at.notify(session, { type: "stolen", name, xid, token });
+}
+
+/**
+ * The first in line has to wait. If it does not want to it goes, and others may have their turn; if it does, nobody behind it
+ * who does not wait finds the lock available. Gives the locks of all that go.
+ */
+function declineLate(table: LockTable, name: string, at: At): readonly string[] {
+  const line = table.get(name).queue;
+  const probing = line.first?.probes ? [line.first] : line.slice().filter(({ probes }) => probes);
+  const changed = [name];
+  for (const one of probing) {
+    if (one.group === 0) continue;
+    const names = locksOf(table, name, one);
+    declineGroup(table, names, one, at);
+    for (const other of names) changed.push(other);
+  }
+  const alone = probing.filter(({ group }) => group === 0);
+  decline(table, name, alone, at);
+  return changed;
+}
+
+function declineGroup(table: LockTable, names: readonly string[], member: Waiter, at: At): void {
+  for (const name of names) {
+    const own = table.get(name).queue.find((one) => isSame(one, member));
+    if (own !== undefined) decline(table, name, [own], at);
+  }
+  table.groups.delete(member.session, member.group);
+}
+
+function decline(table: LockTable, name: string, probing: readonly Waiter[], at: At): void {
+  const lock = table.get(name);
+  const gone = new Set(probing);
+  for (const { session, xid } of probing) at.notify(session, { type: "declined", name, xid });
+  const queue = lock.queue.without((one) => gone.has(one));
+  table.put(name, { ...lock, queue, declined: [...lock.declined, ...probing.map(namedOf)] });
+}
+
+function namedOf({ session, xid }: Named): Named {
+  return { session, xid };
+}
+
+/** How many from the head of the queue may have the lock now, each by itself. */
+function grantable(lock: Lock): number {
+  const { holders, queue } = lock;
+  const head = queue.first;
+  if (head === undefined || !isCompatible(lock, head)) return 0;
+  if (head.mode === "exclusive") return 1;
+  // Permits are asked for one by one, and by nobody who shares with none.
+  if (head.permits > 0) return Math.min(head.permits - holders.length, queue.length);
+  const end = queue.findIndex((waiter) => waiter.mode === "exclusive" || waiter.group > 0);
+  return end === -1 ? queue.length : end;
+}
+
+/** How many from the head of the queue probe, and have found a use that is in their way. */
+function declinable(lock: Lock): number {
+  const { queue } = lock;
+  const end = queue.findIndex((waiter) => !waiter.probes || waiter.group > 0 || !isUsedAgainst(lock, waiter));
+  return end === -1 ? queue.length : end;
+}
+
+export function tenureOf(waiter: Waiter, at: At, waited: boolean, index = 0, count = 1): Tenure {
+  const { session, xid, mode, owner, permits, delayMs, keeps } = waiter;
+  const part = Math.floor(TOKENS_PER_ENTRY / count);
+  const token = firstToken(at) + BigInt(index * part);
+  const keep = keeps ? part : 0;
+  return {
+    session,
+    xid,
+    mode,
+    since: at.now,
+    owner,
+    permits,
+    delayMs,
+    token,
+    waited,
+    keep,
+    asked: false,
+    watched: false,
+  };
+}
+
+/** The first of the tokens that this entry gives out. */
+function firstToken(at: At): bigint {
+  return BigInt(at.seqno) * BigInt(TOKENS_PER_ENTRY);
+}
+
+/** All tokens of this entry: for a tenure that it does not grant. */
+export function wholeBlock(at: At): TokenBlock {
+  return { token: firstToken(at), keep: TOKENS_PER_ENTRY };
+}

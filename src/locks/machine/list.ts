@@ -1,0 +1,52 @@
+/**
+ * Who holds and who waits, page by page: a reply is bounded, the number of locks is not.
+ * @module
+ */
+import type { Queue } from "./queue.ts";
+import { type Bar, isThief, type LockTable, type Tenure, type Waiter } from "./state.ts";
+import type { ListCursor, Listed, ListPage } from "./words.ts";
+
+/** A page holds requests worth about this many bytes on the wire. */
+const PAGE_BYTES = 96 * 1024;
+const BYTES_PER_REQUEST = 128;
+
+export function listPage(table: LockTable, from: ListCursor, now: number): ListPage {
+  const requests: Listed[] = [];
+  let room = PAGE_BYTES;
+  for (const [name, { holders, queue, barred }] of table.from(from.name)) {
+    // By what each uses the lock for, not by when its client came to keep it.
+    const uses = [...holders].sort((a, b) => a.since - b.since);
+    const having: readonly (Bar | Tenure)[] = barred === undefined ? uses : [barred];
+    const line = waitingIn(queue);
+    const count = having.length + line.length;
+    for (let index = name === from.name ? from.index : 0; index < count; index++) {
+      if (room <= 0 || requests.length === from.limit) return { requests, next: { name, index } };
+      const listed = listedOf(name, having[index] ?? line.at(index - having.length)!, now);
+      requests.push(listed);
+      room -= BYTES_PER_REQUEST + 3 * (name.length + listed.owner.length);
+    }
+  }
+  return { requests };
+}
+
+/**
+ * Who does not wait for the lock is not shown as waiting, though for a moment it stands in line. Thousands may, and who asks for
+ * the first of them only, again and again, must not have them copied.
+ */
+function waitingIn(queue: Queue): Pick<Queue, "length" | "at"> {
+  if (queue.probes + queue.thieves === 0) return queue;
+  return queue.slice().filter((waiter) => !waiter.probes && !isThief(waiter));
+}
+
+function listedOf(name: string, request: Bar | Tenure | Waiter, now: number): Listed {
+  const { session, owner, since } = request;
+  const base = { name, session, owner, ageMs: Math.max(0, now - since) };
+  if ("until" in request) {
+    const availableInMs = Math.max(0, request.until - now);
+    return { ...base, mode: "exclusive", token: request.token, availableInMs };
+  }
+  const { mode, permits } = request;
+  const asked = { ...base, mode, ...(permits > 0 && { permits }) };
+  if (!("token" in request)) return asked;
+  return { ...asked, token: request.token, ...(request.keep > 0 && { kept: request.xid }) };
+}

@@ -1,0 +1,169 @@
+/**
+ * The lock table in slices, and back. A slice is a list of parts; a lock with a long line comes in several parts.
+ * @module
+ */
+import * as v from "valibot";
+import type { StateRestoration } from "../../machine/definition.ts";
+import { badMessage } from "../../protocol/codec/bytes.ts";
+import { VersionedMap } from "../../util/versioned-map.ts";
+import { groupSliceSchema } from "./groups.ts";
+import { onceSliceSchema } from "./once.ts";
+import { inSlices } from "./slices.ts";
+import { type Bar, type Lock, LockTable, type Tenure, type Waiter } from "./state.ts";
+import { modeSchema } from "./words.ts";
+
+/** What both have. */
+type AskedRow = [
+  session: string,
+  xid: number,
+  mode: "exclusive" | "shared",
+  since: number,
+  owner: string,
+  permits: number,
+  delayMs: number,
+];
+type WaiterRow = [...AskedRow, group: number, keeps: boolean, probes: boolean, robsAt: number, inquires: boolean];
+type TenureRow = [...AskedRow, token: bigint, waited: boolean, keep: number, asked: boolean, watched: boolean];
+type NamedRow = [session: string, xid: number];
+type BarRow = [session: string, owner: string, since: number, token: bigint, until: number];
+type Part = [
+  name: string,
+  holders: TenureRow[],
+  queue: WaiterRow[],
+  stolen: TenureRow[],
+  declined: NamedRow[],
+  barred: BarRow | null,
+];
+
+const askedEntries = [v.string(), v.number(), modeSchema, v.number(), v.string(), v.number(), v.number()] as const;
+const waiterRow = v.strictTuple([...askedEntries, v.number(), v.boolean(), v.boolean(), v.number(), v.boolean()]);
+const tenureRow = v.strictTuple([...askedEntries, v.bigint(), v.boolean(), v.number(), v.boolean(), v.boolean()]);
+const partSchema: v.GenericSchema<Part> = v.strictTuple([
+  v.string(),
+  v.array(tenureRow),
+  v.array(waiterRow),
+  v.array(tenureRow),
+  v.array(v.strictTuple([v.string(), v.number()])),
+  v.nullable(v.strictTuple([v.string(), v.string(), v.number(), v.bigint(), v.number()])),
+]);
+const sliceSchema = v.array(partSchema);
+
+const BYTES_PER_REQUEST = 40;
+const REQUESTS_PER_PART = 512;
+
+export function* sliceTable(table: LockTable): Generator<unknown, void> {
+  const once = table.once.slices();
+  const groups = table.groups.slices();
+  yield* inSlices(allParts(table.snapshot()), bytesOf);
+  yield* groups;
+  yield* once;
+}
+
+export function restoreTable(): StateRestoration<LockTable> {
+  const table = new LockTable();
+  /** The groups that stand in line, by their names. */
+  const groups = new VersionedMap<string, Pick<Waiter, "session" | "group">>();
+  return {
+    chunk: (slice) => {
+      if (Array.isArray(slice)) {
+        for (const part of v.parse(sliceSchema, slice))
+          for (const one of addPart(table, part)) groups.set(`${one.session} ${one.group}`, one);
+      } else if (v.is(groupSliceSchema, slice)) {
+        // They come after the lines. So there is nothing to do at the end, which is one step, however many there are.
+        for (const row of slice.groups) {
+          table.groups.put(...row);
+          groups.delete(`${row[0]} ${row[1]}`);
+        }
+      } else for (const row of v.parse(onceSliceSchema, slice).once) table.once.put(row);
+    },
+    finish: () => {
+      // Of all locks of no group it can be said that they are free: it would be let in for ever.
+      for (const [, { session, group }] of groups)
+        throw badMessage(`nothing says for which locks the group ${session}/${group} stands in line`);
+      return table;
+    },
+  };
+}
+
+function* allParts(locks: Iterable<[string, Lock]>): Generator<Part> {
+  for (const [name, lock] of locks) yield* partsOf(name, lock);
+}
+
+function* partsOf(name: string, { holders, queue, stolen, declined, barred }: Lock): Generator<Part> {
+  const longest = Math.max(holders.length, queue.length, stolen.length, declined.length, barred === undefined ? 0 : 1);
+  const bar = barred === undefined ? null : barToRow(barred);
+  for (let from = 0; from < longest; from += REQUESTS_PER_PART) {
+    const to = from + REQUESTS_PER_PART;
+    const tenures = (all: readonly Tenure[]): TenureRow[] => all.slice(from, to).map(tenureToRow);
+    const named = declined.slice(from, to).map(({ session, xid }): NamedRow => [session, xid]);
+    yield [
+      name,
+      tenures(holders),
+      queue.slice(from, to).map(waiterToRow),
+      tenures(stolen),
+      named,
+      from === 0 ? bar : null,
+    ];
+  }
+}
+
+/** Gives those of groups that stand in line. */
+function addPart(table: LockTable, [name, holderRows, queueRows, stolenRows, declinedRows, barRow]: Part): Waiter[] {
+  const { holders, queue, stolen, declined, barred } = table.get(name);
+  const waiters = queueRows.map(waiterFromRow);
+  table.put(name, {
+    holders: joined(holders, holderRows.map(tenureFromRow)),
+    queue: waiters.reduce((line, waiter) => line.plus(waiter), queue),
+    stolen: joined(stolen, stolenRows.map(tenureFromRow)),
+    declined: joined(
+      declined,
+      declinedRows.map(([session, xid]) => ({ session, xid })),
+    ),
+    barred: barRow === null ? barred : barFromRow(barRow),
+  });
+  for (const [session, xid] of [...holderRows, ...queueRows, ...stolenRows, ...declinedRows]) {
+    table.enter({ session, xid }, name);
+  }
+  return waiters.filter(({ group }) => group > 0);
+}
+
+/** No list more than there has to be, and none with room to grow: a garbage collector stops the process to move them. */
+function joined<Item>(first: readonly Item[], rest: readonly Item[]): readonly Item[] {
+  return rest.length === 0 ? first : first.concat(rest);
+}
+
+function bytesOf([name, holders, queue, stolen, declined]: Part): number {
+  let bytes = 3 * name.length + BYTES_PER_REQUEST * (1 + declined.length);
+  for (const rows of [holders, queue, stolen]) {
+    for (const [, , , , owner] of rows) bytes += BYTES_PER_REQUEST + 3 * owner.length;
+  }
+  return bytes;
+}
+
+function waiterToRow(waiter: Waiter): WaiterRow {
+  const { session, xid, mode, since, owner, permits, delayMs, group, keeps, probes, robsAt, inquires } = waiter;
+  return [session, xid, mode, since, owner, permits, delayMs, group, keeps, probes, robsAt, inquires];
+}
+
+function tenureToRow(tenure: Tenure): TenureRow {
+  const { session, xid, mode, since, owner, permits, delayMs, token, waited, keep, asked, watched } = tenure;
+  return [session, xid, mode, since, owner, permits, delayMs, token, waited, keep, asked, watched];
+}
+
+function barToRow({ session, owner, since, token, until }: Bar): BarRow {
+  return [session, owner, since, token, until];
+}
+
+function waiterFromRow(row: WaiterRow): Waiter {
+  const [session, xid, mode, since, owner, permits, delayMs, group, keeps, probes, robsAt, inquires] = row;
+  return { session, xid, mode, since, owner, permits, delayMs, group, keeps, probes, robsAt, inquires };
+}
+
+function tenureFromRow(row: TenureRow): Tenure {
+  const [session, xid, mode, since, owner, permits, delayMs, token, waited, keep, asked, watched] = row;
+  return { session, xid, mode, since, owner, permits, delayMs, token, waited, keep, asked, watched };
+}
+
+function barFromRow([session, owner, since, token, until]: BarRow): Bar {
+  return { session, owner, since, token, until };
+}

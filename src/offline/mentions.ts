@@ -1,0 +1,85 @@
+/**
+ * What the records of a damaged log speak of, wherever they stand: for a forced recovery, which must take nothing that they
+ * contradict, and use no place again that they name.
+ * @module
+ */
+import type { ClusterId, Incarnation } from "../protocol/view.ts";
+import type { DiskReader, Got } from "../storage/disk.ts";
+import { type Inventory, segmentName } from "../storage/names.ts";
+import type { LogRecord, SnapshotNote } from "../storage/records.ts";
+import { inTurn, type Step } from "../storage/steps.ts";
+import { type Piece, survey } from "./survey.ts";
+
+export interface Naming {
+  readonly note: SnapshotNote;
+  /** Of the segment in which it stands, if that says it. */
+  readonly clusterId: ClusterId | undefined;
+}
+
+export interface Mentions {
+  /** In the order of the log. */
+  readonly snapshots: readonly Naming[];
+  /** More than one where a file of another cluster has been put here. */
+  readonly clusters: ReadonlySet<ClusterId>;
+  /** The highest seqno; 0 if there is none. */
+  readonly highest: number;
+}
+
+/** Whether both ids are known, and differ: logs of others have the same viewstamps and offsets, which say nothing then. */
+export function areStrangers<Id extends ClusterId | Incarnation>(one: Id | undefined, other: Id | undefined): boolean {
+  return one !== undefined && other !== undefined && one !== other;
+}
+
+/** An error is the disk's. */
+export function readMentions(disk: DiskReader, { strays, segments, bytesOf }: Inventory, done: Got<Mentions>): void {
+  const notes = new Notes();
+  const steps = [...strays, ...segments].map(segmentName).map(
+    (name): Step =>
+      (next) => {
+        notes.beginFile();
+        survey(disk, { name, kind: "log", bytes: bytesOf.get(name) ?? 0 }, (piece) => notes.visit(piece), next);
+      },
+  );
+  inTurn(steps, (error) => done(error, error === undefined ? notes : undefined));
+}
+
+class Notes implements Mentions {
+  readonly snapshots: Naming[] = [];
+  readonly clusters: Set<ClusterId> = new Set();
+  highest = 0;
+  #clusterId: ClusterId | undefined;
+
+  beginFile(): void {
+    this.#clusterId = undefined;
+  }
+
+  visit({ content }: Piece): void {
+    if (content.type === "block") for (const record of content.records) this.#take(record);
+    if (content.type !== "checkpoint") return;
+    const { facts, base, runs } = content.checkpoint;
+    this.#belongTo(facts.identity?.clusterId);
+    if (facts.snapshot !== undefined) this.#name(facts.snapshot);
+    this.#reach(runs.at(-1)?.lastSeqno ?? base.seqno);
+  }
+
+  #take(record: LogRecord): void {
+    if (record.kind === "identity") this.#belongTo(record.clusterId);
+    else if (record.kind === "snapshot") this.#name(record.note);
+    else if (record.kind === "append") this.#reach(record.entries.at(-1)?.seqno ?? 0);
+    else if (record.kind === "base") this.#reach(record.at.seqno);
+  }
+
+  #belongTo(clusterId: ClusterId | undefined): void {
+    this.#clusterId = clusterId;
+    if (clusterId !== undefined) this.clusters.add(clusterId);
+  }
+
+  #name(note: SnapshotNote): void {
+    this.snapshots.push({ note, clusterId: this.#clusterId });
+    this.#reach(note.at.seqno);
+  }
+
+  #reach(seqno: number): void {
+    this.highest = Math.max(this.highest, seqno);
+  }
+}

@@ -1,0 +1,302 @@
+/**
+ * New clusters from old data: from a copy of a state, or from what one node has left. Such a cluster has an id of its own, a
+ * first view above every old one, and goes on later: fencing tokens and session ids come from places (design.md 4.8).
+ * @module
+ */
+import { decodeCall } from "../protocol/calls.ts";
+import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
+import type { Entry } from "../protocol/entry.ts";
+import { ViewstampError } from "../protocol/errors.ts";
+import type { MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
+import { canRun, oldestOf, versionsText } from "../protocol/machine-versions.ts";
+import type { Done, DurableMachines, Storage } from "../protocol/storage.ts";
+import type { ClusterId, Incarnation, Member, View, Viewstamp } from "../protocol/view.ts";
+import { ReplicatedState } from "../rsm/state/state.ts";
+import { movedHeader } from "../rsm/state/state-chunks.ts";
+import type { Got } from "../storage/disk.ts";
+import { readChunk } from "../storage/snapshot-reader.ts";
+import { errorOf, inTurn, type Step, then } from "../storage/steps.ts";
+import { movedEntries, movedPlace } from "./relocation.ts";
+import type { Salvaged } from "./salvage.ts";
+
+/** More entries than any cluster commits between a backup and its restoration: 2^32, days at full speed. */
+export const DEFAULT_SKIP: number = 2 ** 32;
+
+/** What the data of each node of the new cluster holds beside its own identity. */
+export interface NewCluster {
+  readonly clusterId: ClusterId;
+  readonly view: View;
+  /** Fresh nodes are told in which versions the log begins; `undefined`: in the oldest that the program of its node has. */
+  readonly machines: DurableMachines | undefined;
+  /** Without one the log begins at the beginning. */
+  readonly snapshot: NewSnapshot | undefined;
+  readonly entries: readonly Entry[];
+}
+
+/** Its chunks are read once for each node. */
+export interface NewSnapshot extends ChunkList {
+  readonly at: Viewstamp;
+}
+
+export interface ChunkList {
+  readonly count: number;
+  readonly chunk: (index: number, done: Got<Uint8Array>) => void;
+}
+
+/** The copy of a state, as it was saved. */
+export interface SavedState extends ChunkList {
+  readonly at: Viewstamp;
+  readonly machines: readonly MachineVersion[];
+}
+
+/** The first view of a new cluster; later than any that the state knows, and so believed by fresh nodes. */
+export function firstView(members: readonly Member[], last: number): View {
+  const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : 1));
+  const primary = sorted[0]!.id;
+  return { vid: Math.max(last, 1) + 1, members: sorted, acceptors: sorted, barred: [], invited: [], primary };
+}
+
+/** Of these nodes each begins with the state. */
+export function clusterOfCopy(
+  clusterId: ClusterId,
+  { at, machines, count, chunk }: SavedState,
+  members: readonly Member[],
+  skip: number,
+): NewCluster {
+  const place = movedPlace(at, skip);
+  return {
+    clusterId,
+    view: firstView(members, at.vid),
+    // The snapshot says in which versions its state is.
+    machines: { origin: machines, promised: [] },
+    snapshot: movedSnapshot(place, { count, chunk }),
+    entries: [],
+  };
+}
+
+/** Of whose data a new cluster is made, and how. */
+export interface Remains {
+  readonly clusterId: ClusterId;
+  readonly found: Salvaged;
+  readonly member: Member;
+  /** It goes on so many places after the highest that the data speaks of; with 0 where it is. */
+  readonly skip: number;
+  /** Executes the log; `undefined` if this program does not have the machines of the data. */
+  readonly machine: ReplicatedMachine | undefined;
+}
+
+/**
+ * A cluster of one member, from what can still be read of its data. Entries are executed at the places where they were
+ * stamped: machines make tokens and versions of these, and what a client was told must stay true. So only the state that
+ * comes of them goes on later. A program that does not have the machines can but stamp the entries anew: `isStampedAnew`.
+ * An error is `InvalidInput` if the log begins with machines that it does not have, or nobody can tell with which.
+ */
+export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { readonly isStampedAnew: boolean }>): void {
+  const { clusterId, found, member, machine } = remains;
+  const { facts, base, entries, highest } = found;
+  const end = entries.at(-1) ?? base;
+  const last = Math.max(facts.view?.vid ?? 0, base.vid, entries.at(-1)?.vid ?? 0);
+  const stored = storedChunks(found);
+  const failed: Done = (error) => done(error, undefined);
+  const common = { clusterId, view: firstView([member], last) };
+  const machines = machinesKnown(found) ?? (stored === undefined ? machinesGuessed(remains) : undefined);
+  if (machines === undefined && stored === undefined && versionsCalled(entries).size > 0)
+    return failed(unknownBeginning(entries, machine));
+  const given = { ...common, machines: forEntries(machines, entries, 0) };
+  if (remains.skip === 0)
+    return done(undefined, { ...given, snapshot: atPlace(base, stored), entries, isStampedAnew: false });
+  const skip = highest - end.seqno + remains.skip;
+  // Made before anything is executed: the machine is the one that may then fail to execute all of it.
+  let begun = stored;
+  const lacking = errorOf(() => {
+    begun ??= emptyState(machine, machines?.origin);
+  });
+  const executed = (error: Error | undefined, chunks: ChunkList | undefined): void => {
+    if (error !== undefined) return failed(error);
+    if (chunks !== undefined)
+      return done(undefined, {
+        ...given,
+        snapshot: movedSnapshot(movedPlace(end, skip), chunks),
+        entries: [],
+        isStampedAnew: false,
+      });
+    if (begun === undefined) return failed(lacking!);
+    done(undefined, {
+      ...common,
+      machines: forEntries(machines, entries, skip),
+      snapshot: movedSnapshot(movedPlace(base, skip), begun),
+      entries: movedEntries(entries, base, skip),
+      isStampedAnew: entries.length > 0,
+    });
+  };
+  if (entries.length === 0) executed(undefined, stored);
+  else executeAll(remains, machines?.origin, stored, executed);
+}
+
+/** In which versions the log begins. Damage may have taken the record of that; the first upgrade of a whole log says it, too. */
+export function machinesKnown({ facts, snapshot, entries }: Salvaged): DurableMachines | undefined {
+  if (facts.machines !== undefined || snapshot !== undefined) return facts.machines;
+  const upgrade = entries.find(({ kind }) => kind === "upgrade");
+  return upgrade && { origin: decodeUpgrade(upgrade.body).from, promised: [] };
+}
+
+/** A program that is to execute the log, and has all machines that are called, takes the versions that the commands were made for. */
+function machinesGuessed({ found: { entries }, skip, machine }: Remains): DurableMachines | undefined {
+  if (skip === 0 || machine === undefined) return undefined;
+  const called = versionsCalled(entries);
+  const origin = oldestOf(machine.able).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
+  const isAll = [...called.keys()].every((name) => origin.some((one) => one.name === name));
+  return isAll ? { origin, promised: [] } : undefined;
+}
+
+/** By the name of each machine that is called, the version that its first caller knew: the cluster may have run another. */
+function versionsCalled(entries: readonly Entry[]): Map<string, number> {
+  const called = new Map<string, number>();
+  const note = (body: Uint8Array): void => {
+    const { machine, version } = decodeCall(body);
+    if (!called.has(machine)) called.set(machine, version);
+  };
+  // What is no call was answered so, and changed nothing.
+  for (const { kind, body } of entries) if (kind === "command") errorOf(() => note(body));
+  return called;
+}
+
+/** A node that is told no beginning executes the log with the oldest code that it has. */
+function unknownBeginning(entries: readonly Entry[], machine: ReplicatedMachine | undefined): ViewstampError {
+  const called = [...versionsCalled(entries)].map(([name, version]) => `${name}=${version}`).join();
+  const own = oldestOf(machine?.able ?? []).map(({ name, version }) => `${name}=${version}`);
+  return new ViewstampError(
+    "InvalidInput",
+    "the data no longer says with which machines its log begins, and no other version may execute it: take another node's " +
+      `copy, or name all machines that the cluster was founded with in --machines (its clients have called ${called})` +
+      (own.length > 0 ? `; nodes of this program have ${own.join()}` : ""),
+  );
+}
+
+function storedChunks({ disk, snapshot }: Salvaged): ChunkList | undefined {
+  return (
+    snapshot && {
+      count: snapshot.note.chunks,
+      chunk: (index, done) => readChunk(disk, snapshot, index, done),
+    }
+  );
+}
+
+function atPlace(at: Viewstamp, chunks: ChunkList | undefined): NewSnapshot | undefined {
+  return chunks && { at, ...chunks };
+}
+
+/** The state after all entries; none if this program cannot execute them. */
+function executeAll(
+  { found, machine }: Remains,
+  origin: readonly MachineVersion[] | undefined,
+  stored: ChunkList | undefined,
+  done: Got<ChunkList>,
+): void {
+  if (machine === undefined) return done(undefined, undefined);
+  const { base, entries } = found;
+  const state = new ReplicatedState(machine);
+  const failed: Done = (error) => done(error, undefined);
+  const execute = (): void => {
+    let chunks: ChunkList | undefined;
+    const refusal = errorOf(() => {
+      for (const entry of entries) state.apply(entry, found.facts.machines?.outcomes);
+      chunks = chunksOf(state);
+    });
+    done(undefined, refusal === undefined ? chunks : undefined);
+  };
+  if (stored === undefined) {
+    if (origin === undefined) return done(undefined, undefined);
+    state.begin(origin);
+    return execute();
+  }
+  const restoration = state.restore(base);
+  const next = (index: number): void => {
+    if (index < stored.count)
+      return stored.chunk(
+        index,
+        then(failed, (bytes) => restored(index, bytes)),
+      );
+    if (errorOf(() => restoration.finish()) === undefined) execute();
+    else done(undefined, undefined);
+  };
+  const restored = (index: number, bytes: Uint8Array): void => {
+    if (errorOf(() => restoration.chunk(bytes)) === undefined) next(index + 1);
+    else done(undefined, undefined);
+  };
+  next(0);
+}
+
+/** Writes the data of one node into an empty storage, which is open; all of it is durable then. */
+export function writeNewData(storage: Storage, cluster: NewCluster, incarnation: Incarnation, done: Done): void {
+  const { clusterId, view, machines, snapshot, entries } = cluster;
+  const identity = { kind: "identity", incarnation, clusterId } as const;
+  const appended = entries.length > 0 ? [{ kind: "append", entries } as const] : [];
+  const begun = machines === undefined ? [] : [{ kind: "machines", ...machines } as const];
+  const records = [identity, ...begun, ...appended, { kind: "view", view } as const];
+  const written: Step = (next) => storage.write(records, next);
+  if (snapshot === undefined) return written(done);
+  const based: Step = (next) => storage.write([{ kind: "base", at: snapshot.at }], next);
+  inTurn([(next) => writeSnapshot(storage, snapshot, next), based, written], done);
+}
+
+function writeSnapshot(storage: Storage, { at, count, chunk }: NewSnapshot, done: Done): void {
+  const writer = storage.writeSnapshot(at);
+  const next = (index: number): void => {
+    if (index === count) return writer.commit(done);
+    chunk(
+      index,
+      then(done, (bytes) => writer.write(bytes, (error) => (error === undefined ? next(index + 1) : done(error)))),
+    );
+  };
+  next(0);
+}
+
+/** For a log of these entries, so many places later: of no other place may it be said what came of an upgrade there. */
+function forEntries(
+  known: DurableMachines | undefined,
+  entries: readonly Entry[],
+  skip: number,
+): DurableMachines | undefined {
+  if (known === undefined) return undefined;
+  const { outcomes: before = [], ...rest } = known;
+  const outcomes = before
+    .filter(({ seqno }) => entries.some((entry) => entry.seqno === seqno))
+    .map(({ seqno, isMigrated }) => ({ seqno: seqno + skip, isMigrated }));
+  return outcomes.length > 0 ? { ...rest, outcomes } : rest;
+}
+
+/** The same state at another place. */
+function movedSnapshot(at: Viewstamp, { count, chunk }: ChunkList): NewSnapshot {
+  const moved = (index: number, done: Got<Uint8Array>): void =>
+    chunk(index, (error, bytes) => {
+      if (error !== undefined || index > 0) return done(error, bytes);
+      let header: Uint8Array | undefined;
+      const fault = errorOf(() => {
+        header = movedHeader(bytes!, at);
+      });
+      done(fault, header);
+    });
+  return { at, count, chunk: moved };
+}
+
+/** Data without a snapshot begins with the empty state of its machines, which only their program can make. */
+function emptyState(machine: ReplicatedMachine | undefined, origin: readonly MachineVersion[] | undefined): ChunkList {
+  if (machine === undefined || origin === undefined || !canRun(machine.able, origin)) {
+    const what = origin === undefined ? "machines" : versionsText(origin);
+    throw new ViewstampError(
+      "InvalidInput",
+      `the data has no snapshot, and begins with ${what}, which this program does not have: give --skip 0`,
+    );
+  }
+  const state = new ReplicatedState(machine);
+  state.begin(origin);
+  return chunksOf(state);
+}
+
+function chunksOf(state: ReplicatedState): ChunkList {
+  const chunks: Uint8Array[] = [];
+  const made = state.snapshot();
+  for (let next = made.next(); next.done !== true; next = made.next()) chunks.push(next.value);
+  return { count: chunks.length, chunk: (index, done) => done(undefined, chunks[index]) };
+}

@@ -1,0 +1,103 @@
+/**
+ * What is left in a directory whose data is damaged, and which of it belongs together. A snapshot's file does not say whose it
+ * is: only the record that names it does.
+ * @module
+ */
+import type { Done } from "../protocol/storage.ts";
+import type { DiskReader, Got } from "../storage/disk.ts";
+import { Damage } from "../storage/faults.ts";
+import { type Inventory, snapshotName } from "../storage/names.ts";
+import type { Facts } from "../storage/records.ts";
+import { type StoredSnapshot, verifySnapshot } from "../storage/snapshot-reader.ts";
+import { inTurn, type Step, then } from "../storage/steps.ts";
+import { areStrangers, type Mentions, type Naming, readMentions } from "./mentions.ts";
+import { readStretches, type Stretch } from "./stretches.ts";
+import { findWholeSnapshots, type PlaceOfState } from "./whole-snapshots.ts";
+
+/** A snapshot that is what a record says of it. */
+export type Named = StoredSnapshot & Naming;
+
+export interface Remnants {
+  readonly mentions: Mentions;
+  readonly stretches: readonly Stretch[];
+  readonly named: readonly Named[];
+  /** Other snapshots that are whole: no record that can be read names them, or one says something else of their files. */
+  readonly whole: readonly StoredSnapshot[];
+}
+
+/** An error is the disk's. */
+export function findRemnants(disk: DiskReader, inventory: Inventory, placeOf: PlaceOfState, done: Got<Remnants>): void {
+  const failed: Done = (error) => done(error, undefined);
+  const findRest = (mentions: Mentions, named: readonly Named[]): void => {
+    const snapshots = inventory.snapshots.filter((number) => named.every(({ note }) => note.number !== number));
+    const found = (whole: readonly StoredSnapshot[]): void =>
+      readStretches(disk, inventory, (error, stretches) =>
+        done(error, stretches && { mentions, stretches, named, whole }),
+      );
+    findWholeSnapshots(disk, { ...inventory, snapshots }, placeOf, then(failed, found));
+  };
+  const findNamed = (mentions: Mentions): void =>
+    findNamedSnapshots(
+      disk,
+      inventory,
+      mentions,
+      then(failed, (named) => findRest(mentions, named)),
+    );
+  readMentions(disk, inventory, then(failed, findNamed));
+}
+
+/** In the order of the log; most that it names have been replaced and removed since. An error is the disk's. */
+export function findNamedSnapshots(
+  disk: DiskReader,
+  { bytesOf }: Inventory,
+  { snapshots }: Mentions,
+  done: Got<readonly Named[]>,
+): void {
+  const found: Named[] = [];
+  // Every segment's head names one again.
+  const namings = new Map(snapshots.map((naming) => [`${naming.note.number} ${naming.note.id}`, naming]));
+  const there = [...namings.values()].filter(({ note }) => bytesOf.has(snapshotName(note.number)));
+  const steps = there.map(
+    ({ note, clusterId }): Step =>
+      (next) =>
+        verifySnapshot(disk, note, bytesOf.get(snapshotName(note.number)), (error, snapshot) => {
+          if (snapshot !== undefined) found.push({ ...snapshot, clusterId });
+          next(error instanceof Damage ? undefined : error);
+        }),
+  );
+  inTurn(steps, (error) => done(error, error === undefined ? found : undefined));
+}
+
+/** Of those that a log with these facts may go on from. */
+export function newestFor({ identity }: Facts, named: readonly Named[]): Named | undefined {
+  return named.findLast(({ clusterId }) => !areStrangers(clusterId, identity?.clusterId));
+}
+
+/** What a stretch with these facts may go on from, the least trusted first; `undefined` is the beginning of the log. */
+export function beginningsOf(remnants: Remnants, facts: Facts): (StoredSnapshot | undefined)[] {
+  const lone = remnants.whole.findLast((snapshot) => !isSpokenOf(remnants, snapshot));
+  const named = newestFor(facts, remnants.named);
+  return [...(lone === undefined ? [] : [lone]), undefined, ...(named === undefined ? [] : [named])];
+}
+
+/** What whoever recovers has to be told, if this snapshot is taken. */
+export function doubtsOf(remnants: Remnants, taken: StoredSnapshot | undefined): string[] {
+  const { clusters } = remnants.mentions;
+  const mixed = `the log has files of several clusters (${[...clusters].join(", ")}): take away those that are not this node's`;
+  const snapshots = remnants.whole.flatMap((snapshot) => {
+    const { number, at } = snapshot.note;
+    const name = snapshotName(number);
+    if (snapshot === taken)
+      return [`no record that can be read names ${name}: if it was copied here from elsewhere, take it away`];
+    if (!isSpokenOf(remnants, snapshot)) return [];
+    return [
+      `not taken: ${name}, which is whole and of ${at.vid}.${at.seqno}, but not the file that the log names: if it is the log that ` +
+        "was copied here from elsewhere, take that away",
+    ];
+  });
+  return clusters.size > 1 ? [mixed, ...snapshots] : snapshots;
+}
+
+function isSpokenOf({ mentions }: Remnants, { note }: StoredSnapshot): boolean {
+  return mentions.snapshots.some((naming) => naming.note.number === note.number);
+}

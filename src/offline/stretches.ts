@@ -1,0 +1,163 @@
+/**
+ * A damaged log, read as stretches without damage: for a forced recovery. A log file keeps its entries for longer than the log
+ * needs them, so that what stands behind damage may still go on from the snapshot, and what stands before it from the beginning.
+ * @module
+ */
+import type { Entry } from "../protocol/entry.ts";
+import { assert } from "../protocol/errors.ts";
+import { ORIGIN, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
+import type { DiskReader, Got } from "../storage/disk.ts";
+import { LogShape } from "../storage/log-shape.ts";
+import { type Inventory, segmentName } from "../storage/names.ts";
+import type { Checkpoint, Facts, LogRecord } from "../storage/records.ts";
+import { Remembered } from "../storage/remembered.ts";
+import { readSegmentHead } from "../storage/segment.ts";
+import { errorOf, inTurn, type Step } from "../storage/steps.ts";
+import { areStrangers } from "./mentions.ts";
+import { type Piece, survey } from "./survey.ts";
+
+/** Where a stretch begins: behind damage it is not known what its entries follow. */
+interface Beginning {
+  readonly facts: Facts | undefined;
+  readonly start: Viewstamp | undefined;
+  /** The log before `start`, whose entries are not here. */
+  readonly shape?: LogShape;
+}
+
+export class Stretch {
+  /** Of the whole log up to here; what damage hides may have been newer. */
+  #known: Remembered;
+  #entries: Entry[] = [];
+  /** The place after which the entries begin, if that is known. */
+  #start: Viewstamp | undefined;
+  #shape: LogShape | undefined;
+
+  constructor({ facts, start, shape }: Beginning) {
+    this.#known = knowing(facts);
+    this.#start = start;
+    this.#shape = shape;
+  }
+
+  get facts(): Facts {
+    return this.#known.facts;
+  }
+
+  /** The last place, if it is known. */
+  get end(): Viewstamp | undefined {
+    return this.#entries.at(-1) ?? this.#start;
+  }
+
+  /** The head of a segment says all that was known when it began, also what damage hides. */
+  learn(facts: Facts): void {
+    this.#known = knowing(facts);
+  }
+
+  /** All after this place; `undefined` if it is not known what the entries here follow. */
+  after(at: Viewstamp): readonly Entry[] | undefined {
+    const isNext = this.#mayFollow(at) && this.#entries[0]?.seqno === at.seqno + 1;
+    if (isNext || (this.#start !== undefined && sameViewstamp(at, this.#start))) return this.#entries;
+    return this.#has(at) ? this.#entries.filter(({ seqno }) => seqno > at.seqno) : undefined;
+  }
+
+  /** @throws {ViewstampError} `Internal` if the record contradicts those before it */
+  apply(record: LogRecord): void {
+    if (record.kind === "append") for (const entry of record.entries) this.#append(entry);
+    else if (record.kind === "truncate") this.#truncate(record.seqno);
+    else if (record.kind === "base") this.#rebase(record.at);
+    else this.#known.apply(record);
+  }
+
+  #append(entry: Entry): void {
+    const last = this.#entries.at(-1) ?? this.#start;
+    assert(last === undefined || entry.seqno === last.seqno + 1, `entry ${entry.seqno} follows another`);
+    if (last === undefined && entry.seqno === 1) this.#start = ORIGIN;
+    this.#entries.push(entry);
+  }
+
+  #truncate(seqno: number): void {
+    const before = this.#start?.seqno ?? (this.#entries[0]?.seqno ?? 0) - 1;
+    if (seqno >= before) this.#entries.length = Math.min(this.#entries.length, seqno - before);
+    else this.#begin(undefined);
+  }
+
+  /** A log that has this place goes on as it is; else all of it counts for nothing. */
+  #rebase(at: Viewstamp): void {
+    const isNew = this.#start === undefined && this.#entries.length === 0;
+    const isBefore = this.#shape?.contains(at) === true || this.#mayFollow(at);
+    if (isNew || isBefore || this.#has(at) || (this.#start !== undefined && sameViewstamp(at, this.#start))) return;
+    this.#begin(at);
+  }
+
+  /** Whether the place may be one that damage hides, before the entries here. */
+  #mayFollow({ vid, seqno }: Viewstamp): boolean {
+    const [first] = this.#entries;
+    return this.#start === undefined && first !== undefined && seqno < first.seqno && vid <= first.vid;
+  }
+
+  #begin(start: Viewstamp | undefined): void {
+    this.#entries = [];
+    this.#start = start;
+    this.#shape = undefined;
+  }
+
+  #has({ vid, seqno }: Viewstamp): boolean {
+    const [first] = this.#entries;
+    return first !== undefined && this.#entries[seqno - first.seqno]?.vid === vid;
+  }
+}
+
+function knowing(facts: Facts | undefined): Remembered {
+  return new Remembered(facts && { previousBytes: 0, facts, base: ORIGIN, runs: [], number: undefined });
+}
+
+/** Those of all segments, in order: what stands before a missing one may be all that there is. An error is the disk's. */
+export function readStretches(
+  disk: DiskReader,
+  { strays, segments, bytesOf }: Inventory,
+  done: Got<readonly Stretch[]>,
+): void {
+  const stretches: Stretch[] = [];
+  let isWhole = false;
+  const begin = (beginning: Beginning): void => {
+    stretches.push(new Stretch(beginning));
+    isWhole = true;
+  };
+  const isForeign = ({ identity }: Facts): boolean =>
+    areStrangers(identity?.clusterId, stretches.at(-1)?.facts.identity?.clusterId);
+  const goesOn = ({ facts, previousBytes }: Checkpoint): boolean =>
+    previousBytes > 0 &&
+    !isForeign(facts) &&
+    !areStrangers(facts.identity?.incarnation, stretches.at(-1)?.facts.identity?.incarnation);
+  const take = (records: readonly LogRecord[]): void => {
+    if (!isWhole) begin({ facts: stretches.at(-1)?.facts, start: undefined });
+    for (const record of records) stretches.at(-1)!.apply(record);
+  };
+  const visit = ({ content }: Piece): void => {
+    if (content.type === "checkpoint") {
+      const { facts, base, runs } = content.checkpoint;
+      const shape = new LogShape(base, runs);
+      const end = isWhole && !isForeign(facts) ? stretches.at(-1)!.end : undefined;
+      // A file that has lost its end without a trace is found out by what the next one goes on from.
+      if (end !== undefined && sameViewstamp(end, shape.end)) stretches.at(-1)!.learn(facts);
+      else begin({ facts, start: shape.end, shape });
+    } else if (content.type !== "block" || errorOf(() => take(content.records)) !== undefined) isWhole = false;
+  };
+  const steps = [...strays, ...segments].map(
+    (number, index, all): Step =>
+      (next) => {
+        if (all[index - 1] !== number - 1) isWhole = false;
+        const bytesIn = (one: number): number => bytesOf.get(segmentName(one)) ?? 0;
+        readSegmentHead(disk, number + 1, bytesIn(number + 1), (_, follower) => {
+          const visitBefore = (piece: Piece): void => {
+            // What stands behind the place where the next one goes on counts for nothing.
+            const isFollowed = follower !== undefined && goesOn(follower.checkpoint);
+            const limit = isFollowed ? follower.checkpoint.previousBytes : Number.POSITIVE_INFINITY;
+            if (piece.offset + piece.bytes <= limit) visit(piece);
+            else if (piece.offset < limit) isWhole = false;
+          };
+          survey(disk, { name: segmentName(number), kind: "log", bytes: bytesIn(number) }, visitBefore, next);
+        });
+      },
+  );
+  inTurn(steps, (error) => done(error, error === undefined ? stretches : undefined));
+}

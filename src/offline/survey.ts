@@ -1,0 +1,121 @@
+/**
+ * Walks one file of a data directory, block by block, and goes on behind what is no block: for people who want to know
+ * where the damage is. Whether the data as a whole counts, `examination.ts` decides.
+ * @module
+ */
+import type { Done } from "../protocol/storage.ts";
+import { type FileId, type FileKind, HEAD_BYTES, ID_BYTES, ID_OFFSET } from "../storage/blocks.ts";
+import type { DiskReader, Got } from "../storage/disk.ts";
+import { Damage, OtherKind, Unreadable } from "../storage/faults.ts";
+import { type Checkpoint, type LogRecord, readRecords } from "../storage/records.ts";
+import { type Block, findBlock, type Range, readBlock, readFileId, scanBlocks } from "../storage/scan.ts";
+import { decodeCheckpoint } from "../storage/segment.ts";
+import { errorOf, then } from "../storage/steps.ts";
+
+/** A stretch of a file. */
+export interface Piece {
+  readonly offset: number;
+  readonly bytes: number;
+  readonly content: /** A whole block; its checksum, place and file are right. */
+    | { readonly type: "block"; readonly mark: number; readonly records: readonly LogRecord[] }
+    /** The first block of a segment. */
+    | { readonly type: "checkpoint"; readonly checkpoint: Checkpoint }
+    /** Bytes that are not what was written here, or were never written whole. */
+    | { readonly type: "bad"; readonly why: string }
+    /** The disk cannot give these bytes back, and what stands behind them is not looked at. */
+    | { readonly type: "unreadable"; readonly why: string };
+}
+
+export interface Surveyed {
+  readonly name: string;
+  readonly kind: FileKind;
+  readonly bytes: number;
+}
+
+/** Shows every piece in order. The error is the disk's; damage is a piece. */
+export function survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) => void, done: Done): void {
+  readFileId(disk, file.name, file.kind, (error, id) => {
+    if (id !== undefined) return walk(disk, file, id, visit, done);
+    if (!(error instanceof Damage)) return done(error);
+    if (error instanceof Unreadable) {
+      visit({ offset: 0, bytes: file.bytes, content: { type: "unreadable", why: error.message } });
+      return done(undefined);
+    }
+    const bad = (bytes: number): void =>
+      visit({ offset: 0, bytes, content: { type: "bad", why: "the head of the file is damaged" } });
+    idOfFirstBlock(disk, file, (failure, known) => {
+      if (known !== undefined && !(error instanceof OtherKind)) {
+        bad(HEAD_BYTES);
+        return walk(disk, file, known, visit, done);
+      }
+      // Without the id no block can be told from bytes that look like one.
+      const isDamage = failure === undefined || failure instanceof Damage;
+      if (isDamage) bad(file.bytes);
+      done(isDamage ? undefined : failure);
+    });
+  });
+}
+
+/** Every block names its file: the first one does where the head does not, if it is whole. */
+function idOfFirstBlock(disk: DiskReader, { name, bytes: limit }: Surveyed, done: Got<FileId | undefined>): void {
+  disk.read(name, HEAD_BYTES + ID_OFFSET, ID_BYTES, (error, id) => {
+    if (error !== undefined || id!.length < ID_BYTES) return done(error, undefined);
+    readBlock(disk, { name, id: id!, from: HEAD_BYTES, limit }, (failure, block) =>
+      done(failure, block === undefined ? undefined : id),
+    );
+  });
+}
+
+function walk(
+  disk: DiskReader,
+  { name, kind, bytes: limit }: Surveyed,
+  id: FileId,
+  visit: (piece: Piece) => void,
+  done: Done,
+): void {
+  const rangeFrom = (from: number): Range => ({ name, id, from, limit });
+  let reached = HEAD_BYTES;
+  const take = (block: Block): void => {
+    reached = block.offset + block.bytes;
+    visit(pieceOf(kind, block));
+  };
+  const failed: Done = (error) => {
+    if (!(error instanceof Unreadable)) return done(error);
+    visit({ offset: reached, bytes: limit - reached, content: { type: "unreadable", why: error.message } });
+    done(undefined);
+  };
+
+  const goOn = (from: number): void => {
+    scanBlocks(
+      disk,
+      rangeFrom(from),
+      take,
+      then(failed, (end) => {
+        if (end < limit) skip(end);
+        else done(undefined);
+      }),
+    );
+  };
+
+  const skip = (from: number): void => {
+    findBlock(disk, rangeFrom(from), (error, block) => {
+      if (error !== undefined) return failed(error);
+      const end = block?.offset ?? limit;
+      visit({ offset: from, bytes: end - from, content: { type: "bad", why: "no whole block" } });
+      if (block === undefined) done(undefined);
+      else goOn(end);
+    });
+  };
+
+  goOn(HEAD_BYTES);
+}
+
+function pieceOf(kind: FileKind, { offset, bytes, mark, content }: Block): Piece {
+  let read: Piece["content"] = { type: "block", mark, records: [] };
+  const fault = errorOf(() => {
+    if (kind !== "log") return;
+    if (offset === HEAD_BYTES) read = { type: "checkpoint", checkpoint: decodeCheckpoint(content) };
+    else read = { type: "block", mark, records: [...readRecords(content)] };
+  });
+  return { offset, bytes, content: fault === undefined ? read : { type: "bad", why: fault.message } };
+}

@@ -1,0 +1,66 @@
+/**
+ * Snapshots found without the log: the record that names one may be damaged, or the whole log gone.
+ * @module
+ */
+import type { Done } from "../protocol/storage.ts";
+import type { Viewstamp } from "../protocol/view.ts";
+import { HEAD_BYTES, hexOfId } from "../storage/blocks.ts";
+import type { DiskReader, Got } from "../storage/disk.ts";
+import { Damage } from "../storage/faults.ts";
+import { type Inventory, snapshotName } from "../storage/names.ts";
+import { readFileId, scanWhole } from "../storage/scan.ts";
+import type { StoredSnapshot } from "../storage/snapshot-reader.ts";
+import { inTurn, type Step, then } from "../storage/steps.ts";
+
+/** Of which place a state is, by its first and its last chunk; `undefined` if these are not the ends of one. */
+export type PlaceOfState = (first: Uint8Array, last: Uint8Array) => Viewstamp | undefined;
+
+/** Those that are whole by themselves, oldest first. */
+export function findWholeSnapshots(
+  disk: DiskReader,
+  { snapshots, bytesOf }: Inventory,
+  placeOf: PlaceOfState,
+  done: Got<readonly StoredSnapshot[]>,
+): void {
+  const found: StoredSnapshot[] = [];
+  const steps = snapshots.map((number): Step => {
+    return (next) => {
+      readWhole(disk, number, bytesOf.get(snapshotName(number)) ?? 0, placeOf, (error, snapshot) => {
+        if (snapshot !== undefined) found.push(snapshot);
+        next(error instanceof Damage ? undefined : error);
+      });
+    };
+  });
+  inTurn(steps, (error) => done(error, error === undefined ? found : undefined));
+}
+
+function readWhole(
+  disk: DiskReader,
+  number: number,
+  bytes: number,
+  placeOf: PlaceOfState,
+  done: Got<StoredSnapshot | undefined>,
+): void {
+  const name = snapshotName(number);
+  const failed: Done = (error) => done(error, undefined);
+  readFileId(
+    disk,
+    name,
+    "snapshot",
+    then(failed, (id) => {
+      const offsets: number[] = [];
+      let first: Uint8Array | undefined;
+      let last: Uint8Array | undefined;
+      const take = ({ offset, content }: { readonly offset: number; readonly content: Uint8Array }): void => {
+        offsets.push(offset);
+        first ??= content;
+        last = content;
+      };
+      scanWhole(disk, { name, id, from: HEAD_BYTES, limit: bytes }, take, (error) => {
+        const at = first === undefined || last === undefined ? undefined : placeOf(first, last);
+        if (error !== undefined || at === undefined) return done(error, undefined);
+        done(undefined, { note: { number, id: hexOfId(id), at, chunks: offsets.length, bytes }, offsets });
+      });
+    }),
+  );
+}

@@ -1,0 +1,435 @@
+/**
+ * Binary reading and writing, shared by values, entries, wire and disk. Numbers are big-endian; a varuint has seven bits
+ * per byte, the lowest first, up to 2^53 - 1.
+ * @module
+ */
+import { BytePool } from "../../util/byte-pool.ts";
+import { assert, ViewstampError } from "../errors.ts";
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** Below this the engines' text coders cost more than a loop. */
+const SHORT_TEXT = 24;
+
+/**
+ * From this length on V8 does not copy what is joined: a text made unit by unit would be a chain of one object for each, kept as
+ * long as the text.
+ */
+const CHAINED_TEXT = 13;
+
+/** A loop copies so many sooner than a view is made. */
+const FEW_BYTES = 64;
+
+/** Small buffers: of many replies one may be kept for as long as its session lives. */
+const copies = new BytePool(512);
+
+/** Code units made into a text at once: they are arguments, of which an engine takes so many. */
+const UNITS_AT_ONCE = 4096;
+
+/** A DataView for every frame would cost more than the bytes are worth: eight of them take all. */
+const eight = new DataView(new ArrayBuffer(8));
+
+const NOTHING = new Uint8Array(0);
+
+/** Names that were read before, each where its bytes lead: making a string and its hash anew costs more than a look. */
+const KNOWN_NAMES = 4096;
+const knownNames: string[] = new Array(KNOWN_NAMES).fill("");
+
+export function badMessage(text: string): ViewstampError {
+  return new ViewstampError("BadMessage", `bad bytes: ${text}`);
+}
+
+/** The UTF-8 length of a string, or -1 if it holds a lone surrogate and so has none. */
+export function utf8Length(text: string): number {
+  let bytes = text.length;
+  for (let index = 0; index < text.length; index++) {
+    const unit = text.charCodeAt(index);
+    if (unit < 0x80) continue;
+    if (unit < 0x800) bytes += 1;
+    else if (unit < 0xd800 || unit > 0xdfff) bytes += 2;
+    else {
+      const low = unit < 0xdc00 ? text.charCodeAt(index + 1) : 0;
+      if (!(low >= 0xdc00 && low <= 0xdfff)) return -1;
+      bytes += 2;
+      index++;
+    }
+  }
+  return bytes;
+}
+
+/** Writes a big-endian number of four bytes; there must be room. */
+export function putU32(target: Uint8Array, at: number, value: number): void {
+  target[at] = value >>> 24;
+  target[at + 1] = value >>> 16;
+  target[at + 2] = value >>> 8;
+  target[at + 3] = value;
+}
+
+export function u32At(source: Uint8Array, at: number): number {
+  return ((source[at]! << 24) | (source[at + 1]! << 16) | (source[at + 2]! << 8) | source[at + 3]!) >>> 0;
+}
+
+/** Writes a number of eight bytes; there must be room. */
+export function putF64(target: Uint8Array, at: number, value: number): void {
+  if (Number.isNaN(value)) {
+    // Engines differ in the bits of NaN.
+    eight.setUint32(0, 0x7ff80000);
+    eight.setUint32(4, 0);
+  } else {
+    eight.setFloat64(0, value);
+  }
+  for (let index = 0; index < 8; index++) target[at + index] = eight.getUint8(index);
+}
+
+export function f64At(source: Uint8Array, at: number): number {
+  for (let index = 0; index < 8; index++) eight.setUint8(index, source[at + index]!);
+  return eight.getFloat64(0);
+}
+
+/** A growing buffer. `finish` gives a copy of exactly what was written. */
+export class Writer {
+  length = 0;
+  #buffer: Uint8Array<ArrayBuffer>;
+
+  constructor(capacity = 1024) {
+    this.#buffer = new Uint8Array(capacity);
+  }
+
+  reset(): void {
+    this.length = 0;
+  }
+
+  get capacity(): number {
+    return this.#buffer.length;
+  }
+
+  /** A copy of what was written from `start` to `end`; a short one shares its buffer with others. */
+  copy(start = 0, end: number = this.length): Uint8Array<ArrayBuffer> {
+    const copy = copies.take(end - start);
+    this.copyTo(copy, start, end);
+    return copy;
+  }
+
+  /** Puts what was written from `start` to `end` at the beginning of `target`. */
+  copyTo(target: Uint8Array, start = 0, end: number = this.length): void {
+    const buffer = this.#buffer;
+    if (end - start > FEW_BYTES) target.set(buffer.subarray(start, end));
+    else for (let index = start; index < end; index++) target[index - start] = buffer[index]!;
+  }
+
+  /** What was written, not copied: valid until the next call of any method. */
+  peek(start = 0, end: number = this.length): Uint8Array<ArrayBuffer> {
+    return this.#buffer.subarray(start, end);
+  }
+
+  finish(): Uint8Array<ArrayBuffer> {
+    return this.copy();
+  }
+
+  u8(value: number): void {
+    this.#reserve(1);
+    this.#buffer[this.length++] = value;
+  }
+
+  u32(value: number): void {
+    this.#reserve(4);
+    this.patchU32(this.length, value);
+    this.length += 4;
+  }
+
+  /** Fills in a `u32` that was written before its value was known. */
+  patchU32(at: number, value: number): void {
+    putU32(this.#buffer, at, value);
+  }
+
+  f64(value: number): void {
+    this.#reserve(8);
+    putF64(this.#buffer, this.length, value);
+    this.length += 8;
+  }
+
+  varuint(value: number): void {
+    if (!(Number.isSafeInteger(value) && value >= 0)) assert(false, `${value} is written as a count or a place`);
+    this.#reserve(8);
+    let rest = value;
+    while (rest > 0x7fffffff) {
+      this.#buffer[this.length++] = (rest % 128) | 0x80;
+      rest = Math.floor(rest / 128);
+    }
+    while (rest > 0x7f) {
+      this.#buffer[this.length++] = (rest & 0x7f) | 0x80;
+      rest >>>= 7;
+    }
+    this.#buffer[this.length++] = rest;
+  }
+
+  bytes(bytes: Uint8Array): void {
+    this.#reserve(bytes.length);
+    this.#buffer.set(bytes, this.length);
+    this.length += bytes.length;
+  }
+
+  /** Bytes with their length before them. */
+  block(bytes: Uint8Array): void {
+    this.varuint(bytes.length);
+    this.bytes(bytes);
+  }
+
+  /** Well-formed text as UTF-8; `byteLength` is its `utf8Length`. */
+  utf8(text: string, byteLength: number): void {
+    this.#reserve(byteLength);
+    if (byteLength !== text.length || byteLength > SHORT_TEXT) {
+      encoder.encodeInto(text, this.#buffer.subarray(this.length));
+      this.length += byteLength;
+      return;
+    }
+    this.#units(text);
+  }
+
+  /** A short text as one byte, `tag` plus its length, and its units; false, and nothing is written, if it is not ASCII. */
+  taggedAscii(tag: number, text: string): boolean {
+    const before = this.length;
+    this.#reserve(1 + text.length);
+    this.#buffer[this.length++] = tag + text.length;
+    if (this.#units(text)) return true;
+    this.length = before;
+    return false;
+  }
+
+  utf16(text: string): void {
+    this.#reserve(text.length * 2);
+    for (let index = 0; index < text.length; index++) {
+      const unit = text.charCodeAt(index);
+      this.#buffer[this.length++] = unit >>> 8;
+      this.#buffer[this.length++] = unit;
+    }
+  }
+
+  /** Any JavaScript string, with its length: UTF-8 where that can carry it, else its UTF-16 code units. */
+  text(text: string): void {
+    if (text.length > SHORT_TEXT && this.#ascii(text)) return;
+    const byteLength = utf8Length(text);
+    if (byteLength >= 0) {
+      this.varuint(byteLength * 2);
+      this.utf8(text, byteLength);
+    } else {
+      this.varuint(text.length * 4 + 1);
+      this.utf16(text);
+    }
+  }
+
+  /** A long text is most often ASCII, which an engine tells much sooner than a loop: it alone has as many bytes as units. */
+  #ascii(text: string): boolean {
+    const before = this.length;
+    this.varuint(text.length * 2);
+    this.#reserve(text.length);
+    const room = this.#buffer.subarray(this.length, this.length + text.length);
+    const isWhole = encoder.encodeInto(text, room).read === text.length;
+    this.length = isWhole ? this.length + text.length : before;
+    return isWhole;
+  }
+
+  /** One byte for each unit, for which there must be room; whether all were ASCII. */
+  #units(text: string): boolean {
+    const buffer = this.#buffer;
+    const at = this.length;
+    let bits = 0;
+    for (let index = 0; index < text.length; index++) {
+      const unit = text.charCodeAt(index);
+      bits |= unit;
+      buffer[at + index] = unit;
+    }
+    this.length = at + text.length;
+    return bits < 0x80;
+  }
+
+  #reserve(count: number): void {
+    if (this.length + count > this.#buffer.length) this.#grow(this.length + count);
+  }
+
+  #grow(needed: number): void {
+    const grown = new Uint8Array(Math.max(needed, this.#buffer.length * 2));
+    this.copyTo(grown);
+    this.#buffer = grown;
+  }
+}
+
+/** Reads from `start` up to `end`; every method throws `BadMessage` instead of reading beyond it. */
+export class Reader {
+  offset: number;
+  readonly end: number;
+  readonly #source: Uint8Array;
+
+  constructor(source: Uint8Array, start = 0, end: number = source.length) {
+    this.#source = source;
+    this.offset = start;
+    this.end = end;
+  }
+
+  get left(): number {
+    return this.end - this.offset;
+  }
+
+  u8(): number {
+    return this.#source[this.#take(1)]!;
+  }
+
+  u32(): number {
+    return u32At(this.#source, this.#take(4));
+  }
+
+  f64(): number {
+    return f64At(this.#source, this.#take(8));
+  }
+
+  varuint(): number {
+    const first = this.u8();
+    return first < 0x80 ? first : this.#longVaruint(first);
+  }
+
+  #longVaruint(first: number): number {
+    let value = first & 0x7f;
+    let factor = 128;
+    for (let count = 1; count < 8; count++) {
+      const byte = this.u8();
+      value += (byte & 0x7f) * factor;
+      if (byte < 0x80) {
+        if (value > Number.MAX_SAFE_INTEGER) throw badMessage("a number beyond 2^53 - 1");
+        if (byte === 0) throw badMessage("a number in more bytes than it needs");
+        return value;
+      }
+      factor *= 128;
+    }
+    throw badMessage("a number beyond 2^53 - 1");
+  }
+
+  /** A count of things that take at least `least` bytes each, checked against what is left. */
+  count(least = 1): number {
+    const count = this.varuint();
+    if (count * least > this.left) throw badMessage(`${count} items announced, ${this.left} bytes left`);
+    return count;
+  }
+
+  flag(): boolean {
+    const byte = this.u8();
+    if (byte > 1) throw badMessage(`${byte} is no flag`);
+    return byte === 1;
+  }
+
+  /** Not copied: a view of the source. */
+  bytes(length: number): Uint8Array {
+    const at = this.#take(length);
+    return length === 0 ? NOTHING : this.#source.subarray(at, at + length);
+  }
+
+  block(): Uint8Array {
+    return this.bytes(this.varuint());
+  }
+
+  /** A reader of just the next `length` bytes. */
+  part(length: number): Reader {
+    const at = this.#take(length);
+    return new Reader(this.#source, at, at + length);
+  }
+
+  /** What was read from `start` up to here, not copied. */
+  since(start: number): Uint8Array {
+    return this.#source.subarray(start, this.offset);
+  }
+
+  utf8(byteLength: number): string {
+    const at = this.#take(byteLength);
+    if (byteLength <= SHORT_TEXT) {
+      const ascii = this.#ascii(at, byteLength);
+      if (ascii !== undefined) return ascii;
+    }
+    try {
+      return decoder.decode(this.#source.subarray(at, at + byteLength));
+    } catch {
+      throw badMessage("text that is not UTF-8");
+    }
+  }
+
+  /** Like `utf8`, for texts of which few are read again and again. */
+  name(byteLength: number): string {
+    if (byteLength > SHORT_TEXT || byteLength > this.left) return this.utf8(byteLength);
+    const source = this.#source;
+    const start = this.offset;
+    let place = byteLength;
+    for (let index = start; index < start + byteLength; index++) place = (Math.imul(place, 31) + source[index]!) | 0;
+    place &= KNOWN_NAMES - 1;
+    const known = knownNames[place]!;
+    if (known.length === byteLength && this.#shows(known)) {
+      this.offset = start + byteLength;
+      return known;
+    }
+    const text = this.utf8(byteLength);
+    if (text.length === byteLength) knownNames[place] = text;
+    return text;
+  }
+
+  utf16(units: number): string {
+    const at = this.#take(units * 2);
+    let text = "";
+    for (let start = at; start < this.offset; start += 2 * UNITS_AT_ONCE) {
+      const some: number[] = [];
+      const end = Math.min(start + 2 * UNITS_AT_ONCE, this.offset);
+      for (let index = start; index < end; index += 2)
+        some.push((this.#source[index]! << 8) | this.#source[index + 1]!);
+      text += String.fromCharCode(...some);
+    }
+    return text;
+  }
+
+  text(): string {
+    const header = this.varuint();
+    if (header % 2 === 0) return this.utf8(header / 2);
+    if (header % 4 !== 1) throw badMessage("half a UTF-16 code unit");
+    return this.utf16((header - 1) / 4);
+  }
+
+  /** Throws unless everything has been read. */
+  finish(): void {
+    if (this.left !== 0) throw badMessage(`${this.left} bytes too many`);
+  }
+
+  #take(count: number): number {
+    if (count > this.end - this.offset) throw this.#cutShort(count);
+    const at = this.offset;
+    this.offset = at + count;
+    return at;
+  }
+
+  #cutShort(count: number): ViewstampError {
+    return badMessage(`cut short: ${count} bytes wanted, ${this.left} left`);
+  }
+
+  /** Whether the next bytes are this text, of one byte each. */
+  #shows(text: string): boolean {
+    for (let index = 0; index < text.length; index++)
+      if (this.#source[this.offset + index] !== text.charCodeAt(index)) return false;
+    return true;
+  }
+
+  #ascii(at: number, length: number): string | undefined {
+    if (length >= CHAINED_TEXT) return this.#longerAscii(at, length);
+    let text = "";
+    for (let index = at; index < at + length; index++) {
+      const byte = this.#source[index]!;
+      if (byte >= 0x80) return undefined;
+      text += String.fromCharCode(byte);
+    }
+    return text;
+  }
+
+  #longerAscii(at: number, length: number): string | undefined {
+    const units = new Array<number>(length);
+    for (let index = 0; index < length; index++) {
+      const byte = this.#source[at + index]!;
+      if (byte >= 0x80) return undefined;
+      units[index] = byte;
+    }
+    return String.fromCharCode(...units);
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * How the primary makes a member of a learner (design.md 4.2, admit). The order keeps the in-sync invariant: it stops
+ * stamping, then the learner promises to hold the log through the last viewstamp, then the view is proposed.
+ * @module
+ */
+import type { Leveled } from "../../protocol/messages.ts";
+import { type Identity, sameIdentity, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
+import type { ReplicatedLog } from "../replicated-log.ts";
+import type { Progress } from "./progress.ts";
+
+/**
+ * While a learner is admitted every request waits for what is still on its way to it, the more so if its process has only begun.
+ * A better moment may come: it is waited for so many times as long as that is late, but no longer than `suspectMs`.
+ */
+const WORTH_WAITING = 10;
+
+interface Attempt {
+  readonly learner: Progress;
+  readonly through: Viewstamp;
+  readonly startedAt: number;
+  askedAt: number;
+}
+
+export class Admission {
+  readonly #replica: ReplicatedLog;
+  readonly #vid: number;
+  #attempt: Attempt | undefined;
+
+  constructor(replica: ReplicatedLog, vid: number) {
+    this.#replica = replica;
+    this.#vid = vid;
+  }
+
+  /** While a learner is being admitted nothing is stamped; once the accept has left, not before the next view. */
+  get stopsStamping(): boolean {
+    return this.#attempt !== undefined || this.#replica.config.admitLeft;
+  }
+
+  /** Whether this learner may be tried now: nearly level, at a good moment, and not just tried; `isNeeded` as in `AdmissionPace`. */
+  isReady(learner: Progress, now: number, isNeeded: boolean): boolean {
+    const { log, config, options, admissionPace } = this.#replica;
+    return (
+      this.#attempt === undefined &&
+      learner.located &&
+      learner.next > log.end &&
+      (learner.inFlightBytes <= options.maxInvokeBytes || learner.drainMs <= options.suspectMs / 2) &&
+      learner.isMoving(now, options.heartbeatMs) &&
+      (isNeeded || this.#isGoodMoment(learner, now)) &&
+      admissionPace.mayBegin(learner.who, now, isNeeded) &&
+      config.addresses.mayJoin(learner.who.id) === "yes" &&
+      config.liveness.isLinked(learner.who.id)
+    );
+  }
+
+  #isGoodMoment(learner: Progress, now: number): boolean {
+    const waitMs = Math.min(WORTH_WAITING * learner.lagMs(now), this.#replica.options.suspectMs);
+    return now - (learner.followsSince ?? now) >= waitMs;
+  }
+
+  start(learner: Progress, now: number): void {
+    const attempt = { learner, through: this.#replica.log.last, startedAt: now, askedAt: now };
+    this.#attempt = attempt;
+    this.#replica.admissionPace.begun(learner.who, now);
+    this.#ask(attempt);
+  }
+
+  onLeveled(from: Identity, message: Leveled, now: number): void {
+    const attempt = this.#attempt;
+    if (attempt === undefined || !sameIdentity(from, attempt.learner.who)) return;
+    if (message.vid !== this.#vid || !sameViewstamp(message.through, attempt.through)) return;
+    this.#replica.config.admit({ ...attempt.learner.who, url: attempt.learner.url }, now);
+  }
+
+  tick(now: number): void {
+    const attempt = this.#attempt;
+    if (attempt === undefined) return;
+    const { who } = attempt.learner;
+    const { admissionPace, config, options } = this.#replica;
+    if (now - attempt.startedAt > admissionPace.patienceMs(who) && config.cancelAdmit(now)) {
+      admissionPace.givenUp(who, now);
+      this.#attempt = undefined;
+      this.#replica.output.path("admitGivenUp");
+    } else if (now - attempt.askedAt >= options.heartbeatMs) {
+      attempt.askedAt = now;
+      this.#ask(attempt);
+    }
+  }
+
+  #ask({ learner, through }: Attempt): void {
+    const { output, config } = this.#replica;
+    output.send(learner.who.id, { type: "level", vid: this.#vid, through }, config.viewWrite);
+  }
+}

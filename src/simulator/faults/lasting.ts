@@ -1,0 +1,69 @@
+/**
+ * Faults that last while all else is well: a majority must go on without the victim.
+ * @module
+ */
+
+import type { SimNode } from "../world/node.ts";
+import type { Stage } from "./fault.ts";
+
+/** Strikes; what it gives makes it good again. */
+type LastingFault = (victim: SimNode, stage: Stage) => () => void;
+
+function cutting(pairsOf: (victim: SimNode, other: SimNode) => readonly (readonly [SimNode, SimNode])[]): LastingFault {
+  return (victim, { nodes, network }) => {
+    const pairs = nodes.filter((other) => other !== victim).flatMap((other) => pairsOf(victim, other));
+    for (const [from, to] of pairs) network.cut(from.host, to.host);
+    return () => {
+      for (const [from, to] of pairs) network.heal(from.host, to.host);
+    };
+  };
+}
+
+export const LASTING_FAULTS: Readonly<Record<string, LastingFault>> = {
+  "stays down": (victim) => {
+    victim.keptUp = false;
+    victim.die("kill");
+    return () => {
+      victim.keptUp = true;
+      victim.start();
+    };
+  },
+  "stays paused": (victim) => {
+    victim.host.pause();
+    return () => victim.host.resume();
+  },
+  "stays without its disk": (victim) => {
+    victim.disk.hang();
+    return () => victim.disk.unhang();
+  },
+  "stays isolated": cutting((victim, other) => [
+    [victim, other],
+    [other, victim],
+  ]),
+  "stays deaf": cutting((victim, other) => [[other, victim]]),
+  "stays mute": cutting((victim, other) => [[victim, other]]),
+  /** Either can be reached by all others: which of the two is left out is theirs to find out. */
+  "stays cut off from one": (victim, stage) => {
+    const other = stage.nodes.find((node) => node !== victim) as SimNode;
+    return cutting((one, another) =>
+      another === other
+        ? [
+            [one, other],
+            [other, one],
+          ]
+        : [],
+    )(victim, stage);
+  },
+  /** It reaches the others and nobody reaches it, as behind a port that was closed: it hears those only whom it has dialed. */
+  "stays undialed": (victim, { nodes, network }) => {
+    const others = nodes.filter((other) => other !== victim).map(({ host }) => host);
+    for (const other of others) network.link(other, victim.host).refuses = true;
+    for (const connection of network.connections()) {
+      const [dialer, listener] = connection.hosts;
+      if (listener === victim.host && others.includes(dialer)) connection.reset();
+    }
+    return () => {
+      for (const other of others) network.link(other, victim.host).refuses = false;
+    };
+  },
+};

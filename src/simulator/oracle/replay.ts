@@ -1,0 +1,64 @@
+/**
+ * The ledger's own replica: it executes every entry once, when it is committed, and never stops, restarts or restores.
+ * @module
+ */
+import { decodeReply, encodeCall } from "../../protocol/calls.ts";
+import type { Entry } from "../../protocol/entry.ts";
+import type { MachineVersion, ReplicatedMachine } from "../../protocol/machine.ts";
+import { type AppliedEntry, ReplicatedState } from "../../rsm/state/state.ts";
+import type { StateEye } from "./observer.ts";
+
+export class Replay {
+  readonly #newMachine: () => ReplicatedMachine;
+  readonly #state: ReplicatedState;
+  /** By place; that of the empty state first. */
+  readonly #hashes: number[] = [];
+
+  constructor(newMachine: () => ReplicatedMachine, origin: readonly MachineVersion[] = []) {
+    this.#newMachine = newMachine;
+    this.#state = new ReplicatedState(newMachine());
+    if (origin.length > 0) this.#state.begin(origin);
+    this.#hashes.push(this.#state.hash);
+  }
+
+  get applied(): number {
+    return this.#state.applied.seqno;
+  }
+
+  apply(entry: Entry): AppliedEntry {
+    const result = this.#state.apply(entry);
+    this.#hashes.push(this.#state.hash);
+    return result;
+  }
+
+  /** The running hash at a place that it has executed. */
+  hashAt(seqno: number): number | undefined {
+    return this.#hashes[seqno];
+  }
+
+  get state(): StateEye {
+    return this.#state;
+  }
+
+  /** What a snapshot of the state now restores to. */
+  restored(): StateEye {
+    const state = new ReplicatedState(this.#newMachine());
+    const restoration = state.restore(this.#state.applied);
+    const chunks = this.#state.snapshot();
+    for (let next = chunks.next(); next.done !== true; next = chunks.next()) restoration.chunk(next.value);
+    restoration.finish();
+    return state;
+  }
+
+  /** @throws {Error} if the query gives no value */
+  ask(machine: string, query: string, input: unknown): unknown {
+    return askState(this.#state, machine, query, input);
+  }
+}
+
+/** @throws {Error} if the query gives no value */
+export function askState(state: StateEye, machine: string, query: string, input: unknown): unknown {
+  const reply = decodeReply(state.query(encodeCall(machine, query, input)));
+  if (reply.type !== "ok") throw new Error(`${machine}.${query} gives ${JSON.stringify(reply)}`);
+  return reply.value;
+}

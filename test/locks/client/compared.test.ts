@@ -1,0 +1,216 @@
+// Caching changes speed, nothing else: what is asked for in one turn comes to the same with the cache on and off.
+import * as fc from "fast-check";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import type { LockClientOptions } from "../../../src/locks/client/options.ts";
+import type { AcquiredLock, LockMode } from "../../../src/locks/client/types.ts";
+import { codeOf, inTime } from "../support.ts";
+import { World } from "../world.ts";
+
+interface Ask {
+  readonly client: number;
+  readonly names: readonly string[];
+  readonly mode: LockMode;
+  readonly how: "wait" | "ifAvailable" | "steal";
+  /** It has the lock until it is robbed or gives it back; if not, for no time at all. */
+  readonly lasts: boolean;
+  /**
+   * It waits no longer than for so many milliseconds. Before anybody can have answered it matters who is faster: those behind
+   * whoever gives up are not kept waiting for what he would have come to.
+   */
+  readonly patience: number | undefined;
+}
+
+/** Who has had a lock before, and may have it again now. */
+interface Past {
+  readonly client: number;
+  readonly name: string;
+  readonly mode: LockMode;
+  readonly now: LockMode | undefined;
+}
+
+interface Scene {
+  readonly pasts: readonly Past[];
+  readonly asks: readonly Ask[];
+}
+
+/** Nobody asks for anything but this one: it only has had locks. */
+const KEEPER = 2;
+const FEW_MS = 10;
+
+/**
+ * What each request comes to, and in which order each client is called back: across names as long as nobody has given
+ * anything back or up, for who is faster then is a matter of speed.
+ */
+async function play(cache: LockClientOptions["cache"], { pasts, asks }: Scene): Promise<object> {
+  const world = new World({ cache });
+  const clients = [world.client().locks, world.client().locks, world.client().locks];
+  for (const locks of clients)
+    await inTime(
+      world,
+      locks.request("another", () => {}),
+    );
+  const used: AcquiredLock[] = [];
+  for (const { client, name, mode, now } of pasts) {
+    await inTime(
+      world,
+      clients[client]!.request(name, { mode }, () => {}),
+    );
+    if (now !== undefined) used.push(await inTime(world, clients[client]!.acquire(name, { mode: now })));
+  }
+  const fates: string[][] = asks.map(() => []);
+  const orders: Record<string, number[]> = {};
+  const held: (() => void)[] = [];
+  const given = asks.map(() => new AbortController());
+  let isMoving = asks.some(({ lasts }) => !lasts);
+  for (const [index, { client, names, mode, how, lasts, patience }] of asks.entries()) {
+    const run = (lock: unknown): Promise<void> | undefined => {
+      fates[index]!.push(lock === null ? "not available" : "granted");
+      if (!isMoving) (orders[client] ??= []).push(index);
+      if (lock === null) return undefined;
+      for (const name of names) (orders[`${client} ${name}`] ??= []).push(index);
+      return lasts ? new Promise((resolve) => (held[index] = resolve)) : undefined;
+    };
+    const signal = patience !== undefined && how === "wait" && { signal: given[index]!.signal };
+    const options = { mode, ...(how !== "wait" && { [how]: true }), ...signal };
+    const locks = clients[client]!;
+    const done = names.length > 1 ? locks.requestAll(names, options, run) : locks.request(names[0]!, options, run);
+    done.then(
+      () => fates[index]!.push("done"),
+      (error: unknown) => fates[index]!.push(codeOf(error)),
+    );
+  }
+  for (let ms = 0; ms < FEW_MS; ms++) {
+    for (const [index, { patience }] of asks.entries()) {
+      if (ms !== patience) continue;
+      given[index]!.abort();
+      isMoving = true;
+    }
+    await world.clock.advance(1);
+  }
+  isMoving = true;
+  for (const lock of used) void lock.release();
+  await world.clock.advance(FEW_MS);
+  for (const _ of asks) {
+    const first = held.findIndex((one) => one !== undefined);
+    held[first]?.();
+    delete held[first];
+    await world.clock.advance(FEW_MS);
+  }
+  return { fates, orders };
+}
+
+async function compare(scene: Scene): Promise<void> {
+  assert.equal(await play({}, scene), await play(false, scene));
+}
+
+const names = ["a", "b"];
+const three = [...names, "c"];
+const mode = fc.constantFrom<LockMode>("exclusive", "shared");
+
+interface Drawn {
+  readonly asking: readonly number[];
+  readonly having: readonly number[];
+  readonly hows: readonly Ask["how"][];
+  readonly lasts: readonly boolean[];
+}
+
+function scenes({ asking, having, hows, lasts }: Drawn): fc.Arbitrary<Scene> {
+  const ask = fc
+    .record({
+      client: fc.constantFrom(...asking),
+      names: fc.constantFrom(["a"], ["a"], ["b"], ["b"], names, three, ["b", "a", "c"]),
+      mode,
+      how: fc.constantFrom(...hows),
+      lasts: fc.constantFrom(...lasts),
+      patience: fc.constantFrom(undefined, 1, 5),
+    })
+    // Locks are stolen one by one, and to have them alone.
+    .map((one): Ask => (one.how === "steal" ? { ...one, names: one.names.slice(0, 1), mode: "exclusive" } : one));
+  const past = fc.record({
+    client: fc.constantFrom(...having),
+    name: fc.constantFrom(...three),
+    mode,
+    now: fc.option(mode, { nil: undefined }),
+  });
+  return fc.record({
+    pasts: fc.uniqueArray(past, { selector: ({ name }) => name }),
+    asks: fc.array(ask, { minLength: 1, maxLength: 5 }),
+  });
+}
+
+const runs = Number(process.env["VIEWSTAMP_MODEL_RUNS"] ?? 150);
+const hows = ["wait", "ifAvailable", "steal"] as const;
+const drawn: Readonly<Record<string, Drawn>> = {
+  "one client that may have the locks itself": { asking: [0], having: [0, KEEPER], hows, lasts: [true] },
+  "two clients in the same moment": { asking: [0, 1], having: [KEEPER], hows, lasts: [true] },
+  "one client that uses them for no time": { asking: [0], having: [0], hows, lasts: [true, false] },
+  // Where a steal waits for an answer, a use that ends meanwhile is not robbed.
+  "the same without steals": { asking: [0], having: [0, KEEPER], hows: hows.slice(0, 2), lasts: [true, false] },
+};
+for (const [who, how] of Object.entries(drawn))
+  test(`a turn comes to the same with the cache on and off: ${who}`, () =>
+    fc.assert(fc.asyncProperty(scenes(how), compare), { numRuns: runs, includeErrorInReport: true }));
+
+const wait = { client: 0, names: ["a"], mode: "exclusive", how: "wait", lasts: true, patience: undefined } as const;
+const tryIt = { ...wait, how: "ifAvailable" } as const;
+const kept = (name: string): Past => ({ client: KEEPER, name, mode: "exclusive", now: undefined });
+
+test("a steal robs the group that its own client has asked for before, whoever keeps one of its locks unused", async () => {
+  for (const pasts of [[kept("a")], [kept("b")], [kept("a"), kept("b")]])
+    await compare({ pasts, asks: [{ ...wait, names }, { ...wait, how: "steal" }, wait] });
+});
+
+test("a steal leaves alone who waits for its own client's use, however short that is", () =>
+  compare({ pasts: [], asks: [{ ...wait, lasts: false }, wait, { ...wait, how: "steal" }] }));
+
+test("a steal robs also those who share the lock with its own client, whoever tried in between to have it alone", () =>
+  compare({
+    pasts: [],
+    asks: [
+      { ...wait, client: 1, mode: "shared" },
+      tryIt,
+      { ...wait, mode: "shared" },
+      { ...wait, client: 1, how: "steal" },
+    ],
+  }));
+
+test("a lock is available behind others that wait for an answer only, if it can be had beside them", async () => {
+  const shared = { ...wait, mode: "shared" } as const;
+  const pasts = [kept("a")];
+  await compare({ pasts, asks: [shared, { ...tryIt, mode: "shared" }] });
+  await compare({ pasts, asks: [{ ...tryIt, names, mode: "shared" }, tryIt, shared, { ...tryIt, mode: "shared" }] });
+  await compare({ pasts, asks: [tryIt, { ...tryIt, names }, { ...tryIt, names: ["b"] }] });
+});
+
+test("a group that does not wait has its kept locks, though a steal behind it has one of them given back", () =>
+  compare({
+    pasts: [kept("x"), ...names.map((name) => ({ ...kept(name), client: 0 }))],
+    asks: [
+      { ...wait, names: ["x"] },
+      { ...tryIt, names },
+      { ...wait, how: "steal" },
+    ],
+  }));
+
+test("whoever did not wait has not had a turn by that, whether or not somebody kept the lock unused", () =>
+  compare({
+    pasts: [kept("b")],
+    asks: [
+      { ...tryIt, client: 1, names: ["b"], mode: "shared" },
+      { ...wait, names: three, mode: "shared" },
+      { ...wait, client: 1, names: ["b"] },
+      { ...wait, names: ["b"], mode: "shared" },
+    ],
+  }));
+
+test("a lock is not available to the client that asks for it twice in one turn, however short its use is", () =>
+  compare({ pasts: [], asks: [{ ...tryIt, lasts: false }, tryIt] }));
+
+test("shared uses of a lock that was kept exclusively are in nobody's way who would share it", () =>
+  compare({
+    pasts: [{ client: 0, name: "a", mode: "exclusive", now: "shared" }],
+    asks: [{ ...tryIt, names, mode: "shared" }],
+  }));
+
+test.run();
