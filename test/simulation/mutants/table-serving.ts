@@ -1,6 +1,5 @@
 /**
- * Mutants of what clients are served: reads, sessions, replies, the replicated state and its snapshot (design.md 4.3, 4.6,
- * 4.7), and of the order in which the hands let things leave.
+ * Mutants of what clients are served: reads, sessions, replies, the replicated state and its snapshot (docs/internals/replication.md), and of the order in which the hands let things leave.
  * @module
  */
 import type { Mutant } from "./mutant.ts";
@@ -161,8 +160,8 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
       },
       {
         file: SERVING,
-        find: `import type { Session } from "./sessions.ts";`,
-        replace: `import { Session } from "./sessions.ts";`,
+        find: `import type { Session } from "../state/sessions.ts";`,
+        replace: `import { Session } from "../state/sessions.ts";`,
       },
       {
         file: SERVING,
