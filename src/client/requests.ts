@@ -1,5 +1,5 @@
 /**
- * The commands of one session: consecutive numbers, sent in their order, each until its reply has come (design.md 4.7).
+ * The commands of one session: consecutive numbers, sent in their order, each until its reply has come (docs/internals/replication.md).
  * @module
  */
 import type { Request } from "../protocol/client-messages.ts";

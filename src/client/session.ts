@@ -1,5 +1,5 @@
 /**
- * One session: opening it, keeping it alive, and how long to believe in it (design.md 4.7).
+ * One session: opening it, keeping it alive, and how long to believe in it (docs/internals/replication.md).
  * @module
  */
 import type { KeepAlive, Open } from "../protocol/client-messages.ts";

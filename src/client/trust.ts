@@ -1,6 +1,6 @@
 /**
  * How long a client may believe in what the cluster keeps for it for a time, its session above all: always less long than the
- * cluster keeps it (design.md 4.7).
+ * cluster keeps it (docs/internals/replication.md).
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

@@ -1,5 +1,5 @@
 /**
- * How the first view comes to be (design.md 4.5): fresh nodes tell the one with the smallest id; once all have, it
+ * How the first view comes to be (docs/internals/catch-up.md): fresh nodes tell the one with the smallest id; once all have, it
  * makes view 1 and the cluster id.
  * @module
  */

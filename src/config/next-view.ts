@@ -1,5 +1,5 @@
 /**
- * The value a proposer puts forward after phase 1: the only place where a view is made (design.md 4.2). A view changes
+ * The value a proposer puts forward after phase 1: the only place where a view is made (docs/internals/view-change.md). A view changes
  * in three ways: shrink, takeover, admit; each keeps the in-sync invariant.
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Who is suspected, why and since when (design.md 4.2, failure detection), and what that means for the next view.
+ * Who is suspected, why and since when (docs/internals/view-change.md, failure detection), and what that means for the next view.
  * @module
  */
 import type { CoreOptions } from "../protocol/options.ts";

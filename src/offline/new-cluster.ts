@@ -1,6 +1,6 @@
 /**
  * New clusters from old data: from a copy of a state, or from what one node has left. Such a cluster has an id of its own, a
- * first view above every old one, and goes on later: fencing tokens and session ids come from places (design.md 4.8).
+ * first view above every old one, and goes on later: fencing tokens and session ids come from places (docs/internals/lock-protocol.md).
  * @module
  */
 import { decodeCall } from "../protocol/calls.ts";

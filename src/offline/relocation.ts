@@ -1,6 +1,6 @@
 /**
  * Moves a state and the log after it to later places: a cluster made of old data must not use a place again that the
- * old one may have used, for fencing tokens and session ids come from places (design.md 4.8).
+ * old one may have used, for fencing tokens and session ids come from places (docs/internals/lock-protocol.md).
  * @module
  */
 

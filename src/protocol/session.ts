@@ -1,5 +1,5 @@
 /**
- * A client's identity in the replicated state (design.md 4.7).
+ * A client's identity in the replicated state (docs/internals/replication.md).
  * @module
  */
 import type { Viewstamp } from "./view.ts";

@@ -1,5 +1,5 @@
 /**
- * Views and the identities in them (design.md, section 2).
+ * Views and the identities in them (docs/glossary.md).
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
  * Opens a data directory: acts on what `examination.ts` finds there. Cuts a torn end, sets damaged data aside, and makes
- * durable what it gives (design.md 4.5).
+ * durable what it gives (docs/internals/storage.md).
  * @module
  */
 import type { Done, DurableState } from "../protocol/storage.ts";

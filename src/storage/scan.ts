@@ -1,5 +1,5 @@
 /**
- * Reads the blocks of a file in bounded pieces, and tells a torn end from damage (design.md 4.5): a bad block beyond
+ * Reads the blocks of a file in bounded pieces, and tells a torn end from damage (docs/internals/storage.md): a bad block beyond
  * the highest mark of the file was being written when the crash came; one at or below it had been durable.
  * @module
  */

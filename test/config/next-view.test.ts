@@ -238,7 +238,7 @@ const anySituation: fc.Arbitrary<Situation> = anyView.chain((view) => {
     }));
 });
 
-/** The in-sync invariant and the rules around it (design.md 4.2), for whatever view is made. */
+/** The in-sync invariant and the rules around it (docs/internals/view-change.md), for whatever view is made. */
 test("whatever the situation, a view is made by shrink, takeover or admit", () => {
   fc.assert(
     fc.property(anySituation, (told) => {

@@ -3,10 +3,10 @@
 /** Multiplies every limit on slow machines: `VIEWSTAMP_PATIENCE=3`. */
 export const patience: number = Number(process.env["VIEWSTAMP_PATIENCE"] ?? 1);
 
-/** What scenarios.md allows for one step with default options. */
+/** How long one step of a scenario may take with default options. */
 export const STEP_MS = 2_000;
 
-/** For what scenarios.md sets no time: a killed process is gone, a client stands in line. Only a hang takes longer. */
+/** For steps without a promised time, such as a killed process ending or a client joining a queue. Only a hang takes longer. */
 export const HANG_MS = 5_000;
 
 /** Starting a runtime and loading the program; no part of a scenario's limits. */

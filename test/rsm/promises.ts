@@ -1,6 +1,6 @@
 /**
  * What a node says is looked at as it leaves: its disk must hold what it promises, and no life of the node may take back
- * what an earlier one promised (design.md section 5, rule 2).
+ * what an earlier one promised (docs/internals/invariants.md, rule 2).
  * @module
  */
 import { type AcceptedValue, type Ballot, compareBallots } from "../../src/protocol/ballot.ts";

@@ -1,5 +1,5 @@
 /**
- * Rules of the protocol one by one, each in the smallest story in which breaking it can be seen (design.md section 4).
+ * Rules of the protocol one by one, each in the smallest story in which breaking it can be seen (docs/internals/invariants.md).
  * @module
  */
 import { test } from "uvu";

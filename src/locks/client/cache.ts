@@ -1,5 +1,5 @@
 /**
- * The locks that a client keeps after use (design.md 4.8): hands them out without a message, and gives them back when
+ * The locks that a client keeps after use (docs/internals/lock-protocol.md): hands them out without a message, and gives them back when
  * others want them, when they are idle for too long, or when there are too many.
  * @module
  */

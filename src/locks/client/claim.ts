@@ -28,7 +28,7 @@ export interface ClaimWaiter {
 /**
  * - `acquiring`: asked for, and not known to be granted; perhaps in line.
  * - `locked`: granted, and in use.
- * - `free`: granted, kept, and not in use: the cached lock of design.md 4.8.
+ * - `free`: granted, kept, and not in use: a cached lock.
  * - `releasing`: on its way back; but for a steal nothing that is said about it matters any more.
  * - `none`: the cluster knows of no such claim, or will not when it reads on.
  */

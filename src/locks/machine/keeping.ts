@@ -1,6 +1,6 @@
 /**
  * What the lock machine does about locks that clients keep after use: it has them given back, hears what they are used
- * for, and gives them tokens. The notices are a view of the state: `revoke` is design.md's revoker, `granted` its retryer.
+ * for, and gives them tokens. The notices are a view of the state: see docs/internals/lock-protocol.md.
  * @module
  */
 import { MachineError } from "../../protocol/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * The lock machine: the replicated state machine behind the lock service (design.md 4.8).
+ * The lock machine: the replicated state machine behind the lock service (docs/internals/lock-protocol.md).
  * @module
  */
 

@@ -26,7 +26,7 @@ export interface FenceMark {
 }
 
 const UNSEEN = { exclusive: 0n, shared: 0n };
-/** design.md 4.8: tokens are below this. */
+/** Tokens are below this (docs/guides/fencing.md). */
 const TOKENS_END = 2n ** 63n;
 
 /**

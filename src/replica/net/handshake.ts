@@ -1,5 +1,5 @@
 /**
- * Who may talk to whom: what is said first on a connection, and every reason to refuse (design.md 4.5).
+ * Who may talk to whom: what is said first on a connection, and every reason to refuse (docs/internals/messages.md).
  * @module
  */
 import type { ErrorCode } from "../../protocol/errors.ts";

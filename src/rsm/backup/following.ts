@@ -1,5 +1,5 @@
 /**
- * The side of a backup or learner in one view: its log is made equal to the primary's (design.md 4.3 and 4.4).
+ * The side of a backup or learner in one view: its log is made equal to the primary's (docs/internals/replication.md).
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
  * A learner takes a snapshot: chunk by chunk, in order, resumable over connections, and into effect in one atomic step
- * (design.md 4.4); the old log stays until then.
+ * (docs/internals/view-change.md); the old log stays until then.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * How the primary makes a member of a learner (design.md 4.2, admit). The order keeps the in-sync invariant: it stops
+ * How the primary makes a member of a learner (docs/internals/view-change.md, admit). The order keeps the in-sync invariant: it stops
  * stamping, then the learner promises to hold the log through the last viewstamp, then the view is proposed.
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * Reads and keep-alives wait here until a majority of the acceptors has confirmed, in a round started since they came,
- * that no later view was active (design.md 4.6). All that wait at a moment share one round. A read then waits until all
+ * that no later view was active (docs/internals/reads.md). All that wait at a moment share one round. A read then waits until all
  * is executed that was committed at that moment.
  * @module
  */

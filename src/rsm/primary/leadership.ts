@@ -1,6 +1,6 @@
 /**
  * The primary's side of one view: it brings every backup's log to equal its own, activates the view, sends on what is
- * stamped, and commits what every member has durably (design.md 4.3 and 4.4). A view is led by one life only.
+ * stamped, and commits what every member has durably (docs/internals/replication.md). A view is led by one life only.
  * @module
  */
 import type { Entry } from "../../protocol/entry.ts";

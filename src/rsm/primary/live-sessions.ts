@@ -1,6 +1,6 @@
 /**
  * What the primary of an active view knows of sessions beyond the replicated state: their connection, their silence, and
- * which number was stamped last. Begun anew at every activation: every session then has a full TTL (design.md 4.7).
+ * which number was stamped last. Begun anew at every activation: every session then has a full TTL (docs/internals/replication.md).
  * @module
  */
 import { VersionedMap } from "../../util/versioned-map.ts";

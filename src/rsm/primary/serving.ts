@@ -1,6 +1,6 @@
 /**
  * What the primary of a view does for clients: it stamps their requests in order of arrival, answers once they are
- * committed and executed, confirms queries and keep-alives, and ends silent sessions (design.md 4.3, 4.6, 4.7).
+ * committed and executed, confirms queries and keep-alives, and ends silent sessions (docs/internals/replication.md).
  * @module
  */
 import type { ClientMessage, RefusalCode, Request } from "../../protocol/client-messages.ts";

@@ -1,5 +1,5 @@
 /**
- * The replicated state: sessions and the machine, changed by committed entries only, in order (design.md 4.7).
+ * The replicated state: sessions and the machine, changed by committed entries only, in order (docs/internals/replication.md).
  * @module
  */
 

@@ -167,7 +167,7 @@ export interface ClientsEye {
 
 export type Violated = (text: string) => void;
 
-/** One rule of design.md 5. */
+/** One rule of docs/internals/invariants.md. */
 export interface Rule {
   readonly number: number;
   readonly statement: string;

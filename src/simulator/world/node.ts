@@ -58,7 +58,7 @@ export class SimNode {
   #why = "";
   /**
    * The power went, and nobody has opened the storage since: the mark of the last batch may be lost, and rot of a batch
-   * without its mark cannot be told from a torn write (design.md 4.5).
+   * without its mark cannot be told from a torn write (docs/internals/storage.md).
    */
   #marksLost = false;
   /** What has rotted in this life, and was whole before. */

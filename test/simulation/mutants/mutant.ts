@@ -5,13 +5,13 @@
 import type { PlanWishes } from "../../../src/simulator/plan.ts";
 import type { Patch } from "../build.ts";
 
-/** So many has design.md 5. */
+/** The number of rules in docs/internals/invariants.md. */
 export const RULES = 15;
 
 export interface Mutant {
   /** A phrase that says what is wrong in the mutated code. */
   readonly name: string;
-  /** The rules of design.md 5, any of which is expected to catch it. */
+  /** The rules of docs/internals/invariants.md, any of which is expected to catch it. */
   readonly rules: readonly number[];
   readonly patches: readonly Patch[];
   /** Only where the usual draw would take too long, with the reason in `why`. */

@@ -1,5 +1,5 @@
 /**
- * Mutants of locks that clients keep after use: the cache, and what the lock machine does about it (design.md 4.8).
+ * Mutants of locks that clients keep after use: the cache, and what the lock machine does about it (docs/internals/lock-protocol.md).
  * @module
  */
 import type { Mutant } from "./mutant.ts";

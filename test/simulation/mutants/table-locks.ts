@@ -1,5 +1,5 @@
 /**
- * Mutants of the lock machine and the lock client (design.md 4.8).
+ * Mutants of the lock machine and the lock client (docs/internals/lock-protocol.md).
  * @module
  */
 import type { Mutant } from "./mutant.ts";

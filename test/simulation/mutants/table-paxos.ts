@@ -1,5 +1,5 @@
 /**
- * Mutants of Paxos and of what an acceptor makes durable (design.md 4.1).
+ * Mutants of Paxos and of what an acceptor makes durable (docs/internals/view-change.md).
  * @module
  */
 import type { Mutant } from "./mutant.ts";

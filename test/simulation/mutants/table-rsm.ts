@@ -1,5 +1,5 @@
 /**
- * Mutants of the replicated log: activation, acknowledging, committing, state transfer (design.md 4.3 to 4.5).
+ * Mutants of the replicated log: activation, acknowledging, committing, state transfer (docs/internals/replication.md).
  * @module
  */
 import type { Mutant } from "./mutant.ts";

@@ -1,5 +1,5 @@
 /**
- * All mutants, by layer. Every row of mutants.md is among them.
+ * All mutants, by layer.
  * @module
  */
 import type { Mutant } from "./mutant.ts";

@@ -15,7 +15,7 @@ const firstSeed = Number(env["VIEWSTAMP_SCENARIO_SEED"] ?? 1);
 const seeds = Number(env["VIEWSTAMP_SCENARIO_SEEDS"] ?? ("deno" in process.versions ? 5 : 1));
 const isVerbose = env["VIEWSTAMP_VERBOSE"] !== undefined;
 
-/** `number` is that of scenarios.md. The cluster is up and in its first view when the script begins. */
+/** The cluster is up and in its first view when the script begins. */
 export function scenario(
   number: number,
   title: string,

@@ -13,7 +13,7 @@ import { Moments } from "./moments.ts";
 import { SteadyLoad, type SteadyOptions } from "./steady-load.ts";
 import { PARTS, Visitor } from "./visitor.ts";
 
-/** What scenarios.md allows for one step with default options. */
+/** How long one step of a scenario may take with default options. */
 export const STEP_MS = 2_000;
 const START_GAP_MS = 50;
 const MOST_CLIENTS = 12;

@@ -1,5 +1,5 @@
 /**
- * Rule 3. A view changes in three ways only (design.md 4.2), and a backup drops entries for two reasons only (4.4): both are
+ * Rule 3. A view changes in three ways only (docs/internals/view-change.md), and a backup drops entries for two reasons only: both are
  * looked at where they are done, before what they may break is broken.
  * @module
  */

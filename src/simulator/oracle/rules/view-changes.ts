@@ -1,5 +1,5 @@
 /**
- * The three ways in which a view may follow another (design.md 4.2), as rule 3 looks at them: shrink, takeover, admit; and
+ * The three ways in which a view may follow another (docs/internals/view-change.md), as rule 3 looks at them: shrink, takeover, admit; and
  * what only operators change.
  * @module
  */
