@@ -69,7 +69,15 @@ export type {
   Storage,
   StorageRecord,
 } from "./src/protocol/storage.ts";
-export type { Closed, Connection, ConnectionHandler, Listener, Transport } from "./src/protocol/transport.ts";
+export type {
+  Closed,
+  Connection,
+  ConnectionHandler,
+  HandshakeLimits,
+  Listener,
+  ListenOptions,
+  Transport,
+} from "./src/protocol/transport.ts";
 export type {
   ClusterId,
   Identity,

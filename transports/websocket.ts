@@ -22,7 +22,15 @@ import {
   type Transport,
 } from "../src/protocol/transport.ts";
 
-export type { Closed, Connection, ConnectionHandler, Listener, Transport } from "../src/protocol/transport.ts";
+export type {
+  Closed,
+  Connection,
+  ConnectionHandler,
+  HandshakeLimits,
+  Listener,
+  ListenOptions,
+  Transport,
+} from "../src/protocol/transport.ts";
 
 import { isOrigin, parseAddress } from "./websocket-address.ts";
 import { type Limits, WebSocketConnection } from "./websocket-connection.ts";

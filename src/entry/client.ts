@@ -94,5 +94,13 @@ export type {
 } from "../machine/names.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";
 export type { SessionId } from "../protocol/session.ts";
-export type { Closed, Connection, ConnectionHandler, Listener, Transport } from "../protocol/transport.ts";
+export type {
+  Closed,
+  Connection,
+  ConnectionHandler,
+  HandshakeLimits,
+  Listener,
+  ListenOptions,
+  Transport,
+} from "../protocol/transport.ts";
 export type { Viewstamp } from "../protocol/view.ts";

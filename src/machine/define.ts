@@ -9,11 +9,13 @@ import type {
   AnyQuery,
   Command,
   CommandContext,
+  CommandDeclaration,
   Machine,
   MachineDefinition,
   NoCalls,
   Query,
   QueryContext,
+  QueryDeclaration,
   Schema,
   Synchronous,
 } from "./definition.ts";
@@ -44,10 +46,13 @@ import { checkName } from "./names.ts";
 export function command<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed>,
   handler: (state: State, input: Parsed, ctx: CommandContext) => Synchronous<Output>,
+  declaration: CommandDeclaration<NoInfer<Parsed>> = {},
 ): Command<State, Input, Output, Parsed> {
   checkCall("command", schema, handler);
   const run = (state: State, input: Parsed, ctx: CommandContext): Output => handler(state, input, ctx) as Output;
-  return Object.freeze(Object.assign(run, { kind: "command" as const, schema }));
+  return Object.freeze(
+    Object.assign(run, checkedDeclaration("command", declaration), { kind: "command" as const, schema }),
+  );
 }
 
 /**
@@ -64,10 +69,13 @@ export function command<State, Input, Parsed, Output>(
 export function query<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed>,
   handler: (state: State, input: Parsed, ctx: QueryContext) => Synchronous<Output>,
+  declaration: QueryDeclaration<NoInfer<Parsed>> = {},
 ): Query<State, Input, Output, Parsed> {
   checkCall("query", schema, handler);
   const run = (state: State, input: Parsed, ctx: QueryContext): Output => handler(state, input, ctx) as Output;
-  return Object.freeze(Object.assign(run, { kind: "query" as const, schema }));
+  return Object.freeze(
+    Object.assign(run, checkedDeclaration("query", declaration), { kind: "query" as const, schema }),
+  );
 }
 
 /**
@@ -121,6 +129,7 @@ const optionalFunctions = [
   "sessionEnded",
   "deadline",
   "tick",
+  "gauges",
   "snapshot",
   "restore",
   "migrate",
@@ -157,6 +166,17 @@ function checkCall(kind: "command" | "query", schema: unknown, handler: unknown)
     `a pattern in the schema of a ${kind} has no flag g or y: it would remember earlier inputs`,
   );
   demand(typeof handler === "function", `the second argument of ${kind} is a function (state, input, ctx)`);
+}
+
+function checkedDeclaration(kind: "command" | "query", declaration: unknown): object {
+  const known = kind === "command" ? ["names", "grows"] : ["names"];
+  const usage = `the third argument of ${kind} must be an object with ${known.join(" or ")}`;
+  demand(isRecord(declaration), usage);
+  for (const field of Object.keys(declaration)) demand(known.includes(field), `${usage}, but it has "${field}"`);
+  const { names, grows } = declaration;
+  demand(names === undefined || typeof names === "function", "names must be a function from the input to a list");
+  demand(["undefined", "boolean", "function"].includes(typeof grows), "grows must be a boolean or a function");
+  return { names, grows };
 }
 
 type Unchecked = Readonly<Record<string, unknown>>;

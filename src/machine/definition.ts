@@ -3,9 +3,13 @@
  * the types of its calls from it.
  * @module
  */
+import type { NamePattern } from "../protocol/access.ts";
+import type { Gauge } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import type { NameCheck, NamesCheck, Refused } from "./names.ts";
+
+export type { Gauge, NamePattern };
 
 /** A type that is no promise; for one that is, what the compiler says. */
 export type Synchronous<Value> =
@@ -62,6 +66,42 @@ export interface QueryContext {
    * may be less than what a query was told before: let no answer depend on its growing.
    */
   readonly now: number;
+  /**
+   * Whether the caller may read this name. A listing declares `names: () => []` and leaves out the other names.
+   * Nodes always provide it; it is optional so that a test can call a query with `{ now }` alone.
+   */
+  readonly mayRead?: (name: string) => boolean;
+  /** The names that `mayRead` accepts, for a listing that should not scan the rest. */
+  readonly readable?: readonly NamePattern[];
+}
+
+/**
+ * A name that a call touches. A command needs the right to write it, unless `mode` is `"read"`; a query needs the right
+ * to read it. `{ admin: true }` restricts the call to administrators.
+ */
+export type Touched =
+  | string
+  | { readonly name: string; readonly mode?: "read" | "write" }
+  | { readonly prefix: string; readonly mode?: "read" | "write" }
+  | { readonly admin: true };
+
+/** What a query declares about itself. Declarations may change without a new machine version. */
+export interface QueryDeclaration<Parsed> {
+  /**
+   * The names that the call touches, which are checked against the caller's credential. With an empty list any
+   * authenticated client may make the call.
+   * @default the whole machine
+   */
+  readonly names?: (input: Parsed) => readonly Touched[];
+}
+
+/** What a command declares about itself. Declarations may change without a new machine version. */
+export interface CommandDeclaration<Parsed> extends QueryDeclaration<Parsed> {
+  /**
+   * Whether the command can make the state larger. A cluster at its quota refuses such commands with `QuotaExceeded`.
+   * @default true
+   */
+  readonly grows?: boolean | ((input: Parsed) => boolean);
 }
 
 /** A command of a machine: callable as its handler, with the schema of its input. `command` makes one. */
@@ -139,6 +179,8 @@ export interface MachineParts<State, Notice, Previous> {
   readonly deadline?: (state: State) => number | undefined;
   /** The deadline has come. It must move the deadline on: one that has passed is due again at once. */
   readonly tick?: (state: State, ctx: StepContext) => void;
+  /** Figures for `status` and `/metrics`, such as the size of a table and its limit. Must be quick and change nothing. */
+  readonly gauges?: (state: State) => readonly Gauge[];
   /**
    * The state in slices: an iterator over values (whatever the codec carries), each best about 32 KiB. What it gives is
    * the state at the moment of the call, while the state changes afterwards; see `VersionedMap`. Its first `next` is
@@ -224,6 +266,8 @@ export interface AnyMachine {
   readonly deadline?: (state: never) => number | undefined;
   /** The deadline has come. */
   readonly tick?: (state: never, ctx: StepContext) => void;
+  /** Figures for monitoring. */
+  readonly gauges?: (state: never) => readonly Gauge[];
   /** The state in slices. */
   readonly snapshot?: (state: never) => Iterator<unknown>;
   /** Begins to build a state from slices. */

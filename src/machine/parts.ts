@@ -4,7 +4,16 @@
  */
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
-import type { AnyMachine, CommandContext, QueryContext, Schema, SessionEndContext, StepContext } from "./definition.ts";
+import type {
+  AnyMachine,
+  CommandContext,
+  CommandDeclaration,
+  Gauge,
+  QueryContext,
+  Schema,
+  SessionEndContext,
+  StepContext,
+} from "./definition.ts";
 
 /** Something went wrong in a machine's code. Errors differ between engines, so they go here and not into replies. */
 export interface MachineFault {
@@ -33,12 +42,21 @@ export interface MachineHooks {
 }
 
 /** A command or query as it is run. */
-export interface Handler<Context> {
+export interface Handler<Context> extends CommandDeclaration<unknown> {
   (state: object, input: unknown, ctx: Context): unknown;
   readonly schema: Schema;
 }
 
-type Typed = "commands" | "queries" | "notices" | "sessionEnded" | "deadline" | "tick" | "snapshot" | "migrate";
+type Typed =
+  | "commands"
+  | "queries"
+  | "notices"
+  | "sessionEnded"
+  | "deadline"
+  | "tick"
+  | "gauges"
+  | "snapshot"
+  | "migrate";
 
 export interface Parts extends Omit<AnyMachine, Typed> {
   readonly commands: Readonly<Record<string, Handler<CommandContext>>>;
@@ -47,6 +65,7 @@ export interface Parts extends Omit<AnyMachine, Typed> {
   readonly sessionEnded?: (state: object, session: SessionId, ctx: SessionEndContext) => void;
   readonly deadline?: (state: object) => number | undefined;
   readonly tick?: (state: object, ctx: StepContext) => void;
+  readonly gauges?: (state: object) => readonly Gauge[];
   readonly snapshot?: (state: object) => Iterator<unknown>;
   readonly migrate?: (state: object) => object;
 }

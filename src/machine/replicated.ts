@@ -3,12 +3,14 @@
  * and snapshots are shared.
  * @module
  */
+import type { CallAccess, ReadScope } from "../protocol/access.ts";
 import { type Call, decodeCall, encodeReply } from "../protocol/calls.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type {
   Applied,
   CheckedRestoration,
   EntryContext,
+  Gauge,
   MachineAbility,
   MachineVersion,
   Notice,
@@ -16,6 +18,7 @@ import type {
 } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { compareIds } from "../protocol/view.ts";
+import { type CallKind, wholeMachine } from "./access.ts";
 import { isMachine } from "./define.ts";
 import type { AnyMachine } from "./definition.ts";
 import type { MachineHooks } from "./parts.ts";
@@ -104,11 +107,21 @@ class Combination implements ReplicatedMachine {
     return runner.execute(call, session, context);
   }
 
-  query(query: Uint8Array, now: number): Uint8Array {
+  query(query: Uint8Array, now: number, scope?: ReadScope): Uint8Array {
     const call = decoded(query);
     if (call === undefined) return NO_CALL;
     const runner = this.#byName.get(call.machine);
-    return runner === undefined ? unknownMachine(call.machine) : runner.ask(call, now);
+    return runner === undefined ? unknownMachine(call.machine) : runner.ask(call, now, scope?.(call.machine));
+  }
+
+  access(kind: CallKind, body: Uint8Array): CallAccess {
+    const call = decoded(body);
+    if (call === undefined) return { needs: ["admin"], grows: kind === "command" };
+    return this.#byName.get(call.machine)?.access(kind, call) ?? wholeMachine(kind, call.machine);
+  }
+
+  gauges(): readonly Gauge[] {
+    return this.#runners.flatMap((runner) => runner.gauges());
   }
 
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {

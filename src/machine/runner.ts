@@ -2,11 +2,13 @@
  * Runs one machine: its state, and every call into the user's code, none of which may throw out of here.
  * @module
  */
+import type { CallAccess, NamePattern } from "../protocol/access.ts";
 import { type Call, encodeNotice, encodeReply } from "../protocol/calls.ts";
 import { assert, MachineError, ViewstampError } from "../protocol/errors.ts";
-import type { Applied, EntryContext, Notice } from "../protocol/machine.ts";
+import type { Applied, EntryContext, Gauge, Notice } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
+import { accessOf, type CallKind, queryContext } from "./access.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine, StateRestoration } from "./definition.ts";
 import { type InputIssue, parseInput } from "./input.ts";
@@ -61,12 +63,26 @@ export class MachineRunner {
     return { reply, notices: step.end() };
   }
 
-  ask({ name, input, version }: Call, now: number): Uint8Array {
+  ask({ name, input, version }: Call, now: number, readable?: readonly NamePattern[]): Uint8Array {
     const { queries } = this.#parts;
     if (version > this.version) return this.#tooNew(version);
     const call = Object.hasOwn(queries, name) ? queries[name] : undefined;
     if (call === undefined) return unknownCall("query", this.#parts, name);
-    return this.#run(call, name, input, { now }, undefined);
+    return this.#run(call, name, input, queryContext(now, readable), undefined);
+  }
+
+  access(kind: CallKind, call: Call): CallAccess {
+    return accessOf(kind, call, this.#chain.slice(this.#chain.indexOf(this.#parts)));
+  }
+
+  gauges(): readonly Gauge[] {
+    const named = (): Gauge[] | undefined =>
+      this.#parts.gauges?.(this.#state).map(({ name, value, limit }) => {
+        const isValid = /^\w{1,64}$/.test(name) && [value, limit ?? 0].every((n) => Number.isFinite(n) && n >= 0);
+        if (!isValid) throw new TypeError("a gauge needs a name of letters, digits and _, and finite figures from 0");
+        return { name: `${this.name}.${name}`, value, ...(limit !== undefined && { limit }) };
+      });
+    return this.#guard("gauges", undefined, named) ?? [];
   }
 
   /** The empty state of this version. */

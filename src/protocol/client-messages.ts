@@ -2,6 +2,8 @@
  * What clients and nodes say to each other: closed unions. `xid` numbers a client's questions on one connection.
  * @module
  */
+import type { ReadScope } from "./access.ts";
+import type { Gauge } from "./machine.ts";
 import type { NodeId, Viewstamp } from "./view.ts";
 
 /** A command. Retried with the same number it runs once and gets the same reply. */
@@ -37,6 +39,8 @@ export interface Query {
   readonly xid: number;
   readonly consistency: "linearizable" | "local";
   readonly body: Uint8Array;
+  /** What the caller may read. The node sets it from the credential; it is never sent. */
+  readonly scope?: ReadScope | undefined;
 }
 
 /** Keeps a session alive, and attaches this connection to it: notices go here, outstanding ones at once. */
@@ -73,7 +77,46 @@ export interface Copy {
   readonly next: number;
 }
 
+/** Protocol 2. Replaces the connection's credential with one of the same subject; answered by `authenticated`. */
+export interface Authenticate {
+  readonly type: "authenticate";
+  readonly xid: number;
+  readonly credential: string;
+}
+
+/**
+ * Protocol 2. Proves that a session belongs to the connection's subject. A node sends it when the session opens and
+ * whenever it has a newer one. The client sends the newest back on each new connection, before it uses the session.
+ */
+export interface SessionTicket {
+  readonly type: "sessionTicket";
+  readonly session: Viewstamp;
+  readonly ticket: Uint8Array;
+}
+
+/** The messages that the core handles. */
 export type ClientMessage = Request | Open | End | Query | KeepAlive | AskStatus | Change | Copy;
+
+/** The messages that concern the connection itself and never reach the core. */
+export type ConnectionMessage = Authenticate | SessionTicket;
+
+/** Protocol 2. The connection's credential is valid for this long; `undefined` if it does not expire. */
+export interface Authenticated {
+  readonly type: "authenticated";
+  /** 0 for the credential of the hello. */
+  readonly xid: number;
+  readonly expiresInMs: number | undefined;
+}
+
+/**
+ * Protocol 2. What a machine threw on this node, sent directly before the `reply` or `answer` that says `MachineFailed`.
+ * The text differs between engines, so it is not replicated, and a reply that is sent again may come without it.
+ */
+export interface Thrown {
+  readonly type: "thrown";
+  readonly name: string;
+  readonly message: string;
+}
 
 /** The reply of a committed and applied command (or the empty reply of a skipped number). */
 export interface Reply {
@@ -94,7 +137,13 @@ export type RefusalCode =
   /** A bound is reached: ask again later. */
   | "OVERLOADED"
   /** What was asked is not valid; the text says why. Never retried. */
-  | "INVALID";
+  | "INVALID"
+  /** Protocol 2. The credential is missing, invalid or expired. Never retried. */
+  | "UNAUTHORIZED"
+  /** Protocol 2. The credential lacks the right that the text names. Never retried. */
+  | "FORBIDDEN"
+  /** Protocol 2. The state has reached its quota. Never retried. */
+  | "QUOTA_EXCEEDED";
 
 /** A request (`session` and `number`) was refused. `outcomeUnknown`: it was stamped and may still be done. */
 export interface RequestRefused {
@@ -223,6 +272,12 @@ export interface NodeStatus {
   readonly trouble: string;
   /** Its machines by name: the version that runs, and those that its program is able to run, oldest first. */
   readonly machines: readonly { readonly name: string; readonly version: number; readonly able: readonly number[] }[];
+  /** Usage figures and their limits. Nodes of wire protocol 1 do not report this or the fields below. */
+  readonly gauges?: readonly Gauge[] | undefined;
+  /** The peers and clients that are connected without proof, while a node with a secret allows that. */
+  readonly anonymous?: readonly string[] | undefined;
+  /** On a primary: by how many entries each backup and learner is behind its log. */
+  readonly lag?: readonly { readonly id: NodeId; readonly entries: number }[] | undefined;
 }
 
 export interface StatusMessage {
@@ -243,4 +298,7 @@ export type ServerMessage =
   | Copied
   | News
   | NoticeMessage
-  | StatusMessage;
+  | StatusMessage
+  | Authenticated
+  | SessionTicket
+  | Thrown;

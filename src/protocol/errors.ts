@@ -45,6 +45,12 @@ export type ErrorCode =
   | "Fenced"
   /** A bound on outstanding work is reached. */
   | "Overloaded"
+  /** The state has reached its quota, and the command could make it larger. */
+  | "QuotaExceeded"
+  /** The credential is missing, invalid or expired. */
+  | "Unauthorized"
+  /** The credential lacks a right; the message names it. */
+  | "Forbidden"
   /** The client or replica has been closed. */
   | "Closed"
   /** An operator's change of membership was refused. */

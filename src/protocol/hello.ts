@@ -6,9 +6,9 @@ import type { ErrorCode } from "./errors.ts";
 import type { MachineAbility } from "./machine.ts";
 import type { ClusterId, Identity } from "./view.ts";
 
-/** The protocol versions this code speaks. */
+/** The protocol versions this code speaks. Version 2 adds client messages; peer messages are the same in both. */
 export const PROTOCOL_LEAST = 1;
-export const PROTOCOL_NEWEST = 1;
+export const PROTOCOL_NEWEST = 2;
 
 /** Options that must be the same on all nodes of a cluster. */
 export interface AgreedOptions {
@@ -32,7 +32,7 @@ export interface Hello {
   readonly machines: readonly MachineAbility[];
   /** Peers only. */
   readonly options: AgreedOptions | undefined;
-  /** Room for a client's token or a peer's challenge; nothing is defined yet. */
+  /** A client's credential as UTF-8, or a peer's challenge. */
   readonly authentication: Uint8Array | undefined;
 }
 

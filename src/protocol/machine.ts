@@ -3,6 +3,7 @@
  * synchronous, total and deterministic: bytes in, bytes out.
  * @module
  */
+import type { CallAccess, ReadScope } from "./access.ts";
 import type { SessionId } from "./session.ts";
 import type { Viewstamp } from "./view.ts";
 
@@ -38,6 +39,16 @@ export interface MachineVersion {
 export interface MachineAbility {
   readonly name: string;
   readonly versions: readonly number[];
+}
+
+/** A figure for monitoring. `status` reports a problem when `value` has reached `limit`. */
+export interface Gauge {
+  /** A fixed name. It becomes part of a metric, so it must not contain user data. */
+  readonly name: string;
+  /** The current figure. */
+  readonly value: number;
+  /** The figure at which further work is refused, if there is one. */
+  readonly limit?: number | undefined;
 }
 
 /** No chunk of a snapshot is larger than this, in bytes. */
@@ -76,8 +87,12 @@ export interface ReplicatedMachine {
   rehearse(): Iterator<number, boolean>;
   /** Never throws: a refusal or failure is an encoded reply. */
   apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied;
-  /** Never throws, changes nothing. */
-  query(query: Uint8Array, now: number): Uint8Array;
+  /** Never throws, changes nothing. Without `scope` the caller may read everything. */
+  query(query: Uint8Array, now: number, scope?: ReadScope): Uint8Array;
+  /** What a call needs under the running version and every later one. Never throws, changes nothing. */
+  access(kind: "command" | "query", body: Uint8Array): CallAccess;
+  /** The machines' figures, each named `MACHINE.NAME`. Never throws, changes nothing. */
+  gauges(): readonly Gauge[];
   /** The session is over, `isLost`: by its silence; what it held is let go. */
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
   /** Replicated time has reached the machine's next deadline. */

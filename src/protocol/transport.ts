@@ -27,6 +27,10 @@ export interface Connection {
    * delivered first, within a bounded time.
    */
   close(reason: string, abrupt?: boolean): void;
+  /** The other end's network address, for logs and `status`, where the transport knows it. */
+  readonly remoteAddress?: string | undefined;
+  /** Lifts the `handshake` limits of the listener that accepted this connection. */
+  handshakeDone?(): void;
 }
 
 /** What happens on a connection, in this order: `opened` at most once, `received` any number of times, `closed` once. */
@@ -47,6 +51,26 @@ export interface Listener {
   close(): Promise<void>;
 }
 
+/** Limits on a connection from the moment it is accepted until `handshakeDone` is called on it. */
+export interface HandshakeLimits {
+  /** The most bytes that the connection may send. */
+  readonly maxBytes: number;
+  /** The connection is closed after this many milliseconds. */
+  readonly timeoutMs: number;
+  /** The most connections in this state at once. */
+  readonly maxPending: number;
+}
+
+/** What a node asks of a listener beyond connections. A transport ignores what it cannot do. */
+export interface ListenOptions {
+  /** Default: no limits. */
+  readonly handshake?: HandshakeLimits | undefined;
+  /** Answers plain HTTP requests on the same port. */
+  readonly fetch?: ((request: Request) => Response | Promise<Response>) | undefined;
+  /** Receives what an operator should know, such as that the listener waits for its own name to resolve. */
+  readonly warn?: ((text: string) => void) | undefined;
+}
+
 /** One way for nodes and clients to reach each other. */
 export interface Transport {
   /** Starts a connection to `url`; never throws, a bad or dead address ends in `closed`. */
@@ -61,7 +85,11 @@ export interface Transport {
    * on its result.
    * @throws {ViewstampError} `AddressInUse` or `InvalidOptions`
    */
-  listen(url: string, accept: (connection: Connection) => ConnectionHandler): Promise<Listener>;
+  listen(
+    url: string,
+    accept: (connection: Connection) => ConnectionHandler,
+    options?: ListenOptions,
+  ): Promise<Listener>;
 }
 
 /** No frame is larger than this, in bytes: 1 MiB by default. Larger ones end the connection. */

@@ -14,7 +14,9 @@ const law: Readonly<Record<string, readonly string[]>> = {
   client: ["protocol", "machine"],
   locks: ["protocol", "machine", "client"],
   kv: ["protocol", "machine", "client"],
-  replica: ["protocol", "paxos", "config", "rsm", "machine", "storage"],
+  auth: ["protocol"],
+  replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],
+  http: ["protocol", "machine", "client", "locks", "kv", "auth", "replica"],
   offline: ["protocol", "rsm", "storage"],
 };
 
@@ -51,7 +53,8 @@ function whyNotFile(path: string, { target = "", specifier }: Import): string {
 
 function whyNotPackage(path: string, { specifier }: Import, dependencies: readonly string[]): string {
   if (specifier.startsWith("node:")) return "";
-  if (!dependencies.includes(specifier)) return "not in dependencies";
+  if (!dependencies.some((name) => specifier === name || specifier.startsWith(`${name}/`)))
+    return "not in dependencies";
   if (sockets.includes(specifier) && !path.startsWith("transports/websocket"))
     return "only the WebSocket transport may";
   return "";

@@ -41,6 +41,7 @@ const REJECTIONS: readonly ErrorCode[] = [
   "Closed",
   "Busy",
   "Internal",
+  "Unauthorized",
 ];
 
 const hello: Schema<Hello> = v.object({

@@ -6,6 +6,7 @@ import * as v from "valibot";
 import type {
   Change,
   ClientMessage,
+  ConnectionMessage,
   NodeStatus,
   Query,
   RefusalCode,
@@ -18,6 +19,7 @@ import { badMessage, type Reader } from "./bytes.ts";
 import { readViewstamp, writeViewstamp } from "./log-codec.ts";
 import { type CodecTable, checked, type MessageCodec } from "./wire-frame.ts";
 import {
+  bytes,
   count,
   flag,
   id,
@@ -34,7 +36,16 @@ import {
   viewstamp,
 } from "./wire-schemas.ts";
 
-const REFUSAL_CODES: readonly RefusalCode[] = ["BUSY", "NOTPRIMARY", "SESSION_EXPIRED", "OVERLOADED", "INVALID"];
+const REFUSAL_CODES: readonly RefusalCode[] = [
+  "BUSY",
+  "NOTPRIMARY",
+  "SESSION_EXPIRED",
+  "OVERLOADED",
+  "INVALID",
+  "UNAUTHORIZED",
+  "FORBIDDEN",
+  "QUOTA_EXCEEDED",
+];
 const CONSISTENCIES: readonly Query["consistency"][] = ["linearizable", "local"];
 const ACTIONS: readonly Change["action"][] = ["add", "remove", "lift"];
 
@@ -80,7 +91,11 @@ const query: MessageCodec<Query> = {
 
 const xidOnly = v.strictObject({ xid: count });
 
-export const clientCodecs: CodecTable<ClientMessage> = {
+const sessionTicket = v.strictObject({ session: viewstamp, ticket: bytes });
+
+export const clientCodecs: CodecTable<ClientMessage | ConnectionMessage> = {
+  authenticate: checked(85, "authenticate", v.strictObject({ xid: count, credential: v.string() })),
+  sessionTicket: checked(86, "sessionTicket", sessionTicket),
   request,
   query,
   keepAlive: {
@@ -139,7 +154,8 @@ const declined: MessageCodec<Extract<ServerMessage, { type: "declined" }>> = che
   v.strictObject({ xid: count, code: v.picklist(REFUSAL_CODES), outcomeUnknown: flag, text }),
 );
 
-const status: Schema<NodeStatus> = v.strictObject({
+/** Unknown fields are dropped, so that later releases can add some. */
+const status: Schema<NodeStatus> = v.object({
   id,
   incarnation: idOrEmpty,
   clusterId: idOrEmpty,
@@ -161,6 +177,9 @@ const status: Schema<NodeStatus> = v.strictObject({
   restorePauseMs: quantity,
   trouble: text,
   machines: v.array(v.strictObject({ name, version: positive, able: v.array(positive) })),
+  gauges: v.optional(v.array(v.object({ name: text, value: quantity, limit: v.optional(quantity) }))),
+  anonymous: v.optional(v.array(text)),
+  lag: v.optional(v.array(v.object({ id, entries: count }))),
 });
 
 const toldStatus: MessageCodec<Extract<ServerMessage, { type: "status" }>> = checked(
@@ -216,6 +235,9 @@ export const serverCodecs: CodecTable<ServerMessage> = {
     write: (writer, message) => declined.write(writer, { ...message, text: message.text.slice(0, MAX_TEXT_LENGTH) }),
   },
   opened: checked(145, "opened", v.strictObject({ xid: count, session: viewstamp, ttlMs: positive })),
+  authenticated: checked(150, "authenticated", v.strictObject({ xid: count, expiresInMs: v.undefinedable(quantity) })),
+  sessionTicket: checked(151, "sessionTicket", sessionTicket),
+  thrown: checked(152, "thrown", v.strictObject({ name: text, message: text })),
   ended: checked(146, "ended", xidOnly),
   changed: checked(147, "changed", v.strictObject({ xid: count, vid: count })),
   news: checked(

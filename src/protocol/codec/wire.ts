@@ -5,7 +5,7 @@
  * Bodies, entries and chunks that were read are views of the frame, not copies.
  * @module
  */
-import type { ClientMessage, ServerMessage } from "../client-messages.ts";
+import type { ClientMessage, ConnectionMessage, ServerMessage } from "../client-messages.ts";
 import type { PeerMessage } from "../messages.ts";
 import { MAX_FRAME_BYTES } from "../transport.ts";
 import { clientCodecs, serverCodecs } from "./wire-client.ts";
@@ -18,8 +18,10 @@ import { peerCodecs } from "./wire-peer.ts";
  */
 const SHARED_FRAME_BYTES = 64 * 1024;
 
+type ClientFrameMessage = ClientMessage | ConnectionMessage;
+
 const peer: FrameCodec<PeerMessage> = frameCodec(peerCodecs);
-const client: FrameCodec<ClientMessage> = frameCodec(clientCodecs);
+const client: FrameCodec<ClientFrameMessage> = frameCodec(clientCodecs);
 const server: FrameCodec<ServerMessage> = frameCodec(serverCodecs);
 
 /** One frame, however large; `encodePeerFrames` keeps the bound. */
@@ -37,16 +39,19 @@ export function decodePeerFrame(frame: Uint8Array): PeerMessage[] {
   return peer.decode(frame);
 }
 
-export function encodeClientFrame(messages: readonly ClientMessage[]): Uint8Array<ArrayBuffer> {
+export function encodeClientFrame(messages: readonly ClientFrameMessage[]): Uint8Array<ArrayBuffer> {
   return client.encode(messages);
 }
 
-export function encodeClientFrames(messages: readonly ClientMessage[], maxBytes?: number): Uint8Array<ArrayBuffer>[] {
+export function encodeClientFrames(
+  messages: readonly ClientFrameMessage[],
+  maxBytes?: number,
+): Uint8Array<ArrayBuffer>[] {
   return client.encodeMany(messages, maxBytes, aimOf(maxBytes));
 }
 
 /** @throws {ViewstampError} `BadMessage` */
-export function decodeClientFrame(frame: Uint8Array): ClientMessage[] {
+export function decodeClientFrame(frame: Uint8Array): ClientFrameMessage[] {
   return client.decode(frame);
 }
 

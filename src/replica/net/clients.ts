@@ -124,6 +124,7 @@ class Client implements Guest, Sink<ServerMessage> {
     if (messages.length > maxFrameMessages)
       throw new ViewstampError("BadMessage", `${messages.length} messages in one frame; at most ${maxFrameMessages}`);
     for (const message of messages) {
+      if (message.type === "authenticate" || message.type === "sessionTicket") continue;
       const bytes = bodyBytesOf(message);
       if (bytes > maxBodyBytes) this.#refuse(message, `a body of ${bytes} bytes; at most ${maxBodyBytes}`);
       else if ((message.type === "query" || message.type === "askStatus") && !this.#hasRoom(0))

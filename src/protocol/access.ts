@@ -1,0 +1,34 @@
+/**
+ * What a call touches. Nodes check it against the caller's rights and the quota before they append a request. Execution
+ * never consults it, so replicas with different settings still compute the same results.
+ * @module
+ */
+
+/** One name, or every name that begins with it. */
+export interface NamePattern {
+  /** A key, a lock name, or whatever else the machine names its data by. */
+  readonly name: string;
+  /** Whether the pattern covers every name that begins with `name`. The empty prefix is the whole machine. */
+  readonly isPrefix: boolean;
+}
+
+/** One right that a call needs. */
+export type Need = "admin" | (NamePattern & { readonly machine: string; readonly mode: "read" | "write" });
+
+/** What a command or query needs before it may run. */
+export interface CallAccess {
+  /** The caller must have all of these rights. */
+  readonly needs: readonly Need[];
+  /** Whether the call can make the state larger. */
+  readonly grows: boolean;
+}
+
+/** The names of each machine that a caller may read. */
+export type ReadScope = (machine: string) => readonly NamePattern[];
+
+export const EVERY_NAME: NamePattern = { name: "", isPrefix: true };
+
+/** Whether every name of `wanted` is also a name of `granted`. */
+export function covers(granted: NamePattern, wanted: NamePattern): boolean {
+  return granted.isPrefix ? wanted.name.startsWith(granted.name) : !wanted.isPrefix && wanted.name === granted.name;
+}
