@@ -3,6 +3,7 @@
  * @module
  */
 import * as v from "valibot";
+import { webSocket } from "../../transports/websocket.ts";
 import { canonicalUrl } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";
@@ -32,8 +33,8 @@ export interface ReplicaOptions extends Partial<CoreOptions> {
   readonly machines?: readonly AnyMachine[];
   /** Where it remembers: `fileStorage(dir)`, or `memoryStorage()` for tests. One replica for each. */
   readonly storage: Storage;
-  /** How it talks: `webSocket()`. */
-  readonly transport: Transport;
+  /** The network transport. Default: `webSocket()`. */
+  readonly transport?: Transport | undefined;
   /** Where it takes connections. Default: its address in `cluster`. */
   readonly listen?: string;
   /** Where the others and clients reach it. Default: its address in `cluster`. */
@@ -82,7 +83,9 @@ const schema = v.strictObject({
   machine: v.optional(v.unknown()),
   machines: v.optional(v.unknown()),
   storage: v.custom<Storage>((value) => hasMethods(value, "open", "write"), "must be a storage: fileStorage(dir)"),
-  transport: v.custom<Transport>((value) => hasMethods(value, "dial", "listen"), "must be a transport: webSocket()"),
+  transport: v.optional(
+    v.custom<Transport>((value) => hasMethods(value, "dial", "listen"), "must be a transport: webSocket()"),
+  ),
   listen: v.optional(address),
   advertise: v.optional(address),
   maxClients: v.optional(whole(1, 1_000_000)),
@@ -110,9 +113,9 @@ const schema = v.strictObject({
  */
 export function setupOf(options: ReplicaOptions): ReplicaSetup {
   checkShape(options);
-  const { cluster, machine, machines, storage, transport, observer } = options;
+  const { cluster, machine, machines, storage, transport = webSocket(), observer } = options;
   const { own, listen, advertise } = addressesOf(options);
-  checkDialed(options);
+  checkDialed(options, transport);
   if ((machine === undefined) === (machines === undefined))
     throw invalid("machine", "give either machine or machines: what the cluster replicates");
   const all = checkMachines(machines ?? (machine as AnyMachine));
@@ -159,7 +162,6 @@ function checkShape(options: unknown): void {
 
 const usual: Readonly<Record<string, string>> = {
   storage: 'fileStorage("data/a")',
-  transport: "webSocket()",
   cluster: '{ a: "ws://host:7001", … }',
 };
 
@@ -201,7 +203,7 @@ function addressesOf({ id, cluster, listen, advertise }: ReplicaOptions): Addres
 }
 
 /** What the others cannot dial is found out here, not by waiting for them. Port 0 is this node's own business. */
-function checkDialed({ cluster, advertise, transport }: ReplicaOptions): void {
+function checkDialed({ cluster, advertise }: ReplicaOptions, transport: Transport): void {
   for (const url of [...Object.values(cluster), ...(advertise === undefined ? [] : [advertise])]) {
     const refusal = new URL(url).port === "0" ? undefined : transport.refusal?.(url);
     if (refusal !== undefined) throw invalid(url === advertise ? "advertise" : "cluster", refusal);

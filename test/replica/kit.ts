@@ -340,6 +340,8 @@ const machine: ReplicatedMachine = {
   query: () => new Uint8Array(0),
   endSession: () => [],
   tick: () => [],
+  access: (kind) => ({ needs: [], grows: kind === "command" }),
+  gauges: () => [],
   nextDeadline: () => undefined,
   outstanding: () => [],
   snapshot: () => [][Symbol.iterator](),

@@ -60,6 +60,8 @@ export function tally(
     query: () => encode(commands.join(",")),
     endSession: () => [],
     tick: () => [],
+    access: (kind) => ({ needs: [], grows: kind === "command" }),
+    gauges: () => [],
     nextDeadline: () => (commands.includes("wait") ? Number.MAX_SAFE_INTEGER : undefined),
     outstanding: () => [],
     snapshot: () => {

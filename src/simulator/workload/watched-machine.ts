@@ -2,8 +2,16 @@
  * A replica's machine: what it does is watched, and compared with what others do at the same place in the log.
  * @module
  */
+import type { CallAccess } from "../../protocol/access.ts";
 import { decodeCall, encodeReply } from "../../protocol/calls.ts";
-import type { Applied, CheckedRestoration, EntryContext, Notice, ReplicatedMachine } from "../../protocol/machine.ts";
+import type {
+  Applied,
+  CheckedRestoration,
+  EntryContext,
+  Gauge,
+  Notice,
+  ReplicatedMachine,
+} from "../../protocol/machine.ts";
 import { versionsText } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { NodeId } from "../../protocol/view.ts";
@@ -88,6 +96,14 @@ export class WatchedMachine implements ReplicatedMachine {
     this.#ticksInVain = isInVain ? this.#ticksInVain + 1 : 0;
     if (isInVain && this.#ticksInVain === TICKS_IN_VAIN) this.#all.ticksInVain(due, TICKS_IN_VAIN);
     return notices;
+  }
+
+  access(kind: "command" | "query", body: Uint8Array): CallAccess {
+    return this.#machine.access(kind, body);
+  }
+
+  gauges(): readonly Gauge[] {
+    return this.#machine.gauges();
   }
 
   nextDeadline(): number | undefined {
