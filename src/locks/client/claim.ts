@@ -5,11 +5,11 @@
 import type { Timer } from "../../protocol/environment.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
+import { shownName } from "../machine/names.ts";
 import type { LockMode } from "../machine/state.ts";
 import type { Keeping } from "./cache.ts";
 import { type CheckedController, checkedController } from "./checked-signal.ts";
 import { releasedError } from "./errors.ts";
-import { shownName } from "./names.ts";
 import { showFacts } from "./shown.ts";
 import type { AcquiredLock } from "./types.ts";
 

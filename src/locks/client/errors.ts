@@ -3,7 +3,7 @@
  * @module
  */
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
-import { semaphoreIn, shownName } from "./names.ts";
+import { semaphoreIn, shownName } from "../machine/names.ts";
 
 /** Why a lock was lost. */
 export type LossReason = "session" | "stolen" | "closed" | "maxHoldMs";

@@ -5,6 +5,7 @@
  */
 import { isSignal, MAX_TIMEOUT_MS, refuseUnknown } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { semaphoreName } from "../machine/names.ts";
 import type { LockMode } from "../machine/state.ts";
 import {
   type Acquisition,
@@ -16,7 +17,6 @@ import {
   MAX_PERMITS,
 } from "../machine/words.ts";
 import type { CacheLimits } from "./cache.ts";
-import { semaphoreName } from "./names.ts";
 import type { LockQueryOptions } from "./types.ts";
 
 /** What a lock client can be told. */

@@ -7,6 +7,7 @@ import * as v from "valibot";
 import type { CallOptions, ClientCore, QueryOptions } from "../../client/contract.ts";
 import { checkQueryOptions } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { shownName } from "../machine/names.ts";
 import {
   bytesOfTenure,
   type KeptTenure,
@@ -17,7 +18,6 @@ import {
   pageSchema,
 } from "../machine/words.ts";
 import type { KeptLock } from "./claims.ts";
-import { shownName } from "./names.ts";
 import type { LockInfo, LockQueryOptions, LockSnapshot } from "./types.ts";
 
 /** Clients that do not answer for so long are taken to use what they keep: the cluster cannot give it away either. */

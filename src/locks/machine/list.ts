@@ -2,18 +2,21 @@
  * Who holds and who waits, page by page: a reply is bounded, the number of locks is not.
  * @module
  */
+import type { QueryContext } from "../../machine/definition.ts";
+import { covers, EVERY_NAME } from "../../protocol/access.ts";
+import { semaphoreName, shownName } from "./names.ts";
 import type { Queue } from "./queue.ts";
-import { type Bar, isThief, type LockTable, type Tenure, type Waiter } from "./state.ts";
+import { type Bar, isThief, type Lock, type LockTable, type Tenure, type Waiter } from "./state.ts";
 import type { ListCursor, Listed, ListPage } from "./words.ts";
 
 /** A page holds requests worth about this many bytes on the wire. */
 const PAGE_BYTES = 96 * 1024;
 const BYTES_PER_REQUEST = 128;
 
-export function listPage(table: LockTable, from: ListCursor, now: number): ListPage {
+export function listPage(table: LockTable, from: ListCursor, ctx: QueryContext): ListPage {
   const requests: Listed[] = [];
   let room = PAGE_BYTES;
-  for (const [name, { holders, queue, barred }] of table.from(from.name)) {
+  for (const [name, { holders, queue, barred }] of readableFrom(table, from.name, ctx)) {
     // By what each uses the lock for, not by when its client came to keep it.
     const uses = [...holders].sort((a, b) => a.since - b.since);
     const having: readonly (Bar | Tenure)[] = barred === undefined ? uses : [barred];
@@ -21,12 +24,30 @@ export function listPage(table: LockTable, from: ListCursor, now: number): ListP
     const count = having.length + line.length;
     for (let index = name === from.name ? from.index : 0; index < count; index++) {
       if (room <= 0 || requests.length === from.limit) return { requests, next: { name, index } };
-      const listed = listedOf(name, having[index] ?? line.at(index - having.length)!, now);
+      const listed = listedOf(name, having[index] ?? line.at(index - having.length)!, ctx.now);
       requests.push(listed);
       room -= BYTES_PER_REQUEST + 3 * (name.length + listed.owner.length);
     }
   }
   return { requests };
+}
+
+/** The locks that the caller may read, in name order. Seeks to each readable range instead of scanning the table. */
+function* readableFrom(table: LockTable, from: string, ctx: QueryContext): Generator<[string, Lock], void> {
+  const ranges = (ctx.readable ?? [EVERY_NAME])
+    .flatMap((range) => [range, { ...range, name: semaphoreName(range.name) }])
+    .sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));
+  // Ranges may overlap, so each one starts no earlier than the last name visited.
+  let last: string | undefined;
+  for (const range of ranges) {
+    const start = last ?? from;
+    for (const [name, lock] of table.from(range.name > start ? range.name : start)) {
+      if (name === last) continue;
+      if (!covers(range, { name, isPrefix: false })) break;
+      last = name;
+      if (ctx.mayRead?.(shownName(name)) ?? true) yield [name, lock];
+    }
+  }
 }
 
 /**

@@ -4,13 +4,14 @@
  */
 
 import { command, defineMachine, query } from "../../machine/define.ts";
-import type { Command, Machine, Query, StepContext } from "../../machine/definition.ts";
+import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
 import { inquire } from "./asking.ts";
 import { acquire, acquireAll, cancel, endSession, release, timeIsUp } from "./grants.ts";
 import { outstandingNotices, refill, settle, survey } from "./keeping.ts";
 import type { At } from "./line.ts";
 import { listPage } from "./list.ts";
-import { type OnceClaim, onceSchema } from "./once.ts";
+import { shownName } from "./names.ts";
+import { MAX_CLAIMS, type OnceClaim, onceSchema } from "./once.ts";
 import { restoreTable, sliceTable } from "./snapshot.ts";
 import { LockTable } from "./state.ts";
 import {
@@ -65,6 +66,12 @@ export type LockQueries = {
   readonly list: Query<LockTable, ListCursor, ListPage>;
 };
 
+/** These commands only end the caller's own grants and requests, so they need no right and work at the quota. */
+const GIVES_BACK: CommandDeclaration<Request> = { names: () => [], grows: false };
+
+/** These commands act on a request that is already stored. */
+const CONTINUES: CommandDeclaration<Request> = { names: ({ name }) => [shownName(name)], grows: false };
+
 /**
  * The replicated lock machine. Give it to every replica of a cluster that serves locks, alone or beside other machines.
  *
@@ -78,19 +85,36 @@ export const locks: Machine<"locks", LockTable, LockCommands, LockQueries, LockN
   version: 1,
   init: () => new LockTable(),
   commands: {
-    acquire: command(acquisitionSchema, (table, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx))),
-    acquireAll: command(groupAcquisitionSchema, (table, all, ctx) => acquireAll(table, ctx.session, all, at(ctx))),
-    release: command(tenureSchema, (table, tenure, ctx) => release(table, ctx.session, tenure, at(ctx))),
-    cancel: command(requestSchema, (table, request, ctx) => cancel(table, ctx.session, request, at(ctx))),
-    settle: command(settlementSchema, (table, tenure, ctx) => settle(table, ctx.session, tenure, at(ctx))),
-    refill: command(tenureSchema, (table, tenure, ctx) => refill(table, ctx.session, tenure, at(ctx))),
-    survey: command(surveySchema, (table, tenures, ctx) => survey(table, tenures, at(ctx))),
-    inquire: command(requestSchema, (table, request, ctx) => inquire(table, ctx.session, request, at(ctx))),
-    once: command(onceSchema, (table, claim, ctx) => table.once.claim(claim, ctx.now)),
+    acquire: command(acquisitionSchema, (table, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx)), {
+      names: ({ name, how }) => [how === "steal" ? { admin: true } : shownName(name)],
+    }),
+    acquireAll: command(groupAcquisitionSchema, (table, all, ctx) => acquireAll(table, ctx.session, all, at(ctx)), {
+      names: ({ names }) => names.map(shownName),
+    }),
+    release: command(tenureSchema, (table, tenure, ctx) => release(table, ctx.session, tenure, at(ctx)), GIVES_BACK),
+    cancel: command(requestSchema, (table, request, ctx) => cancel(table, ctx.session, request, at(ctx)), GIVES_BACK),
+    settle: command(settlementSchema, (table, tenure, ctx) => settle(table, ctx.session, tenure, at(ctx)), GIVES_BACK),
+    refill: command(tenureSchema, (table, tenure, ctx) => refill(table, ctx.session, tenure, at(ctx)), CONTINUES),
+    survey: command(surveySchema, (table, tenures, ctx) => survey(table, tenures, at(ctx)), {
+      // `query` and `observe` send this command, so the right to read is enough.
+      names: (tenures) => tenures.map(({ name }) => ({ name: shownName(name), mode: "read" as const })),
+      grows: false,
+    }),
+    inquire: command(requestSchema, (table, request, ctx) => inquire(table, ctx.session, request, at(ctx)), CONTINUES),
+    once: command(onceSchema, (table, claim, ctx) => table.once.claim(claim, ctx.now), { names: ({ key }) => [key] }),
   },
   queries: {
-    list: query(cursorSchema, (table, from, ctx) => listPage(table, from, ctx.now)),
+    list: query(cursorSchema, listPage, {
+      // Cursors that the listing returns are always readable. A caller that starts at any other name is asking about
+      // that lock, as `observe` does, and an empty page would wrongly tell it that the lock is free.
+      names: ({ name }) => (name === "" ? [] : [shownName(name)]),
+    }),
   },
+  gauges: (table) => [
+    { name: "held", value: table.held },
+    { name: "waiters", value: table.waiters },
+    { name: "once_claims", value: table.once.size, limit: MAX_CLAIMS },
+  ],
   notices: outstandingNotices,
   sessionEnded: (table, session, ctx) => endSession(table, session, ctx.isLost, at(ctx)),
   deadline: (table) => earlier(table.once.deadline, table.deadline),

@@ -77,6 +77,11 @@ export class OnceTable {
     this.#due.set([until, key], true);
   }
 
+  /** The number of stored claims. */
+  get size(): number {
+    return this.#claims.size;
+  }
+
   /** When the first claim ends. */
   get deadline(): number | undefined {
     for (const [[until]] of this.#due.entries()) return until;

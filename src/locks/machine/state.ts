@@ -125,6 +125,18 @@ export class LockTable {
   readonly #parts: VersionedMap<SessionId, Part> = new VersionedMap();
   /** Derived: by lock, how many clients have at least 2 parts in it, 3, and so on. */
   readonly #crowds: VersionedMap<string, number[]> = new VersionedMap();
+  #held = 0;
+  #waiters = 0;
+
+  /** The number of locks and semaphores that have a holder. Cached locks count. */
+  get held(): number {
+    return this.#held;
+  }
+
+  /** The number of queued requests. A request for several locks counts once for each lock. */
+  get waiters(): number {
+    return this.#waiters;
+  }
 
   /** The lock of this name; one that nobody wants has nobody in it. */
   get(name: string): Lock {
@@ -133,7 +145,10 @@ export class LockTable {
 
   /** Stores the lock, or forgets it when nobody wants it any more. */
   put(name: string, lock: Lock): void {
-    const before = dueOf(this.get(name));
+    const old = this.get(name);
+    this.#held += Math.sign(lock.holders.length) - Math.sign(old.holders.length);
+    this.#waiters += lock.queue.length - old.queue.length;
+    const before = dueOf(old);
     const due = dueOf(lock);
     if (before !== due) {
       if (before !== undefined) this.#due.delete([before, name]);
