@@ -1,0 +1,65 @@
+/**
+ * Rights: what a credential allows, and whether that covers what a call needs.
+ * @module
+ */
+import { covers, EVERY_NAME, type NamePattern, type Need, type ReadScope } from "../protocol/access.ts";
+import { ViewstampError } from "../protocol/errors.ts";
+
+/** A right has the same shape as the need that it satisfies. */
+export type Right = Need;
+
+/** Names in messages are cut to this many characters. */
+const MAX_SHOWN_LENGTH = 200;
+
+/**
+ * Reads `admin` or `MACHINE:read|write:NAME`. A `*` at the end of NAME matches any rest; elsewhere it is a plain character.
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function parseRight(text: string): Right {
+  if (text === "admin") return text;
+  const [, machine, mode, name] = /^([^*]+?):(read|write):(.+)$/s.exec(text) ?? [];
+  if (machine === undefined || name === undefined)
+    throw new ViewstampError(
+      "InvalidOptions",
+      `${quoted(text)} is not a right: write "admin", or MACHINE:read:NAME or MACHINE:write:NAME, as in "locks:write:invoice/*"`,
+      { data: { option: "rights" } },
+    );
+  const isPrefix = name.endsWith("*");
+  return { machine, mode: mode === "read" ? "read" : "write", name: isPrefix ? name.slice(0, -1) : name, isPrefix };
+}
+
+/** The text that `parseRight` reads. */
+export function formatRight(right: Right): string {
+  return right === "admin" ? right : `${right.machine}:${right.mode}:${right.name}${right.isPrefix ? "*" : ""}`;
+}
+
+/** The first need that no right covers, or `undefined` if the call is allowed. */
+export function missingRight(rights: readonly Right[], needs: readonly Need[]): Need | undefined {
+  return needs.find((need) => !rights.some((right) => satisfies(right, need)));
+}
+
+function satisfies(right: Right, need: Need): boolean {
+  if (right === "admin") return true;
+  if (need === "admin" || need.machine !== right.machine) return false;
+  return (right.mode === "write" || need.mode === "read") && covers(right, need);
+}
+
+/** The names that these rights allow to read. Write includes read. */
+export function readScope(rights: readonly Right[]): ReadScope {
+  return (machine) =>
+    rights.flatMap((right): NamePattern[] => {
+      if (right === "admin") return [EVERY_NAME];
+      return right.machine === machine ? [{ name: right.name, isPrefix: right.isPrefix }] : [];
+    });
+}
+
+/** The message of a `Forbidden` error. */
+export function forbiddenText(subject: string, missing: Need): string {
+  return `the credential of ${quoted(subject)} lacks the right ${quoted(formatRight(missing))}: issue a credential that has it`;
+}
+
+/** A user's text for a message: shortened, in quotes, with control characters escaped. */
+export function quoted(text: string): string {
+  const shown = text.length > MAX_SHOWN_LENGTH ? `${text.slice(0, MAX_SHOWN_LENGTH)}…` : text;
+  return JSON.stringify(shown).replace(/[\u007f-\u009f]/g, (one) => `\\u00${one.charCodeAt(0).toString(16)}`);
+}

@@ -1,0 +1,53 @@
+/**
+ * The cluster's secret: generating one, and reading one or several.
+ * @module
+ */
+import { ViewstampError } from "../protocol/errors.ts";
+
+/** Valid secrets. The first one signs credentials. */
+export type Secrets = readonly [string, ...string[]];
+
+/** HS256 requires a key of at least 256 bits (RFC 7518, section 3.2). */
+export const MIN_SECRET_LENGTH = 32;
+/** A handshake carries one proof for each secret, and a wrong credential is tried against each. */
+export const MAX_SECRETS = 8;
+
+/**
+ * Returns a new random secret: 256 bits as 64 hexadecimal digits.
+ *
+ * @example
+ * ```ts
+ * const secret = generateSecret();
+ * ```
+ */
+export function generateSecret(): string {
+  const bytes = crypto.getRandomValues(new Uint8Array(32));
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/**
+ * Reads a list of secrets, or a string that separates them by line breaks or commas. White space around a secret is not
+ * part of it. Errors name `source` and never contain a secret.
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function parseSecrets(given: unknown, source: string = "secret"): Secrets {
+  const invalid = (problem: string): ViewstampError =>
+    new ViewstampError("InvalidOptions", `${source} ${problem}`, { data: { option: "secret" } });
+  const list: unknown = typeof given === "string" ? given.split(/[\n,]/).filter((one) => one.trim() !== "") : given;
+  if (!Array.isArray(list) || !list.every((one) => typeof one === "string"))
+    throw invalid("must be a string or a list of strings");
+  const [first, ...others] = list.map((one) => one.trim());
+  if (first === undefined) throw invalid('is empty: generate a secret with "viewstamp secret"');
+  const secrets: Secrets = [first, ...others];
+  if (secrets.length > MAX_SECRETS)
+    throw invalid(`lists ${secrets.length} secrets, and the limit is ${MAX_SECRETS}: remove those no longer in use`);
+  for (const [index, { length }] of secrets.entries()) {
+    if (length >= MIN_SECRET_LENGTH) continue;
+    const which = secrets.length === 1 ? "it" : `secret ${index + 1} of ${secrets.length}`;
+    throw invalid(
+      `is too short: ${which} has ${length} characters and needs at least ${MIN_SECRET_LENGTH}; ` +
+        'generate one with "viewstamp secret"',
+    );
+  }
+  return secrets;
+}

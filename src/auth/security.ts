@@ -1,0 +1,60 @@
+/**
+ * What a node does with its secrets: it verifies credentials, and it signs and checks peer proofs and session tickets.
+ * @module
+ */
+import { type Principal, verifyCredential } from "./credentials.ts";
+import { MAX_SECRETS, type Secrets } from "./secrets.ts";
+
+/** Each purpose has its own derived key, so a signature made for one is useless for another. */
+export type Purpose = "dialer" | "listener" | "session";
+
+/** The authentication settings of a node that has a secret. */
+export interface Security {
+  /** Peers and clients that present no proof are still admitted, with every right. */
+  readonly allowAnonymous: boolean;
+  /**
+   * Verifies a credential. `wallNow` is in milliseconds since 1970.
+   * @throws {ViewstampError} `Unauthorized`
+   */
+  verify(credential: string, wallNow: number): Promise<Principal>;
+  /** One HMAC for each secret, so that two nodes agree during a rotation whenever they share any secret. */
+  sign(purpose: Purpose, data: Uint8Array): Uint8Array;
+  /** Whether `signature` holds the HMAC of `data` under one of the secrets. */
+  isSigned(purpose: Purpose, data: Uint8Array, signature: Uint8Array): boolean;
+  /** Random bytes for one handshake. */
+  nonce(): Uint8Array;
+}
+
+export const NONCE_BYTES = 32;
+const MAC_BYTES = 32;
+
+/** Not a literal, so that a bundler for browsers does not try to resolve it. */
+const cryptoModule = ["node", "crypto"].join(":");
+
+/** Loads the cryptography that a node with a secret needs. */
+export async function loadSecurity(secrets: Secrets, allowAnonymous: boolean): Promise<Security> {
+  // Web Crypto is asynchronous; a ticket has to be checked before the message that follows it.
+  const [{ createHmac, timingSafeEqual }]: [typeof import("node:crypto"), unknown] = await Promise.all([
+    import(/* webpackIgnore: true */ /* @vite-ignore */ cryptoModule),
+    import("jose"),
+  ]);
+  const hmac = (key: string | Uint8Array, data: string | Uint8Array): Uint8Array =>
+    createHmac("sha256", key).update(data).digest();
+  // The signed part of a JSON Web Token never contains a NUL, so no credential's signature equals a derived key.
+  const macs = (purpose: Purpose, data: Uint8Array): Uint8Array[] =>
+    secrets.map((secret) => hmac(hmac(secret, `viewstamp\0${purpose}`), data));
+  return {
+    allowAnonymous,
+    verify: (credential, wallNow) => verifyCredential(secrets, credential, wallNow),
+    sign: (purpose, data) => Uint8Array.from(macs(purpose, data).flatMap((mac) => [...mac])),
+    isSigned(purpose, data, signature) {
+      if (signature.length % MAC_BYTES !== 0 || signature.length > MAX_SECRETS * MAC_BYTES) return false;
+      return macs(purpose, data).some((mac) => {
+        for (let at = 0; at < signature.length; at += MAC_BYTES)
+          if (timingSafeEqual(mac, signature.subarray(at, at + MAC_BYTES))) return true;
+        return false;
+      });
+    },
+    nonce: () => crypto.getRandomValues(new Uint8Array(NONCE_BYTES)),
+  };
+}
