@@ -5,9 +5,11 @@
 import * as v from "valibot";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { Command, Machine, Query, StateRestoration } from "../machine/definition.ts";
+import { EVERY_NAME, type NamePattern } from "../protocol/access.ts";
 import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
 import { decodeValue, encodeValue, readValue, writeValue } from "../protocol/codec/values.ts";
 import { VersionedMap } from "../util/versioned-map.ts";
+import { readableEntries } from "./ranges.ts";
 
 /**
  * What a key stands for: text or bytes. For anything with a shape, encode it, or define a machine of your own, whose
@@ -179,27 +181,38 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> = defineMachine({
   version: 1,
   init: (): KvState => new VersionedMap(),
   commands: {
-    put: command(v.strictObject({ key, value }), (state, put, { viewstamp }) => {
-      state.set(put.key, kept(put.value, viewstamp.seqno));
-      return { version: viewstamp.seqno };
-    }),
-    delete: command(key, (state, name) => state.delete(name)),
-    compareAndSet: command(v.strictObject({ key, version, value: v.optional(value) }), (state, wanted, { viewstamp }) =>
-      compareAndSet(state, wanted, viewstamp.seqno),
+    put: command(
+      v.strictObject({ key, value }),
+      (state, put, { viewstamp }) => {
+        state.set(put.key, kept(put.value, viewstamp.seqno));
+        return { version: viewstamp.seqno };
+      },
+      { names: (put) => [put.key] },
+    ),
+    delete: command(key, (state, name) => state.delete(name), { names: (name) => [name], grows: false }),
+    compareAndSet: command(
+      v.strictObject({ key, version, value: v.optional(value) }),
+      (state, wanted, { viewstamp }) => compareAndSet(state, wanted, viewstamp.seqno),
+      { names: (wanted) => [wanted.key], grows: (wanted) => wanted.value !== undefined },
     ),
   },
   queries: {
-    get: query(key, (state, name) => {
-      const found = state.get(name);
-      return found && shown(name, found);
-    }),
+    get: query(
+      key,
+      (state, name) => {
+        const found = state.get(name);
+        return found && shown(name, found);
+      },
+      { names: (name) => [name] },
+    ),
     list: query(
       v.strictObject({
         prefix: v.optional(v.string(), ""),
         after: v.optional(v.string()),
         limit: v.optional(limit, 100),
       }),
-      (state, wanted: KvWanted) => listPage(state, wanted),
+      (state, wanted: KvWanted, { readable }) => listPage(state, wanted, readable),
+      { names: () => [] },
     ),
   },
   snapshot: (state) => slices(state.snapshot()),
@@ -218,12 +231,15 @@ function compareAndSet(state: KvState, wanted: KvCompareAndSet, seqno: number): 
 }
 
 /** A page has one entry at least, so that a walk over large values comes to its end. */
-function listPage(state: KvState, { prefix, after, limit }: KvWanted): KvPage {
+function listPage(
+  state: KvState,
+  { prefix, after, limit }: KvWanted,
+  readable: readonly NamePattern[] = [EVERY_NAME],
+): KvPage {
   const entries: KvEntry[] = [];
   let bytes = 0;
   let last = prefix;
-  for (const [key, found] of state.entries(firstKey(prefix, after))) {
-    if (!key.startsWith(prefix)) break;
+  for (const [key, found] of readableEntries(state, prefix, after, readable)) {
     const { value, version } = shown(key, found);
     bytes += key.length * 2 + weightOf(value) + ENTRY_BYTES;
     if (entries.length > 0 && (entries.length >= limit || bytes > PAGE_BYTES)) return { entries, next: last };
@@ -231,11 +247,6 @@ function listPage(state: KvState, { prefix, after, limit }: KvWanted): KvPage {
     last = key;
   }
   return { entries };
-}
-
-/** `after` and a zero unit: in the order of code units no string is between the two. */
-function firstKey(prefix: string, after: string | undefined): string {
-  return after === undefined || after < prefix ? prefix : `${after}\0`;
 }
 
 function kept(value: KvValue, version: number): KvVersioned | KvLongText {

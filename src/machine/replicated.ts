@@ -10,6 +10,7 @@ import type {
   Applied,
   CheckedRestoration,
   EntryContext,
+  Exception,
   Gauge,
   MachineAbility,
   MachineVersion,
@@ -107,11 +108,11 @@ class Combination implements ReplicatedMachine {
     return runner.execute(call, session, context);
   }
 
-  query(query: Uint8Array, now: number, scope?: ReadScope): Uint8Array {
+  query(query: Uint8Array, now: number, scope?: ReadScope, onThrown?: (thrown: Exception) => void): Uint8Array {
     const call = decoded(query);
     if (call === undefined) return NO_CALL;
     const runner = this.#byName.get(call.machine);
-    return runner === undefined ? unknownMachine(call.machine) : runner.ask(call, now, scope?.(call.machine));
+    return runner === undefined ? unknownMachine(call.machine) : runner.ask(call, now, scope?.(call.machine), onThrown);
   }
 
   access(kind: CallKind, body: Uint8Array): CallAccess {

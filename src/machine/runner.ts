@@ -5,12 +5,13 @@
 import type { CallAccess, NamePattern } from "../protocol/access.ts";
 import { type Call, encodeNotice, encodeReply } from "../protocol/calls.ts";
 import { assert, MachineError, ViewstampError } from "../protocol/errors.ts";
-import type { Applied, EntryContext, Gauge, Notice } from "../protocol/machine.ts";
+import type { Applied, EntryContext, Exception, Gauge, Notice } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import { accessOf, type CallKind, queryContext } from "./access.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine, StateRestoration } from "./definition.ts";
+import { exceptionOf } from "./exception.ts";
 import { type InputIssue, parseInput } from "./input.ts";
 import { type Handler, isThenable, type MachineFault, type MachineHooks, type Parts } from "./parts.ts";
 import { copying, emptyState, encodedState, isState, restorationOf, snapshotUnderWay, stateOf } from "./state.ts";
@@ -18,6 +19,7 @@ import { Step } from "./step.ts";
 
 const DEFAULT_MAX_REPLY_BYTES = 256 * 1024;
 
+/** Replies are hashed, so this text and that of every other reply in this file is part of the format. */
 const FAILED = encodeReply({
   type: "failed",
   code: "MachineFailed",
@@ -35,6 +37,8 @@ export class MachineRunner {
   readonly #trace: ((fault: MachineFault) => void) | undefined;
   readonly #maxReplyBytes: number;
   #state: object;
+  /** What the handler that has just run threw. */
+  #thrown: Exception | undefined;
 
   /** @throws {ViewstampError} `InvalidOptions` if there is no usable empty state */
   constructor(machine: AnyMachine, hooks: MachineHooks) {
@@ -60,15 +64,22 @@ export class MachineRunner {
     if (call === undefined) return { reply: unknownCall("command", this.#parts, name), notices: [] };
     const step = this.#step.begin(context, session);
     const reply = this.#run(call, name, input, step, context.viewstamp);
-    return { reply, notices: step.end() };
+    return { reply, notices: step.end(), ...(this.#thrown && { thrown: this.#thrown }) };
   }
 
-  ask({ name, input, version }: Call, now: number, readable?: readonly NamePattern[]): Uint8Array {
+  ask(
+    { name, input, version }: Call,
+    now: number,
+    readable?: readonly NamePattern[],
+    onThrown?: (thrown: Exception) => void,
+  ): Uint8Array {
     const { queries } = this.#parts;
     if (version > this.version) return this.#tooNew(version);
     const call = Object.hasOwn(queries, name) ? queries[name] : undefined;
     if (call === undefined) return unknownCall("query", this.#parts, name);
-    return this.#run(call, name, input, queryContext(now, readable), undefined);
+    const reply = this.#run(call, name, input, queryContext(now, readable), undefined);
+    if (this.#thrown !== undefined) onThrown?.(this.#thrown);
+    return reply;
   }
 
   access(kind: CallKind, call: Call): CallAccess {
@@ -235,6 +246,7 @@ export class MachineRunner {
     ctx: Context,
     viewstamp: Viewstamp | undefined,
   ): Uint8Array {
+    this.#thrown = undefined;
     try {
       const parsed = parseInput(call.schema, input);
       if ("issue" in parsed) return this.#invalid(name, parsed.issue, viewstamp);
@@ -257,6 +269,7 @@ export class MachineRunner {
       }
     }
     this.#report(name, viewstamp, fault);
+    this.#thrown = exceptionOf(fault);
     return FAILED;
   }
 

@@ -25,6 +25,14 @@ export interface Applied {
   /** The encoded reply: a value, or an error as a value. */
   readonly reply: Uint8Array;
   readonly notices: readonly Notice[];
+  /** What the machine threw, if the reply is `MachineFailed`. */
+  readonly thrown?: Exception | undefined;
+}
+
+/** What a handler threw. The text differs between engines, so it must never enter the replicated state. */
+export interface Exception {
+  readonly name: string;
+  readonly message: string;
 }
 
 /** A machine's name and version; in a combination there are several. */
@@ -88,7 +96,7 @@ export interface ReplicatedMachine {
   /** Never throws: a refusal or failure is an encoded reply. */
   apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied;
   /** Never throws, changes nothing. Without `scope` the caller may read everything. */
-  query(query: Uint8Array, now: number, scope?: ReadScope): Uint8Array;
+  query(query: Uint8Array, now: number, scope?: ReadScope, onThrown?: (thrown: Exception) => void): Uint8Array;
   /** What a call needs under the running version and every later one. Never throws, changes nothing. */
   access(kind: "command" | "query", body: Uint8Array): CallAccess;
   /** The machines' figures, each named `MACHINE.NAME`. Never throws, changes nothing. */

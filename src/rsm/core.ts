@@ -160,7 +160,8 @@ export class Core {
 
   status(): NodeStatus {
     const active = this.#serving?.isTaking ?? this.#following?.isLevel ?? false;
-    return statusOf(this.#replica, this.#setup, this.role, active, this.durability.waitedMs(this.#now));
+    const status = statusOf(this.#replica, this.#setup, this.role, active, this.durability.waitedMs(this.#now));
+    return this.#leadership === undefined ? status : { ...status, lag: this.#leadership.lag };
   }
 
   /** Handles one event. A broken invariant stops the node: it neither votes nor replies any more. */

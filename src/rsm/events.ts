@@ -19,7 +19,7 @@ export type CoreEvent =
   /** That connection is lost, or could not be made. `refused`: nobody listens there any more. */
   | { readonly type: "linkDown"; readonly id: NodeId; readonly refused: boolean }
   /** The connection that the peer dialed is open: messages come from this incarnation, which advertises this url. */
-  | { readonly type: "heardUp"; readonly peer: Member }
+  | { readonly type: "heardUp"; readonly peer: Member; readonly maxStateBytes?: number | undefined }
   /** The connection that the peer dialed, and that messages came over, is closed. */
   | { readonly type: "heardDown"; readonly id: NodeId }
   | { readonly type: "message"; readonly from: Identity; readonly message: PeerMessage }

@@ -1,63 +1,51 @@
 /**
- * Queries that a node answers from its own state, whatever that is: when the hands have time, and a few in one step, for very many
- * may come at once.
+ * Queries that a node answers from its own state, which may be stale. They are answered in slices, because very many
+ * can arrive at once.
  * @module
  */
-import type { ClientMessage } from "../protocol/client-messages.ts";
+import type { Query } from "../protocol/client-messages.ts";
+import { FairQueue } from "./fair-queue.ts";
+import { answerQuery, type PendingQuery, ReadBacklog } from "./queries.ts";
 import type { ReplicatedLog } from "./replicated-log.ts";
-
-interface LocalRead {
-  readonly client: number;
-  readonly xid: number;
-  readonly body: Uint8Array;
-}
 
 export class LocalReads {
   readonly #replica: ReplicatedLog;
-  /** In the order in which they came. */
-  readonly #waiting: Set<LocalRead> = new Set();
-  #bytes = 0;
+  readonly #waiting: FairQueue<PendingQuery> = new FairQueue();
+  readonly #backlog: ReadBacklog;
 
   constructor(replica: ReplicatedLog) {
     this.#replica = replica;
+    this.#backlog = new ReadBacklog(replica.options);
   }
 
-  asked(client: number, { xid, body }: Extract<ClientMessage, { type: "query" }>): void {
-    const { output, options, config } = this.#replica;
-    const isFull =
-      this.#waiting.size >= options.maxPendingEntries || this.#bytes + body.length > options.maxPendingBytes;
+  asked(client: number, { xid, body, scope }: Query): void {
+    const { output, config } = this.#replica;
+    const isFull = !this.#backlog.hasRoom(client, body.length);
     if (config.view !== undefined && !isFull) {
-      this.#waiting.add({ client, xid, body });
-      this.#bytes += body.length;
+      this.#waiting.push({ client, xid, body, scope });
+      this.#backlog.add(client, body.length);
       return this.#replica.goOn();
     }
     const [code, text] = isFull
-      ? (["OVERLOADED", "too many local reads wait"] as const)
-      : (["BUSY", "this node has no state yet"] as const);
+      ? (["OVERLOADED", this.#backlog.refusal] as const)
+      : (["BUSY", "this node has not joined a cluster yet"] as const);
     output.answer(client, { type: "declined", xid, code, outcomeUnknown: false, text });
   }
 
-  /** Nobody waits for these answers any more. */
   clientGone(client: number): void {
-    for (const read of this.#waiting) if (read.client === client) this.#take(read);
+    for (const { body } of this.#waiting.remove(client)) this.#backlog.remove(client, body.length);
   }
 
-  /** The hands have time for the next few. */
+  /** Answers the next slice. */
   continued(now: number): void {
     const { state, time } = this.#replica;
     const present = Math.max(state.time, time.at(now));
-    const slice = this.#replica.newSlice();
-    for (const read of this.#waiting) {
-      if (slice.isFull) return this.#replica.goOn();
-      this.#take(read);
-      const body = state.query(read.body, present);
-      this.#replica.output.answer(read.client, { type: "answer", xid: read.xid, body });
-      slice.add(read.body.length + body.length);
+    for (const slice = this.#replica.newSlice(); !slice.isFull; ) {
+      const read = this.#waiting.shift();
+      if (read === undefined) return;
+      this.#backlog.remove(read.client, read.body.length);
+      slice.add(answerQuery(this.#replica, read, present));
     }
-  }
-
-  #take(read: LocalRead): void {
-    this.#waiting.delete(read);
-    this.#bytes -= read.body.length;
+    if (this.#waiting.size > 0) this.#replica.goOn();
   }
 }

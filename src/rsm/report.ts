@@ -4,6 +4,7 @@
  */
 import type { Config } from "../config/config.ts";
 import type { News, NodeStatus } from "../protocol/client-messages.ts";
+import type { Gauge } from "../protocol/machine.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
 import type { ReplicatedLog } from "./replicated-log.ts";
@@ -48,7 +49,12 @@ export function statusOf(
     restorePauseMs: replica.restorePauseMs,
     trouble: replica.trouble || hangText(writingMs, replica.options.suspectMs) || lossOf(replica, durable),
     machines: state.versions.map((running, at) => ({ ...running, able: replica.able[at]?.versions ?? [] })),
+    gauges: gaugesOf(replica),
   };
+}
+
+function gaugesOf({ state, options }: ReplicatedLog): readonly Gauge[] {
+  return [{ name: "sessions", value: state.sessions.size, limit: options.maxSessions }, ...state.machine.gauges()];
 }
 
 function hangText(writingMs: number, suspectMs: number): string {

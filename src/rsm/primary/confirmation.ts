@@ -13,11 +13,13 @@ import {
   sameIdentity,
   type View,
 } from "../../protocol/view.ts";
+import { FairQueue } from "../fair-queue.ts";
+import { type PendingQuery, ReadBacklog } from "../queries.ts";
 import type { ReplicatedLog } from "../replicated-log.ts";
 
 /** What waits; the round does not care what for. */
 export type Waiting =
-  | { readonly kind: "query"; readonly client: number; readonly xid: number; readonly body: Uint8Array }
+  | ({ readonly kind: "query" } & PendingQuery)
   | { readonly kind: "copy"; readonly client: number; readonly xid: number }
   | { readonly kind: "keepAlive"; readonly client: number; readonly xid: number; readonly seqno: number };
 
@@ -38,36 +40,27 @@ interface Round {
 interface Confirmed {
   readonly through: number;
   readonly reads: readonly Read[];
-  /** Those before this one have been answered. */
-  next: number;
 }
 
 export class Confirmation {
+  readonly backlog: ReadBacklog;
   readonly #replica: ReplicatedLog;
   readonly #view: View;
   #queue: Waiting[] = [];
   #round: Round | undefined;
   #rounds = 0;
   #confirmed: Confirmed[] = [];
-  /** Of the questions of all that wait. */
-  #bytes = 0;
+  /** Confirmed reads for which the state is recent enough. */
+  readonly #ready: FairQueue<Read> = new FairQueue();
 
   constructor(replica: ReplicatedLog, view: View) {
     this.#replica = replica;
     this.#view = view;
-  }
-
-  get size(): number {
-    const confirmed = this.#confirmed.reduce((sum, { reads, next }) => sum + reads.length - next, 0);
-    return this.#queue.length + (this.#round?.waiting.length ?? 0) + confirmed;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
+    this.backlog = new ReadBacklog(replica.options);
   }
 
   add(waiting: Waiting): void {
-    this.#bytes += bytesOf(waiting);
+    this.backlog.add(waiting.client, bytesOf(waiting));
     this.#queue.push(waiting);
   }
 
@@ -99,18 +92,26 @@ export class Confirmation {
     return this.#countSelf(round);
   }
 
-  /** The next confirmed read, if enough has been executed for it by now. */
-  get readable(): Read | undefined {
-    const first = this.#confirmed[0];
-    return first === undefined || first.through > this.#replica.applied ? undefined : first.reads[first.next];
+  /** Whether a confirmed read can be answered now. */
+  get hasReadable(): boolean {
+    return this.#ready.size > 0 || this.#isFirstExecuted;
   }
 
-  /** The next confirmed read has been answered. */
-  answered(): void {
+  get #isFirstExecuted(): boolean {
     const first = this.#confirmed[0];
-    if (first === undefined) return;
-    this.#bytes -= bytesOf(first.reads[first.next] as Read);
-    if (++first.next === first.reads.length) this.#confirmed.shift();
+    return first !== undefined && first.through <= this.#replica.applied;
+  }
+
+  /** Takes the next read to answer. Clients are served in round-robin order. */
+  takeReadable(): Read | undefined {
+    while (this.#isFirstExecuted) for (const read of this.#confirmed.shift()?.reads ?? []) this.#ready.push(read);
+    const read = this.#ready.shift();
+    if (read !== undefined) this.backlog.remove(read.client, bytesOf(read));
+    return read;
+  }
+
+  clientGone(client: number): void {
+    this.#released(this.#ready.remove(client));
   }
 
   /** Sends a round again to those that have not answered; gives what has waited too long. */
@@ -120,8 +121,7 @@ export class Confirmation {
     const { heartbeatMs, suspectMs } = this.#replica.options;
     if (now - round.startedAt > suspectMs) {
       this.#round = undefined;
-      for (const waiting of round.waiting) this.#bytes -= bytesOf(waiting);
-      return round.waiting;
+      return this.#released(round.waiting);
     }
     if (now - round.sentAt >= heartbeatMs) {
       round.sentAt = now;
@@ -132,12 +132,16 @@ export class Confirmation {
 
   /** The view or its primary's right to answer has ended: gives everything that waits. */
   cancel(): readonly Waiting[] {
-    const confirmed = this.#confirmed.flatMap(({ reads, next }) => reads.slice(next));
-    const all = [...confirmed, ...(this.#round?.waiting ?? []), ...this.#queue];
+    const confirmed = this.#confirmed.flatMap(({ reads }) => reads);
+    const all = [...this.#ready.clear(), ...confirmed, ...(this.#round?.waiting ?? []), ...this.#queue];
     this.#confirmed = [];
     this.#round = undefined;
     this.#queue = [];
-    this.#bytes = 0;
+    return this.#released(all);
+  }
+
+  #released<Some extends Waiting>(all: readonly Some[]): readonly Some[] {
+    for (const waiting of all) this.backlog.remove(waiting.client, bytesOf(waiting));
     return all;
   }
 
@@ -165,9 +169,9 @@ export class Confirmation {
   #answerable(waiting: readonly Waiting[]): readonly KeptAlive[] {
     const { applied, commit } = this.#replica;
     const reads = waiting.filter((one) => one.kind !== "keepAlive");
-    if (reads.length > 0) this.#confirmed.push({ through: commit, reads, next: 0 });
+    if (reads.length > 0) this.#confirmed.push({ through: commit, reads });
     if (reads.length > 0 && applied < commit) this.#replica.output.path("readWaitsForExecution");
-    return waiting.filter((one) => one.kind === "keepAlive");
+    return this.#released(waiting.filter((one) => one.kind === "keepAlive"));
   }
 }
 

@@ -3,6 +3,7 @@
  * stamped, and commits what every member has durably (docs/internals/replication.md). A view is led by one life only.
  * @module
  */
+import type { NodeStatus } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { canRun } from "../../protocol/machine-versions.ts";
 import type { Invoke, Invoked, Join, Leveled, Located, Readied, SnapshotWant } from "../../protocol/messages.ts";
@@ -102,6 +103,12 @@ export class Leadership {
     const { snapshot } = this.#replica;
     const isThere = snapshot !== undefined && transfer !== undefined && sameViewstamp(transfer.at, snapshot.at);
     return isThere && transfer.broken && transfer.furthest > 0;
+  }
+
+  /** How many log entries each backup and learner has not yet acknowledged. */
+  get lag(): NonNullable<NodeStatus["lag"]> {
+    const { end } = this.#replica.log;
+    return [...this.#progress].map(([id, { acked }]) => ({ id, entries: end - Math.max(acked, 0) }));
   }
 
   progressOf(who: Identity): Progress | undefined {

@@ -14,6 +14,7 @@ import type { Confirmed } from "../../protocol/messages.ts";
 import { parseSessionId } from "../../protocol/session.ts";
 import { type Identity, ORIGIN, type Viewstamp } from "../../protocol/view.ts";
 import type { Copies } from "../copies.ts";
+import { answerQuery } from "../queries.ts";
 import type { ReplicatedLog } from "../replicated-log.ts";
 import type { Session } from "../state/sessions.ts";
 import type { AppliedEntry } from "../state/state.ts";
@@ -88,10 +89,9 @@ export class Serving {
   /** A step answers no more than it executes: many long answers are no long pause. */
   answerReads(now: number): void {
     const slice = this.#replica.newSlice();
-    for (let read = this.#confirmation.readable; read !== undefined; read = this.#confirmation.readable) {
+    while (this.#confirmation.hasReadable) {
       if (slice.isFull) return this.#replica.goOn();
-      this.#confirmation.answered();
-      slice.add(this.#answer(read, now));
+      slice.add(this.#answer(this.#confirmation.takeReadable() as Read, now));
     }
   }
 
@@ -105,6 +105,7 @@ export class Serving {
 
   clientGone(client: number): void {
     this.#live.clientGone(client);
+    this.#confirmation.clientGone(client);
   }
 
   onRequest(client: number, message: Request, now: number): void {
@@ -184,24 +185,26 @@ export class Serving {
     if (live.ending) return this.#decline(client, message.xid, "BUSY", "the session is ending");
     // Also if the reads of others leave no room for an answer.
     this.#live.heard(live, client, now);
-    if (this.#isRoundFull(0))
-      return this.#decline(client, message.xid, "OVERLOADED", "too much waits for confirmation");
+    const { backlog } = this.#confirmation;
+    if (!backlog.hasRoom(client, 0)) return this.#decline(client, message.xid, "OVERLOADED", backlog.refusal);
     this.#confirmation.add({ kind: "keepAlive", client, xid: message.xid, seqno: message.session.seqno });
     return undefined;
   }
 
   onQuery(client: number, message: Query): void {
     if (!this.isTaking) return this.#decline(client, message.xid, "BUSY", "requests are not taken now");
-    if (this.#isRoundFull(message.body.length))
-      return this.#decline(client, message.xid, "OVERLOADED", "too much waits for confirmation");
-    this.#confirmation.add({ kind: "query", client, xid: message.xid, body: message.body });
+    const { backlog } = this.#confirmation;
+    if (!backlog.hasRoom(client, message.body.length))
+      return this.#decline(client, message.xid, "OVERLOADED", backlog.refusal);
+    this.#confirmation.add({ kind: "query", client, xid: message.xid, body: message.body, scope: message.scope });
     return undefined;
   }
 
   /** A copy of the state begins where a query would be answered. */
   onCopy(client: number, { xid }: Copy): void {
     if (!this.isTaking) return this.#decline(client, xid, "BUSY", "requests are not taken now");
-    if (this.#isRoundFull(0)) return this.#decline(client, xid, "OVERLOADED", "too much waits for confirmation");
+    const { backlog } = this.#confirmation;
+    if (!backlog.hasRoom(client, 0)) return this.#decline(client, xid, "OVERLOADED", backlog.refusal);
     this.#copies.asked(client);
     this.#confirmation.add({ kind: "copy", client, xid });
     return undefined;
@@ -213,13 +216,13 @@ export class Serving {
 
   /** Whether `flush` would do something. */
   get awaitsTurn(): boolean {
-    return this.#confirmation.awaitsRound || this.#confirmation.readable !== undefined;
+    return this.#confirmation.awaitsRound || this.#confirmation.hasReadable;
   }
 
   flush(now: number): void {
     if (!this.isTaking) return;
     this.#keepAlive(this.#confirmation.startRound(now));
-    if (this.#confirmation.readable !== undefined) this.#replica.goOn();
+    if (this.#confirmation.hasReadable) this.#replica.goOn();
   }
 
   tick(now: number): void {
@@ -272,10 +275,11 @@ export class Serving {
     for (const notice of applied.notices) this.#notify(notice);
   }
 
-  #reply(entry: Entry, { reply }: AppliedEntry): void {
+  #reply(entry: Entry, { reply, thrown }: AppliedEntry): void {
     const client = this.#live.get(entry.session.seqno)?.client;
     if (client === undefined) return;
     const { session, number } = entry;
+    if (thrown !== undefined) this.#replica.output.answer(client, { type: "thrown", ...thrown });
     if (reply !== undefined) this.#replica.output.answer(client, { type: "reply", session, number, body: reply });
     else if (this.#replica.state.sessions.get(session) === undefined) {
       this.#refuse(client, { session, number }, "SESSION_EXPIRED", "the session is over");
@@ -314,16 +318,11 @@ export class Serving {
     this.#replica.output.answer(client, { type: "notice", session: opened, body });
   }
 
-  /** At the present time, and not at that of the last entry, which may be long ago. Gives how many bytes question and answer have. */
+  /** Queries run at the present time, because the last entry may be old. Returns the bytes of query and answer. */
   #answer(read: Read, now: number): number {
-    const { client, xid } = read;
-    if (read.kind === "copy") {
-      this.#copies.begin(client, xid);
-      return 0;
-    }
-    const body = this.#replica.state.query(read.body, this.#replica.time.at(now));
-    this.#replica.output.answer(client, { type: "answer", xid, body });
-    return read.body.length + body.length;
+    if (read.kind === "query") return answerQuery(this.#replica, read, this.#replica.time.at(now));
+    this.#copies.begin(read.client, read.xid);
+    return 0;
   }
 
   #keepAlive(confirmed: readonly KeptAlive[]): void {
@@ -361,11 +360,6 @@ export class Serving {
   /** Opened in a view that this primary, deposed without knowing it, cannot know of. */
   #isFromLater(session: Viewstamp): boolean {
     return session.vid > this.#leadership.view.vid || session.seqno > this.#replica.applied;
-  }
-
-  #isRoundFull(bytes: number): boolean {
-    const { maxPendingEntries, maxPendingBytes } = this.#replica.options;
-    return this.#confirmation.size >= maxPendingEntries || this.#confirmation.bytes + bytes > maxPendingBytes;
   }
 
   #isFull(bytes: number): boolean {

@@ -3,13 +3,16 @@
  * @module
  */
 
+import type { ReadScope } from "../../protocol/access.ts";
 import { decodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import { decodeValue } from "../../protocol/codec/values.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { assert, ViewstampError } from "../../protocol/errors.ts";
 import type {
+  Applied,
   CheckedRestoration,
   EntryContext,
+  Exception,
   MachineVersion,
   Notice,
   ReplicatedMachine,
@@ -35,6 +38,14 @@ export interface AppliedEntry {
   /** It was executed before and gave its old reply. */
   readonly duplicate: boolean;
   readonly notices: readonly Notice[];
+  /** What the machine threw on this node, if the reply is `MachineFailed`. Not replicated. */
+  readonly thrown?: Exception | undefined;
+}
+
+/** The client on whose behalf a query runs. */
+export interface Caller {
+  readonly scope?: ReadScope | undefined;
+  readonly onThrown?: (thrown: Exception) => void;
 }
 
 const NOTHING: AppliedEntry = { reply: undefined, duplicate: false, notices: [] };
@@ -97,9 +108,9 @@ export class ReplicatedState {
     return result;
   }
 
-  /** `time`: replicated time now, for whoever knows it; that of the last entry otherwise. */
-  query(body: Uint8Array, time: number = this.#time): Uint8Array {
-    return this.machine.query(body, time);
+  /** `time` is the current replicated time. It defaults to the time of the last entry. */
+  query(body: Uint8Array, time: number = this.#time, caller: Caller = {}): Uint8Array {
+    return this.machine.query(body, time, caller.scope, caller.onThrown);
   }
 
   /** The state now, as chunks that stay as they are while it changes. */
@@ -164,9 +175,9 @@ export class ReplicatedState {
     this.#sessions.changes(session);
     session.acknowledge(entry.acknowledgedThrough);
     session.lastNumber = entry.number;
-    const { reply, notices } = this.#run(entry, session.id, context);
+    const { reply, notices, thrown } = this.#run(entry, session.id, context);
     session.keep(reply);
-    return { reply, duplicate: false, notices };
+    return { reply, duplicate: false, notices, thrown };
   }
 
   #upgrade(entry: Entry, wasMigrated: boolean | undefined): AppliedEntry {
@@ -182,7 +193,7 @@ export class ReplicatedState {
     return { ...NOTHING, reply: isMigrated ? MIGRATED : NOT_MIGRATED };
   }
 
-  #run(entry: Entry, session: SessionId, context: EntryContext): { reply: Uint8Array; notices: readonly Notice[] } {
+  #run(entry: Entry, session: SessionId, context: EntryContext): Applied {
     return entry.kind === "skip" ? { reply: EMPTY, notices: [] } : this.machine.apply(entry.body, session, context);
   }
 }

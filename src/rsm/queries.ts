@@ -1,0 +1,66 @@
+/**
+ * What linearizable and local reads share: the bound on those that wait, and sending the answer.
+ * @module
+ */
+import type { ReadScope } from "../protocol/access.ts";
+import type { Exception } from "../protocol/machine.ts";
+import type { CoreOptions } from "../protocol/options.ts";
+import type { ReplicatedLog } from "./replicated-log.ts";
+
+/** Large enough for a query with a key or lock name of the greatest length. */
+const SMALL_QUERY_BYTES = 16 * 1024;
+
+export interface PendingQuery {
+  readonly client: number;
+  readonly xid: number;
+  readonly body: Uint8Array;
+  readonly scope?: ReadScope | undefined;
+}
+
+/** Runs the query at replicated time `time` and sends the answer. Returns the bytes of query and answer together. */
+export function answerQuery({ state, output }: ReplicatedLog, query: PendingQuery, time: number): number {
+  const { client, xid, scope } = query;
+  const onThrown = (thrown: Exception): void => output.answer(client, { type: "thrown", ...thrown });
+  const body = state.query(query.body, time, { scope, onThrown });
+  output.answer(client, { type: "answer", xid, body });
+  return query.body.length + body.length;
+}
+
+/** Counts the reads that wait. */
+export class ReadBacklog {
+  readonly #options: CoreOptions;
+  readonly #byClient: Map<number, number> = new Map();
+  #size = 0;
+  #bytes = 0;
+
+  constructor(options: CoreOptions) {
+    this.#options = options;
+  }
+
+  /** A client with nothing waiting always has room for one small read, so busy clients cannot shut it out. */
+  hasRoom(client: number, bytes: number): boolean {
+    const { maxPendingEntries, maxPendingBytes } = this.#options;
+    if (this.#size < maxPendingEntries && this.#bytes + bytes <= maxPendingBytes) return true;
+    return bytes <= SMALL_QUERY_BYTES && !this.#byClient.has(client);
+  }
+
+  /** The text of the refusal when there is no room. */
+  get refusal(): string {
+    const { maxPendingEntries, maxPendingBytes } = this.#options;
+    return `too many reads are waiting (maxPendingEntries is ${maxPendingEntries}, maxPendingBytes is ${maxPendingBytes})`;
+  }
+
+  add(client: number, bytes: number): void {
+    this.#byClient.set(client, (this.#byClient.get(client) ?? 0) + 1);
+    this.#size++;
+    this.#bytes += bytes;
+  }
+
+  remove(client: number, bytes: number): void {
+    const left = (this.#byClient.get(client) ?? 0) - 1;
+    if (left > 0) this.#byClient.set(client, left);
+    else this.#byClient.delete(client);
+    this.#size--;
+    this.#bytes -= bytes;
+  }
+}
