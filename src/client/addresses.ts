@@ -5,7 +5,7 @@
 import type { News } from "../protocol/client-messages.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { NodeId } from "../protocol/view.ts";
-import { canonicalUrl, type GivenAddress } from "./options.ts";
+import { canonicalUrl, type GivenAddress } from "./cluster-list.ts";
 
 interface Known {
   /** As it is dialed. */

@@ -6,9 +6,10 @@ import type { Change, NodeStatus, ServerMessage } from "../protocol/client-messa
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Transport } from "../protocol/transport.ts";
+import { addressesOf, type ClusterAddresses } from "./cluster-list.ts";
 import { startCore } from "./core.ts";
 import { Link, type LinkEnd, type LinkOwner } from "./link.ts";
-import { addressesOf, type ClusterAddresses, MAX_TIMEOUT_MS } from "./options.ts";
+import { type ClientCredential, checkCredential, MAX_TIMEOUT_MS } from "./options.ts";
 import { visitorHello } from "./visitor-hello.ts";
 
 /** What one address answered: a status, or why there is none. */
@@ -22,8 +23,10 @@ export async function clusterStatus(
   environment: Environment,
   transport: Transport,
   timeoutMs = 2000,
+  credential?: ClientCredential,
 ): Promise<StatusAnswer[]> {
-  const answers = addressesOf(cluster).map(
+  checkCredential(credential);
+  const answers = addressesOf(cluster, transport).map(
     ({ url }) =>
       new Promise<StatusAnswer>((resolve) => new StatusProbe(url, environment, transport, timeoutMs, resolve)),
   );
@@ -35,6 +38,7 @@ export interface MembershipChange {
   readonly cluster: ClusterAddresses;
   readonly environment: Environment;
   readonly transport: Transport;
+  readonly credential?: ClientCredential | undefined;
   /** `add` lets a node join, `remove` takes it out and bars it, `lift` ends the bar. */
   readonly action: Change["action"];
   readonly id: string;
@@ -49,8 +53,8 @@ export interface MembershipChange {
  * @throws {ViewstampError} `ChangeRefused`, `Timeout`, or why every node refuses to talk
  */
 export async function changeMembership(change: MembershipChange): Promise<number> {
-  const { action, cluster, environment, id, timeoutMs, transport, url = "" } = change;
-  const core = startCore({ cluster, environment, transport, machines: [], silenceMs: DECIDE_MS });
+  const { action, cluster, credential, environment, id, timeoutMs, transport, url = "" } = change;
+  const core = startCore({ cluster, credential, environment, transport, machines: [], silenceMs: DECIDE_MS });
   try {
     return await core.change(action, id, url, timeoutMs === undefined ? {} : { timeoutMs });
   } finally {

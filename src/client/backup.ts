@@ -13,13 +13,14 @@ import { offAbort, onAbort } from "./aborts.ts";
 import { clusterStatus, type StatusAnswer } from "./admin.ts";
 import { Link, type LinkEnd, type LinkOwner } from "./link.ts";
 import { newestStatus } from "./newest-status.ts";
-import { type ClusterAddresses, MAX_TIMEOUT_MS } from "./options.ts";
+import { type ClientCredential, type ClusterAddresses, MAX_TIMEOUT_MS } from "./options.ts";
 import { visitorHello } from "./visitor-hello.ts";
 
 export interface CopyOptions {
   readonly cluster: ClusterAddresses;
   readonly environment: Environment;
   readonly transport: Transport;
+  readonly credential?: ClientCredential | undefined;
   /** Until a first chunk comes, and between chunks. */
   readonly timeoutMs: number;
   /** Takes the chunks in order; the next is asked for when it has resolved. */
@@ -52,7 +53,7 @@ export async function copyState(options: CopyOptions): Promise<CopiedState> {
   let before: unknown;
   for (let statusMs = STATUS_MS; ; ) {
     const left = Math.max(1, Math.ceil(end - environment.now()));
-    const asked = clusterStatus(cluster, environment, transport, Math.min(left, statusMs));
+    const asked = clusterStatus(cluster, environment, transport, Math.min(left, statusMs), options.credential);
     const answers = await unlessAborted(asked, signal);
     try {
       return await copyFrom(answers, { ...options, take });

@@ -43,12 +43,7 @@ export function startCore(options: ClientOptions): AdminCore {
   refuseUnknown(options, optionNames, "a client");
   if (typeof options.transport?.dial !== "function")
     throw invalid("transport is missing: give one, such as webSocket()", { option: "transport" });
-  const settings = settingsOf(options.cluster, options);
-  for (const { url } of settings.addresses) {
-    const refusal = options.transport.refusal?.(url);
-    if (refusal !== undefined) throw invalid(`cluster: ${refusal}`, { url });
-  }
-  return new Core(options, settings);
+  return new Core(options, settingsOf(options.cluster, options));
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * What a client can be told, its defaults, and the checks at the door. Times are milliseconds.
+ * A client's options, their defaults and their validation. Times are in milliseconds.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";
@@ -7,32 +7,41 @@ import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 import { CORE_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
+import { addressesOf, type ClusterAddresses, type GivenAddress } from "./cluster-list.ts";
 import type { CallOptions, CommandOptions, QueryOptions } from "./contract.ts";
 
-/** Addresses of nodes, `ws://host:port` or so: a list, or a record of node id to address. Some of them are enough. */
-export type ClusterAddresses = readonly string[] | Readonly<Record<string, string>>;
+export { type ClusterAddresses, canonicalUrl } from "./cluster-list.ts";
 
-/** What can be tuned about a client; every field has a default. */
+/** A credential (a JWT), or a function that returns a fresh one each time it is called. */
+export type ClientCredential = string | (() => string | Promise<string>);
+
+/** The optional settings that every client takes. */
 export interface ClientTuning {
   /**
-   * A silent client's session ends after this long, and what it holds is let go. Default 10 000; the cluster takes 500 to 600 000,
-   * or what its nodes were started with (`minSessionTtlMs`, `maxSessionTtlMs`). It has to
-   * outlast a fail-over: with a `suspectMs` above 1000 more is needed. A browser may wake a page that is hidden once a minute
-   * only: there it is 180 000 or more.
+   * Identifies this client to a cluster that has a secret. The client calls a function before it first connects and again
+   * before the credential expires. It renews the credential on the open connection, so held locks survive.
+   */
+  readonly credential?: ClientCredential | undefined;
+  /**
+   * The cluster ends the session, and releases its locks, after this many milliseconds without a keep-alive. Default 10 000.
+   * Nodes accept 500 to 600 000 unless they set `minSessionTtlMs` or `maxSessionTtlMs`. The session must outlast a fail-over,
+   * so raise it if `suspectMs` is above 1000. Use 180 000 or more in a browser, which may wake a hidden page only once a minute.
    */
   readonly sessionTtlMs?: number;
-  /** A call without a `timeoutMs` of its own rejects with `Timeout` after this long. Default 30 000. */
+  /** A call that has no `timeoutMs` of its own rejects with `Timeout` after this many milliseconds. Default 30 000. */
   readonly timeoutMs?: number;
-  /** Commands and queries under way at once; one more rejects with `Overloaded`. Default 1024, at most 2047. */
+  /** The most commands and queries in progress at once. Further calls reject with `Overloaded`. Default 1024, at most 2047. */
   readonly maxOutstanding?: number;
   /**
-   * A node that leaves questions unanswered and says nothing for this long is given up. Default 1000. Where answers turn out to take
-   * longer the next one has more time, up to 8000 or a third of `sessionTtlMs`.
+   * The client tries another node when its node owes an answer and sends nothing for this many milliseconds. Default 1000.
+   * On a slow network the client raises the limit, up to 8000 or a third of `sessionTtlMs`.
    */
   readonly silenceMs?: number;
-  /** How long `close` waits for the session to end in good order. Default 1000. */
+  /** How many milliseconds `close` waits for the cluster to end the session. Default 1000. */
   readonly closeMs?: number;
 }
+
+type NumberOption = Exclude<keyof ClientTuning, "credential">;
 
 /** What a client's core is made from. */
 export interface ClientOptions extends ClientTuning {
@@ -44,15 +53,8 @@ export interface ClientOptions extends ClientTuning {
 }
 
 /** The same with every default filled in. */
-export interface ClientSettings extends Required<ClientTuning> {
+export interface ClientSettings extends Readonly<Record<NumberOption, number>> {
   readonly addresses: readonly GivenAddress[];
-}
-
-/** An address as its user gave it. */
-export interface GivenAddress {
-  readonly url: string;
-  /** The node's id, where a record named it. */
-  readonly id: string | undefined;
 }
 
 /** Timers of all runtimes fire at once beyond this. */
@@ -61,7 +63,7 @@ export const MAX_TIMEOUT_MS: number = 2 ** 31 - 1;
 /** What replicas can be started with; what the cluster takes it says itself. */
 export const TTL_LIMITS: { readonly least: number; readonly most: number } = { least: 50, most: 24 * 60 * 60 * 1000 };
 
-const limits: Readonly<Record<keyof ClientTuning, { least: number; most: number; usual: number }>> = {
+const limits: Readonly<Record<NumberOption, { least: number; most: number; usual: number }>> = {
   sessionTtlMs: { ...TTL_LIMITS, usual: 10_000 },
   timeoutMs: { least: 1, most: MAX_TIMEOUT_MS, usual: 30_000 },
   // The cluster counts numbers from the last acknowledgement it has executed, which is up to one window behind ours.
@@ -70,51 +72,49 @@ const limits: Readonly<Record<keyof ClientTuning, { least: number; most: number;
   closeMs: { least: 0, most: MAX_TIMEOUT_MS, usual: 1000 },
 };
 
-/** The names of all tuning options, for doors that refuse unknown ones. */
-export const TUNING_NAMES: readonly string[] = Object.keys(limits);
+/** The names of the options in `ClientTuning`. */
+export const TUNING_NAMES: readonly string[] = ["credential", ...Object.keys(limits)];
 
 /** @throws {ViewstampError} `InvalidOptions` */
-export function settingsOf(cluster: ClusterAddresses, tuning: ClientTuning): ClientSettings {
-  const numbers = {} as Record<keyof ClientTuning, number>;
-  for (const name of Object.keys(limits) as (keyof ClientTuning)[]) {
+export function settingsOf(
+  cluster: ClusterAddresses,
+  tuning: ClientTuning & { readonly transport?: Transport | undefined },
+): ClientSettings {
+  checkCredential(tuning.credential);
+  const numbers = {} as Record<NumberOption, number>;
+  for (const name of Object.keys(limits) as NumberOption[]) {
     const { least, most, usual } = limits[name];
     const value = tuning[name] === undefined ? usual : tuning[name];
-    const whole = name !== "maxOutstanding" || Number.isInteger(value);
-    if (typeof value !== "number" || !(value >= least && value <= most) || !whole)
-      throw invalid(`${name} must be a number from ${least} to ${most}, not ${String(value)}`, { option: name });
+    const isWhole = name !== "maxOutstanding" || Number.isInteger(value);
+    if (typeof value !== "number" || !(value >= least && value <= most) || !isWhole)
+      throw invalid(`${name} must be ${rangeOf(name)}, not ${shownValue(value)}`, { option: name });
     // A session's TTL is a whole number of milliseconds.
     numbers[name] = name === "sessionTtlMs" ? Math.floor(value) : value;
   }
-  return { addresses: addressesOf(cluster), ...numbers };
+  return { addresses: addressesOf(cluster, tuning.transport), ...numbers };
 }
 
-/** @throws {ViewstampError} `InvalidOptions` for a list that is empty, repeats an address or holds what is none */
-export function addressesOf(cluster: ClusterAddresses): GivenAddress[] {
-  if (typeof cluster !== "object" || cluster === null)
-    throw invalid("cluster must be a list of addresses or a record of node id to address", { option: "cluster" });
-  const given: GivenAddress[] = Array.isArray(cluster)
-    ? cluster.map((url: string) => ({ url, id: undefined }))
-    : Object.entries(cluster as Readonly<Record<string, string>>).map(([id, url]) => ({ url, id }));
-  if (given.length === 0) throw invalid("cluster is empty: name at least one node's address", { option: "cluster" });
-  const seen = new Set<string>();
-  for (const { url } of given) {
-    const name = canonicalUrl(url);
-    if (name === undefined)
-      throw invalid(`cluster holds ${JSON.stringify(url)}, which is no address like "ws://host:7001"`, { url });
-    if (seen.has(name)) throw invalid(`cluster names ${url} twice`, { url });
-    seen.add(name);
-  }
-  return given;
+function rangeOf(name: NumberOption): string {
+  const { least, most } = limits[name];
+  if (name !== "sessionTtlMs") return `a ${name === "maxOutstanding" ? "whole " : ""}number from ${least} to ${most}`;
+  const { minSessionTtlMs, maxSessionTtlMs } = CORE_DEFAULTS;
+  return `a number from ${minSessionTtlMs} to ${maxSessionTtlMs} (nodes can widen this range with minSessionTtlMs and maxSessionTtlMs)`;
 }
 
-/** One spelling for each address, or `undefined` for what is none. */
-export function canonicalUrl(url: unknown): string | undefined {
-  if (typeof url !== "string" || !/^[a-z][\w+.-]*:\/\/[^/?#]/i.test(url)) return undefined;
-  try {
-    return new URL(url).href;
-  } catch {
-    return undefined;
-  }
+/** @throws {ViewstampError} `InvalidOptions`. The message never contains the value, which may be secret. */
+export function checkCredential(credential: unknown): void {
+  if (credential === undefined || typeof credential === "function" || typeof credential === "string") return;
+  const hint = credential instanceof Promise ? "a promise; await it, or pass the function itself" : kindOf(credential);
+  throw invalid(`credential must be a string or a function that returns one, not ${hint}`, { option: "credential" });
+}
+
+/** A value as the user wrote it, for an error message: the string `"5000"` must not look like the number 5000. */
+export function shownValue(value: unknown): string {
+  if (typeof value === "string") return `${JSON.stringify(value.slice(0, 100))} (a string)`;
+  if (typeof value === "bigint") return `${value}n (a bigint)`;
+  if (typeof value === "function") return "a function";
+  if (Array.isArray(value)) return "an array";
+  return typeof value === "object" && value !== null ? "an object" : String(value);
 }
 
 /** @throws {ViewstampError} `InvalidOptions` for an option that does not exist: a mistyped one must not be ignored */
@@ -151,20 +151,22 @@ export function checkQueryOptions(options: QueryOptions): void {
   checkOptions(options, queryOptionNames);
   const { consistency } = options;
   if (consistency !== undefined && consistency !== "linearizable" && consistency !== "local")
-    throw invalid(`consistency is "linearizable" or "local", not ${JSON.stringify(consistency)}`, {
+    throw invalid(`consistency must be "linearizable" or "local", not ${shownValue(consistency)}`, {
       option: "consistency",
     });
 }
 
 function checkOptions(options: CallOptions, known: readonly string[]): void {
-  if (typeof options !== "object" || options === null) throw invalid("the options of a call are an object", {});
+  if (typeof options !== "object" || options === null)
+    throw invalid(`the options of a call must be an object, not ${shownValue(options)}`, {});
   refuseUnknown(options, known, "a call");
   const { timeoutMs, signal } = options;
   if (timeoutMs !== undefined && !(typeof timeoutMs === "number" && timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS))
-    throw invalid(`timeoutMs must be a number above 0 and at most ${MAX_TIMEOUT_MS}, not ${String(timeoutMs)}`, {
+    throw invalid(`timeoutMs must be a number above 0 and at most ${MAX_TIMEOUT_MS}, not ${shownValue(timeoutMs)}`, {
       option: "timeoutMs",
     });
-  if (signal !== undefined && !isSignal(signal)) throw invalid("signal must be an AbortSignal", { option: "signal" });
+  if (signal !== undefined && !isSignal(signal))
+    throw invalid(`signal must be an AbortSignal, not ${shownValue(signal)}`, { option: "signal" });
 }
 
 /** By its name and shape: one of another realm, of a polyfill, or a browser's `TaskSignal` is one too. */

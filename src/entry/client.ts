@@ -4,14 +4,14 @@
  * @example
  * ```ts
  * import { connect } from "viewstamp/client";
- * import { webSocket } from "viewstamp/transports/websocket";
  *
- * const client = await connect({ cluster: ["ws://a:7001", "ws://b:7001"], machine: stock, transport: webSocket() });
+ * const client = await connect({ cluster: "ws://a:7001,ws://b:7001", machine: stock });
  * await client.add({ sku: "bolt", by: 3 });
  * await client.close();
  * ```
  * @module
  */
+import { webSocket } from "../../transports/websocket.ts";
 import {
   type ClientMembers,
   connectClient,
@@ -24,50 +24,50 @@ import type { AnyMachine } from "../machine/definition.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { systemEnvironment } from "./environment.ts";
 
-/** What `connect` needs in any case. */
+/** The options that every form of `connect` takes. */
 export interface ClusterConnection extends ClientTuning {
-  /** Addresses of nodes; some of them are enough. */
+  /** The addresses of the nodes. One address is enough, including that of a load balancer. */
   readonly cluster: ClusterAddresses;
-  /** How it talks: `webSocket()`. */
-  readonly transport: Transport;
+  /** The network transport. Default: `webSocket()`. */
+  readonly transport?: Transport | undefined;
 }
 
-/** Options of `connect` for one machine: its calls are members of the client. */
+/** Options of `connect` for one machine. Its commands and queries become methods of the client. */
 export interface ConnectOptions<Of extends AnyMachine> extends ClusterConnection {
-  /** The same definition as the replicas run. */
+  /** The machine definition that the replicas run. */
   readonly machine: Of;
 }
 
-/** Options of `connect` for several machines: each is a member of the client, under its name. */
+/** Options of `connect` for several machines. Each becomes a property of the client, under its name. */
 export interface ConnectManyOptions<Of extends readonly AnyMachine[]> extends ClusterConnection {
-  /** The same definitions as the replicas run; those that are called are enough. */
+  /** The definitions of the machines that this client calls. The replicas may run more. */
   readonly machines: Of;
 }
 
 const optionNames: readonly string[] = ["cluster", "machine", "machines", "transport", ...TUNING_NAMES];
 
 /**
- * Connects to a cluster; resolves once a node has accepted this client. Some addresses are enough, the client finds the
- * primary and follows it. Its types come from the machine. The client keeps the process alive until it is closed.
+ * Connects to a cluster, and resolves once a node has accepted the client. The client finds the primary and follows it
+ * through fail-overs. Its methods and their types come from the machine. It keeps the process alive until it is closed.
  *
  * @example
  * ```ts
- * await using client = await connect({ cluster, machine: stock, transport: webSocket() });
+ * await using client = await connect({ cluster, machine: stock });
  * await client.add({ sku: "bolt", by: 3 }, { timeoutMs: 5_000 });
  * const count = await client.count("bolt");
  * ```
  *
- * @throws {ViewstampError} `InvalidOptions`; `Timeout` if no node accepts it within `timeoutMs`; or why every node
- * refuses: `WrongMachine`, `WrongCluster`, `WrongProtocol`
+ * @throws {ViewstampError} `InvalidOptions`; `Timeout` if no node accepts the client within `timeoutMs`; or the reason why
+ * the nodes refuse it: `Unauthorized`, `WrongMachine`, `WrongCluster` or `WrongProtocol`
  */
 export function connect<Of extends AnyMachine>(options: ConnectOptions<Of>): Promise<MachineClient<Of>>;
-/** The same for several machines: `client.stock.add(…)`. */
+/** Connects a client for several machines, which are called by name: `client.stock.add(…)`. */
 export function connect<const Of extends readonly AnyMachine[]>(
   options: ConnectManyOptions<Of>,
 ): Promise<MachinesClient<Of>>;
 export async function connect(options: ClusterConnection): Promise<ClientMembers> {
   refuseUnknown(options, optionNames, "connect");
-  const complete = { ...options, environment: systemEnvironment };
+  const complete = { ...options, transport: options.transport ?? webSocket(), environment: systemEnvironment };
   return connectClient(complete as MachineClientOptions<AnyMachine>);
 }
 
@@ -81,7 +81,7 @@ export type {
   QueryCaller,
 } from "../client/connect.ts";
 export type { CallOptions, LiveSession, QueryOptions, SessionChange } from "../client/contract.ts";
-export type { ClientTuning, ClusterAddresses } from "../client/options.ts";
+export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
 export type * from "../machine/definition.ts";
 export type {
   IsIdentifier,

@@ -150,9 +150,12 @@ test("a client is no promise, and hides no name that a machine may have", async 
     [...members].filter((name) => !own.includes(name) && !(RESERVED_NAMES as readonly string[]).includes(name)),
     [],
   );
-  assert.throws(() => {
-    (client as unknown as Record<string, unknown>)["add"] = 1;
-  }, TypeError);
+  assert.throws(
+    () => {
+      (client as unknown as Record<string, unknown>)["add"] = 1;
+    },
+    (error: unknown) => error instanceof TypeError,
+  );
 });
 
 test("connect waits for a node that accepts the client", async () => {
@@ -202,17 +205,19 @@ test("impossible options are refused with a text that says what is wrong", async
     [{ ...good, cluster: [] }, /empty/],
     [{ ...good, cluster: {} }, /empty/],
     [{ ...good, cluster: undefined }, /cluster/],
-    [{ ...good, cluster: "ws://a:1" }, /cluster/],
+    [{ ...good, cluster: " , " }, /empty/],
     [{ ...good, cluster: ["ws://a:1", "ws://a:1/"] }, /twice/],
-    [{ ...good, cluster: ["http://a:1"], transport: webSocket() }, /http:\/\/a:1/],
-    [{ ...good, cluster: ["a:1"] }, /"a:1"/],
+    [{ ...good, cluster: ["ftp://a:1"], transport: webSocket() }, /ftp:\/\/a:1/],
+    [{ ...good, cluster: ["a"] }, /"a", which has no port/],
     [{ ...good, cluster: ["ws://"] }, /ws:\/\//],
     [{ ...good, cluster: [7] }, /7/],
     [null as never, /not null/],
-    [{ ...good, cluster: ["ws://a:1", "wss://b:1"], transport: webSocket() }, /no TLS: wss:\/\/b:1/],
-    [{ ...good, cluster: ["ws://a"], transport: webSocket() }, /ws:\/\/host:port: ws:\/\/a$/],
+    [{ ...good, cluster: ["ws://a"], transport: webSocket() }, /ws:\/\/a\b/],
     [{ ...good, cluster: { a: "ws://a:0" }, transport: webSocket() }, /ws:\/\/a:0/],
     [{ ...good, transport: memory() }, /memory:\/\/name: ws:\/\/a:1/],
+    [{ ...good, timeoutMs: "5000" }, /from 1 to 2147483647, not "5000" \(a string\)/],
+    [{ ...good, sessionTtlMs: 1 }, /from 500 to 600000 .*, not 1$/],
+    [{ ...good, credential: Promise.resolve("x") }, /credential.*await it/],
     [{ ...good, timeoutMs: 0 }, /timeoutMs/],
     [{ ...good, timeoutMs: null }, /timeoutMs.*null/],
     [{ ...good, sessionTtlMs: 10 }, /sessionTtlMs/],
