@@ -1,11 +1,5 @@
-// The gate, `npm test`. Prints each runtime's version, runs the stages, and ends with `N passed, N failed`.
-//
-//   --only=types,package,consumer,unit,scenarios,sim   these stages
-//   --runtime=node,current,bun,deno                    these runtimes, for unit and consumer
-//   --match=text                                       suites whose path contains the text
-//   --jobs=2                                           processes at once; twice as many of suites that wait much
-//   --patience=1                                       multiplies every time limit; or VIEWSTAMP_PATIENCE
-//   --cache=both                                       all scenarios with locks, cache on and off; or on, or off
+// The test runner behind `npm test` and `npm run test:full`. It ends with the line `N passed, N failed`.
+// test/gate/selection.ts lists what `npm test` leaves to `test:full`.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,7 +9,7 @@ import { checkConsumer } from "./gate/consumer.ts";
 import type { Plan } from "./gate/plan.ts";
 import { killAll } from "./gate/process.ts";
 import { Report } from "./gate/report.ts";
-import { runScenarios, runSimulation, runUnitSuites } from "./gate/suites.ts";
+import { runFullSuites, runScenarios, runSimulation, runUnitSuites } from "./gate/suites.ts";
 import { fetchCurrentNode, findRuntime, type Runtime, type RuntimeName, runtimeNames } from "./runtimes.ts";
 
 type Stage = (plan: Plan, folder: string) => Promise<void>;
@@ -27,32 +21,63 @@ const stages: Readonly<Record<string, Stage>> = {
   unit: runUnitSuites,
   scenarios: runScenarios,
   sim: runSimulation,
+  full: runFullSuites,
 };
+
+/** The stages that run files, which `--match` can select. */
+const SUITE_STAGES = ["unit", "scenarios", "sim", "full"];
+
+const USAGE = `npm test -- [options]
+npm run test:full -- [options]
+
+  --full           run every suite on every runtime, every scenario and the *.full.ts programs
+  --only=LIST      run only these stages: ${Object.keys(stages).join(", ")} (the *.full.ts programs)
+  --match=TEXT     run only the suites whose path contains TEXT
+  --runtime=LIST   runtimes for unit and consumer: node, bun, deno, current (the newest Node; needs a download)
+  --jobs=N         run N processes at once (default 2)
+  --patience=N     multiply every time limit by N (default VIEWSTAMP_PATIENCE, or 1)
+  --cache=MODE     run lock scenarios with the lock cache on, off or both (default on; both with --full)`;
 
 const { values: options } = parseArgs({
   options: {
-    only: { type: "string", default: Object.keys(stages).join(",") },
-    runtime: { type: "string", default: runtimeNames.join(",") },
+    full: { type: "boolean", default: false },
+    only: { type: "string" },
+    runtime: { type: "string" },
     match: { type: "string", default: "" },
     jobs: { type: "string", default: "2" },
     patience: { type: "string", default: process.env["VIEWSTAMP_PATIENCE"] ?? "1" },
     cache: { type: "string" },
+    help: { type: "boolean", default: false },
   },
 });
 
 async function main(): Promise<void> {
+  if (options.help) return console.log(USAGE);
   const report = new Report();
   const folder = mkdtempSync(join(tmpdir(), "viewstamp-gate-"));
   process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
-  const stageNames = chosen(options.only, Object.keys(stages), "stage");
-  const runtimes = meetRuntimes(report, chosen(options.runtime, runtimeNames, "runtime"));
-  const { match } = options;
-  const plan = { runtimes, report, match, jobs: Number(options.jobs), patience: Number(options.patience) };
+  const { match, full } = options;
+  const stageNames = options.only === undefined ? usualStages() : chosen(options.only, Object.keys(stages), "stage");
+  const usualRuntimes = runtimeNames.filter((name) => full || name !== "current").join(",");
+  const runtimes = meetRuntimes(report, chosen(options.runtime ?? usualRuntimes, runtimeNames, "runtime"));
+  const plan = { runtimes, report, match, full, jobs: positive("jobs"), patience: positive("patience") };
   if (options.cache !== undefined)
     process.env["VIEWSTAMP_CACHE"] = chosen(options.cache, ["both", "on", "off"], "cache")[0];
   for (const name of stageNames) await runStage(name, plan, folder);
+  if (report.passed + report.failed === 0) console.log("\nNo test matches these options.");
   report.close();
   process.exitCode = report.failed > 0 || report.passed === 0 ? 1 : 0;
+}
+
+function usualStages(): string[] {
+  const names = options.match === "" ? Object.keys(stages) : SUITE_STAGES;
+  return names.filter((name) => options.full || name !== "full");
+}
+
+function positive(name: "jobs" | "patience"): number {
+  const value = Number(options[name]);
+  if (value > 0 && Number.isFinite(value)) return value;
+  throw new Error(`--${name} must be a positive number, not "${options[name]}"`);
 }
 
 function meetRuntimes(report: Report, names: readonly RuntimeName[]): Runtime[] {
@@ -62,7 +87,7 @@ function meetRuntimes(report: Report, names: readonly RuntimeName[]): Runtime[] 
   for (const name of names) {
     const runtime = findRuntime(name);
     if (runtime !== undefined) found.push(runtime);
-    else if (name !== "current") throw new Error(`no ${name} here; run npm ci`);
+    else if (name !== "current") throw new Error(`${name} is not installed; run npm ci`);
     if (runtime !== undefined) console.log(`${title[name].padEnd(15)} ${runtime.version}`);
   }
   return found;
@@ -85,7 +110,7 @@ async function runStage(name: string, plan: Plan, folder: string): Promise<void>
 function chosen<Name extends string>(list: string, known: readonly Name[], kind: string): Name[] {
   const names = list.split(",");
   const unknown = names.find((name) => !known.includes(name as Name));
-  if (unknown !== undefined) throw new Error(`no ${kind} "${unknown}"; there are ${known.join(", ")}`);
+  if (unknown !== undefined) throw new Error(`unknown ${kind} "${unknown}"; choose from ${known.join(", ")}`);
   return known.filter((name) => names.includes(name));
 }
 

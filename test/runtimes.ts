@@ -40,7 +40,7 @@ export function findRuntime(name: RuntimeName): Runtime | undefined {
 /** Like {@link findRuntime}, for runtimes that `npm ci` always brings. */
 export function getRuntime(name: RuntimeName): Runtime {
   const runtime = findRuntime(name);
-  if (runtime === undefined) throw new Error(`no ${name} here; run npm ci`);
+  if (runtime === undefined) throw new Error(`${name} is not installed; run npm ci`);
   return runtime;
 }
 
@@ -101,14 +101,14 @@ const binaries: Record<RuntimeName, () => string | undefined> = {
   current: () => existing(currentNodeBinary()),
   bun: () =>
     packagedBinary([
-      [bunPackage(), "bin/bun"],
+      [bunPackage(), executable("bin/bun")],
       ["bun", "bin/bun.exe"],
     ]),
   deno: () =>
     packagedBinary([
       [`@deno/${process.platform}-${process.arch}-glibc`, "deno"],
-      [`@deno/${process.platform}-${process.arch}`, "deno"],
-      ["deno", "deno"],
+      [`@deno/${process.platform}-${process.arch}`, executable("deno")],
+      ["deno", executable("deno")],
     ]),
 };
 
@@ -122,8 +122,13 @@ function installedNode(): string {
   return isNode ? process.execPath : "node";
 }
 
+function executable(name: string): string {
+  return process.platform === "win32" ? `${name}.exe` : name;
+}
+
 function bunPackage(): string {
-  return `@oven/bun-${process.platform}-${process.arch === "arm64" ? "aarch64" : process.arch}`;
+  const platform = process.platform === "win32" ? "windows" : process.platform;
+  return `@oven/bun-${platform}-${process.arch === "arm64" ? "aarch64" : process.arch}`;
 }
 
 function currentNodeFolder(): string {

@@ -1,12 +1,24 @@
 // The gate itself: what it must not believe, and what it must not leave behind.
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { getRuntime, root } from "../runtimes.ts";
 import { type Plan, runJobs } from "./plan.ts";
-import { type Outcome, runCommand, survivors } from "./process.ts";
+import { CAN_LIST_PROCESSES, type Outcome, runCommand, survivors } from "./process.ts";
 import { judgeCommand, judgeSuite, Report } from "./report.ts";
+import { isIn, QUICK } from "./selection.ts";
+import { alsoRunsOn, suites } from "./suites.ts";
 
 const gate = suite("the gate");
 const quiet: Outcome = { code: 0, signal: null, output: "", timedOut: false, elapsedMs: 1, strays: 0 };
+
+const SLEEP = "setTimeout(() => {}, 60000)";
+const START_CHILD = `console.log(process.pid); child_process.spawn(process.execPath, ["-e", "${SLEEP}"], { stdio: "ignore" })`;
+
+function node(script: string): string[] {
+  return [getRuntime("node").command[0]!, "-e", script];
+}
 
 function counts(total: number, passed: number): string {
   return `  Total:     ${total}\n  Passed:    ${passed}\n  Skipped:   0\n`;
@@ -37,28 +49,48 @@ gate("takes a command's exit code", () => {
 });
 
 gate("makes its programs as patient as itself", async () => {
-  const plan: Plan = { runtimes: [], report: new Report(), match: "", jobs: 1, patience: 3 };
-  const command = ["sh", "-c", "echo $VIEWSTAMP_PATIENCE"];
+  const plan: Plan = { runtimes: [], report: new Report(), match: "", full: false, jobs: 1, patience: 3 };
+  const command = node("console.log(process.env.VIEWSTAMP_PATIENCE)");
   const [outcome] = await runJobs(plan, [{ name: "patience", command, limitMs: 20_000 }]);
   assert.is(outcome?.output, "3\n");
 });
 
 gate("kills a program that hangs, with its children", async () => {
-  const outcome = await runCommand(["sh", "-c", "echo $$; sleep 60 & sleep 60"], { limitMs: 3_000 });
+  const outcome = await runCommand(node(`${START_CHILD}; ${SLEEP}`), { limitMs: 3_000 });
   assert.ok(outcome.timedOut);
   assert.ok(outcome.elapsedMs < 20_000);
   assert.is(survivors(Number(outcome.output)), 0);
 });
 
 gate("kills what a program leaves behind, and says so", async () => {
-  const outcome = await runCommand(["sh", "-c", "echo $$; sleep 60 >/dev/null 2>&1 &"], { limitMs: 20_000 });
+  const outcome = await runCommand(node(`${START_CHILD}.unref()`), { limitMs: 20_000 });
   assert.is(outcome.code, 0);
-  assert.is(outcome.strays, process.platform === "linux" ? 1 : 0);
+  assert.is(outcome.strays, CAN_LIST_PROCESSES ? 1 : 0);
   assert.is(survivors(Number(outcome.output)), 0);
 });
 
 gate("a program that can't be started is a failure", async () => {
   assert.is(judgeCommand(await runCommand(["/no/such/program"], { limitMs: 1_000 })).failed, 1);
+});
+
+gate("selects only suites and scenarios that exist", () => {
+  const files = suites(".test.ts", "");
+  for (const prefix of [...QUICK.slowSuites, ...QUICK.onNodeOnly])
+    assert.ok(
+      files.some((file) => isIn([prefix], file)),
+      `no suite starts with ${prefix}`,
+    );
+  for (const [file, titles] of Object.entries(QUICK.scenarios)) {
+    const text = readFileSync(join(root, "test", file), "utf8");
+    for (const title of titles) assert.match(text, new RegExp(`["\`]${title}`), `${file} has no scenario ${title}`);
+  }
+});
+
+gate("runs more on Bun and Deno in a full run", () => {
+  assert.ok(alsoRunsOn("bun", "test/locks/client/cache.test.ts", false));
+  assert.not(alsoRunsOn("deno", "test/paxos/acceptor.test.ts", false));
+  assert.ok(alsoRunsOn("deno", "test/paxos/acceptor.test.ts", true));
+  assert.not(alsoRunsOn("deno", "test/house/files.test.ts", true));
 });
 
 gate.run();

@@ -9,6 +9,8 @@ export interface Plan {
   readonly runtimes: readonly Runtime[];
   readonly report: Report;
   readonly match: string;
+  /** True for `npm run test:full`. */
+  readonly full: boolean;
   /** How many processes may run at once. */
   readonly jobs: number;
   /** Multiplies every time limit. */

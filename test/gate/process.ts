@@ -1,6 +1,6 @@
 // Runs one command in a process group of its own, with a wall-clock limit, and leaves nothing behind.
 import { type ChildProcess, spawn } from "node:child_process";
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { root } from "../runtimes.ts";
 
 export interface Outcome {
@@ -19,6 +19,10 @@ export interface RunOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
+const HAS_GROUPS = process.platform !== "win32";
+/** Without /proc, the processes that a job leaves behind are still killed, but they are not counted. */
+export const CAN_LIST_PROCESSES: boolean = existsSync("/proc/self/stat");
+
 const live = new Set<ChildProcess>();
 const drainMs = 1_000;
 /** A helper that ends when its parent's pipe closes, as the one of tsx does, gets so long to notice. */
@@ -32,7 +36,7 @@ export function runCommand(command: readonly string[], options: RunOptions): Pro
       cwd: options.cwd ?? root,
       env: { ...process.env, NO_COLOR: "1", FORCE_COLOR: "0", DENO_NO_UPDATE_CHECK: "1", ...options.env },
       stdio: ["ignore", "pipe", "pipe"],
-      detached: true,
+      detached: HAS_GROUPS,
     });
     live.add(child);
     let output = "";
@@ -74,7 +78,8 @@ export function killAll(): void {
 function killGroup(child: ChildProcess): void {
   if (child.pid === undefined) return;
   try {
-    process.kill(-child.pid, "SIGKILL");
+    if (HAS_GROUPS) process.kill(-child.pid, "SIGKILL");
+    else child.kill("SIGKILL");
   } catch {
     // The group is gone already.
   }
@@ -90,9 +95,9 @@ async function groupIsGone(child: ChildProcess, ms: number): Promise<number> {
   }
 }
 
-/** The living processes of a group. Only Linux lets us look; zombies don't count, someone else must reap them. */
+/** The living processes of a group. Zombies do not count, because another process must reap them. */
 export function survivors(group: number | undefined): number {
-  if (group === undefined || process.platform !== "linux") return 0;
+  if (group === undefined || !CAN_LIST_PROCESSES) return 0;
   return readdirSync("/proc").filter((entry) => /^\d+$/.test(entry) && isAliveIn(group, entry)).length;
 }
 

@@ -41,14 +41,18 @@ function lastCount(output: string, label: string): number {
   return Number(lines.at(-1)?.[1] ?? 0);
 }
 
+const SLOWEST_SHOWN = 15;
+
 export class Report {
   passed = 0;
   failed = 0;
   readonly #failures: string[] = [];
+  readonly #times: { readonly name: string; readonly ms: number }[] = [];
 
   add(name: string, outcome: Outcome, verdict: Verdict): void {
     this.passed += verdict.passed;
     this.failed += verdict.failed;
+    this.#times.push({ name, ms: outcome.elapsedMs });
     const counts = `${verdict.passed}/${verdict.passed + verdict.failed}`;
     const line = `${name}  ${counts}  ${Math.round(outcome.elapsedMs)} ms`;
     if (verdict.failed === 0) {
@@ -64,8 +68,14 @@ export class Report {
     console.log(`skip  ${name}: ${reason}`);
   }
 
-  /** Prints what failed and the counts; the counts are the last line. */
+  /** Prints the slowest jobs, the failures and the counts; the counts are the last line. */
   close(): void {
+    if (this.#times.length > SLOWEST_SHOWN) {
+      console.log(`\n-- the slowest of ${this.#times.length} jobs`);
+      for (const { name, ms } of this.#times.sort((a, b) => b.ms - a.ms).slice(0, SLOWEST_SHOWN))
+        console.log(`${(ms / 1000).toFixed(1).padStart(7)} s  ${name}`);
+      console.log();
+    }
     for (const failure of this.#failures) console.log(`failed: ${failure}`);
     console.log(`${this.passed} passed, ${this.failed} failed`);
   }

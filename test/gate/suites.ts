@@ -1,76 +1,95 @@
-// Stages `unit`, `scenarios` and `sim`: uvu programs, each in its own process.
-import { existsSync, readdirSync } from "node:fs";
+// Stages `unit`, `scenarios`, `sim` and `full`: uvu programs, each in its own process.
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { isNode } from "../harness/program.ts";
 import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
 import { bundleSuites } from "./bundles.ts";
 import { type Job, type Plan, runJobs } from "./plan.ts";
 import { judgeSuite } from "./report.ts";
+import { isIn, MOSTLY_WAITING, ON_NEWEST_NODE, ON_ONE_RUNTIME, QUICK } from "./selection.ts";
 
-const unitLimitMs = 120_000;
-const scenarioLimitMs = 420_000;
-const simulationLimitMs = 600_000;
-const simulationGate = "test/simulation/gate.ts";
+const UNIT_LIMIT_MS = 120_000;
+const SCENARIO_LIMIT_MS = 600_000;
+const SIMULATION_LIMIT_MS = 600_000;
+const FULL_LIMIT_MS = 1_800_000;
+const SIMULATION_GATE = "test/simulation/gate.ts";
 
 export async function runUnitSuites(plan: Plan): Promise<void> {
-  const files = suites(".test.ts", plan.match);
-  if (files.length === 0) return plan.report.skip("unit", "no test/**/*.test.ts");
+  const files = selected(plan, "unit", ".test.ts", (file) => !isIn(QUICK.slowSuites, file));
+  if (files.length === 0) return;
   const bundled = await bundleSuites(files);
   const jobsOf = (some: readonly string[]): Job[] =>
     plan.runtimes.flatMap((runtime, index) =>
       some
-        .filter((file) => index === 0 || !saysTheSame(runtime.name, file))
+        .filter((file) => index === 0 || alsoRunsOn(runtime.name, file, plan.full))
         .map((file) => ({
           name: `${runtime.name.padEnd(7)} ${file}`,
           command: isNode(runtime) ? [runtime.command[0]!, ...bundled(file)] : [...runtime.command, file],
-          limitMs: unitLimitMs,
+          limitMs: UNIT_LIMIT_MS,
           judge: judgeSuite,
         })),
     );
-  await runJobs(plan, jobsOf(files.filter(waitsMuch)), 2 * plan.jobs);
-  await runJobs(plan, jobsOf(files.filter((file) => !waitsMuch(file))));
+  await runJobs(plan, jobsOf(files.filter((file) => isIn(MOSTLY_WAITING, file))), 2 * plan.jobs);
+  await runJobs(plan, jobsOf(files.filter((file) => !isIn(MOSTLY_WAITING, file))));
 }
 
-/** These use a processor for half of their time: they wait for processes, disks and sockets, in real time. */
-const waiting = ["cli/", "storage/file.", "storage/unreadable.", "transports/websocket."];
-
-function waitsMuch(file: string): boolean {
-  return waiting.some((beginning) => file.startsWith(`test/${beginning}`));
+/** The first runtime of a run takes every suite. This decides for the others. */
+export function alsoRunsOn(runtime: RuntimeName, file: string, full: boolean): boolean {
+  if (isIn(ON_ONE_RUNTIME, file)) return false;
+  if (runtime === "current") return isIn(ON_NEWEST_NODE, file);
+  return full || (isIn(QUICK.onEveryRuntime, file) && !isIn(QUICK.onNodeOnly, file));
 }
 
-/** What a suite of these folders comes to depends on files, sockets or processes, which change from Node to Node. */
-const outside = ["cli", "client", "entry", "harness", "replica", "storage", "transports"];
-
-/** House rules read the sources, and two Nodes differ in nothing that has no outside. */
-function saysTheSame(runtime: RuntimeName, file: string): boolean {
-  const [, folder = ""] = file.split("/");
-  return folder === "house" || (runtime === "current" && !outside.includes(folder));
-}
-
-/** One at a time: each starts a cluster of real processes on every runtime by itself. */
+/** One at a time, because each scenario starts its own cluster of processes and has real time limits. */
 export async function runScenarios(plan: Plan): Promise<void> {
-  const files = suites(".scenario.ts", plan.match);
-  if (files.length === 0) return plan.report.skip("scenarios", "no test/scenarios/*.scenario.ts");
-  const jobs = files.map((file) => ({
-    name: file,
-    command: [...getRuntime("node").command, file],
-    limitMs: scenarioLimitMs,
-    judge: judgeSuite,
-  }));
+  const titlesOf = (file: string) => QUICK.scenarios[file.slice("test/".length)];
+  const files = selected(plan, "scenarios", ".scenario.ts", (file) => titlesOf(file) !== undefined);
+  const jobs = files.map((file) =>
+    onNode(
+      file,
+      SCENARIO_LIMIT_MS,
+      plan.full
+        ? { VIEWSTAMP_CACHE: "both" }
+        : { VIEWSTAMP_CACHE: QUICK.cache, VIEWSTAMP_SCENARIO: titlesOf(file)!.join("|") },
+    ),
+  );
   await runJobs(plan, jobs, 1);
 }
 
 export async function runSimulation(plan: Plan): Promise<void> {
-  if (!existsSync(join(root, simulationGate))) return plan.report.skip("sim", `no ${simulationGate}`);
-  const command = [...getRuntime("node").command, simulationGate];
-  await runJobs(plan, [{ name: simulationGate, command, limitMs: simulationLimitMs, judge: judgeSuite }]);
+  if (!SIMULATION_GATE.includes(plan.match)) return;
+  const quick = {
+    VIEWSTAMP_SIM_QUICK: "1",
+    VIEWSTAMP_SIM_FIXED: String(QUICK.seeds.fixed),
+    VIEWSTAMP_SIM_FRESH: String(QUICK.seeds.fresh),
+  };
+  await runJobs(plan, [onNode(SIMULATION_GATE, SIMULATION_LIMIT_MS, plan.full ? {} : quick)]);
 }
 
-function suites(ending: string, match: string): string[] {
-  const files = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" });
-  return files
-    .filter((file) => file.endsWith(ending))
+/** The `*.full.ts` programs, one at a time. They are slow, or need more than Node and npm, and do their own set-up. */
+export async function runFullSuites(plan: Plan): Promise<void> {
+  const jobs = suites(".full.ts", plan.match).map((file) => onNode(file, FULL_LIMIT_MS, {}));
+  await runJobs(plan, jobs, 1);
+}
+
+/** A variable that the user has set wins over its default. */
+function onNode(file: string, limitMs: number, defaults: Readonly<Record<string, string>>): Job {
+  const env = Object.fromEntries(Object.entries(defaults).filter(([name]) => process.env[name] === undefined));
+  return { name: file, command: [...getRuntime("node").command, file], limitMs, env, judge: judgeSuite };
+}
+
+function selected(plan: Plan, stage: string, ending: string, isQuick: (file: string) => boolean): string[] {
+  const all = suites(ending, plan.match);
+  const files = plan.full ? all : all.filter(isQuick);
+  if (files.length < all.length)
+    plan.report.skip(stage, `${all.length - files.length} of ${all.length} files run only in npm run test:full`);
+  return files;
+}
+
+/** The files under test/, at any depth, as paths from the root of the checkout. */
+export function suites(ending: string, match: string): string[] {
+  return readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
     .map((file) => `test/${file.replaceAll("\\", "/")}`)
-    .filter((file) => file.includes(match))
+    .filter((file) => file.endsWith(ending) && file.includes(match) && !file.includes("/node_modules/"))
     .sort();
 }

@@ -7,8 +7,8 @@ import { within } from "./within.ts";
 
 const usualLimitMs = 60_000;
 
-/** `VIEWSTAMP_SCENARIO=24` runs only those whose titles begin so. */
-const chosen = process.env["VIEWSTAMP_SCENARIO"] ?? "";
+/** `VIEWSTAMP_SCENARIO="24|27"` runs only the scenarios whose titles start with one of these prefixes. */
+const chosen = (process.env["VIEWSTAMP_SCENARIO"] ?? "").split("|");
 
 /** Whether lock clients keep locks after use: `VIEWSTAMP_CACHE=both`, `on` or `off` decides for all scenarios. */
 const caching = process.env["VIEWSTAMP_CACHE"];
@@ -23,7 +23,7 @@ export function scenario(
   limitMs: number = usualLimitMs,
   cache: CacheOptions | false = {},
 ): void {
-  if (!title.startsWith(chosen)) return;
+  if (!chosen.some((prefix) => title.startsWith(prefix))) return;
   test(title, async () => {
     const startedAt = performance.now();
     const cluster = await Cluster.make(options);

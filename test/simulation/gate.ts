@@ -245,6 +245,9 @@ const FIXED = Number(process.env["VIEWSTAMP_SIM_FIXED"] ?? 100);
 const FRESH = Number(process.env["VIEWSTAMP_SIM_FRESH"] ?? 300);
 const firstFresh = Number(process.env["VIEWSTAMP_SIM_SEED"] ?? Date.now() * 1000);
 
+/** `npm test` runs too few seeds to meet every kind of fault, and leaves the planted bugs to `npm run test:full`. */
+const thorough = process.env["VIEWSTAMP_SIM_QUICK"] === undefined ? test : test.skip;
+
 const all = noTotals();
 let program: WorkerProgram;
 
@@ -293,7 +296,7 @@ for (const { seed, wishes, cause } of REGRESSIONS) {
   });
 }
 
-test("the rules catch the bugs that they are there for", async () => {
+thorough("the rules catch the bugs that they are there for", async () => {
   const { trials, survivors, byAnother, broken } = await runMutants({ only: WITNESSES, seeds: 100, workers: WORKERS });
   assert.equal([survivors, byAnother, broken], [[], [], []]);
   const rules = trials.map(({ verdict }) => (verdict.kind === "caught" ? verdict.failure.rule : 0));
@@ -308,7 +311,7 @@ test(`${FIXED} fixed seeds find nothing`, () => run(1, FIXED));
 test(`${FRESH} fresh seeds from ${firstFresh} find nothing`, () => run(firstFresh, FRESH));
 
 // Not of each seed: where a cluster is founded late its clients may have given up before.
-test("every kind of fault has happened, and calls were answered", () => {
+thorough("every kind of fault has happened, and calls were answered", () => {
   assert.ok(all.calls > all.seeds, `${all.calls} calls of ${all.seeds} seeds were answered`);
   assert.equal(
     FAULT_KINDS.filter((kind) => (all.counts[kind] ?? 0) === 0),

@@ -1,0 +1,68 @@
+// What `npm test` runs. `npm run test:full` runs everything: every suite on every runtime, every scenario, and the
+// `*.full.ts` programs. To move a suite between the two, edit this table. Each run ends with a list of its slowest jobs.
+//
+// Paths are prefixes, relative to test/.
+
+export const QUICK = {
+  /** Unit suites that only `test:full` runs. Node runs all others, so a new suite is in `npm test` by default. */
+  slowSuites: [
+    "rsm/slow-learner.",
+    "simulation/memory.",
+    "simulation/simulate.",
+    "simulation/simulate-plans.",
+    "simulation/simulate-upgrade.",
+    "simulation/workers.",
+  ],
+
+  /** Unit suites that Bun and Deno run too. */
+  onEveryRuntime: ["transports/", "storage/", "locks/", "compat/"],
+
+  /** The exceptions to `onEveryRuntime`: long random searches over code that does no I/O. */
+  onNodeOnly: [
+    "locks/api-model.",
+    "locks/client/chaos.",
+    "locks/client/compared.",
+    "storage/damage-fuzz.",
+    "storage/log-crash.",
+  ],
+
+  /** Scenarios on real processes, by the prefixes of their titles. An empty prefix selects the whole file. */
+  scenarios: {
+    "scenarios/views.scenario.ts": ["1:", "2:", "3:", "7:"],
+    "scenarios/replication.scenario.ts": ["10:", "12:", "15:", "16:"],
+    "scenarios/lab-fails.scenario.ts": ["20:", "21:", "26:"],
+    "scenarios/lock-holders.scenario.ts": ["28:"],
+    "scenarios/mixed.scenario.ts": [""],
+  } as Readonly<Record<string, readonly string[]>>,
+
+  /** Scenarios with locks run once, with the lock cache on, which is the client's default. */
+  cache: "on",
+
+  /** Simulator seeds, in addition to those that once found a bug. */
+  seeds: { fixed: 40, fresh: 40 },
+} as const;
+
+/** Suites that mostly wait for processes, disks and sockets. Twice as many of them run at once. */
+export const MOSTLY_WAITING = ["cli/", "storage/file.", "storage/unreadable.", "transports/websocket."];
+
+/** Suites that read the sources. One runtime is enough, also in `test:full`. */
+export const ON_ONE_RUNTIME = ["house/", "gate/"];
+
+/** Suites that use files, sockets or processes. Only these can differ between Node versions, so the newest runs them. */
+export const ON_NEWEST_NODE = [
+  "auth/",
+  "cli/",
+  "client/",
+  "compat/",
+  "entry/",
+  "harness/",
+  "http/",
+  "replica/",
+  "storage/",
+  "transports/",
+];
+
+/** `file` is relative to the root of the checkout. */
+export function isIn(prefixes: readonly string[], file: string): boolean {
+  return prefixes.some((prefix) => file.startsWith(`test/${prefix}`));
+}
