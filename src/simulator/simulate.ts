@@ -25,6 +25,7 @@ import { programsOf } from "./workload/programs.ts";
 import { setTraps } from "./workload/traps.ts";
 import { type UserSimulation, UserWorkload } from "./workload/user.ts";
 import { type Found, UserMachines } from "./workload/user-machine.ts";
+import { WatchedMachine } from "./workload/watched-machine.ts";
 import { Random } from "./world/random.ts";
 
 /** What went wrong in one seed. */
@@ -189,7 +190,10 @@ class Scene {
   }
 
   readonly parts: Parts = (plan) => ({
-    machine: (_, node, program) => (this.#machines as UserMachines).machineOf(node, program),
+    machine: (_, node, program) => {
+      const machines = this.#machines as UserMachines;
+      return new WatchedMachine(node, machines.instanceFor(node, program), machines);
+    },
     makeBrain: realBrain,
     connect: (transport, life, urls) =>
       startCore({

@@ -18,7 +18,7 @@ import type { Member } from "../../protocol/view.ts";
 import { placeOfState } from "../../rsm/state/state-chunks.ts";
 import type { DiskReader, Got } from "../../storage/disk.ts";
 import { inTurn, type Step, then } from "../../storage/steps.ts";
-import type { StateEye } from "../oracle/observer.ts";
+import type { StateEye } from "../oracle/observed.ts";
 import { askState } from "../oracle/replay.ts";
 import type { Plan } from "../plan.ts";
 import type { Question } from "../workload/contract.ts";

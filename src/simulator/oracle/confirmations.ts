@@ -3,9 +3,8 @@
  * it was asked for.
  * @module
  */
-import { type NodeId, quorumOf, type View } from "../../protocol/view.ts";
+import { type Identity, type NodeId, quorumOf, type View } from "../../protocol/view.ts";
 import { identityKey } from "./disk-model.ts";
-import type { NodeFacts } from "./facts.ts";
 
 /** Of one primary in one view. */
 interface Rounds {
@@ -32,10 +31,9 @@ export class Confirmations {
   }
 
   /** An acceptor that has accepted nothing for the next view says so to a primary. */
-  confirmed(acceptor: NodeFacts, to: NodeId, vid: number, round: number): void {
+  confirmed(identity: Identity | undefined, to: NodeId, vid: number, round: number): void {
     const { begun, confirmed } = this.#roundsOf(to, vid);
     const moment = begun.get(round);
-    const { identity } = acceptor;
     if (moment === undefined || identity === undefined) return;
     const key = identityKey(identity);
     confirmed.set(key, Math.max(moment, confirmed.get(key) ?? 0));

@@ -13,7 +13,7 @@ import { chained, ORIGIN_CHAIN } from "./chain.ts";
 import { Confirmations } from "./confirmations.ts";
 import { DiskModel, identityKey, viewKey } from "./disk-model.ts";
 import { LockModel } from "./lock-model.ts";
-import type { ClientsEye, CoreEye, Position, Proposal } from "./observer.ts";
+import type { ClientsEye, CoreEye, Position, Proposal } from "./observed.ts";
 import type { Replay } from "./replay.ts";
 
 /** What the ledger needs to know of the options that all nodes share. */

@@ -15,7 +15,8 @@ import { digestOf } from "./chain.ts";
 import { identityKey, viewKey } from "./disk-model.ts";
 import { DataFacts, entryIn, Facts, type NodeFacts, type ViewOptions } from "./facts.ts";
 import { type Moments, momentsOf } from "./moments.ts";
-import type { ClientsEye, CoreEye, Rule, StateEye } from "./observer.ts";
+import type { ClientsEye, CoreEye, StateEye } from "./observed.ts";
+import type { Rule } from "./observer.ts";
 import { follow, recoveryOf } from "./recovery.ts";
 import { Replay } from "./replay.ts";
 import { RULES } from "./rules.ts";
@@ -174,7 +175,7 @@ export class Ledger {
     else if (message.type === "accept") this.#proposed(message.instance, message);
     else if (message.type === "confirm") facts.confirmations.asked(from, message.vid, message.round);
     else if (message.type === "confirmed" && !message.accepted)
-      facts.confirmations.confirmed(node, to, message.vid, message.round);
+      facts.confirmations.confirmed(node.identity, to, message.vid, message.round);
     for (const look of this.#moments.sent) look(node, to, message);
   }
 

@@ -6,7 +6,7 @@ import { decodeReply, encodeCall } from "../../protocol/calls.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import type { MachineVersion, ReplicatedMachine } from "../../protocol/machine.ts";
 import { type AppliedEntry, ReplicatedState } from "../../rsm/state/state.ts";
-import type { StateEye } from "./observer.ts";
+import type { StateEye } from "./observed.ts";
 
 export class Replay {
   readonly #newMachine: () => ReplicatedMachine;

@@ -3,7 +3,7 @@
  * @module
  */
 import type { Entry } from "../../protocol/entry.ts";
-import type { CoreEye } from "./observer.ts";
+import type { CoreEye } from "./observed.ts";
 
 /** No clock is faster than this. */
 const FASTEST = 1.01;

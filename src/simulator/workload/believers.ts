@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
-import type { ClientsEye } from "../oracle/observer.ts";
+import type { ClientsEye } from "../oracle/observed.ts";
 import { Life } from "../world/process.ts";
 
 /** Lets a client look at its own clock; `false` if it is dead or stands still, and so cannot look. */

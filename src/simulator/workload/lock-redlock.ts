@@ -7,7 +7,7 @@ import type { ClusterLocks } from "../../locks/cluster-locks.ts";
 import { Redlock, type RedlockLock } from "../../locks/recipes/redlock.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import type { Taken } from "./lock-holds.ts";
-import type { Wanted } from "./lock-wishes.ts";
+import type { Wanted } from "./lock-request.ts";
 
 interface RedlockWish {
   readonly names: readonly string[];

@@ -11,6 +11,7 @@ import type { Environment } from "../../protocol/environment.ts";
 import type { Random } from "../world/random.ts";
 import type { Taken } from "./lock-holds.ts";
 import { byRedlock } from "./lock-redlock.ts";
+import type { Acquired, Wanted } from "./lock-request.ts";
 
 export interface LockWishes {
   /** Of the rounds, how many take several locks at once, and how many a permit. */
@@ -55,25 +56,6 @@ export interface Asking {
   readonly ifAvailable: boolean;
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
-}
-
-/** What a holder without a callback has to give back. */
-export interface Acquired extends Taken {
-  release(): Promise<void>;
-}
-
-/** One request, to be made by either door. */
-export interface Wanted {
-  readonly kind: "lock" | "group" | "permit" | "redlock";
-  /** As the cluster calls them. */
-  readonly names: readonly string[];
-  readonly mode: LockMode;
-  /** Whether it stands in line from the moment in which it is made until it is granted. */
-  readonly keepsItsPlace: boolean;
-  /** Whether the loss of a lock ends the request while the callback still runs. */
-  readonly endsWithLoss: boolean;
-  acquire(): Promise<Acquired | null>;
-  request(callback: (taken: Taken | null) => unknown): Promise<unknown>;
 }
 
 interface Terms {

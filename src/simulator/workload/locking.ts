@@ -13,8 +13,9 @@ import type { Violated } from "./lock-checks.ts";
 import { Errand, MANNERS } from "./lock-errand.ts";
 import { type Hold, Holds, type Taken } from "./lock-holds.ts";
 import { faultOfDelays, faultOfHeld } from "./lock-looks.ts";
+import type { Wanted } from "./lock-request.ts";
 import { isRefusal, type Wait, Waits } from "./lock-waits.ts";
-import { type Asking, type LockWishes, type Wanted, Wishing } from "./lock-wishes.ts";
+import { type Asking, type LockWishes, Wishing } from "./lock-wishes.ts";
 
 export interface LockingOptions {
   /** How often all tasks together take a lock. */

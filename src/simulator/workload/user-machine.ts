@@ -13,7 +13,6 @@ import type { NodeId } from "../../protocol/view.ts";
 import { differenceOf, shown } from "./difference.ts";
 import { Instance } from "./instance.ts";
 import { watched } from "./traps.ts";
-import { WatchedMachine } from "./watched-machine.ts";
 
 /** Takes what was found; `cause` is the user's own error, if there is one. */
 export type Found = (rule: number, text: string, cause?: unknown) => void;
@@ -83,12 +82,12 @@ export class UserMachines {
     this.#restored = this.#instance();
   }
 
-  /** The machine for a new life of this node; `program` counts from 1. */
-  machineOf(node: NodeId, program: number): ReplicatedMachine {
+  /** The machines for a new process of this node. `program` counts from 1. */
+  instanceFor(node: NodeId, program: number): Instance {
     this.lives++;
     const instance = this.#instance(this.#programs[program - 1]);
     this.#replicas.set(node, instance);
-    return new WatchedMachine(node, instance, this);
+    return instance;
   }
 
   /** The states by machine, as they are after the whole log. */

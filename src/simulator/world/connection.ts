@@ -4,10 +4,35 @@
  * @module
  */
 import type { Closed, Connection, ConnectionHandler } from "../../protocol/transport.ts";
-import type { Link, Network } from "./network.ts";
+import type { Harshness, Link } from "./link.ts";
 import type { Host, Life } from "./process.ts";
+import type { Random } from "./random.ts";
+import type { World } from "./world.ts";
 
 export type Accept = (connection: Connection) => ConnectionHandler;
+
+export interface Listening {
+  readonly life: Life;
+  readonly accept: Accept;
+}
+
+/** What a connection needs from the network. `Network` documents each member. */
+export interface Carrier {
+  readonly world: World;
+  readonly random: Random;
+  readonly harshness: Harshness;
+  readonly harshly: (from: Host, to: Host) => boolean;
+  readonly mayLeave: ((from: Host, to: Host, frame: Uint8Array) => boolean) | undefined;
+  readonly lessen: ((from: Host, to: Host, frame: Uint8Array) => Uint8Array | undefined) | undefined;
+  readonly watch: ((from: Host, to: Host, frame: Uint8Array) => void) | undefined;
+  hostAt(url: string): Host | undefined;
+  listeningAt(url: string): Listening | undefined;
+  link(from: Host, to: Host): Link;
+  delay(link: Link): number;
+  whenWhole(link: Link, go: () => void): void;
+  nextConnection(): number;
+  track(connection: SimConnection, open: boolean): void;
+}
 
 /** When a dial that nobody answers tries again, in milliseconds after its start. */
 const REDIALS: readonly number[] = [1000, 3000, 7000, 15_000];
@@ -32,7 +57,7 @@ interface Pipe {
 }
 
 /** Starts a connection from a process to an address. */
-export function dial(network: Network, life: Life, url: string, handler: ConnectionHandler): Connection {
+export function dial(network: Carrier, life: Life, url: string, handler: ConnectionHandler): Connection {
   const connection = new SimConnection(network, life, url, handler);
   if (life.act()) connection.knock();
   return connection.dialer;
@@ -105,7 +130,7 @@ class End implements Connection {
 }
 
 export class SimConnection {
-  readonly network: Network;
+  readonly network: Carrier;
   readonly number: number;
   readonly url: string;
   readonly dialer: End;
@@ -115,7 +140,7 @@ export class SimConnection {
   #answered = false;
   #damaged = false;
 
-  constructor(network: Network, life: Life, url: string, handler: ConnectionHandler) {
+  constructor(network: Carrier, life: Life, url: string, handler: ConnectionHandler) {
     this.network = network;
     this.number = network.nextConnection();
     this.url = url;
@@ -321,7 +346,7 @@ function bytesOf(cargo: Cargo): number {
   return typeof cargo === "function" ? 0 : cargo.length;
 }
 
-function pipeOf(network: Network, from: Host, to: Host): Pipe {
+function pipeOf(network: Carrier, from: Host, to: Host): Pipe {
   return {
     link: network.link(from, to),
     from,

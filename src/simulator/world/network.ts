@@ -6,40 +6,18 @@
 
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Listener, Transport } from "../../protocol/transport.ts";
-import { type Accept, dial, type SimConnection } from "./connection.ts";
+import { type Accept, type Carrier, dial, type Listening, type SimConnection } from "./connection.ts";
+import type { Harshness, Link } from "./link.ts";
 import type { Host, Life } from "./process.ts";
 import type { Random } from "./random.ts";
 import type { World } from "./world.ts";
-
-/** One direction between two hosts. */
-export interface Link {
-  /** Milliseconds: each frame takes from `least` to `most`, and now and then up to `rare`. */
-  delay: { least: number; most: number; rare: number };
-  /** Bytes per millisecond; a slow link makes frames queue up. */
-  rate: number;
-  cut: boolean;
-  /** Who dials this way is refused, as if nobody listened there. */
-  refuses: boolean;
-}
-
-/** Faults inside a connection that TCP would never show; the protocol claims to bear them. Probabilities per frame. */
-export interface Harshness {
-  readonly drop: number;
-  readonly repeat: number;
-  readonly reorder: number;
-}
 
 export const GENTLE: Harshness = { drop: 0, repeat: 0, reorder: 0 };
 
 const FAST: Link = { delay: { least: 0.1, most: 1, rare: 10 }, rate: 100_000, cut: false, refuses: false };
 const RARE = 0.01;
 
-interface Listening {
-  readonly life: Life;
-  readonly accept: Accept;
-}
-
-export class Network {
+export class Network implements Carrier {
   readonly world: World;
   readonly random: Random;
   /** Applies to frames after the first of a connection (the hello), between hosts for which `harshly` holds. */

@@ -13,7 +13,7 @@ import type { CoreEvent } from "../../rsm/events.ts";
 import { logStorage } from "../../storage/log-storage.ts";
 import { DataFacts } from "../oracle/facts.ts";
 import type { Ledger } from "../oracle/ledger.ts";
-import type { CoreEye } from "../oracle/observer.ts";
+import type { CoreEye } from "../oracle/observed.ts";
 import { SimDisk } from "./disk.ts";
 import type { Inode } from "./inode.ts";
 import type { Network } from "./network.ts";

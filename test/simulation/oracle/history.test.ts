@@ -9,7 +9,7 @@ import type { SnapshotInfo } from "../../../src/protocol/storage.ts";
 import { ORIGIN } from "../../../src/protocol/view.ts";
 import { digestOf } from "../../../src/simulator/oracle/chain.ts";
 import { Facts } from "../../../src/simulator/oracle/facts.ts";
-import type { StateEye } from "../../../src/simulator/oracle/observer.ts";
+import type { StateEye } from "../../../src/simulator/oracle/observed.ts";
 import { Replay } from "../../../src/simulator/oracle/replay.ts";
 import { exactlyOnce } from "../../../src/simulator/oracle/rules/exactly-once.ts";
 import { Load } from "../../../src/simulator/workload/registers.ts";

@@ -12,7 +12,7 @@ import type { DurableState, StorageRecord } from "../../../src/protocol/storage.
 import { type NodeId, ORIGIN, type View, type Viewstamp } from "../../../src/protocol/view.ts";
 import type { CoreEvent, Effect } from "../../../src/rsm/events.ts";
 import { Ledger, type LedgerOptions } from "../../../src/simulator/oracle/ledger.ts";
-import type { CoreEye, StateEye } from "../../../src/simulator/oracle/observer.ts";
+import type { CoreEye, StateEye } from "../../../src/simulator/oracle/observed.ts";
 import { viewOf } from "../../config/views.ts";
 
 export const EMPTY_DISK: DurableState = {

@@ -8,7 +8,8 @@ import { findById, type View } from "../../../protocol/view.ts";
 import { hashBytes } from "../chain.ts";
 import { identityKey } from "../disk-model.ts";
 import { entryIn, type Facts, holdsChain, type NodeFacts } from "../facts.ts";
-import type { CoreEye, Rule } from "../observer.ts";
+import type { CoreEye } from "../observed.ts";
+import type { Rule } from "../observer.ts";
 import { requestKey } from "./exactly-once.ts";
 
 /** What a client is told when it has come to pass. */

@@ -4,7 +4,8 @@
  * @module
  */
 import type { Facts } from "../facts.ts";
-import type { Rule, StateEye } from "../observer.ts";
+import type { StateEye } from "../observed.ts";
+import type { Rule } from "../observer.ts";
 import { directLook, snapshotLook } from "./state-looks.ts";
 
 /** The ledger makes so many snapshots of its own in a run, to hold those of the nodes against. */

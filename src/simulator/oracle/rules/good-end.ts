@@ -5,7 +5,8 @@
  */
 import { findById, type Identity, includesIdentity, type View } from "../../../protocol/view.ts";
 import type { Facts } from "../facts.ts";
-import type { CoreEye, Proposal, Rule } from "../observer.ts";
+import type { CoreEye, Proposal } from "../observed.ts";
+import type { Rule } from "../observer.ts";
 
 export const goodEnd: Rule = {
   number: 15,

@@ -7,7 +7,8 @@ import type { StorageRecord } from "../../../protocol/storage.ts";
 import { sameIdentity, type View, type Viewstamp } from "../../../protocol/view.ts";
 import { identityKey, viewKey } from "../disk-model.ts";
 import type { Facts, NodeFacts } from "../facts.ts";
-import type { CoreEye, Position, Rule } from "../observer.ts";
+import type { CoreEye, Position } from "../observed.ts";
+import type { Rule } from "../observer.ts";
 import { faultOfChange } from "./view-changes.ts";
 
 export const inSync: Rule = {

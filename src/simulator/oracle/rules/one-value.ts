@@ -8,7 +8,8 @@ import type { StorageRecord } from "../../../protocol/storage.ts";
 import { quorumOf, type View } from "../../../protocol/view.ts";
 import { identityKey, viewKey } from "../disk-model.ts";
 import { ballotName, type Facts, type NodeFacts } from "../facts.ts";
-import type { CoreEye, Proposal, Rule } from "../observer.ts";
+import type { CoreEye, Proposal } from "../observed.ts";
+import type { Rule } from "../observer.ts";
 
 export const oneValue: Rule = {
   number: 1,

@@ -5,7 +5,7 @@
 import { encodeCall } from "../../../protocol/calls.ts";
 import { sessionIdOf } from "../../../protocol/session.ts";
 import { digestOf, hashBytes } from "../chain.ts";
-import type { SessionEye, StateEye } from "../observer.ts";
+import type { SessionEye, StateEye } from "../observed.ts";
 
 /** The whole lock table, as far as one page goes; without a lock machine the answer says so, on every replica alike. */
 const LOCKS = encodeCall("locks", "list", { name: "", index: 0 });

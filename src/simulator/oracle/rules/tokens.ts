@@ -9,7 +9,8 @@ import { sessionIdOf } from "../../../protocol/session.ts";
 import { type NodeId, sameViewstamp, type Viewstamp } from "../../../protocol/view.ts";
 import { entryIn, type Facts } from "../facts.ts";
 import { type Grant, isHeldUnder, type LockStep, wasHeldUnder } from "../lock-model.ts";
-import type { ClientsEye, CoreEye, Rule } from "../observer.ts";
+import type { ClientsEye, CoreEye } from "../observed.ts";
+import type { Rule } from "../observer.ts";
 import { TimeLine } from "../time-line.ts";
 
 interface Question {

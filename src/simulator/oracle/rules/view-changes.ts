@@ -13,7 +13,7 @@ import {
 } from "../../../protocol/view.ts";
 import { identityKey } from "../disk-model.ts";
 import { type Facts, holdsChain, type NodeFacts } from "../facts.ts";
-import type { Proposal } from "../observer.ts";
+import type { Proposal } from "../observed.ts";
 
 /** What is wrong with a value that its proposer has made itself. */
 export function faultOfChange(facts: Facts, proposer: NodeFacts, proposal: Proposal, base: View): string | undefined {
