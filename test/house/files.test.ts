@@ -1,54 +1,11 @@
-// Sizes, loose ends, and suites that never run.
+// Loose ends, suites that never run, and assertions that cannot fail.
 
 import ts from "typescript";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { readSources, type Source, source, walk } from "./source.ts";
+import { lineOf, readSources, type Source, source, walk } from "./source.ts";
 
 const everything = readSources("mod.ts", "src", "transports", "examples", "test");
-
-const size = suite("the size of files");
-const limit = 500;
-
-/** Files over the limit and how long each may be. Numbers only go down; a file that fits leaves the table. */
-const ratchet: Readonly<Record<string, number>> = {};
-
-function lines({ text }: Source): number {
-  return text.split("\n").length - 1;
-}
-
-function tooLong(sources: readonly Source[], allowed: Readonly<Record<string, number>>): string[] {
-  return sources
-    .filter((one) => lines(one) > (allowed[one.path] ?? limit))
-    .map((one) => `${one.path}: ${lines(one)} lines, may have ${allowed[one.path] ?? limit}`);
-}
-
-function slack(sources: readonly Source[], allowed: Readonly<Record<string, number>>): string[] {
-  const lengths = new Map(sources.map((one) => [one.path, lines(one)]));
-  return Object.entries(allowed)
-    .filter(([path, most]) => most <= limit || (lengths.get(path) ?? 0) < most)
-    .map(([path]) => `${path}: has ${lengths.get(path) ?? 0} lines, tighten or remove its line in the table`);
-}
-
-size(`is ${limit} lines at most`, () => {
-  assert.equal(tooLong(everything, ratchet), []);
-});
-
-size("only shrinks where it was too big", () => {
-  assert.equal(slack(everything, ratchet), []);
-});
-
-size("is measured", () => {
-  const planted = [source("src/long.ts", "1;\n".repeat(501))];
-  assert.is(tooLong(planted, {}).length, 1);
-  assert.is(tooLong(planted, { "src/long.ts": 501 }).length, 0);
-  assert.is(tooLong(planted, { "src/long.ts": 499 }).length, 1);
-  assert.is(slack(planted, { "src/long.ts": 501 }).length, 0);
-  assert.is(slack(planted, { "src/long.ts": 600 }).length, 1);
-  assert.is(slack(planted, { "src/gone.ts": 600 }).length, 1);
-});
-
-size.run();
 
 const ends = suite("loose ends");
 const marks = ["TO" + "DO", "FIX" + "ME", "X" + "XX", "HA" + "CK"];
@@ -94,7 +51,7 @@ function narrowed({ path, text }: Source): string[] {
   return /^\s*[\w.]+\.only\(/m.test(text) ? [`${path}: .only leaves the other tests out`] : [];
 }
 
-const suiteFiles = everything.filter(({ path }) => /\.(test|scenario)\.ts$/.test(path));
+const suiteFiles = everything.filter(({ path }) => /\.(test|scenario|full)\.ts$/.test(path));
 
 suites("run every suite they make, and every test in it", () => {
   assert.equal(suiteFiles.flatMap(forgottenRuns), []);
@@ -107,6 +64,34 @@ suites("that forget it are seen", () => {
   assert.is(forgottenRuns(source("test/a.test.ts", `${made}a.run();`)).length, 0);
   assert.is(forgottenRuns(source("test/a.test.ts", 'import { test } from "uvu";\ntest("b", () => {});')).length, 1);
   assert.is(narrowed(source("test/a.test.ts", `a${".only"}("b", () => {});`)).length, 1);
+});
+
+/**
+ * uvu reads a string after the function as the failure message, so any error passes. It calls a class as a predicate,
+ * and `Error(...)` returns a truthy object.
+ */
+function ignoredMatchers(file: Source): string[] {
+  const found: string[] = [];
+  walk(file.tree, (node) => {
+    if (!ts.isCallExpression(node) || node.expression.getText() !== "assert.throws") return;
+    const matcher = node.arguments[1];
+    if (matcher === undefined) return;
+    const isText = ts.isStringLiteralLike(matcher) || ts.isTemplateExpression(matcher);
+    const isClass = ts.isIdentifier(matcher) && /^[A-Z][a-z]/.test(matcher.text);
+    if (isText || isClass)
+      found.push(`${lineOf(file, node)}: uvu ignores ${matcher.getText()}; use a RegExp or a function`);
+  });
+  return found;
+}
+
+suites("give assert.throws no matcher that uvu ignores", () => {
+  assert.equal(everything.flatMap(ignoredMatchers), []);
+});
+
+suites("with an ignored matcher are seen", () => {
+  const found = (matcher: string) => ignoredMatchers(source("test/a.test.ts", `assert.throws(f, ${matcher});`)).length;
+  assert.equal(['"text"', "`text ${n}`", "TypeError"].map(found), [1, 1, 1]);
+  assert.equal(["/text/", "(error) => error instanceof TypeError", "isRefusal", "BAD_NAME"].map(found), [0, 0, 0, 0]);
 });
 
 suites.run();

@@ -1,6 +1,5 @@
 // The checker agrees with the verdicts of recorded histories, and sees planted errors.
-import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+import { readdirSync, readFileSync } from "node:fs";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { HistoryEntry, RegisterOp } from "../../src/simulator/checkers/history.ts";
@@ -20,8 +19,8 @@ interface Line {
   readonly return_ns: number | null;
 }
 
-const folders = [fileURLToPath(new URL("../../../shared/histories", import.meta.url)), "/work/shared/histories"];
-const folder = folders.find((one) => existsSync(one));
+/** A folder of recorded histories: `NAME.jsonl` with one `Line` per line, and `expected.json` with each name's verdict. */
+const folder = process.env["VIEWSTAMP_HISTORIES"];
 
 function entryOf(line: Line): Entry {
   return { client: line.client, call: line.call_ns, end: line.return_ns ?? undefined, op: opOf(line) };
@@ -54,7 +53,7 @@ function read(name: string): Map<string, Entry[]> {
 
 const recorded = suite("recorded histories");
 
-if (folder === undefined) console.log(`skipped: no recorded histories in ${folders.join(" or ")}`);
+if (folder === undefined) console.log("skipped: set VIEWSTAMP_HISTORIES to a folder of recorded histories");
 else {
   const expected = JSON.parse(readFileSync(`${folder}/expected.json`, "utf8")) as Record<string, boolean>;
   for (const [name, linearizable] of Object.entries(expected)) {

@@ -9,6 +9,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { drawPlan } from "../../src/simulator/plan.ts";
 import { Random } from "../../src/simulator/world/random.ts";
+import { CAN_LIST_PROCESSES } from "../gate/process.ts";
 import { within } from "../harness/within.ts";
 import { findRuntime, type RuntimeName } from "../runtimes.ts";
 import type { Patch } from "./build.ts";
@@ -124,7 +125,10 @@ test("what would not be heeded is refused", () => {
   assert.throws(() => parseOptions(["--trace", "--json"]), /--json is one line/);
   assert.throws(() => parseOptions(["--hash", "--json"]), /--json is one line/);
   for (const more of ["--nodes=3", "--faults=kill", "--trace", "--hash", "--keep-going"])
-    assert.throws(() => parseOptions(["--mutants", more]), `--mutants takes no ${more.replace(/=.*/, "")}`);
+    assert.throws(
+      () => parseOptions(["--mutants", more]),
+      new RegExp(`^--mutants takes no ${more.replace(/=.*/, "")}:`),
+    );
   assert.is(parseOptions(["--mutants=promise", "--seeds=5", "--seed=1", "--workers=1", "--json"]).seeds, 5);
 });
 
@@ -177,8 +181,7 @@ test("what a campaign has found is known although it does not come to its end", 
   }
 });
 
-/** Only Linux lets us look. */
-const watched = process.platform === "linux" ? present() : [];
+const watched = CAN_LIST_PROCESSES ? present() : [];
 
 for (const runtime of watched) {
   test(`a worker on ${runtime} ends when its parent is killed, however much it has still to do`, () =>
