@@ -8,6 +8,7 @@
  * snapshot that is abandoned is only garbage.
  * @module
  */
+import { brand } from "./brand.ts";
 
 /** The most keys of a leaf and children of a branch. */
 const FULL = 32;
@@ -70,6 +71,10 @@ const PLACED: ReadonlySet<string> = new Set(["string", "number", "bigint"]);
  * ```
  */
 export class VersionedMap<Key, Value> {
+  static {
+    brand(VersionedMap, "VersionedMap");
+  }
+
   readonly #compare: Compare<Key>;
   #root: Node<Key, Value> = { kind: "leaf", epoch: 0, keys: [], values: [] };
   /** Nodes of this epoch are in no snapshot. */

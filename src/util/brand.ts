@@ -1,0 +1,17 @@
+/**
+ * `instanceof` across copies of this package. A process can load both the `import` and the `require` build, and each
+ * has its own classes.
+ * @module
+ */
+
+/** Makes `instanceof type` true for instances of the class of this name from any copy. Subclasses keep the usual check. */
+export function brand(type: { readonly prototype: object }, name: string): void {
+  const mark = Symbol.for(`viewstamp.${name}`);
+  Object.defineProperty(type.prototype, mark, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+      return typeof value === "object" && value !== null && value !== type.prototype && mark in value;
+    },
+  });
+}
