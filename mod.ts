@@ -31,7 +31,7 @@ export type {
   QueryCaller,
 } from "./src/client/connect.ts";
 export type { CallOptions, LiveSession, QueryOptions, SessionChange } from "./src/client/contract.ts";
-export type { ClientTuning, ClusterAddresses } from "./src/client/options.ts";
+export type { ClientCredential, ClientTuning, ClusterAddresses } from "./src/client/options.ts";
 export { type ClusterConnection, type ConnectManyOptions, type ConnectOptions, connect } from "./src/entry/client.ts";
 export {
   type LocalCluster,

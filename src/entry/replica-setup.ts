@@ -1,9 +1,10 @@
 /**
- * The options of a replica, checked at the door: what is wrong, and what to do about it.
+ * Validates the options of a replica and fills in the defaults.
  * @module
  */
 import * as v from "valibot";
 import { webSocket } from "../../transports/websocket.ts";
+import { parseNamedCluster } from "../client/cluster-list.ts";
 import { canonicalUrl } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";
@@ -18,41 +19,44 @@ import { realBrain } from "../replica/core-factory.ts";
 import { systemEnvironment } from "./environment.ts";
 import { runtimeName } from "./runtime.ts";
 
-/** How a replica is started. Times are milliseconds, sizes are bytes. */
+/** Options of `startReplica`. Times are milliseconds, sizes are bytes. */
 export interface ReplicaOptions extends Partial<CoreOptions> {
-  /** This node's name: up to 64 letters, digits, `.`, `_` and `-`. Data belongs to it for ever. */
+  /** This node's id: up to 64 letters, digits, `.`, `_` and `-`. A data directory stays bound to its id. */
   readonly id: NodeId;
   /**
-   * Every node of the cluster, by id, with its address; the same on all nodes. A fresh cluster starts once all of them
-   * have been seen. Two nodes have no fault tolerance: use three or five.
+   * Every node's id and address, the same on all nodes: `{ a: "ws://host:7001", … }` or `"a=ws://host:7001,b=…"`. A new
+   * cluster starts once all of them are up. Two nodes have no fault tolerance: use three or five.
    */
-  readonly cluster: Readonly<Record<NodeId, string>>;
-  /** The machine to replicate; or `machines`. */
+  readonly cluster: Readonly<Record<NodeId, string>> | string;
+  /** The machine to replicate. Give either this or `machines`. */
   readonly machine?: AnyMachine;
   /** Several machines in one cluster; clients call them by name. */
   readonly machines?: readonly AnyMachine[];
-  /** Where it remembers: `fileStorage(dir)`, or `memoryStorage()` for tests. One replica for each. */
+  /** This node's own storage: `fileStorage(dir)`, or `memoryStorage()` for tests. */
   readonly storage: Storage;
   /** The network transport. Default: `webSocket()`. */
-  readonly transport?: Transport | undefined;
-  /** Where it takes connections. Default: its address in `cluster`. */
+  readonly transport?: Transport;
+  /** The address to listen on. Default: this node's address in `cluster`. */
   readonly listen?: string;
-  /** Where the others and clients reach it. Default: its address in `cluster`. */
+  /** The address that peers and clients dial. Default: this node's address in `cluster`. */
   readonly advertise?: string;
   /**
-   * Client connections that it takes; one more is told `Overloaded`, and asks again ever more rarely.
+   * The most client connections. Further clients are refused with `Overloaded` and retry with back-off.
    * @default 10_000
    */
   readonly maxClients?: number;
-  /** Called for what happens to the replica; what it throws is ignored. Silent by default. */
+  /** Receives the node's events, for logging. Exceptions are ignored. Default: the node is silent. */
   readonly observer?: (event: ReplicaEvent) => void;
 }
+
+/** The options once `cluster` is parsed. */
+type Named = Omit<ReplicaOptions, "cluster"> & { readonly cluster: Readonly<Record<NodeId, string>> };
 
 const MAX_ID_LENGTH = 64;
 const MAX_URL_LENGTH = 2048;
 const LONGEST_MS = 24 * 3600 * 1000;
 const MOST_BYTES = 1024 * 1024 * 1024;
-/** Whoever comes back is sent it at once, perhaps twice: beyond `maxQueuedBytes` it would be cut off for that, again and again. */
+/** A returning peer may be sent this much twice at once; beyond `maxQueuedBytes` it would be disconnected each time. */
 const MOST_IN_FLIGHT = HAND_LIMITS.maxQueuedBytes / 4;
 /** What is around a body, an entry or a message in a frame fits into this. */
 const FRAME_SLACK = 16 * 1024;
@@ -111,13 +115,15 @@ const schema = v.strictObject({
  * Everything a replica needs, defaults filled in.
  * @throws {ViewstampError} `InvalidOptions`
  */
-export function setupOf(options: ReplicaOptions): ReplicaSetup {
+export function setupOf(given: ReplicaOptions): ReplicaSetup {
+  const isList = typeof given?.cluster === "string";
+  const options = (isList ? { ...given, cluster: parseNamedCluster(given.cluster) } : given) as Named;
   checkShape(options);
   const { cluster, machine, machines, storage, transport = webSocket(), observer } = options;
   const { own, listen, advertise } = addressesOf(options);
   checkDialed(options, transport);
   if ((machine === undefined) === (machines === undefined))
-    throw invalid("machine", "give either machine or machines: what the cluster replicates");
+    throw invalid("machine", "give exactly one of the options machine and machines");
   const all = checkMachines(machines ?? (machine as AnyMachine));
   const listed = Object.entries(cluster).map(([id, url]): Address => ({ id, url }));
   const core = coreOptionsOf(options, listed.length);
@@ -150,11 +156,12 @@ function checkShape(options: unknown): void {
   const issue = parsed.issues?.[0];
   if (issue === undefined) return;
   const path = v.getDotPath(issue);
-  if (path === null) throw invalid("options", "the options of a replica are an object");
+  if (path === null) throw invalid("options", "the options of a replica must be an object");
   const name = path.split(".")[0] as string;
   if (issue.type === "strict_object") {
     const known = Object.keys(schema.entries);
-    if (!known.includes(name)) throw invalid(name, `a replica has no option "${name}"; there are: ${known.join(", ")}`);
+    if (!known.includes(name))
+      throw invalid(name, `a replica has no option "${name}"; its options are: ${known.join(", ")}`);
     throw invalid(name, `${name} is missing${Object.hasOwn(usual, name) ? `: give one, such as ${usual[name]}` : ""}`);
   }
   throw invalid(name, `${path} ${issue.message}, not ${shown(issue.input)}`);
@@ -178,7 +185,7 @@ interface Addresses {
   readonly advertise: string | undefined;
 }
 
-function addressesOf({ id, cluster, listen, advertise }: ReplicaOptions): Addresses {
+function addressesOf({ id, cluster, listen, advertise }: Named): Addresses {
   const urls = Object.entries(cluster);
   if (urls.length === 0) throw invalid("cluster", "cluster is empty: name every node with its address");
   const own = Object.hasOwn(cluster, id) ? cluster[id] : undefined;
@@ -186,24 +193,25 @@ function addressesOf({ id, cluster, listen, advertise }: ReplicaOptions): Addres
   if (at === undefined)
     throw invalid(
       "cluster",
-      `cluster has no node "${id}": name it there, or give listen for a node that an operator adds`,
+      `cluster has no node "${id}": add it to the list, or set listen if the node joins through "viewstamp members add"`,
     );
   const byUrl = new Map<string, string>();
   for (const [node, url] of urls) {
     const other = byUrl.get(canonicalUrl(url) as string);
-    if (other !== undefined) throw invalid("cluster", `"${other}" and "${node}" have one address: each has its own`);
+    if (other !== undefined)
+      throw invalid("cluster", `"${other}" and "${node}" have the same address: give each node its own`);
     byUrl.set(canonicalUrl(url) as string, node);
     if (urls.length > 1 && new URL(url).port === "0")
-      throw invalid("cluster", `the address of "${node}" has port 0: the others must know the real one`);
+      throw invalid("cluster", `the address of "${node}" has port 0: the other nodes need its real port`);
   }
   const told = advertise ?? own;
   if (told === undefined && /^(0\.0\.0\.0|\[::\])$/.test(new URL(at).hostname))
-    throw invalid("advertise", `${at} is every address of this machine: advertise the one that the others dial`);
+    throw invalid("advertise", `${at} listens on all interfaces: set advertise to the address that other nodes dial`);
   return { own, listen: at, advertise: told !== undefined && new URL(told).port === "0" ? undefined : told };
 }
 
 /** What the others cannot dial is found out here, not by waiting for them. Port 0 is this node's own business. */
-function checkDialed({ cluster, advertise }: ReplicaOptions, transport: Transport): void {
+function checkDialed({ cluster, advertise }: Named, transport: Transport): void {
   for (const url of [...Object.values(cluster), ...(advertise === undefined ? [] : [advertise])]) {
     const refusal = new URL(url).port === "0" ? undefined : transport.refusal?.(url);
     if (refusal !== undefined) throw invalid(url === advertise ? "advertise" : "cluster", refusal);
@@ -245,7 +253,7 @@ function hasMethods(value: unknown, ...names: readonly string[]): boolean {
 function textOf({ machine, where, viewstamp, error }: MachineFault): string {
   const place = viewstamp === undefined ? "" : ` at ${viewstamp.vid}.${viewstamp.seqno}`;
   const why = error instanceof Error ? error.message : String(error);
-  const advice = where === "migrate" ? MEND_MIGRATE : "";
+  const advice = where === "migrate" ? MIGRATE_ADVICE : "";
   return `machine "${machine}" failed in ${where}${place}: ${why}${lineOf(error)}${advice}`;
 }
 
@@ -255,9 +263,8 @@ function lineOf(error: unknown): string {
   return line === undefined ? "" : ` (at ${line})`;
 }
 
-const MEND_MIGRATE =
-  ". The version before goes on running: mend it under the same version number, and restart all nodes with that program, " +
-  "one by one";
+const MIGRATE_ADVICE =
+  ". The previous version keeps running: fix migrate under the same version number, then restart the nodes one by one";
 
 function invalid(option: string, text: string): ViewstampError {
   return new ViewstampError("InvalidOptions", text, { data: { option } });

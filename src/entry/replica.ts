@@ -5,11 +5,10 @@
  * ```ts
  * import { startReplica } from "viewstamp";
  * import { fileStorage } from "viewstamp/storage/file";
- * import { webSocket } from "viewstamp/transports/websocket";
  *
  * const cluster = { a: "ws://10.0.0.1:7001", b: "ws://10.0.0.2:7001", c: "ws://10.0.0.3:7001" };
  * const replica = await startReplica({
- *   id: "a", cluster, machine: stock, storage: fileStorage("data/a"), transport: webSocket(),
+ *   id: "a", cluster, machine: stock, storage: fileStorage("data/a"),
  * });
  * ```
  * @module
@@ -22,28 +21,28 @@ import { type ReplicaOptions, setupOf } from "./replica-setup.ts";
 
 /** A running node, as `startReplica` gives it. */
 export interface Replica extends AsyncDisposable {
-  /** Its name in the cluster. */
+  /** The node's id. */
   readonly id: NodeId;
-  /** Where it listens, with the real port where port 0 was asked for. */
+  /** The address that the node listens on, with the real port if port 0 was requested. */
   readonly url: string;
-  /** Resolves once it has stopped: with the error that stopped it, or `undefined` after `stop`. Never rejects. */
+  /** Resolves once the node has stopped: with the error that stopped it, or `undefined` after `stop`. Never rejects. */
   readonly stopped: Promise<ViewstampError | undefined>;
   /**
-   * What the node says of itself.
+   * The node's role, view, log position and usage.
    * @throws {ViewstampError} `Closed` once it has stopped
    */
   status(): Promise<NodeStatus>;
-  /** Hands over to the others first, then closes everything; within about twice `suspectMs`. May be called again. */
+  /** Leaves the view, then closes connections and storage, within about twice `suspectMs`. Safe to call twice. */
   stop(): Promise<void>;
 }
 
 /**
- * Starts a node; resolves when it listens, before it knows the others. It keeps the process alive until it is stopped.
+ * Starts a node. Resolves once it listens, before it has found its peers. The node keeps the process alive until it is stopped.
  *
  * @example
  * ```ts
  * const replica = await startReplica({
- *   id: "a", cluster, machine: stock, storage: fileStorage("data/a"), transport: webSocket(),
+ *   id: "a", cluster, machine: stock, storage: fileStorage("data/a"),
  *   observer: (event) => console.log(event),
  * });
  * ```
@@ -56,7 +55,7 @@ export async function startReplica(options: ReplicaOptions): Promise<Replica> {
   if (setup.cluster.length === 2)
     replica.tell({
       event: "warning",
-      text: "two nodes have no fault tolerance, the majority of two is two: use three",
+      text: "two nodes have no fault tolerance, because the majority of two is two: use three",
     });
   const stop = (): Promise<void> => replica.stop();
   return {

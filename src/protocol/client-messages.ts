@@ -228,17 +228,17 @@ export interface NoticeMessage {
   readonly body: Uint8Array;
 }
 
-/** What one node says of itself; every field is plain data. */
+/** One node's report on itself; every field is plain data. */
 export interface NodeStatus {
   /** The node's name. */
   readonly id: NodeId;
   /** The random id of its data. */
   readonly incarnation: string;
-  /** The random id of its cluster; empty before genesis. */
+  /** The random id of its cluster; empty before bootstrap. */
   readonly clusterId: string;
   /** `"node 20.20.2"`, `"bun 1.4.5"`, `"deno 2.9.5"`. */
   readonly runtime: string;
-  /** Its part in the newest view it knows: a `learner` is no member of it; `none` while it knows no view. */
+  /** The node's role in the newest view that it knows. A `learner` is not a member; `none` means that it knows no view. */
   readonly role: "primary" | "backup" | "learner" | "none";
   /** Whether it is in a view and, as a backup, caught up; as a primary, taking requests. */
   readonly active: boolean;
@@ -260,17 +260,17 @@ export interface NodeStatus {
   readonly commit: number;
   /** The `seqno` through which its machine has executed. */
   readonly applied: number;
-  /** The running hash over all replies through `applied`, as a safe integer; equal places have equal hashes. */
+  /** The running hash over all replies through `applied`, as a safe integer. Replicas at the same index have the same hash. */
   readonly hash: number;
   /** How many sessions are open in its applied state. */
   readonly sessions: number;
-  /** The longest pause that taking a snapshot has cost, for itself or for an operator, in milliseconds; 0 before the first. */
+  /** The longest pause that taking a snapshot or a backup has caused, in milliseconds; 0 before the first. */
   readonly snapshotPauseMs: number;
-  /** The longest pause that it has cost to restore from a snapshot, at its start or as a learner, or to try a migration, in milliseconds. */
+  /** The longest pause that loading a snapshot or a migration dry run has caused, in milliseconds. */
   readonly restorePauseMs: number;
-  /** What its operator should know, such as that its data was set aside; empty if there is nothing. */
+  /** A problem that needs attention, such as quarantined data; empty if there is none. */
   readonly trouble: string;
-  /** Its machines by name: the version that runs, and those that its program is able to run, oldest first. */
+  /** Its machines by name: the version that runs, and those that the node's build supports, oldest first. */
   readonly machines: readonly { readonly name: string; readonly version: number; readonly able: readonly number[] }[];
   /** Usage figures and their limits. Nodes of wire protocol 1 do not report this or the fields below. */
   readonly gauges?: readonly Gauge[] | undefined;

@@ -3,16 +3,16 @@
  * @module
  */
 
-/** How the replicas of a cluster work. Times are milliseconds, sizes are bytes. */
+/** Tuning of the replication protocol. Times are milliseconds, sizes are bytes. */
 export interface CoreOptions {
   /**
-   * The primary says that it lives this often.
+   * The interval between the primary's heartbeats.
    * @default 100
    */
   readonly heartbeatMs: number;
   /**
-   * Silence for this long is a suspicion. A message to the farthest node and its answer, with a write to its disk, take at most 0.8 of it.
-   * (Above 1000 the transport needs more time for a connection, too: `dialTimeoutMs` of `webSocket`.)
+   * A node is suspected to have failed after this long without a message. A round trip to the farthest node, including a disk
+   * write, must take at most 0.8 of it. Above 1000, also raise `dialTimeoutMs` of `webSocket`.
    * @default 500
    */
   readonly suspectMs: number;
@@ -23,65 +23,65 @@ export interface CoreOptions {
    */
   readonly minCopies: number;
   /**
-   * An acceptor that is no member and silent for this long is forgotten; `undefined`: never. If it comes back it joins again,
-   * if the `cluster` of the others names it; one that was added has to be added again.
+   * An acceptor that is not a member is dropped after this much silence; `undefined` means never. It can rejoin if the other
+   * nodes' `cluster` names it; otherwise an operator must add it again.
    * @default undefined
    */
   readonly forgetAfterMs: number | undefined;
   /**
-   * How much clocks may run apart, in percent. Must agree within a cluster.
+   * How much clock rates may differ, in percent. Must agree within a cluster.
    * @default 1
    */
   readonly driftPercent: number;
   /**
-   * The largest command, query or reply body. Must agree within a cluster, and stay what it was, also when all nodes are restarted:
-   * with another one a node that executes its log anew makes other replies than those that are kept, and stops as `Diverged`.
+   * The largest command, query or reply body. Must agree within a cluster and never change: with another value, a replay of
+   * the log can give other replies than the original ones.
    * @default 262_144 (256 KiB)
    */
   readonly maxBodyBytes: number;
   /**
-   * Entries in one `invoke` end at about this many bytes, so that a heartbeat never waits behind a large frame.
+   * The approximate size of one batch of entries to a backup, so that a heartbeat never waits behind a large frame.
    * @default 262_144 (256 KiB)
    */
   readonly maxInvokeBytes: number;
   /**
-   * Sent to one backup or learner and not yet acknowledged; at most 4 MiB.
+   * The most unacknowledged bytes to one backup or learner; at most 4 MiB.
    * @default 4_194_304 (4 MiB)
    */
   readonly maxInFlightBytes: number;
   /**
-   * Stamped and not yet applied, all sessions together; beyond it requests are `OVERLOADED`.
+   * The most entries that are appended but not yet executed. Further requests are refused, and clients retry.
    * @default 20_000
    */
   readonly maxPendingEntries: number;
   /**
-   * Stamped and not yet applied, in bytes, and as much again of queries that wait; beyond it requests and queries are `OVERLOADED`.
+   * The most bytes that are appended but not yet executed, and separately the most bytes of waiting queries.
    * @default 33_554_432 (32 MiB)
    */
   readonly maxPendingBytes: number;
   /**
-   * Replies kept for one session and not yet acknowledged by it.
+   * The most replies that are retained for one session until it acknowledges them.
    * @default 4_096
    */
   readonly maxSessionReplies: number;
   /**
-   * Open sessions at once; beyond it opening one is `OVERLOADED`.
+   * The most open sessions.
    * @default 100_000
    */
   readonly maxSessions: number;
   /**
-   * The shortest TTL a session may have; opening one with less is `INVALID`.
+   * The shortest `sessionTtlMs` that a client may ask for.
    * @default 500
    */
   readonly minSessionTtlMs: number;
   /**
-   * The longest TTL a session may have; opening one with more is `INVALID`.
+   * The longest `sessionTtlMs` that a client may ask for.
    * @default 600_000 (10 minutes)
    */
   readonly maxSessionTtlMs: number;
   /**
-   * A snapshot is taken when the log after the last one has grown to this; each view and vote counts as 256 bytes. Let it be much
-   * more than is written while a message goes there and back: a node that comes back begins to load anew with each snapshot.
+   * A snapshot is taken when the log has grown by this much; each view and vote counts as 256 bytes. Keep it far above what is
+   * written in one round trip, because each snapshot restarts a learner's transfer.
    * @default 33_554_432 (32 MiB)
    */
   readonly snapshotEveryBytes: number;

@@ -108,19 +108,18 @@ export interface ReplicaSetup {
 }
 
 /**
- * What happens to a replica, for people and traces; plain data, so that it can be printed as JSON. Never needed for
- * correctness.
+ * An event of a replica, for logs. It is plain data that can be printed as JSON, and may be ignored.
  */
 export type ReplicaEvent =
   | Exclude<Happening, { readonly event: "upgraded" }>
   /**
-   * The cluster has switched: from here on its machines run in these versions, or still in the old ones if a migration
-   * failed (a warning says why). `pauseMs` bounds how long migrating stopped this node, in milliseconds.
+   * An upgrade was executed, and the machines now run these versions. After a failed migration they are the old ones, and
+   * a warning says why. `pauseMs` is an upper bound on how long the migration blocked this node.
    */
   | (Extract<Happening, { readonly event: "upgraded" }> & { readonly pauseMs: number })
-  /** It takes connections at `url`. */
+  /** The node listens at `url`. */
   | { readonly event: "listening"; readonly url: string }
-  /** Two nodes may not talk: `by` says which of them found out. It is tried again with a long back-off. */
+  /** A handshake was refused; `by` says by which side. The dialer retries with a long back-off. */
   | {
       readonly event: "rejected";
       readonly by: "us" | "them";
@@ -128,11 +127,11 @@ export type ReplicaEvent =
       readonly code: ErrorCode;
       readonly text: string;
     }
-  /** A connection was ended: bytes that are no message, or too slow a reader. */
+  /** A connection was closed because it sent invalid bytes or read too slowly. */
   | { readonly event: "cutOff"; readonly who: string; readonly reason: string }
-  /** The data was set aside; the node begins anew as another incarnation. */
+  /** Corrupt data was quarantined; the node continues as a new incarnation. */
   | { readonly event: "setAside"; readonly reason: string }
-  /** It has stopped, in good order or because of an error. */
+  /** The node has stopped, on request or because of an error. */
   | {
       readonly event: "stopped";
       readonly error: { readonly code: ErrorCode; readonly text: string } | undefined;

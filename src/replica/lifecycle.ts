@@ -117,7 +117,7 @@ export class Life {
 
   #accept(connection: Connection): ConnectionHandler {
     if (this.#rooms !== undefined && !this.#over) return this.#rooms.door.accept(connection);
-    connection.close("this node is not awake", true);
+    connection.close("this node is starting or stopping", true);
     return { opened: () => {}, received: () => {}, closed: () => {} };
   }
 
@@ -245,21 +245,21 @@ function noCopy(reason: string, vid: number, place: string | undefined): string 
   const where = place ?? "DIR";
   const missing =
     vid === 0
-      ? "no node that it reaches has a copy: it waits for one, and the cluster does not start empty"
-      : "it has not been caught up yet";
+      ? "no node that it reaches has a copy. It waits for one, because a cluster never restarts empty"
+      : "it has not caught up yet";
   return (
-    `this node's data was set aside (${reason}), and ${missing}.${files} "viewstamp log verify ${where}" says what is damaged; if no node has ` +
-    `healthy data any more, "viewstamp recover ${where}" says what is left, and with --force makes a new cluster of it`
+    `this node's data was quarantined (${reason}), and ${missing}.${files} "viewstamp log verify ${where}" shows what is corrupt. If no node has ` +
+    `intact data, "viewstamp recover ${where}" shows what is left, and with --force creates a new cluster from it`
   );
 }
 
 function reasonOf(ending: Ending): string {
   switch (ending.kind) {
     case "stopped":
-      return "this node stops";
+      return "this node is stopping";
     case "failed":
       return `this node has failed: ${ending.error.code}`;
     case "setAside":
-      return "this node sets its data aside";
+      return "this node is quarantining its data";
   }
 }

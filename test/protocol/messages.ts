@@ -1,6 +1,6 @@
 /** Random messages of every type; the tables are typed so that no type can be forgotten. */
 import fc from "fast-check";
-import type { ClientMessage, ServerMessage } from "../../src/protocol/client-messages.ts";
+import type { ClientMessage, ConnectionMessage, ServerMessage } from "../../src/protocol/client-messages.ts";
 import { type EntryFields, makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
 import type { Hello, HelloReply } from "../../src/protocol/hello.ts";
@@ -174,7 +174,9 @@ const peerMessages: OneOfEach<PeerMessage> = {
 
 const xidOnly = record({ xid: count });
 
-const clientMessages: OneOfEach<ClientMessage> = {
+const clientMessages: OneOfEach<ClientMessage | ConnectionMessage> = {
+  authenticate: record({ xid: count, credential: text }),
+  sessionTicket: record({ session: viewstamp, ticket: bytes }),
   request: record({ session: viewstamp, number: positive, acknowledgedThrough: count, skip: flag, body: bytes }),
   open: record({ xid: count, ttlMs: positive }),
   end: record({ xid: count, session: viewstamp }),
@@ -201,6 +203,9 @@ const refusal = {
     "SESSION_EXPIRED" as const,
     "OVERLOADED" as const,
     "INVALID" as const,
+    "UNAUTHORIZED" as const,
+    "FORBIDDEN" as const,
+    "QUOTA_EXCEEDED" as const,
   ),
   outcomeUnknown: flag,
   text,
@@ -250,6 +255,9 @@ const serverMessages: OneOfEach<ServerMessage> = {
   }),
   notice: record({ session: viewstamp, body: bytes }),
   status: record({ xid: count, status }),
+  authenticated: record({ xid: count, expiresInMs: fc.option(count, { nil: undefined }) }),
+  sessionTicket: record({ session: viewstamp, ticket: bytes }),
+  thrown: record({ name: text, message: text }),
 };
 
 function anyOf<M extends { readonly type: string }>(table: OneOfEach<M>): fc.Arbitrary<M> {
@@ -258,7 +266,7 @@ function anyOf<M extends { readonly type: string }>(table: OneOfEach<M>): fc.Arb
 }
 
 export const anyPeerMessage: fc.Arbitrary<PeerMessage> = anyOf(peerMessages);
-export const anyClientMessage: fc.Arbitrary<ClientMessage> = anyOf(clientMessages);
+export const anyClientMessage: fc.Arbitrary<ClientMessage | ConnectionMessage> = anyOf(clientMessages);
 export const anyServerMessage: fc.Arbitrary<ServerMessage> = anyOf(serverMessages);
 
 const machines = fc.array(record({ name, versions: fc.array(positive, { maxLength: 3 }) }), { maxLength: 3 });
