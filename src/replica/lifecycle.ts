@@ -246,7 +246,7 @@ function noCopy(reason: string, vid: number, place: string | undefined): string 
   const missing =
     vid === 0
       ? "no node that it reaches has a copy. It waits for one, because a cluster never restarts empty"
-      : "it has not caught up yet";
+      : "it has not been caught up yet";
   return (
     `this node's data was quarantined (${reason}), and ${missing}.${files} "viewstamp log verify ${where}" shows what is corrupt. If no node has ` +
     `intact data, "viewstamp recover ${where}" shows what is left, and with --force creates a new cluster from it`

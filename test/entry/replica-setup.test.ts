@@ -7,7 +7,6 @@ import { kv } from "../../src/kv/machine.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { memory } from "../../transports/memory.ts";
-import { webSocket } from "../../transports/websocket.ts";
 
 const cluster = { a: "memory://a", b: "memory://b", c: "memory://c" };
 const good: ReplicaOptions = { id: "a", cluster, machine: kv, storage: memoryStorage(), transport: memory() };
@@ -43,6 +42,13 @@ test("how many clients it takes can be said", () => {
   assert.is(setupOf({ ...good, maxClients: 5 }).limits.maxClients, 5);
 });
 
+test("the cluster can be one string", () => {
+  assert.equal(
+    setupOf({ ...good, cluster: "a = memory://a; b=memory://b,c=memory://c," }).cluster,
+    setupOf(good).cluster,
+  );
+});
+
 test("listen and advertise are two options", () => {
   const { listen, advertise } = setupOf({ ...good, listen: "memory://inside" });
   assert.equal([listen, advertise], ["memory://inside", "memory://a"]);
@@ -55,21 +61,21 @@ test("a node that an operator adds is named by its listen address", () => {
 });
 
 for (const [what, changes, option, says] of [
-  ["an unknown option", { heartbeatms: 5 }, "heartbeatms", 'no option "heartbeatms"; there are: id, cluster'],
+  ["an unknown option", { heartbeatms: 5 }, "heartbeatms", 'no option "heartbeatms"; its options are: id, cluster'],
   ["no id", { id: undefined }, "id", "id must be a string"],
   ["an odd id", { id: "a b" }, "id", "must be letters, digits"],
   ["a long id", { id: "a".repeat(65) }, "id", "at most 64 characters"],
   ["an empty cluster", { cluster: {} }, "cluster", "cluster is empty"],
-  [
-    "an address as cluster",
-    { cluster: "ws://a:1" },
-    "cluster",
-    'cluster must name each node: { a: "ws://host:7001", … }',
-  ],
+  ["an address as cluster", { cluster: "ws://a:1" }, "cluster", "cluster must name each node"],
   ["a list as cluster", { cluster: ["ws://a:1"] }, "cluster", "cluster must name each node"],
-  ["a cluster without this node", { id: "z" }, "cluster", 'cluster has no node "z": name it there'],
-  ["an address twice", { cluster: { ...cluster, d: "memory://b" } }, "cluster", '"b" and "d" have one address'],
-  ["one address in two spellings", { cluster: { a: "ws://h:1", b: "ws://H:1/" } }, "cluster", '"a" and "b" have one'],
+  ["a cluster without this node", { id: "z" }, "cluster", 'cluster has no node "z": add it to the list'],
+  ["an address twice", { cluster: { ...cluster, d: "memory://b" } }, "cluster", '"b" and "d" have the same address'],
+  [
+    "one address in two spellings",
+    { cluster: { a: "ws://h:1", b: "ws://H:1/" } },
+    "cluster",
+    '"a" and "b" have the same',
+  ],
   [
     "no address",
     { cluster: { a: "7001" } },
@@ -80,15 +86,20 @@ for (const [what, changes, option, says] of [
   ["port 0 among several", { cluster: { a: "ws://h:0", b: "ws://h:1" } }, "cluster", 'the address of "a" has port 0'],
   ["an address nobody can dial", { cluster: { ...cluster, d: "ws://h:1" } }, "cluster", "memory://name: ws://h:1"],
   [
-    "TLS, which is not spoken",
-    { cluster: { a: "ws://h:1", b: "wss://h:2" }, transport: webSocket() },
+    "an address that the default transport cannot dial",
+    { cluster: { a: "ws://h:1", b: "memory://b" }, transport: undefined },
     "cluster",
-    "speaks no TLS: wss://h:2",
+    "memory://b",
   ],
   ["an advertised address nobody can dial", { advertise: "ws://h:1" }, "advertise", "memory://name: ws://h:1"],
-  ["every address as its own", { id: "d", listen: "ws://0.0.0.0:7004" }, "advertise", "the one that the others dial"],
-  ["no machine", { machine: undefined }, "machine", "give either machine or machines"],
-  ["machine and machines", { machines: [kv] }, "machine", "give either machine or machines"],
+  [
+    "every address as its own",
+    { id: "d", listen: "ws://0.0.0.0:7004" },
+    "advertise",
+    "the address that other nodes dial",
+  ],
+  ["no machine", { machine: undefined }, "machine", "exactly one of the options machine and machines"],
+  ["machine and machines", { machines: [kv] }, "machine", "exactly one of the options machine and machines"],
   ["no storage", { storage: undefined }, "storage", "must be a storage: fileStorage(dir)"],
   ["a transport not called", { transport: memory }, "transport", "must be a transport: webSocket(), not a function"],
   ["a number as text", { heartbeatMs: "100" }, "heartbeatMs", 'must be a whole number from 5 to 60000, not "100"'],
