@@ -16,7 +16,9 @@ import { MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import { type Address, HAND_LIMITS, type ReplicaEvent, type ReplicaSetup, tellObserver } from "../replica/contract.ts";
 import { realBrain } from "../replica/core-factory.ts";
+import { memoryDefaults } from "../rsm/memory-defaults.ts";
 import { systemEnvironment } from "./environment.ts";
+import { heapLimitBytes } from "./heap-limit.ts";
 import { runtimeName } from "./runtime.ts";
 
 /** Options of `startReplica`. Times are milliseconds, sizes are bytes. */
@@ -105,6 +107,9 @@ const schema = v.strictObject({
   maxPendingEntries: v.optional(whole(1, 10_000_000)),
   maxPendingBytes: v.optional(whole(1024, MOST_BYTES)),
   maxSessionReplies: v.optional(whole(1, 1_000_000)),
+  maxRetainedReplyBytes: v.optional(whole(1024, Number.MAX_SAFE_INTEGER)),
+  maxStateBytes: v.optional(whole(1024, Number.MAX_SAFE_INTEGER)),
+  snapshotEveryEntries: v.optional(whole(16, Number.MAX_SAFE_INTEGER)),
   maxSessions: v.optional(whole(1, 10_000_000)),
   minSessionTtlMs: v.optional(whole(50, LONGEST_MS)),
   maxSessionTtlMs: v.optional(whole(50, LONGEST_MS)),
@@ -221,7 +226,12 @@ function checkDialed({ cluster, advertise }: Named, transport: Transport): void 
 function coreOptionsOf(given: ReplicaOptions, nodes: number): CoreOptions {
   const names = Object.keys(CORE_DEFAULTS) as (keyof CoreOptions)[];
   const chosen = Object.fromEntries(names.flatMap((name) => (given[name] === undefined ? [] : [[name, given[name]]])));
-  const options: CoreOptions = { ...CORE_DEFAULTS, minCopies: Math.min(CORE_DEFAULTS.minCopies, nodes), ...chosen };
+  const options: CoreOptions = {
+    ...CORE_DEFAULTS,
+    ...memoryDefaults(heapLimitBytes()),
+    minCopies: Math.min(CORE_DEFAULTS.minCopies, nodes),
+    ...chosen,
+  };
   checkRelations(options, nodes);
   return options;
 }

@@ -65,7 +65,19 @@ export interface CoreOptions {
    */
   readonly maxSessionReplies: number;
   /**
-   * The most open sessions.
+   * The memory that unacknowledged replies may take, for all sessions together. At this limit a session that has more
+   * than its share must acknowledge replies before its next growing command is accepted. No reply is dropped.
+   * @default 64 MiB, or a sixteenth of the heap limit if that is less
+   */
+  readonly maxRetainedReplyBytes?: number | undefined;
+  /**
+   * The quota on the estimated memory of the machines' state, including byte arrays outside the heap. At the quota,
+   * commands that can grow the state fail with `QuotaExceeded`. The smallest value in the cluster applies.
+   * @default a quarter of the heap limit
+   */
+  readonly maxStateBytes?: number | undefined;
+  /**
+   * The most sessions that may be open at once. Opening another fails with `QuotaExceeded`.
    * @default 100_000
    */
   readonly maxSessions: number;
@@ -85,6 +97,11 @@ export interface CoreOptions {
    * @default 33_554_432 (32 MiB)
    */
   readonly snapshotEveryBytes: number;
+  /**
+   * A snapshot is also taken after this many entries, because many small entries take much more memory than their bytes.
+   * @default one entry for each 8 KiB of the heap limit
+   */
+  readonly snapshotEveryEntries?: number | undefined;
 }
 
 export const CORE_DEFAULTS: CoreOptions = {
@@ -99,8 +116,11 @@ export const CORE_DEFAULTS: CoreOptions = {
   maxPendingEntries: 20_000,
   maxPendingBytes: 32 * 1024 * 1024,
   maxSessionReplies: 4096,
+  maxRetainedReplyBytes: 64 * 1024 * 1024,
+  maxStateBytes: undefined,
   maxSessions: 100_000,
   minSessionTtlMs: 500,
   maxSessionTtlMs: 600_000,
   snapshotEveryBytes: 32 * 1024 * 1024,
+  snapshotEveryEntries: undefined,
 };

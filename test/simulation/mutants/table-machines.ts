@@ -145,7 +145,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [8],
     patches: [
       {
-        file: "src/kv/machine.ts",
+        file: "src/kv/ranges.ts",
         find: "`${after}\\0`",
         replace: "`${after}~`",
       },
@@ -208,8 +208,8 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/primary/serving.ts",
-        find: "this.#replica.state.query(read.body, this.#replica.time.at(now))",
-        replace: "this.#replica.state.query(read.body, 0)",
+        find: "answerQuery(this.#replica, read, this.#replica.time.at(now))",
+        replace: "answerQuery(this.#replica, read, 0)",
       },
     ],
     why: "few ask for what depends on the time",

@@ -18,7 +18,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SERVING,
-        find: `this.#confirmation.add({ kind: "query", client, xid: message.xid, body: message.body });`,
+        find: `this.#confirmation.add({ kind: "query", client, xid: message.xid, body: message.body, scope: message.scope });`,
         replace: `this.#answer({ kind: "query", client, xid: message.xid, body: message.body }, 0);`,
       },
     ],
