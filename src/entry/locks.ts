@@ -26,7 +26,7 @@ import {
 } from "../client/options.ts";
 import { type LockClientOptions, readClientOptions } from "../locks/client/options.ts";
 import { ClusterLocks } from "../locks/cluster-locks.ts";
-import { locks } from "../locks/machine/machine.ts";
+import { LOCK_MACHINE } from "../locks/machine/words.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { systemEnvironment } from "./environment.ts";
 
@@ -62,7 +62,7 @@ export async function connectLocks(options: ConnectLocksOptions): Promise<Cluste
   refuseUnknown(options, optionNames, "connectLocks");
   const { owner = "", cache = {}, transport = webSocket(), ...rest } = options;
   readClientOptions({ owner, cache });
-  const machines = [{ name: locks.name, version: locks.version }];
+  const machines = [LOCK_MACHINE];
   const environment = systemEnvironment;
   const end = environment.now() + settingsOf(rest.cluster, rest).timeoutMs;
   const core = await connectCore({ ...rest, transport, environment, machines });
@@ -98,7 +98,7 @@ export type {
 export { ClusterLocks } from "../locks/cluster-locks.ts";
 export type { GroupRow, GroupTable } from "../locks/machine/groups.ts";
 export { type LockCommands, type LockQueries, locks } from "../locks/machine/machine.ts";
-export type { OnceClaim, OnceRow, OnceTable } from "../locks/machine/once.ts";
+export type { OnceRow, OnceTable } from "../locks/machine/once.ts";
 export type { Queue as LockQueue } from "../locks/machine/queue.ts";
 export type { Bar, Lock as LockState, LockTable, Named, Tenure, Waiter } from "../locks/machine/state.ts";
 export type {
@@ -112,6 +112,7 @@ export type {
   Listed,
   ListPage,
   LockNotice,
+  OnceClaim,
   ReleaseReply,
   Request,
   Settlement,

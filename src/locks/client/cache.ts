@@ -4,40 +4,12 @@
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";
-import { MAX_REQUESTS_PER_SESSION } from "../machine/grants.ts";
-import type { LockMode } from "../machine/state.ts";
-import type { Claim, ClaimWaiter, Use } from "./claim.ts";
+import type { LockMode } from "../machine/words.ts";
+import { MAX_REQUESTS_PER_SESSION } from "../machine/words.ts";
+import type { Claim, Keeping, LocalWaiter, Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
 import { crowdedError } from "./errors.ts";
-import type { GroupTerms, Terms } from "./options.ts";
-
-/** A kept lock in service, and those of this client that wait for it: they need no server for that. */
-export interface Keeping {
-  readonly claim: Claim;
-  readonly waiting: LocalWaiter[];
-  /** In which round of the idle clock it was used last. */
-  usedIn: number;
-  /** More tokens are on their way. */
-  isRefilling: boolean;
-  /** One after the other is let in: whoever gives the lock back at once does not let in the next himself. */
-  isLettingIn: boolean;
-}
-
-/** A request that can wait for a kept lock. */
-export interface LocalWaiter extends ClaimWaiter {
-  readonly terms: Terms;
-  /** For how long it has waited. */
-  readonly ageMs: number;
-  /** Where it waits. */
-  keeping: Keeping | undefined;
-  /** It has waited for a use to end, and its turn has come. */
-  letIn(use: Use): void;
-}
-
-export interface CacheLimits {
-  readonly size: number;
-  readonly idleMs: number;
-}
+import type { CacheLimits, GroupTerms, Terms } from "./options.ts";
 
 /** The idle clock goes round so often in `idleMs`. */
 const ROUNDS = 4;

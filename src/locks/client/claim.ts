@@ -6,10 +6,10 @@ import type { Timer } from "../../protocol/environment.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { shownName } from "../machine/names.ts";
-import type { LockMode } from "../machine/state.ts";
-import type { Keeping } from "./cache.ts";
+import type { LockMode } from "../machine/words.ts";
 import { type CheckedController, checkedController } from "./checked-signal.ts";
 import { releasedError } from "./errors.ts";
+import type { Terms } from "./options.ts";
 import { showFacts } from "./shown.ts";
 import type { AcquiredLock } from "./types.ts";
 
@@ -23,6 +23,29 @@ export interface ClaimWaiter {
   failed(error: unknown): void;
   /** It has to stand in line anew: the session ended, or the lock is no longer this client's to hand out. */
   again(): void;
+}
+
+/** A kept lock in service, and those of this client that wait for it: they need no server for that. */
+export interface Keeping {
+  readonly claim: Claim;
+  readonly waiting: LocalWaiter[];
+  /** In which round of the idle clock it was used last. */
+  usedIn: number;
+  /** More tokens are on their way. */
+  isRefilling: boolean;
+  /** One after the other is let in: whoever gives the lock back at once does not let in the next himself. */
+  isLettingIn: boolean;
+}
+
+/** A request that can wait for a kept lock. */
+export interface LocalWaiter extends ClaimWaiter {
+  readonly terms: Terms;
+  /** For how long it has waited. */
+  readonly ageMs: number;
+  /** Where it waits. */
+  keeping: Keeping | undefined;
+  /** It has waited for a use to end, and its turn has come. */
+  letIn(use: Use): void;
 }
 
 /**

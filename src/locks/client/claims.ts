@@ -8,7 +8,6 @@ import type { ClientCore, SessionChange } from "../../client/contract.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import { MAX_REQUESTS_PER_SESSION } from "../machine/grants.ts";
 import {
   type Acquisition,
   acquireAllReplySchema,
@@ -20,6 +19,7 @@ import {
   type KeptTenure,
   type Listed,
   type LockNotice,
+  MAX_REQUESTS_PER_SESSION,
   noticeSchema,
   type TenureName,
   type TokenBlock,

@@ -10,14 +10,13 @@ import type { ClientCore } from "../../client/contract.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import type { LockMode } from "../machine/state.ts";
+import type { LockMode } from "../machine/words.ts";
 import type { Cache } from "./cache.ts";
 import type { Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
 import { closedError } from "./errors.ts";
 import { isPassing } from "./outbox.ts";
-import { RequestQueue } from "./queue.ts";
-import type { LineRequest } from "./request.ts";
+import { type QueuedRequest, RequestQueue } from "./queue.ts";
 
 export class Line {
   readonly #core: ClientCore;
@@ -26,7 +25,7 @@ export class Line {
   readonly #backoff: Backoff;
   readonly #waiting: RequestQueue = new RequestQueue();
   /** By name, those that wait here, for a kept lock, or at the cluster, and will not be told that it is not available. */
-  readonly #lasting: Map<string, Set<LineRequest>> = new Map();
+  readonly #lasting: Map<string, Set<QueuedRequest>> = new Map();
   #places = 0;
   /** Granted, and handed over in a turn to come. */
   #late = 0;
@@ -56,7 +55,7 @@ export class Line {
   }
 
   /** A new request: to the end. */
-  join(request: LineRequest): void {
+  join(request: QueuedRequest): void {
     request.place = this.newPlace();
     // Whoever has a signal may use it in the turn of the request, and no kept lock is faster than that.
     const isHeldBack = request.isRevocable || this.#cache.isLongTurn;
@@ -73,7 +72,7 @@ export class Line {
   }
 
   /** One that had its lock, and lost it before it was told: back to where it was, as if it had waited on. */
-  joinAgain(request: LineRequest): void {
+  joinAgain(request: QueuedRequest): void {
     if (request.isLasting) this.#begun(request);
     this.rejoin(request);
   }
@@ -89,14 +88,14 @@ export class Line {
   }
 
   /** Whether an earlier request that will have its lock, and has not yet, excludes this one. */
-  isBarred(request: LineRequest): boolean {
+  isBarred(request: QueuedRequest): boolean {
     for (const name of request.names)
       for (const earlier of this.#lasting.get(name) ?? []) if (earlier.excludes(request)) return true;
     return false;
   }
 
   /** It has what it asked for, or will not get it. */
-  ended(request: LineRequest): void {
+  ended(request: QueuedRequest): void {
     for (const name of request.names) {
       const lasting = this.#lasting.get(name);
       lasting?.delete(request);
@@ -105,7 +104,7 @@ export class Line {
   }
 
   /** One that has lost its claim, or what it waited for: back to where it was among the others. */
-  rejoin(request: LineRequest): void {
+  rejoin(request: QueuedRequest): void {
     if (request.isOver) return;
     if (this.isClosed) {
       request.failed(closedError());
@@ -115,12 +114,12 @@ export class Line {
     this.#consider(request);
   }
 
-  leave(request: LineRequest): void {
+  leave(request: QueuedRequest): void {
     this.#waiting.remove(request);
   }
 
   /** It cannot wait for its turn: it is told now what it comes to, after those before it of which that is known, too. */
-  hurry(request: LineRequest): void {
+  hurry(request: QueuedRequest): void {
     if (request.isOver) return;
     // Whoever is told looks at the clock: the session may be over, and what the others were to be told with it.
     for (const one of this.#waiting.take((one) => one.isDecided && one.place <= request.place))
@@ -141,7 +140,7 @@ export class Line {
   }
 
   /** Whether it is known what all that were made before it have come to, and nobody can take it back in the same turn. */
-  isDue({ place, isFresh }: LineRequest): boolean {
+  isDue({ place, isFresh }: QueuedRequest): boolean {
     const isFirst = (this.#waiting.first?.place ?? place) >= place;
     return isFirst && !isFresh && !this.#claims.hasUnansweredBefore(place);
   }
@@ -187,14 +186,14 @@ export class Line {
     this.#failAll(closedError());
   }
 
-  #begun(request: LineRequest): void {
+  #begun(request: QueuedRequest): void {
     for (const name of request.names) {
       const lasting = this.#lasting.get(name) ?? new Set();
       this.#lasting.set(name, lasting.add(request));
     }
   }
 
-  #holdForTurn(request: LineRequest): void {
+  #holdForTurn(request: QueuedRequest): void {
     request.isFresh = true;
     this.#core.environment.endOfTurn(() => {
       request.isFresh = false;
@@ -207,7 +206,7 @@ export class Line {
    * for before, and so before whoever comes after that: if the lock is wanted back sooner, others have come before. It is
    * told what it came to when its turn has come.
    */
-  #consider(request: LineRequest): void {
+  #consider(request: QueuedRequest): void {
     if (!request.isDecided) {
       const { session } = this.#claims;
       if (session === undefined) {
@@ -226,13 +225,13 @@ export class Line {
     } else this.#claims.inquire(this.#waiting.last!.place);
   }
 
-  #hasItsPlace(request: LineRequest): boolean {
+  #hasItsPlace(request: QueuedRequest): boolean {
     const isNext = this.#waiting.undecided.first === request;
     return isNext && !request.isFresh && !this.#claims.hasUnheardBefore(request.place);
   }
 
   /** What it asks for is not kept any more: those that came before it for any of that go before, with all that they ask for. */
-  #send(request: LineRequest, session: SessionId): void {
+  #send(request: QueuedRequest, session: SessionId): void {
     const names = new Set(request.names);
     const sent = [request];
     this.#waiting.remove(request);

@@ -6,7 +6,7 @@
 import { isSignal, MAX_TIMEOUT_MS, refuseUnknown } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { semaphoreName } from "../machine/names.ts";
-import type { LockMode } from "../machine/state.ts";
+import type { LockMode } from "../machine/words.ts";
 import {
   type Acquisition,
   type GroupAcquisition,
@@ -16,7 +16,6 @@ import {
   MAX_OWNER_LENGTH,
   MAX_PERMITS,
 } from "../machine/words.ts";
-import type { CacheLimits } from "./cache.ts";
 import type { LockQueryOptions } from "./types.ts";
 
 /** What a lock client can be told. */
@@ -36,6 +35,11 @@ export interface CacheOptions {
    * dies, others wait for its session's end where it kept a lock. Default 10 000.
    */
   readonly idleMs?: number;
+}
+
+export interface CacheLimits {
+  readonly size: number;
+  readonly idleMs: number;
 }
 
 const MAX_CACHE_SIZE = 1_000_000;

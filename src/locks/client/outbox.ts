@@ -9,9 +9,8 @@ import { MAX_TIMEOUT_MS } from "../../client/options.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { type ErrorCode, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import type { LockCommands } from "../machine/machine.ts";
 
-type LockCommand = keyof LockCommands;
+type LockCommand = "acquire" | "acquireAll" | "cancel" | "inquire" | "refill" | "release" | "settle";
 
 /** Beyond this, commands wait here: the session's own bound is an error, and shared with its other calls. */
 const MOST_UNDER_WAY = 256;

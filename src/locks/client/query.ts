@@ -7,6 +7,7 @@ import * as v from "valibot";
 import type { CallOptions, ClientCore, QueryOptions } from "../../client/contract.ts";
 import { checkQueryOptions } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { backoffMs } from "../../util/backoff.ts";
 import { shownName } from "../machine/names.ts";
 import {
   bytesOfTenure,
@@ -22,8 +23,8 @@ import type { LockInfo, LockQueryOptions, LockSnapshot } from "./types.ts";
 
 /** Clients that do not answer for so long are taken to use what they keep: the cluster cannot give it away either. */
 const ANSWER_MS = 1000;
-const LEAST_PAUSE_MS = 1;
-const MOST_PAUSE_MS = 50;
+const MIN_PAUSE_MS = 1;
+const MAX_PAUSE_MS = 50;
 
 /** More requests than a page ever has. */
 const FULL_PAGE = 1024;
@@ -117,7 +118,7 @@ class Survey {
       // A command like any other: it is done after all that were sent before.
       await this.#ask([]);
       if (!isBehind() || this.#core.environment.now() >= end) return;
-      await this.#pause(LEAST_PAUSE_MS);
+      await this.#pause(MIN_PAUSE_MS);
     }
   }
 
@@ -136,11 +137,11 @@ class Survey {
     const { environment } = this.#core;
     const asked = new Set([...mine.keys(), ...kept.map(keyOf)]);
     return this.#all(async (from) => {
-      for (let pauseMs = LEAST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MOST_PAUSE_MS)) {
+      for (let attempts = 0; ; attempts++) {
         const page = await this.#page(from);
         const isAnswered = !keptIn(withOwn(page.requests, mine)).some((tenure) => asked.has(keyOf(tenure)));
         if (isAnswered || environment.now() >= this.#answersUntil) return page;
-        await this.#pause(pauseMs);
+        await this.#pause(backoffMs(MIN_PAUSE_MS, attempts, { maxMs: MAX_PAUSE_MS }));
       }
     });
   }
@@ -179,7 +180,7 @@ class Survey {
       } catch (error) {
         const isPassing = error instanceof ViewstampError && error.code === "Overloaded";
         if (!isPassing || this.#core.environment.now() >= end) throw error;
-        await this.#pause(LEAST_PAUSE_MS);
+        await this.#pause(MIN_PAUSE_MS);
       }
     }
   }

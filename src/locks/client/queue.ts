@@ -2,29 +2,51 @@
  * A client's requests that stand here, in the order they were made.
  * @module
  */
+import type { SessionId } from "../../protocol/session.ts";
+import type { LockMode } from "../machine/words.ts";
 import { InOrder } from "./order.ts";
-import type { LineRequest } from "./request.ts";
+
+/** What the client's queue needs from a request. `LineRequest` implements and documents the members. */
+export interface QueuedRequest {
+  place: number;
+  isFresh: boolean;
+  isDeclined: boolean;
+  readonly names: readonly string[];
+  readonly mode: LockMode;
+  readonly isOver: boolean;
+  readonly isDecided: boolean;
+  readonly isLasting: boolean;
+  readonly isExcluded: boolean;
+  readonly isRevocable: boolean;
+  readonly findsInUse: boolean;
+  excludes(other: QueuedRequest): boolean;
+  isDecidedHere(): boolean;
+  decideHere(): void;
+  claim(session: SessionId): void;
+  tell(): void;
+  failed(error: unknown): void;
+}
 
 export class RequestQueue {
-  readonly #all: InOrder<LineRequest> = new InOrder();
+  readonly #all: InOrder<QueuedRequest> = new InOrder();
   /** Of them, those of which it is not known what they come to. None changes that while it stands here. */
-  readonly #undecided: InOrder<LineRequest> = new InOrder();
+  readonly #undecided: InOrder<QueuedRequest> = new InOrder();
   /** How many of those ask for each name: nobody looks through all of them for what most do not ask for. */
   readonly #counts: Map<string, number> = new Map();
 
-  get first(): LineRequest | undefined {
+  get first(): QueuedRequest | undefined {
     return this.#all.first;
   }
 
-  get last(): LineRequest | undefined {
+  get last(): QueuedRequest | undefined {
     return this.#all.last;
   }
 
-  get undecided(): InOrder<LineRequest> {
+  get undecided(): InOrder<QueuedRequest> {
     return this.#undecided;
   }
 
-  add(request: LineRequest): void {
+  add(request: QueuedRequest): void {
     this.#all.add(request);
     if (request.isDecided) return;
     this.#undecided.add(request);
@@ -32,7 +54,7 @@ export class RequestQueue {
   }
 
   /** Nothing, if it does not stand here. */
-  remove(request: LineRequest): void {
+  remove(request: QueuedRequest): void {
     if (!this.#all.remove(request) || !this.#undecided.remove(request)) return;
     for (const name of request.names) {
       const count = this.#counts.get(name)! - 1;
@@ -42,7 +64,7 @@ export class RequestQueue {
   }
 
   /** Takes out those that `isTaken`, in their order. */
-  take(isTaken: (request: LineRequest) => boolean): LineRequest[] {
+  take(isTaken: (request: QueuedRequest) => boolean): QueuedRequest[] {
     const taken = [...this.#all].filter(isTaken);
     for (const request of taken) this.remove(request);
     return taken;

@@ -6,12 +6,13 @@ import { offAbort, onAbort } from "../../client/aborts.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import type { Cache, Keeping, LocalWaiter } from "./cache.ts";
-import type { Claim, Use } from "./claim.ts";
+import type { Cache } from "./cache.ts";
+import type { Claim, Keeping, LocalWaiter, Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
 import { closedError, isOfEndedSession, isStolen, titled } from "./errors.ts";
 import type { Line } from "./line.ts";
 import type { Terms, Wish } from "./options.ts";
+import type { QueuedRequest } from "./queue.ts";
 
 /** How a request ends: one of the two is called, once. */
 export interface Outcome<Given = Use> {
@@ -37,7 +38,7 @@ export interface Desk {
 }
 
 /** What stands in a client's line: a request for one lock, or for several at once. */
-export abstract class LineRequest {
+export abstract class LineRequest implements QueuedRequest {
   /** Among this client's requests, in the order they were made; given by the line. */
   place = 0;
   /** Where it stood before it was let in to a kept lock. */
@@ -111,9 +112,13 @@ export abstract class LineRequest {
     return this.names.some((name) => this.desk.cache.isInUse(name, this.#wish.mode));
   }
 
-  /** Whether another that asks for the same cannot have it at the same time. */
-  excludes(other: LineRequest): boolean {
-    return this.#wish.mode === "exclusive" || other.#wish.mode === "exclusive";
+  get mode(): Wish["mode"] {
+    return this.#wish.mode;
+  }
+
+  /** Whether the two requests cannot hold the same lock together. */
+  excludes(other: QueuedRequest): boolean {
+    return this.mode === "exclusive" || other.mode === "exclusive";
   }
 
   /** Whoever made it may take it back. */

@@ -3,9 +3,9 @@
  * @module
  */
 import type { QueryOptions } from "../../client/contract.ts";
-import type { LockMode } from "../machine/state.ts";
+import type { LockMode } from "../machine/words.ts";
 
-export type { LockMode } from "../machine/state.ts";
+export type { LockMode } from "../machine/words.ts";
 
 /** How to ask for a lock: the options of the Web Locks API, and a time limit. */
 export interface LockOptions {

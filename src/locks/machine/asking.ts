@@ -4,9 +4,9 @@
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
-import type { At } from "./line.ts";
 import { Queue } from "./queue.ts";
 import {
+  type At,
   isKept,
   isThief,
   isUse,

@@ -6,9 +6,10 @@
 import { MachineError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { askFor, isUndecided, mayBeUnused, Outlook, revoke } from "./asking.ts";
-import { type At, letIn, tellRobbed, tenureOf } from "./line.ts";
+import { letIn, tellRobbed, tenureOf } from "./line.ts";
 import type { Queue } from "./queue.ts";
 import {
+  type At,
   type Bar,
   conflicts,
   isCompatible,
@@ -33,9 +34,7 @@ import type {
   Request,
   TenureName,
 } from "./words.ts";
-
-/** Requests of one session that may wait or hold at a time. */
-export const MAX_REQUESTS_PER_SESSION = 16_384;
+import { MAX_REQUESTS_PER_SESSION } from "./words.ts";
 
 /**
  * For so long, in milliseconds of replicated time, a steal waits for the answer of those who may have the lock unused: many
@@ -118,6 +117,7 @@ function waiterOf(session: SessionId, wanted: Acquisition | GroupAcquisition, at
 function grantNow(table: LockTable, name: string, waiter: Waiter, at: At): AcquireReply {
   const lock = table.get(name);
   const tenure = tenureOf({ ...waiter, keeps: waiter.keeps && lock.holders.length === 0 }, at, false);
+  table.waits.add(at.now - waiter.since);
   table.enter(waiter, name);
   table.put(name, { ...lock, holders: [...lock.holders, tenure] });
   return granted(tenure);
@@ -173,6 +173,7 @@ function stealFor(table: LockTable, name: string, waiter: Waiter, at: At): Acqui
   }
   const tenure = tenureOf({ ...waiter, keeps: waiter.keeps && lock.queue.length === 0 }, at, false);
   table.enter(waiter, name);
+  table.waits.add(at.now - waiter.since);
   const stolen = [...lock.stolen, ...lock.holders];
   table.put(name, { ...lock, holders: [tenure], stolen, barred: undefined });
   letIn(table, [name], at);
@@ -189,8 +190,14 @@ export function release(table: LockTable, session: SessionId, tenure: TenureName
   const holders = but(lock.holders, isIt);
   const stolen = but(lock.stolen, isIt);
   if (holders === lock.holders && stolen === lock.stolen) return "none";
+  recordHold(table, lock.holders.find(isIt), at);
   letGo(table, tenure.name, session, { ...lock, holders, stolen }, at);
   return stolen === lock.stolen ? "held" : "stolen";
+}
+
+/** The cluster cannot tell how long a cached lock was in use. */
+function recordHold(table: LockTable, ended: Tenure | undefined, at: At): void {
+  if (ended?.keep === 0) table.holds.add(at.now - ended.since);
 }
 
 /**
@@ -243,6 +250,7 @@ export function endSession(table: LockTable, session: SessionId, isLost: boolean
   for (const name of names) {
     const lock = table.get(name);
     const rest = without(lock, isIts);
+    for (const holder of lock.holders) if (isIts(holder)) recordHold(table, holder, at);
     const barred = isLost ? barAfter(lock.holders.find(isIts), at) : undefined;
     if (rest !== undefined) table.put(name, { ...rest, barred: barred ?? rest.barred });
   }

@@ -6,8 +6,8 @@
 import { MachineError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { revoke } from "./asking.ts";
-import { type At, letIn, wholeBlock } from "./line.ts";
-import type { Lock, LockTable, Tenure } from "./state.ts";
+import { letIn, wholeBlock } from "./line.ts";
+import type { At, Lock, LockTable, Tenure } from "./state.ts";
 import type { KeptTenure, LockNotice, Settlement, TenureName, TokenBlock } from "./words.ts";
 
 /** Replaces a kept tenure by its uses, and lets in whoever has waited for no more than that. */

@@ -3,9 +3,9 @@
  * a request that has waited is made here.
  * @module
  */
-import type { SessionId } from "../../protocol/session.ts";
 import { answerInquiries, askFor, dependentOn, isSame, locksOf, mayBeUnused, Outlook } from "./asking.ts";
 import {
+  type At,
   firstThief,
   isCompatible,
   isThief,
@@ -17,14 +17,7 @@ import {
   timeToRob,
   type Waiter,
 } from "./state.ts";
-import type { LockNotice, TokenBlock } from "./words.ts";
-
-/** The entry that is executed. */
-export interface At {
-  readonly now: number;
-  readonly seqno: number;
-  readonly notify: (session: SessionId, notice: LockNotice) => void;
-}
+import type { TokenBlock } from "./words.ts";
 
 /**
  * Tokens from one entry to the next. The tenures that one entry grants on a lock share its block in equal parts, so
@@ -149,6 +142,7 @@ function enter(table: LockTable, name: string, count: number, entered: Entered, 
   // Whoever leaves others in line has nothing to keep, nor who shares.
   const isAlone = lock.holders.length === 0 && count === 1 && queue.length === 0;
   const entering = lock.queue.slice(0, count).map((waiter) => ({ ...waiter, keeps: waiter.keeps && isAlone }));
+  for (const { since } of entering) table.waits.add(at.now - since);
   entered.turns.push([name, count]);
   const before = entered.byLock.get(name);
   if (before === undefined) entered.byLock.set(name, entering);

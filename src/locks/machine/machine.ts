@@ -8,12 +8,11 @@ import type { Command, CommandDeclaration, Machine, Query, StepContext } from ".
 import { inquire } from "./asking.ts";
 import { acquire, acquireAll, cancel, endSession, release, timeIsUp } from "./grants.ts";
 import { outstandingNotices, refill, settle, survey } from "./keeping.ts";
-import type { At } from "./line.ts";
 import { listPage } from "./list.ts";
 import { shownName } from "./names.ts";
-import { MAX_CLAIMS, type OnceClaim, onceSchema } from "./once.ts";
+import { MAX_CLAIMS, onceSchema } from "./once.ts";
 import { restoreTable, sliceTable } from "./snapshot.ts";
-import { LockTable } from "./state.ts";
+import { type At, LockTable } from "./state.ts";
 import {
   type AcquireAllReply,
   type AcquireReply,
@@ -26,7 +25,9 @@ import {
   type KeptTenure,
   type ListCursor,
   type ListPage,
+  LOCK_MACHINE,
   type LockNotice,
+  type OnceClaim,
   type ReleaseReply,
   type Request,
   requestSchema,
@@ -81,8 +82,7 @@ const CONTINUES: CommandDeclaration<Request> = { names: ({ name }) => [shownName
  * ```
  */
 export const locks: Machine<"locks", LockTable, LockCommands, LockQueries, LockNotice> = defineMachine({
-  name: "locks",
-  version: 1,
+  ...LOCK_MACHINE,
   init: () => new LockTable(),
   commands: {
     acquire: command(acquisitionSchema, (table, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx)), {
@@ -114,6 +114,8 @@ export const locks: Machine<"locks", LockTable, LockCommands, LockQueries, LockN
     { name: "held", value: table.held },
     { name: "waiters", value: table.waiters },
     { name: "once_claims", value: table.once.size, limit: MAX_CLAIMS },
+    ...table.waits.gauges("wait_ms"),
+    ...table.holds.gauges("hold_ms"),
   ],
   notices: outstandingNotices,
   sessionEnded: (table, session, ctx) => endSession(table, session, ctx.isLost, at(ctx)),

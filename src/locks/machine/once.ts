@@ -7,27 +7,13 @@ import * as v from "valibot";
 import { MachineError } from "../../protocol/errors.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
 import { inSlices } from "./slices.ts";
-import { MAX_NAME_LENGTH } from "./words.ts";
-
-/** What `once` takes. */
-export interface OnceClaim {
-  /** What is to be done once. */
-  readonly key: string;
-  /** Chosen by the claimant and unique: asking twice is asking once. */
-  readonly id: string;
-  /** For how long nobody else may do it, in milliseconds of replicated time. */
-  readonly ttlMs: number;
-  /** A claim of the same claimant, who heard of it too late to use it: it does not count any more. */
-  readonly instead?: string | undefined;
-}
+import { MAX_NAME_LENGTH, MAX_ONCE_TTL_MS, type OnceClaim } from "./words.ts";
 
 interface Claimed {
   readonly id: string;
   readonly until: number;
 }
 
-/** The longest `ttlMs`: 366 days. */
-export const MAX_ONCE_TTL_MS: number = 366 * 24 * 3600 * 1000;
 /** Claims that may stand at a time. */
 export const MAX_CLAIMS = 100_000;
 const MAX_ID_LENGTH = 64;

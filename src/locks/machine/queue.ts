@@ -3,7 +3,39 @@
  * time, one more at the end and the first ones gone, copy nothing, for tens of thousands may wait for one lock.
  * @module
  */
-import type { Waiter } from "./state.ts";
+import type { SessionId } from "../../protocol/session.ts";
+import type { LockMode } from "./words.ts";
+
+/** A request that waits in line. Like everything in the state it is replaced, never changed in place. */
+export interface Waiter {
+  /** Whose it is. */
+  readonly session: SessionId;
+  /** Numbers the requests of a session, so that an answer or notice finds the one it is meant for. */
+  readonly xid: number;
+  /** What it asks for. */
+  readonly mode: LockMode;
+  /** Replicated time at which it began to wait. */
+  readonly since: number;
+  /** Who wants it, for people. */
+  readonly owner: string;
+  /** 0 for a lock; of a semaphore, how many may hold it at a time. */
+  readonly permits: number;
+  /** If its session is lost while it holds the lock exclusively, nobody gets the lock for so long after that. */
+  readonly delayMs: number;
+  /** Number of the first request of those that are granted together; 0: it is granted by itself. */
+  readonly group: number;
+  /** Its client would keep the lock after use. */
+  readonly keeps: boolean;
+  /** It does not wait for anybody's use of the lock, only for the answer of those who may keep it unused. */
+  readonly probes: boolean;
+  /**
+   * Not 0: it steals, and is in line only for the same answer. What is in use it robs as soon as it knows that, and what it
+   * has no answer about, at this moment of replicated time.
+   */
+  readonly robsAt: number;
+  /** Its client is to be told when it is known that it waits for a use. */
+  readonly inquires: boolean;
+}
 
 /** Those among them who need more than their turn. */
 interface Count {

@@ -4,42 +4,19 @@
  */
 import type { SessionId } from "../../protocol/session.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
+import { Durations } from "./durations.ts";
 import { GroupTable } from "./groups.ts";
 import { OnceTable } from "./once.ts";
-import { Queue } from "./queue.ts";
+import { Queue, type Waiter } from "./queue.ts";
+import type { LockMode, LockNotice } from "./words.ts";
 
-/** Exclusive locks are held alone, shared ones together with other shared ones. */
-export type LockMode = "exclusive" | "shared";
+export type { LockMode, Waiter };
 
-/** A request that waits in line. Like everything in the state it is replaced, never changed in place. */
-export interface Waiter {
-  /** Whose it is. */
-  readonly session: SessionId;
-  /** Numbers the requests of a session, so that an answer or notice finds the one it is meant for. */
-  readonly xid: number;
-  /** What it asks for. */
-  readonly mode: LockMode;
-  /** Replicated time at which it began to wait. */
-  readonly since: number;
-  /** Who wants it, for people. */
-  readonly owner: string;
-  /** 0 for a lock; of a semaphore, how many may hold it at a time. */
-  readonly permits: number;
-  /** If its session is lost while it holds the lock exclusively, nobody gets the lock for so long after that. */
-  readonly delayMs: number;
-  /** Number of the first request of those that are granted together; 0: it is granted by itself. */
-  readonly group: number;
-  /** Its client would keep the lock after use. */
-  readonly keeps: boolean;
-  /** It does not wait for anybody's use of the lock, only for the answer of those who may keep it unused. */
-  readonly probes: boolean;
-  /**
-   * Not 0: it steals, and is in line only for the same answer. What is in use it robs as soon as it knows that, and what it
-   * has no answer about, at this moment of replicated time.
-   */
-  readonly robsAt: number;
-  /** Its client is to be told when it is known that it waits for a use. */
-  readonly inquires: boolean;
+/** The entry that is executed. */
+export interface At {
+  readonly now: number;
+  readonly seqno: number;
+  readonly notify: (session: SessionId, notice: LockNotice) => void;
 }
 
 /** A request that was granted; `since` is when. */
@@ -117,6 +94,10 @@ export class LockTable {
   readonly once: OnceTable = new OnceTable();
   /** Requests that are granted together, while they wait. */
   readonly groups: GroupTable = new GroupTable();
+  /** Time from request to grant. Not replicated. */
+  readonly waits: Durations = new Durations();
+  /** Time from grant to release or to the end of the session, without cached locks. Not replicated. */
+  readonly holds: Durations = new Durations();
   readonly #locks: VersionedMap<string, Lock> = new VersionedMap();
   /** Derived: where something happens by itself, and when. */
   readonly #due: VersionedMap<Due, true> = new VersionedMap<Due, true>(byTime);

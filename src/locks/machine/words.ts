@@ -4,7 +4,12 @@
  */
 import * as v from "valibot";
 import type { SessionId } from "../../protocol/session.ts";
-import type { LockMode } from "./state.ts";
+
+/** The name and version of the lock machine. Clients need them without importing the machine. */
+export const LOCK_MACHINE: { readonly name: "locks"; readonly version: 1 } = { name: "locks", version: 1 };
+
+/** An exclusive lock has one holder. A shared lock may have any number of shared holders. */
+export type LockMode = "exclusive" | "shared";
 
 /** A request of the session that sends it. Any JavaScript string that is not too long is a name. */
 export interface Request {
@@ -173,6 +178,24 @@ export interface ListPage {
   /** Where the next page begins, unless this is the last. */
   readonly next?: ListCursor | undefined;
 }
+
+/** What `once` takes. */
+export interface OnceClaim {
+  /** What is to be done once. */
+  readonly key: string;
+  /** Chosen by the claimant and unique: asking twice is asking once. */
+  readonly id: string;
+  /** For how long nobody else may do it, in milliseconds of replicated time. */
+  readonly ttlMs: number;
+  /** A claim of the same claimant, who heard of it too late to use it: it does not count any more. */
+  readonly instead?: string | undefined;
+}
+
+/** Requests of one session that may wait or hold at a time. */
+export const MAX_REQUESTS_PER_SESSION = 16_384;
+
+/** The longest `ttlMs`: 366 days. */
+export const MAX_ONCE_TTL_MS: number = 366 * 24 * 3600 * 1000;
 
 /** The longest name, in UTF-16 code units. */
 export const MAX_NAME_LENGTH = 16_384;

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";
+import { backoffMs } from "../../util/backoff.ts";
 import { type CheckedController, checkedController } from "../client/checked-signal.ts";
 import { releasedError } from "../client/errors.ts";
 import { showFacts } from "../client/shown.ts";
@@ -61,8 +62,8 @@ export interface ElectionHost {
   trouble(): unknown;
 }
 
-const LEAST_PAUSE_MS = 50;
-const MOST_PAUSE_MS = 5000;
+const MIN_PAUSE_MS = 50;
+const MAX_PAUSE_MS = 5000;
 
 /**
  * A candidacy: it stands for election from the moment it is made until it is closed, and again after each loss. Iterate
@@ -170,7 +171,7 @@ export class Election implements AsyncIterable<Leadership> {
           this.#failure = error;
           return;
         }
-        await pause(this.#host.environment, Math.min(MOST_PAUSE_MS, LEAST_PAUSE_MS * 2 ** failures++), signal);
+        await pause(this.#host.environment, backoffMs(MIN_PAUSE_MS, failures++, { maxMs: MAX_PAUSE_MS }), signal);
       }
     }
   }

@@ -5,7 +5,7 @@
  */
 import { ViewstampError } from "../../protocol/errors.ts";
 import { quoted } from "../client/errors.ts";
-import type { LockMode } from "../machine/state.ts";
+import type { LockMode } from "../machine/words.ts";
 
 /** Under what somebody writes: a held lock is one, and so is what a message said about it. */
 export interface FenceHolder {

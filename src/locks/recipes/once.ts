@@ -6,8 +6,7 @@ import type { ClientCore } from "../../client/contract.ts";
 import { refuseUnknown } from "../../client/options.ts";
 import { Trust, WakefulClock } from "../../client/trust.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
-import { MAX_ONCE_TTL_MS, type OnceClaim } from "../machine/once.ts";
-import { MAX_NAME_LENGTH } from "../machine/words.ts";
+import { MAX_NAME_LENGTH, MAX_ONCE_TTL_MS, type OnceClaim } from "../machine/words.ts";
 
 /** Options of `runOnce`. Times are milliseconds. */
 export interface RunOnceOptions {

@@ -67,10 +67,14 @@ test("a listing and its cursors show each readable name once, and no other", () 
 
 test("gauges count held locks, waiters and claims, also after a restore", () => {
   const table = locks.init();
-  const values = (state) => locks.gauges(state).map(({ value }) => value);
+  const values = (state) =>
+    locks
+      .gauges(state)
+      .slice(0, 3)
+      .map(({ value }) => value);
   for (const session of ["1.1", "1.2", "1.3"]) locks.commands.acquire(table, { ...wish, name: "a" }, step(session));
   locks.commands.once(table, { key: "k", id: "i", ttlMs: 5 }, step());
-  assert.equal(locks.gauges(table), [
+  assert.equal(locks.gauges(table).slice(0, 3), [
     { name: "held", value: 1 },
     { name: "waiters", value: 2 },
     { name: "once_claims", value: 1, limit: 100_000 },
@@ -80,6 +84,18 @@ test("gauges count held locks, waiters and claims, also after a restore", () => 
   assert.equal(values(restoration.finish()), [1, 2, 1]);
   for (const session of ["1.1", "1.2", "1.3"]) locks.sessionEnded(table, session, step());
   assert.equal(values(table), [0, 0, 1]);
+});
+
+test("wait and hold times are counted", () => {
+  const table = locks.init();
+  const { token } = locks.commands.acquire(table, { ...wish, name: "a" }, step("1.1"));
+  locks.commands.acquire(table, { ...wish, name: "a" }, step("1.2"));
+  locks.commands.release(table, { name: "a", xid: 1, token }, { ...step("1.1"), now: 30 });
+  locks.sessionEnded(table, "1.2", { ...step(), now: 34 });
+  const gauges = Object.fromEntries(locks.gauges(table).map(({ name, value }) => [name, value]));
+  const of = (name) => ["le.1", "le.25", "le.100", "sum", "count"].map((part) => gauges[`${name}.${part}`]);
+  assert.equal(of("wait_ms"), [1, 1, 2, 30, 2]);
+  assert.equal(of("hold_ms"), [0, 1, 2, 34, 2]);
 });
 
 test.run();

@@ -2,8 +2,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { acquire, acquireAll } from "../../../src/locks/machine/grants.ts";
-import type { At } from "../../../src/locks/machine/line.ts";
 import { restoreTable, sliceTable } from "../../../src/locks/machine/snapshot.ts";
+import type { At } from "../../../src/locks/machine/state.ts";
 import { LockTable } from "../../../src/locks/machine/state.ts";
 import { MAX_NAME_LENGTH } from "../../../src/locks/machine/words.ts";
 import { encodeValue } from "../../../src/protocol/codec/values.ts";
