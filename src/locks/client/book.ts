@@ -2,6 +2,7 @@
  * The claims of one client, by number, and those of them that the cluster has not answered.
  * @module
  */
+import { NameMap } from "../machine/name-map.ts";
 import type { Claim } from "./claim.ts";
 import { InOrder } from "./order.ts";
 
@@ -15,7 +16,7 @@ export class ClaimBook {
   /** Those of them that the cluster can tell more about if it inquires, and has not been asked to. */
   readonly #open: Set<Claim> = new Set();
   /** By name, how many are asked for and neither granted nor given up. */
-  readonly #acquiring: Map<string, number> = new Map();
+  readonly #acquiring: NameMap<number> = new NameMap();
   #xids = 0;
 
   /** How many there are. */

@@ -3,7 +3,9 @@
  * others want them, when they are idle for too long, or when there are too many.
  * @module
  */
+
 import type { Environment, Timer } from "../../protocol/environment.ts";
+import { NameMap } from "../machine/name-map.ts";
 import type { LockMode } from "../machine/words.ts";
 import { MAX_REQUESTS_PER_SESSION } from "../machine/words.ts";
 import type { Claim, Keeping, LocalWaiter, Use } from "./claim.ts";
@@ -23,7 +25,7 @@ export class Cache {
   readonly #environment: Environment;
   readonly #claims: Claims;
   readonly #limits: CacheLimits;
-  readonly #keepings: Map<string, Keeping> = new Map();
+  readonly #keepings: NameMap<Keeping> = new NameMap();
   /** The one that was taken last, if it is still there: who takes a lock often takes the same one again. */
   #recent: Keeping | undefined;
   /** Until then the session of all that is kept can be relied on without a closer look. */

@@ -5,11 +5,13 @@
  * while it is still to be known whether an earlier request has to wait.
  * @module
  */
+
 import { Backoff } from "../../client/backoff.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
+import { NameMap, NameSet } from "../machine/name-map.ts";
 import type { LockMode } from "../machine/words.ts";
 import type { Cache } from "./cache.ts";
 import type { Use } from "./claim.ts";
@@ -25,7 +27,7 @@ export class Line {
   readonly #backoff: Backoff;
   readonly #waiting: RequestQueue = new RequestQueue();
   /** By name, those that wait here, for a kept lock, or at the cluster, and will not be told that it is not available. */
-  readonly #lasting: Map<string, Set<QueuedRequest>> = new Map();
+  readonly #lasting: NameMap<Set<QueuedRequest>> = new NameMap();
   #places = 0;
   /** Granted, and handed over in a turn to come. */
   #late = 0;
@@ -232,7 +234,7 @@ export class Line {
 
   /** What it asks for is not kept any more: those that came before it for any of that go before, with all that they ask for. */
   #send(request: QueuedRequest, session: SessionId): void {
-    const names = new Set(request.names);
+    const names = new NameSet(request.names);
     const sent = [request];
     this.#waiting.remove(request);
     if (this.#waiting.isWanted(request.names))

@@ -8,6 +8,7 @@ import type { CallOptions, ClientCore, QueryOptions } from "../../client/contrac
 import { checkQueryOptions } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { backoffMs } from "../../util/backoff.ts";
+import { NameSet } from "../machine/name-map.ts";
 import { shownName } from "../machine/names.ts";
 import {
   bytesOfTenure,
@@ -79,9 +80,9 @@ function withOwn(requests: readonly Listed[], mine: Kept): readonly Listed[] {
   if (mine.size === 0) return requests;
   const ownOf = (one: Listed): KeptLock | undefined =>
     one.kept === undefined ? undefined : mine.get(keyOf({ ...one, xid: one.kept }));
-  const wanted = new Set(requests.filter(isWaiting).map(({ name }) => name));
+  const wanted = new NameSet(requests.filter(isWaiting).map(({ name }) => name));
   // Those that waited here may have come to the cluster meanwhile.
-  const moved = new Set(requests.flatMap((one) => ownOf(one)?.requests.filter(isWaiting) ?? []).map(lineOf));
+  const moved = new NameSet(requests.flatMap((one) => ownOf(one)?.requests.filter(isWaiting) ?? []).map(lineOf));
   return requests.flatMap((one) => {
     const own = ownOf(one);
     if (own === undefined) return isWaiting(one) && moved.has(lineOf(one)) ? [] : one;
@@ -241,8 +242,8 @@ function keptIn(requests: readonly Listed[]): KeptTenure[] {
   return requests.flatMap(({ name, session, kept }) => (kept === undefined ? [] : { name, session, xid: kept }));
 }
 
-function keyOf({ session, xid, name }: KeptTenure): string {
-  return `${session} ${xid} ${name}`;
+function keyOf({ session, xid }: KeptTenure): string {
+  return `${session} ${xid}`;
 }
 
 function snapshotOf(requests: readonly Listed[]): LockSnapshot {

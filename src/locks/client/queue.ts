@@ -2,7 +2,9 @@
  * A client's requests that stand here, in the order they were made.
  * @module
  */
+
 import type { SessionId } from "../../protocol/session.ts";
+import { NameMap } from "../machine/name-map.ts";
 import type { LockMode } from "../machine/words.ts";
 import { InOrder } from "./order.ts";
 
@@ -32,7 +34,7 @@ export class RequestQueue {
   /** Of them, those of which it is not known what they come to. None changes that while it stands here. */
   readonly #undecided: InOrder<QueuedRequest> = new InOrder();
   /** How many of those ask for each name: nobody looks through all of them for what most do not ask for. */
-  readonly #counts: Map<string, number> = new Map();
+  readonly #counts: NameMap<number> = new NameMap();
 
   get first(): QueuedRequest | undefined {
     return this.#all.first;

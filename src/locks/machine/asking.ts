@@ -4,6 +4,7 @@
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
+import { NameMap, NameSet } from "./name-map.ts";
 import { Queue } from "./queue.ts";
 import {
   type At,
@@ -39,7 +40,7 @@ export function mayBeUnused(table: LockTable, name: string, thief: Waiter, outlo
 export class Outlook {
   readonly #table: LockTable;
   /** By lock: whether it is undecided. */
-  readonly #verdicts: Map<string, boolean> = new Map();
+  readonly #verdicts: NameMap<boolean> = new NameMap();
   readonly #groups: Map<string, boolean> = new Map();
 
   constructor(table: LockTable) {
@@ -160,7 +161,7 @@ export function isSame(one: Waiter | undefined, { session, xid, group }: Waiter)
  * Has those who keep these locks say what they use them for: somebody does not wait for the end of that. `asked`: where that has
  * been done since anybody last came or went.
  */
-export function askFor(table: LockTable, names: readonly string[], at: At, asked: Set<string> = new Set()): void {
+export function askFor(table: LockTable, names: readonly string[], at: At, asked: NameSet = new NameSet()): void {
   for (const name of names) {
     if (asked.has(name)) continue;
     const { from, waitsAt } = explore(table, name);
@@ -176,7 +177,7 @@ export function askFor(table: LockTable, names: readonly string[], at: At, asked
 /** What was found on the way from one lock to those that it depends on. */
 interface Exploration {
   /** Each lock, with the one that depends on it. */
-  readonly from: ReadonlyMap<string, string | undefined>;
+  readonly from: NameMap<string | undefined>;
   /** Here the first in line waits for certain, or nobody is in line; `undefined`: it may have its turn. */
   readonly waitsAt: string | undefined;
 }
@@ -185,8 +186,8 @@ interface Exploration {
  * Of which locks it depends whether the first in line here waits: all that it stands for, all that those stand for who are
  * first there, and so on; `verdicts`: of which it is known whether they are undecided.
  */
-function explore(table: LockTable, name: string, verdicts: ReadonlyMap<string, boolean> = new Map()): Exploration {
-  const from = new Map<string, string | undefined>([[name, undefined]]);
+function explore(table: LockTable, name: string, verdicts: NameMap<boolean> = new NameMap()): Exploration {
+  const from = new NameMap<string | undefined>().set(name, undefined);
   const groups = new Set<string>();
   for (const one of from.keys()) {
     const verdict = verdicts.get(one);
@@ -206,8 +207,8 @@ function explore(table: LockTable, name: string, verdicts: ReadonlyMap<string, b
 }
 
 /** These locks, and those where the first in line stands for one of them, too, and so on: where it depends on them whether it waits. */
-export function dependentOn(table: LockTable, names: readonly string[]): ReadonlySet<string> {
-  const locks = new Set(names);
+export function dependentOn(table: LockTable, names: readonly string[]): NameSet {
+  const locks = new NameSet(names);
   const groups = new Set<string>();
   for (const name of locks) {
     const { queue } = table.get(name);

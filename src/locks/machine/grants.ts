@@ -246,10 +246,12 @@ function letGo(table: LockTable, name: string, session: SessionId, rest: Lock, a
 /** The session is over: what it holds is free (after a while, if it was lost and asked for that); it waits no more. */
 export function endSession(table: LockTable, session: SessionId, isLost: boolean, at: At): void {
   const isIts = (one: Named): boolean => one.session === session;
-  const names = table.namesOf(session);
-  for (const name of names) {
+  // Only locks with waiters can be granted to anyone.
+  const names: string[] = [];
+  for (const name of table.eachNameOf(session)) {
     const lock = table.get(name);
     const rest = without(lock, isIts);
+    if ((rest ?? lock).queue.length > 0) names.push(name);
     for (const holder of lock.holders) if (isIts(holder)) recordHold(table, holder, at);
     const barred = isLost ? barAfter(lock.holders.find(isIts), at) : undefined;
     if (rest !== undefined) table.put(name, { ...rest, barred: barred ?? rest.barred });

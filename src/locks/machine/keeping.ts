@@ -79,7 +79,7 @@ export function survey(table: LockTable, tenures: readonly KeptTenure[], at: At)
 /** What is outstanding for a session: read from the state, so that any primary can say it again. */
 export function outstandingNotices(table: LockTable, session: SessionId): LockNotice[] {
   const notices: LockNotice[] = [];
-  for (const name of table.namesOf(session)) {
+  for (const name of table.eachNameOf(session)) {
     const lock = table.get(name);
     for (const tenure of lock.holders) {
       if (tenure.session === session) notices.push(...noticesAbout(name, tenure, lock));

@@ -4,6 +4,7 @@
  * @module
  */
 import { answerInquiries, askFor, dependentOn, isSame, locksOf, mayBeUnused, Outlook } from "./asking.ts";
+import { NameMap, NameSet } from "./name-map.ts";
 import {
   type At,
   firstThief,
@@ -27,7 +28,7 @@ const TOKENS_PER_ENTRY = 1 << 24;
 
 /** Who was let in by this entry. */
 interface Entered {
-  readonly byLock: Map<string, Waiter[]>;
+  readonly byLock: NameMap<Waiter[]>;
   /** How many at which lock, one after the other. */
   readonly turns: (readonly [name: string, count: number])[];
 }
@@ -40,7 +41,7 @@ interface Entered {
  */
 export function letIn(table: LockTable, changed: Iterable<string>, at: At): void {
   const names = [...changed];
-  const entered: Entered = { byLock: new Map(), turns: [] };
+  const entered: Entered = { byLock: new NameMap(), turns: [] };
   for (let next = 0; next < names.length; next++) {
     // One by one: the arguments of a call are too many for an engine long before the members of a line are.
     for (const other of advance(table, names[next]!, entered, at)) names.push(other);
@@ -52,8 +53,8 @@ export function letIn(table: LockTable, changed: Iterable<string>, at: At): void
 }
 
 /** These, and those that may depend on them. */
-function withHeldUp(table: LockTable, names: readonly string[]): ReadonlySet<string> {
-  return table.isHeldUp ? dependentOn(table, names) : new Set(names);
+function withHeldUp(table: LockTable, names: readonly string[]): NameSet {
+  return table.isHeldUp ? dependentOn(table, names) : new NameSet(names);
 }
 
 /** Moves one line on as far as it goes; gives the locks where that makes room. */
@@ -74,7 +75,7 @@ function advance(table: LockTable, name: string, entered: Entered, at: At): read
 /** Those who do not wait, at these locks and where they stand behind a group; gives the locks where that changes something. */
 function hurry(table: LockTable, names: readonly string[], entered: Entered, at: At): string[] {
   let outlook = new Outlook(table);
-  let asked = new Set<string>();
+  let asked = new NameSet();
   return [...withHeldUp(table, names)].flatMap((name) => {
     const { queue } = table.get(name);
     if (queue.probes + queue.thieves === 0) return [];
@@ -84,7 +85,7 @@ function hurry(table: LockTable, names: readonly string[], entered: Entered, at:
     const changed = isLate ? declineLate(table, name, at) : rob(table, name, outlook, entered, at) ? [name] : [];
     if (changed.length === 0) return changed;
     outlook = new Outlook(table);
-    asked = new Set();
+    asked = new NameSet();
     return changed;
   });
 }
@@ -153,8 +154,9 @@ function enter(table: LockTable, name: string, count: number, entered: Entered, 
 
 /** In the order in which they were let in, so that a client has all of a group before what came later; then the robbed. */
 function tell(table: LockTable, { byLock, turns }: Entered, at: At): void {
-  const granted = new Map([...byLock].map(([name, waiters]) => [name, shareTokens(table, name, waiters, at)]));
-  const told = new Map<string, number>();
+  const granted = new NameMap<readonly Tenure[]>();
+  for (const [name, waiters] of byLock) granted.set(name, shareTokens(table, name, waiters, at));
+  const told = new NameMap<number>();
   for (const [name, count] of turns) {
     const from = told.get(name) ?? 0;
     told.set(name, from + count);

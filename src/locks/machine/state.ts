@@ -8,6 +8,7 @@ import { Durations } from "./durations.ts";
 import { GroupTable } from "./groups.ts";
 import { OnceTable } from "./once.ts";
 import { Queue, type Waiter } from "./queue.ts";
+import { compareNameKeys, keyOfName, type NameKey, nameOfKey, SortedNames } from "./sorted-names.ts";
 import type { LockMode, LockNotice } from "./words.ts";
 
 export type { LockMode, Waiter };
@@ -83,7 +84,7 @@ const UNWANTED: Lock = { holders: NOBODY, queue: Queue.EMPTY, stolen: NOBODY, de
 
 /** How many requests a session has at each name, and in all; none of them has a greater number than `newest`. */
 interface Part {
-  readonly names: VersionedMap<string, number>;
+  readonly names: SortedNames<number>;
   requests: number;
   newest: number;
 }
@@ -98,14 +99,14 @@ export class LockTable {
   readonly waits: Durations = new Durations();
   /** Time from grant to release or to the end of the session, without cached locks. Not replicated. */
   readonly holds: Durations = new Durations();
-  readonly #locks: VersionedMap<string, Lock> = new VersionedMap();
+  readonly #locks: SortedNames<Lock> = new SortedNames();
   /** Derived: where something happens by itself, and when. */
   readonly #due: VersionedMap<Due, true> = new VersionedMap<Due, true>(byTime);
   /** Derived: where a group is first in line and somebody does not wait, or inquires: what becomes of him depends on other locks. */
-  readonly #heldUp: VersionedMap<string, true> = new VersionedMap();
+  readonly #heldUp: SortedNames<true> = new SortedNames();
   readonly #parts: VersionedMap<SessionId, Part> = new VersionedMap();
   /** Derived: by lock, how many clients have at least 2 parts in it, 3, and so on. */
-  readonly #crowds: VersionedMap<string, number[]> = new VersionedMap();
+  readonly #crowds: SortedNames<number[]> = new SortedNames();
   #held = 0;
   #waiters = 0;
 
@@ -132,8 +133,8 @@ export class LockTable {
     const before = dueOf(old);
     const due = dueOf(lock);
     if (before !== due) {
-      if (before !== undefined) this.#due.delete([before, name]);
-      if (due !== undefined) this.#due.set([due, name], true);
+      if (before !== undefined) this.#due.delete([before, keyOfName(name)]);
+      if (due !== undefined) this.#due.set([due, keyOfName(name)], true);
     }
     if (isHeldUp(lock)) this.#heldUp.set(name, true);
     else this.#heldUp.delete(name);
@@ -165,9 +166,9 @@ export class LockTable {
   /** The locks where that is so by now, so many of them at most. */
   dueBy(now: number, most: number): string[] {
     const names: string[] = [];
-    for (const [[until, name]] of this.#due.entries()) {
+    for (const [[until, key]] of this.#due.entries()) {
       if (until > now || names.length === most) break;
-      names.push(name);
+      names.push(nameOfKey(key));
     }
     return names;
   }
@@ -184,7 +185,7 @@ export class LockTable {
   /** Counts a request that came. */
   enter({ session, xid }: Named, name: string): void {
     let part = this.#parts.get(session);
-    if (part === undefined) this.#parts.set(session, (part = { names: new VersionedMap(), requests: 0, newest: xid }));
+    if (part === undefined) this.#parts.set(session, (part = { names: new SortedNames(), requests: 0, newest: xid }));
     const count = (part.names.get(name) ?? 0) + 1;
     part.names.set(name, count);
     if (count > 1) {
@@ -237,7 +238,12 @@ export class LockTable {
 
   /** The locks in which the session has a part, by name: so in the same order on every replica, however its index was filled. */
   namesOf(session: SessionId): string[] {
-    return Array.from(this.#parts.get(session)?.names ?? [], ([name]) => name);
+    return [...this.eachNameOf(session)];
+  }
+
+  /** The same names one at a time, which makes looking up a long name cheap. The loop must not `enter` or `leave`. */
+  *eachNameOf(session: SessionId): Generator<string, void> {
+    for (const [name] of this.#parts.get(session)?.names ?? []) yield name;
   }
 }
 
@@ -311,9 +317,9 @@ function dueOf(lock: Lock): number | undefined {
   return lock.barred?.until ?? timeToRob(lock);
 }
 
-type Due = readonly [until: number, name: string];
+type Due = readonly [until: number, name: NameKey];
 
 function byTime([a, one]: Due, [b, other]: Due): number {
   if (a !== b) return a - b;
-  return one < other ? -1 : one > other ? 1 : 0;
+  return compareNameKeys(one, other);
 }
