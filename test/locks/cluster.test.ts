@@ -104,7 +104,7 @@ test("a lock's age goes on also for who reads anywhere, though nothing is writte
 test("a query sees the requests that its own client has just made, with and without a session", async () => {
   const cluster = await startCluster({ nodes: 3, machine: locks });
   try {
-    for (const cache of [false, {}] as const) {
+    for (const cache of [false, { minReuses: 0, idleMs: 10_000 }] as const) {
       const client = await connectLocks({ cluster: cluster.urls, transport: cluster.transport, cache });
       for (const name of ["first", "second"]) {
         const { opened, open } = gate();
@@ -157,7 +157,7 @@ eitherWay("an abort in the turn in which the lock becomes free wins, on this run
 test("whoever tries again and again keeps nobody from giving the lock back", async () => {
   const cluster = await startCluster({ nodes: 1, machine: locks });
   try {
-    for (const cache of [false, {}] as const) {
+    for (const cache of [false, { minReuses: 0, idleMs: 10_000 }] as const) {
       const client = await connectLocks({ cluster: cluster.urls, transport: cluster.transport, cache });
       await client.request("x", () => {});
       const holder = client.request("x", () => new Promise((resolve) => setTimeout(resolve, 50)));

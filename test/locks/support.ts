@@ -7,7 +7,7 @@ import type { LockClient } from "../../src/locks/client/client.ts";
 import type { CacheOptions } from "../../src/locks/client/options.ts";
 import type { LockSnapshot } from "../../src/locks/client/types.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import type { World } from "./world.ts";
+import { eager, type World } from "./world.ts";
 
 /** How a promise ends, once it does. */
 export interface Fate<T> {
@@ -82,5 +82,5 @@ export async function timersLeft(world: World): Promise<number> {
 /** Registers a test twice: caching changes speed, nothing else. */
 export function eitherWay(name: string, body: (cache: CacheOptions | false) => void | Promise<void>): void {
   test(`${name} (cache off)`, () => body(false));
-  test(`${name} (cache on)`, () => body({}));
+  test(`${name} (cache on)`, () => body(eager({})));
 }

@@ -122,6 +122,11 @@ export interface Delays {
   readonly notice: number;
 }
 
+/** Caches every lock from its first use and for a long time, so that short tests exercise the cache. */
+export function eager(cache: LockClientOptions["cache"]): LockClientOptions["cache"] {
+  return cache && { minReuses: 0, idleMs: 10_000, ...cache };
+}
+
 export class World {
   readonly clock: ManualClock;
   log: LockLog = new LockLog();
@@ -141,7 +146,7 @@ export class World {
   /** `cache`: of its clients. */
   constructor({ seed = 1, cache = false }: { seed?: number; cache?: LockClientOptions["cache"] } = {}) {
     this.clock = new ManualClock(seed);
-    this.cache = cache;
+    this.cache = eager(cache);
   }
 
   client(owner = "", family = "1"): { locks: LockClient; core: FakeCore } {

@@ -27,7 +27,7 @@ import {
 import { ClaimBook } from "./book.ts";
 import { Claim, type ClaimKeeper, type ClaimWaiter, Use } from "./claim.ts";
 import { closedError, type LossReason, lossOf, refusalOf } from "./errors.ts";
-import type { GroupTerms, Terms, Wish } from "./options.ts";
+import type { CacheLimits, GroupTerms, Terms, Wish } from "./options.ts";
 import { Outbox } from "./outbox.ts";
 import { Patience } from "./patience.ts";
 import { endUses, Returns, tenureOf } from "./returns.ts";
@@ -64,7 +64,6 @@ const SURVEY_MS = 20;
 export class Claims implements ClaimKeeper {
   readonly #core: ClientCore;
   readonly #owner: string;
-  readonly #keeps: boolean;
   readonly #outbox: Outbox;
   readonly #observer: ClaimsObserver;
   readonly #book: ClaimBook = new ClaimBook();
@@ -72,15 +71,15 @@ export class Claims implements ClaimKeeper {
   readonly #undo: readonly (() => void)[];
   /** Until then whoever has asked what is used of the kept locks can see all of it at one moment. */
   #keepsNothingUntil = 0;
-  readonly #worth: Worth = new Worth();
+  /** `undefined` if the cache is off. */
+  readonly #worth: Worth | undefined;
   readonly #patience: Patience;
 
-  /** `keeps`: the cluster is told that this client would keep locks. */
-  constructor(core: ClientCore, owner: string, keeps: boolean, observer: ClaimsObserver) {
+  constructor(core: ClientCore, owner: string, cache: CacheLimits | undefined, observer: ClaimsObserver) {
     this.#core = core;
     this.#patience = new Patience(core.environment);
     this.#owner = owner;
-    this.#keeps = keeps;
+    this.#worth = cache === undefined ? undefined : new Worth(core.environment, cache);
     this.#observer = observer;
     this.#outbox = new Outbox(core);
     this.#returns = new Returns(this.#book, this.#outbox);
@@ -129,7 +128,7 @@ export class Claims implements ClaimKeeper {
     this.#makeRoom(1);
     const claim = this.#ask(session, terms.name, terms, waiter);
     const { permits } = terms;
-    const keep = permits === 0 && this.#mayKeep(terms) && this.#worth.mayKeep(terms.name);
+    const keep = permits === 0 && this.#mayKeep(terms) && this.#worth?.mayKeep(terms.name) === true;
     const wanted = { name: terms.name, ...this.#wanted(claim, terms, ageMs), keep, ...(permits > 0 && { permits }) };
     const input: Acquisition = wanted;
     this.#outbox
@@ -147,7 +146,7 @@ export class Claims implements ClaimKeeper {
     this.#makeRoom(names.length);
     const claims = waiters.map((waiter, index) => this.#ask(session, names[index] as string, terms, waiter));
     // Each is counted.
-    const keep = this.#mayKeep(terms) && names.filter((name) => !this.#worth.mayKeep(name)).length === 0;
+    const keep = this.#mayKeep(terms) && names.filter((name) => !this.#worth?.mayKeep(name)).length === 0;
     const input: GroupAcquisition = { names, ...this.#wanted(claims[0] as Claim, terms, ageMs), keep };
     this.#outbox
       .post(session, "acquireAll", input, () => claims.some(({ state }) => state === "acquiring"))
@@ -178,9 +177,7 @@ export class Claims implements ClaimKeeper {
    * client that keeps one, nobody could say whether it had a user. Nor is one with an owner of its own, which its next use has not.
    */
   #mayKeep({ lockDelayMs, owner }: Wish): boolean {
-    return (
-      this.#keeps && lockDelayMs === 0 && owner === undefined && this.#core.environment.now() >= this.#keepsNothingUntil
-    );
+    return lockDelayMs === 0 && owner === undefined && this.#core.environment.now() >= this.#keepsNothingUntil;
   }
 
   #wanted<How>({ xid }: Claim, wish: Wish & { readonly how: How }, ageMs: number): Wanted<How> {
@@ -225,7 +222,11 @@ export class Claims implements ClaimKeeper {
     if (uses.length === 1) uses.pop();
     else uses.splice(uses.indexOf(use), 1);
     if (claim.keeping !== undefined) this.#observer.freed(claim);
-    else if (uses.length === 0) return this.#returns.give(claim);
+    else if (uses.length === 0) {
+      const returned = this.#returns.give(claim);
+      this.#worth?.released(claim.name, returned);
+      return returned;
+    }
     return claim.returned;
   }
 
@@ -440,7 +441,7 @@ export class Claims implements ClaimKeeper {
     if (claim.token !== token || claim.state === "releasing") return;
     // Another request of this very client is no other.
     if (claim.keeping !== undefined && isWanted && !this.#book.isAcquiring(claim.name))
-      this.#worth.revoked(claim.name, claim.taken > 1 || claim.token !== claim.block);
+      this.#worth?.revoked(claim.name, claim.taken > 1 || claim.token !== claim.block);
     if (claim.keeping !== undefined) this.#observer.withdrawn(claim);
     else this.giveUp(claim);
     if (claim.keep > 0 && answer) this.#returns.settle(claim, this);

@@ -93,7 +93,7 @@ export class LockClient {
   constructor(core: ClientCore, options: LockClientOptions = {}) {
     const { owner, cache: limits } = readClientOptions(options);
     this.#core = core;
-    const claims: Claims = new Claims(core, owner, limits !== undefined, {
+    const claims: Claims = new Claims(core, owner, limits, {
       kept: (claim) => cache.keep(claim),
       freed: ({ keeping }) => keeping !== undefined && cache.freed(keeping),
       withdrawn: ({ keeping }) => keeping !== undefined && cache.withdraw(keeping),
@@ -101,7 +101,7 @@ export class LockClient {
       cleared: () => cache.clear(),
       answered: () => line.answered(),
     });
-    const cache = new Cache(core.environment, claims, limits ?? { size: 0, idleMs: 0 });
+    const cache = new Cache(core.environment, claims, limits ?? { size: 0, idleMs: 0, minReuses: 0 });
     const line = new Line(core, claims, cache);
     this.#desk = { environment: core.environment, claims, cache, line };
   }

@@ -35,11 +35,13 @@ export interface CacheOptions {
    * dies, others wait for its session's end where it kept a lock. Default 10 000.
    */
   readonly idleMs?: number;
+  readonly minReuses?: number;
 }
 
 export interface CacheLimits {
   readonly size: number;
   readonly idleMs: number;
+  readonly minReuses: number;
 }
 
 const MAX_CACHE_SIZE = 1_000_000;
@@ -59,8 +61,8 @@ export function readClientOptions({ owner = "", cache = {} }: LockClientOptions)
   );
   if (cache === false) return { owner, cache: undefined };
   demand(typeof cache === "object" && cache !== null, "cache must be false or an object with size and idleMs");
-  refuseUnknown(cache, ["size", "idleMs"], "the cache of a lock client");
-  const { size = 1024, idleMs = 10_000 } = cache;
+  refuseUnknown(cache, ["size", "idleMs", "minReuses"], "the cache of a lock client");
+  const { size = 1024, idleMs = 100, minReuses = 8 } = cache;
   demand(
     Number.isInteger(size) && size >= 1 && size <= MAX_CACHE_SIZE,
     `cache.size must be a whole number from 1 to ${MAX_CACHE_SIZE}; for none at all say cache: false`,
@@ -69,7 +71,8 @@ export function readClientOptions({ owner = "", cache = {} }: LockClientOptions)
     typeof idleMs === "number" && idleMs >= 1 && idleMs <= MAX_TIMEOUT_MS,
     `cache.idleMs must be a number from 1 to ${MAX_TIMEOUT_MS}`,
   );
-  return { owner, cache: { size, idleMs } };
+  demand(Number.isSafeInteger(minReuses) && minReuses >= 0, "cache.minReuses must be a whole number of at least 0");
+  return { owner, cache: { size, idleMs, minReuses } };
 }
 
 function demand(condition: boolean, message: string): asserts condition {

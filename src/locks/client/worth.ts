@@ -1,41 +1,83 @@
 /**
- * Which locks it is worth to keep after use. One that goes back to others before it is taken again has cost them a message and
- * a commit more than it has saved: the next times it is given back at once.
+ * Decides which locks are worth caching. A cached lock is not free: if the process exits or freezes, other clients wait
+ * for its session to expire. So a lock is cached only after this client has repeatedly asked for it again soon after
+ * releasing it, and not while other clients keep revoking it before it is reused.
  * @module
  */
+import type { Environment } from "../../protocol/environment.ts";
+import { NameMap } from "../machine/name-map.ts";
+import type { CacheLimits } from "./options.ts";
 
-/** After so many uses in a row at most it is tried again. */
-const MOST_SPARED = 64;
+/** After a useless caching, a lock is requested uncached at most this many times before the next try. */
+const MAX_SPARED = 64;
 
-/** Of so many locks it is remembered. */
-const MOST_NAMES = 1024;
+/** History is kept for at least this many names, and for as many as the cache holds. */
+const MIN_NAMES = 1024;
 
-interface Spared {
-  /** Uses after which it is still given back at once. */
-  left: number;
-  /** How many these were. */
-  readonly all: number;
+interface History {
+  /** How many requests in a row came within `idleMs` of a release. */
+  reuses: number;
+  /** By `environment.now()`. */
+  releasedAt: number;
+  /** No request has followed the last release. Each release counts once, so a burst of requests is not reuse. */
+  isReleased: boolean;
+  /** The number of coming requests that stay uncached because of a revocation. */
+  sparedLeft: number;
+  /** The value that `sparedLeft` started from. It doubles with each useless caching. */
+  spared: number;
 }
 
 export class Worth {
-  readonly #spared: Map<string, Spared> = new Map();
+  readonly #environment: Pick<Environment, "now">;
+  readonly #limits: CacheLimits;
+  /** Two generations: when the young one is full, the old one is dropped. */
+  #young: NameMap<History> = new NameMap();
+  #old: NameMap<History> = new NameMap();
 
-  /** Others want a lock that was kept; `isReused`: it had been taken again by then. */
-  revoked(name: string, isReused: boolean): void {
-    const before = this.#spared.get(name)?.all ?? 0;
-    this.#spared.delete(name);
-    if (isReused) return;
-    const all = Math.min(MOST_SPARED, Math.max(1, 2 * before));
-    // In the order in which they were found: the oldest is forgotten.
-    this.#spared.set(name, { left: all, all });
-    if (this.#spared.size > MOST_NAMES) this.#spared.delete(this.#spared.keys().next().value as string);
+  constructor(environment: Pick<Environment, "now">, limits: CacheLimits) {
+    this.#environment = environment;
+    this.#limits = limits;
   }
 
-  /** Whether to keep it after the use that is asked for now. */
+  /** The lock is going back to the cluster after use. The time counts from `returned`, which the caller may await. */
+  released(name: string, returned: Promise<void>): void {
+    const history = this.#markReleased(name);
+    const restart = (): void => {
+      history.releasedAt = this.#environment.now();
+    };
+    returned.then(restart, restart);
+  }
+
+  /** Another client wants a cached lock. `isReused`: this client had taken it from the cache by then. */
+  revoked(name: string, isReused: boolean): void {
+    const history = this.#markReleased(name);
+    history.spared = isReused ? 0 : Math.min(MAX_SPARED, Math.max(1, 2 * history.spared));
+    history.sparedLeft = history.spared;
+  }
+
+  /** Counts a request, and says whether to ask the cluster to let this client cache the lock. */
   mayKeep(name: string): boolean {
-    const spared = this.#spared.get(name);
-    if (spared === undefined || spared.left === 0) return true;
-    spared.left--;
+    const { idleMs, minReuses } = this.#limits;
+    const history = this.#young.get(name) ?? this.#old.get(name);
+    if (history === undefined) return minReuses === 0;
+    if (this.#environment.now() - history.releasedAt > idleMs) history.reuses = 0;
+    else if (history.isReleased) history.reuses++;
+    history.isReleased = false;
+    if (history.sparedLeft === 0) return history.reuses >= minReuses;
+    history.sparedLeft--;
     return false;
+  }
+
+  #markReleased(name: string): History {
+    let history = this.#young.get(name);
+    if (history === undefined) {
+      history = this.#old.get(name) ?? { reuses: 0, releasedAt: 0, isReleased: false, sparedLeft: 0, spared: 0 };
+      if (this.#young.size >= Math.max(MIN_NAMES, this.#limits.size))
+        [this.#old, this.#young] = [this.#young, new NameMap()];
+      this.#young.set(name, history);
+    }
+    history.releasedAt = this.#environment.now();
+    history.isReleased = true;
+    return history;
   }
 }

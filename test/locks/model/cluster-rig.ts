@@ -3,12 +3,14 @@
  * reason.
  * @module
  */
+
 import * as assert from "uvu/assert";
 import type { ClientCore } from "../../../src/client/contract.ts";
 import { startCore } from "../../../src/client/core.ts";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
 import { Stage } from "../../simulation/scenarios/stage.ts";
 import { PARTS, VERSIONS } from "../../simulation/scenarios/visitor.ts";
+import { eager } from "../world.ts";
 import type { Rig, RigOptions } from "./rig.ts";
 
 const TTL_MS = 1_000;
@@ -24,7 +26,7 @@ export class ClusterRig implements Rig {
 
   private constructor(stage: Stage, cache: RigOptions["cache"]) {
     this.#stage = stage;
-    this.#cache = cache;
+    this.#cache = eager(cache);
   }
 
   static async make({ seed, clients, cache }: RigOptions): Promise<ClusterRig> {

@@ -2,10 +2,11 @@
  * The rig of many runs: real clients and the real machine, with a world of one replica in between (`world.ts`).
  * @module
  */
+
 import * as assert from "uvu/assert";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
 import { inTime, seen } from "../support.ts";
-import { FakeCore, World } from "../world.ts";
+import { eager, FakeCore, World } from "../world.ts";
 import type { Rig, RigOptions } from "./rig.ts";
 
 const LATE_MS = 5;
@@ -29,7 +30,7 @@ export class WorldRig implements Rig {
     this.#world.delays = { request: LATE_MS, reply: LATE_MS, notice: LATE_MS };
     this.#world.repeats = 0.2;
     this.#world.tokens = tokens;
-    this.#cache = cache;
+    this.#cache = eager(cache);
     this.#clients = Array.from({ length: clients }, (_, client) => this.#connect(client));
   }
 
