@@ -1,5 +1,5 @@
 /**
- * A network inside one process: whole clusters in a test or a demonstration, with no sockets.
+ * A network inside one process. It runs a whole cluster in a test or a demonstration without sockets.
  *
  * @example
  * ```ts
@@ -23,14 +23,14 @@ import {
 
 export type { Closed, Connection, ConnectionHandler, Listener, Transport } from "../src/protocol/transport.ts";
 
-/** Those who share a network reach each other; two networks know nothing of each other. */
+/** An in-process network. Transports on the same network reach each other, and separate networks are isolated. */
 export interface MemoryNetwork {
-  /** Another transport on this network. */
+  /** Creates a transport on this network. */
   transport(): Transport;
 }
 
 /**
- * Makes a network of its own.
+ * Creates an isolated network.
  *
  * @example
  * ```ts
@@ -45,10 +45,10 @@ export function memoryNetwork(): MemoryNetwork {
 }
 
 /**
- * A transport on `network`, by default a new one. Addresses are `memory://` and a name.
+ * Creates a transport on `network`, or on a new network by default. An address is `memory://name`.
  *
- * Frames are copied when sent and arrive in a later turn of the event loop, in the order in which they were sent, also
- * across connections.
+ * Frames are copied when they are sent. They arrive in a later iteration of the event loop, in the order in which they were
+ * sent, even across connections.
  */
 export function memory(network: MemoryNetwork = memoryNetwork()): Transport {
   return network.transport();
@@ -57,9 +57,12 @@ export function memory(network: MemoryNetwork = memoryNetwork()): Transport {
 const addressShape = /^memory:\/\/[\w.:-]+$/;
 const lost = "connection lost";
 
-/** Timers and I/O get their share between two turns: microtasks alone would starve them under a steady load. */
-const nextTurn: (task: () => void) => unknown =
-  typeof setImmediate === "function" ? (task) => setImmediate(task) : (task) => setTimeout(task, 0);
+/** Taken from the module where possible, because a test's fake timers replace the global one and would stop all delivery. */
+const immediate: ((task: () => void) => unknown) | undefined =
+  globalThis.process?.getBuiltinModule?.("node:timers")?.setImmediate ?? globalThis.setImmediate;
+
+/** Microtasks would starve timers and I/O under a steady load. */
+const nextTurn = (task: () => void): unknown => (immediate === undefined ? setTimeout(task, 0) : immediate(task));
 
 /** What happens on a network, in one order: all that was asked for in one turn happens in the next. */
 class Turns {
@@ -137,7 +140,7 @@ class End implements Connection {
   send(frame: Uint8Array): void {
     if (this.#phase !== "open") return;
     if (frame.byteLength > MAX_FRAME_BYTES) {
-      this.#cut(`a frame has at most ${MAX_FRAME_BYTES} bytes, not ${frame.byteLength}`);
+      this.#cut(`a frame of ${frame.byteLength} bytes exceeds the limit of ${MAX_FRAME_BYTES}`);
       return;
     }
     const copy = new Uint8Array(frame);
@@ -224,7 +227,7 @@ class MemoryTransport implements Transport {
     this.#turns.next(() => {
       const listener = this.#listeners.get(url);
       if (listener !== undefined) listener.take(end);
-      else end.end(this.refusal(url) ?? `nobody listens at ${url}`, addressShape.test(url));
+      else end.end(this.refusal(url) ?? `nothing listens at ${url}`, addressShape.test(url));
     });
     return end;
   }
@@ -235,7 +238,7 @@ class MemoryTransport implements Transport {
 
   async listen(url: string, accept: (connection: Connection) => ConnectionHandler): Promise<Listener> {
     if (!addressShape.test(url)) {
-      throw new ViewstampError("InvalidOptions", `listen at an address of the form memory://name, not at ${url}`);
+      throw new ViewstampError("InvalidOptions", `cannot listen at ${url}: use an address of the form memory://name`);
     }
     if (this.#listeners.has(url)) {
       throw new ViewstampError("AddressInUse", `${url} is in use: close its listener first, or choose another name`, {

@@ -1,9 +1,11 @@
 /**
- * Addresses of the WebSocket transport: `ws://host:port`, with a path if there must be one; and origins of web pages.
+ * The addresses of the WebSocket transport, and the origins of web pages.
  * @module
  */
 
 export interface Address {
+  /** Whether it is a `wss://` address. */
+  readonly isSecure: boolean;
   /** A name or an IP address; IPv6 without brackets. */
   readonly host: string;
   /** 0 when listening: any free port. */
@@ -12,28 +14,48 @@ export interface Address {
   readonly path: string;
 }
 
-const shape = /^ws:\/\/(?:\[([0-9a-f:.]+)\]|([\w.-]+)):(\d{1,5})(\/[\w/.~%-]*)?$/i;
+/** For error messages. */
+export const ADDRESS_FORM = "ws://host:port or wss://host[:port]";
 
-/** `undefined` for anything else. The port must be written: its default, 80, is nobody's intention. */
+const shape = /^ws(s)?:\/\/(?:\[([0-9a-f:.]+)\]|([\w.-]+))(?::(\d{1,5}))?(\/[\w/.~%-]*)?$/i;
+
+/** `undefined` if `url` is not an address. `ws://` needs a port, because a missing one is far more likely than port 80. */
 export function parseAddress(url: string): Address | undefined {
-  const [, ipv6, name, port, path = "/"] = shape.exec(url) ?? [];
+  const [, secure, ipv6, name, port = secure && "443", path = "/"] = shape.exec(url) ?? [];
   const host = ipv6 ?? name;
-  if (host === undefined || Number(port) > 65_535 || !URL.canParse(url)) return undefined;
-  // A path that is rewritten on its way (`/a/../b`) would not be found by the listener.
-  return new URL(url).pathname === path ? { host, port: Number(port), path } : undefined;
+  if (host === undefined || port === undefined || Number(port) > 65_535) return undefined;
+  // The listener would not recognize a path that the dialer normalizes, such as `/a/../b`.
+  if (urlOf(url)?.pathname !== path) return undefined;
+  return { isSecure: secure !== undefined, host, port: Number(port), path };
 }
 
-export function formatAddress({ host, port, path }: Address): string {
-  return `ws://${host.includes(":") ? `[${host}]` : host}:${port}${path === "/" ? "" : path}`;
+export function formatAddress({ isSecure, host, port, path }: Address): string {
+  return `${isSecure ? "wss" : "ws"}://${host.includes(":") ? `[${host}]` : host}:${port}${path === "/" ? "" : path}`;
 }
 
 const originShape = /^(?!wss?:)[a-z][a-z\d+.-]*:\/\/[^\s/?#@*]+$/;
 
 /**
- * Whether a browser sends it just so: `https://app.example`, or `chrome-extension://…`. Not `null`: any page can have that
- * one, in a sandboxed frame.
+ * Whether `text` is an origin exactly as a browser sends it: `https://app.example`, or `chrome-extension://…`. `null` is
+ * excluded, because any page can have that origin in a sandboxed frame.
  */
 export function isOrigin(text: unknown): boolean {
   if (typeof text !== "string" || !originShape.test(text)) return false;
-  return !/^https?:/.test(text) || (URL.canParse(text) && new URL(text).origin === text);
+  return !/^https?:/.test(text) || urlOf(text)?.origin === text;
+}
+
+/** `URL.canParse` is missing in Safari 16 and in older versions of workerd. */
+function urlOf(text: string): URL | undefined {
+  try {
+    return new URL(text);
+  } catch {
+    return undefined;
+  }
+}
+
+const localOrigin = /^https?:\/\/(?:(?:[a-z\d-]+\.)*localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d{1,5})?$/;
+
+/** Whether the `origins` option admits a page of this origin. */
+export function admitsOrigin(origins: ReadonlySet<string>, origin: string): boolean {
+  return origins.has("*") || origins.has(origin) || (origins.has("localhost") && localOrigin.test(origin));
 }

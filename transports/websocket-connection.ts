@@ -1,6 +1,6 @@
 /**
- * One end of a WebSocket as a connection of the transport contract, the same for dialer and listener. It knows no
- * runtime: `ws` and a browser's WebSocket both fit.
+ * One end of a WebSocket as a connection of the transport contract, for both the dialer and the listener. It works with
+ * `ws` and with a browser's WebSocket.
  * @module
  */
 import type WebSocket from "ws";
@@ -9,14 +9,23 @@ import { type Closed, type Connection, type ConnectionHandler, MAX_FRAME_BYTES }
 export interface Limits {
   /** A dial that has not opened by then has failed. */
   readonly dialTimeoutMs: number;
-  /** A close in good order that is not answered by then becomes an abrupt one. */
+  /** A graceful close that is not answered by then becomes an abrupt one. */
   readonly closeTimeoutMs: number;
-  /** A connection that was taken is asked for a life sign about this often. */
+  /** An accepted connection is pinged about this often. */
   readonly probeMs: number;
 }
 
-/** So many probes may be unanswered: behind much that is unread they take long. */
-const mostUnanswered = 3;
+/** The listener's side of an accepted connection. */
+export interface Acceptance {
+  readonly remoteAddress: string | undefined;
+  handshakeDone(): void;
+  ended(): void;
+}
+
+/** More than one, because a ping can wait a long time behind unread data. */
+const MAX_UNANSWERED_PINGS = 3;
+/** A resolver usually gives each name server 5 seconds, and tries each twice. */
+const DNS_TIMEOUT_MS = 30_000;
 
 const normalClosure = 1000;
 const unsupportedData = 1003;
@@ -26,7 +35,7 @@ const maxReasonBytes = 123;
 const meanings: Readonly<Record<number, string>> = {
   1000: "closed by the peer",
   1001: "the peer went away",
-  1003: "the peer takes no such frame",
+  1003: "the peer does not accept this type of frame",
   1005: "closed by the peer",
   1006: "connection lost",
   1009: "the frame was too large for the peer",
@@ -35,32 +44,50 @@ const meanings: Readonly<Record<number, string>> = {
 export class WebSocketConnection implements Connection {
   readonly #limits: Limits;
   readonly #handler: ConnectionHandler;
-  readonly #ended: () => void;
+  readonly #acceptance: Acceptance | undefined;
   #socket: WebSocket | undefined;
   /** `closing`: what was sent is still delivered, nothing more is received. */
   #phase: "opening" | "open" | "closing" | "ended" = "opening";
+  #dialing: string | undefined;
   #reason = "";
   #refused = false;
   /** Of the dial, the next probe, or the close. */
   #timer: ReturnType<typeof setTimeout> | undefined;
-  /** Probes since the peer last gave a life sign. */
+  /** Pings since the peer last sent anything. */
   #unanswered = 0;
 
-  constructor(limits: Limits, handlerOf: (connection: Connection) => ConnectionHandler, ended: () => void = () => {}) {
+  constructor(limits: Limits, handlerOf: (connection: Connection) => ConnectionHandler, acceptance?: Acceptance) {
     this.#limits = limits;
-    this.#ended = ended;
+    this.#acceptance = acceptance;
     this.#handler = handlerOf(this);
   }
 
   /** Waits for the socket that `connect` makes; what it throws ends the connection. */
   dial(connect: () => WebSocket): void {
-    const { dialTimeoutMs } = this.#limits;
-    this.#timer = setTimeout(() => this.#abort(`no answer within ${dialTimeoutMs} ms`), dialTimeoutMs);
+    this.connecting();
     try {
       this.#attach(connect());
     } catch (error) {
       this.#end(error instanceof Error ? error.message : String(error));
     }
+  }
+
+  /** The dial waits for DNS, which has a deadline of its own. */
+  lookingUp(host: string): void {
+    const lookUp = `the DNS look-up of "${host}"`;
+    this.#awaitDial(lookUp, DNS_TIMEOUT_MS, `${lookUp} did not finish`);
+  }
+
+  /** The dial waits for the other end. */
+  connecting(): void {
+    this.#awaitDial("the connection to open", this.#limits.dialTimeoutMs, "no answer");
+  }
+
+  #awaitDial(what: string, timeoutMs: number, failure: string): void {
+    if (this.#phase !== "opening") return;
+    this.#dialing = what;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#abort(`${failure} within ${timeoutMs} ms`), timeoutMs);
   }
 
   /** Takes over a socket that is open already. */
@@ -75,6 +102,18 @@ export class WebSocketConnection implements Connection {
     });
     this.#open();
     this.#probeLater(socket);
+  }
+
+  get dialing(): string | undefined {
+    return this.#phase === "opening" ? this.#dialing : undefined;
+  }
+
+  get remoteAddress(): string | undefined {
+    return this.#acceptance?.remoteAddress;
+  }
+
+  handshakeDone(): void {
+    this.#acceptance?.handshakeDone();
   }
 
   get queuedBytes(): number {
@@ -97,7 +136,7 @@ export class WebSocketConnection implements Connection {
     this.#socket = socket;
     socket.binaryType = "arraybuffer";
     socket.onopen = () => this.#open();
-    socket.onmessage = ({ data }) => this.#receive(data);
+    socket.onmessage = ({ data }) => this.#receive(data as string | ArrayBuffer);
     socket.onerror = ({ error, message }) => this.#fail(error, message);
     socket.onclose = ({ code, reason }) =>
       this.#end(this.#reason || reason || (meanings[code] ?? `closed with code ${code}`));
@@ -116,8 +155,8 @@ export class WebSocketConnection implements Connection {
     const { probeMs } = this.#limits;
     this.#timer = setTimeout(
       () => {
-        if (this.#unanswered === mostUnanswered) {
-          this.#abort(`no life sign, though asked each ${probeMs} ms`);
+        if (this.#unanswered === MAX_UNANSWERED_PINGS) {
+          this.#abort(`no answer to ${MAX_UNANSWERED_PINGS} pings, sent up to ${probeMs} ms apart`);
           return;
         }
         this.#unanswered++;
@@ -128,17 +167,17 @@ export class WebSocketConnection implements Connection {
     );
   }
 
-  #receive(data: WebSocket.Data): void {
+  #receive(data: string | ArrayBuffer): void {
     if (this.#phase !== "open") return;
     this.#unanswered = 0;
-    if (!(data instanceof ArrayBuffer)) this.#leave(unsupportedData, "text frames are not spoken here");
+    if (typeof data === "string") this.#leave(unsupportedData, "text frames are not supported");
     else if (data.byteLength > MAX_FRAME_BYTES) this.#abort(this.#tooLarge(data.byteLength));
     else this.#handler.received(new Uint8Array(data));
   }
 
   /** The socket closes itself after an error; if it opened once, it first tells the peer why. */
   #fail(error: unknown, message: string | undefined): void {
-    this.#reason ||= message || "connection failed";
+    this.#reason ||= explained(error, message || "connection failed");
     if (this.#phase === "opening") this.#refused = isRefusal(error);
     if (this.#phase === "open") this.#wait();
   }
@@ -170,15 +209,15 @@ export class WebSocketConnection implements Connection {
     this.#phase = "ended";
     clearTimeout(this.#timer);
     const closed: Closed = { refused: this.#refused, reason };
-    // Some runtimes close a socket from inside the call that asked for it.
-    queueMicrotask(() => {
-      this.#ended();
+    // Some runtimes close a socket from inside the call that asked for it. Fake timers replace `queueMicrotask`, but not promises.
+    void Promise.resolve().then(() => {
+      this.#acceptance?.ended();
       this.#handler.closed(closed);
     });
   }
 
   #tooLarge(bytes: number): string {
-    return `a frame has at most ${MAX_FRAME_BYTES} bytes, not ${bytes}`;
+    return `a frame of ${bytes} bytes exceeds the limit of ${MAX_FRAME_BYTES}`;
   }
 }
 
@@ -186,6 +225,17 @@ export class WebSocketConnection implements Connection {
 function discard(socket: WebSocket): void {
   if ("terminate" in socket) socket.terminate();
   else (socket as WebSocket).close();
+}
+
+/** Adds advice to the TLS errors whose own text does not say what to do. */
+function explained(error: unknown, message: string): string {
+  const code = String((error as { code?: unknown } | undefined)?.code);
+  if (/SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY)/.test(code))
+    return `the TLS certificate is not trusted (${message}); pass its authority as tls.ca or --tls-ca`;
+  if (/WRONG_VERSION_NUMBER|EPROTO/.test(code)) return "the TLS handshake failed; if the node has no TLS, use ws://";
+  return code === "ECONNRESET"
+    ? `${message} (connection reset; check that both ends agree on ws:// or wss://)`
+    : message;
 }
 
 const untried = ["ENETUNREACH", "EADDRNOTAVAIL", "EAFNOSUPPORT"];

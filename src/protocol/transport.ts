@@ -1,63 +1,68 @@
 /**
- * The transport contract: connections that carry whole binary frames in order, in both directions. Everything above
- * (hello, who is who, reconnecting, bounded queues) is the same for every transport.
+ * The transport contract: connections that carry whole binary frames in order, in both directions. The layers above it
+ * (handshake, identity, reconnection, bounded queues) are the same for every transport.
  * @module
  */
 
 /** Why a connection ended. */
 export interface Closed {
-  /** The dial never opened because nobody listens there: a killed process is noticed by this. */
+  /** Whether the dial failed because nothing listens at the address. Nodes use this to detect a killed process quickly. */
   readonly refused: boolean;
-  /** For people and traces. */
+  /** A description for logs and error messages. */
   readonly reason: string;
 }
 
 /** One end of a connection. */
 export interface Connection {
   /**
-   * Queues a frame; frames sent before `opened` or after `close` or `closed` are dropped. The sender must not change
-   * the bytes any more, but may send them elsewhere too. A frame may be a view of a larger buffer, which has those of other
-   * connections: `frame.buffer` is not to be sent or transferred.
+   * Queues a frame. Frames sent before `opened`, or after `close` or `closed`, are dropped. The sender must not change
+   * the bytes afterwards, but may send them on other connections too. A frame may be a view of a larger buffer that holds
+   * frames of other connections, so a transport must not send or transfer `frame.buffer`.
    */
   send(frame: Uint8Array): void;
-  /** Bytes queued here and not yet handed to the network, as far as the transport can tell. */
+  /** Bytes that are queued and not yet handed to the network, as far as the transport can tell. */
   readonly queuedBytes: number;
   /**
-   * Ends it: nothing more is received, and `closed` is called (once, not from inside this call). `abrupt` drops what is queued; otherwise it is
-   * delivered first, within a bounded time.
+   * Ends the connection. Nothing more is received, and `closed` is called once, after this call has returned. Queued
+   * frames are delivered first, within a bounded time, unless `abrupt` is true.
    */
   close(reason: string, abrupt?: boolean): void;
+  /**
+   * What a dial that has not opened yet is waiting for, such as `the DNS look-up of "a.example"`. A transport that sets
+   * this ends the dial by a deadline of its own, so the caller does not have to time it out.
+   */
+  readonly dialing?: string | undefined;
   /** The other end's network address, for logs and `status`, where the transport knows it. */
   readonly remoteAddress?: string | undefined;
   /** Lifts the `handshake` limits of the listener that accepted this connection. */
   handshakeDone?(): void;
 }
 
-/** What happens on a connection, in this order: `opened` at most once, `received` any number of times, `closed` once. */
+/** The events of a connection, in this order: `opened` at most once, `received` any number of times, `closed` once. */
 export interface ConnectionHandler {
   /** Both ends can send from now on. */
   opened(): void;
-  /** The frame is the receiver's: it is never changed or used again by the transport. */
+  /** A frame has arrived. The receiver owns it: the transport never changes or reuses it. */
   received(frame: Uint8Array): void;
-  /** It is over, or never was; nothing comes after this. */
+  /** The connection has ended, or the dial has failed. No event follows. */
   closed(closed: Closed): void;
 }
 
-/** A place that takes connections. */
+/** Accepts connections at one address. */
 export interface Listener {
-  /** The address that was bound, with the real port where port 0 was asked for. */
+  /** The address that was bound. If port 0 was requested, it has the real port. */
   readonly url: string;
-  /** Ends it and every connection it took; the address is free when the promise resolves. */
+  /** Stops listening and ends every accepted connection. The address is free when the promise resolves. */
   close(): Promise<void>;
 }
 
 /** Limits on a connection from the moment it is accepted until `handshakeDone` is called on it. */
 export interface HandshakeLimits {
-  /** The most bytes that the connection may send. */
+  /** The most bytes that the connection may send. The WebSocket transport counts them from the upgrade on. */
   readonly maxBytes: number;
   /** The connection is closed after this many milliseconds. */
   readonly timeoutMs: number;
-  /** The most connections in this state at once. */
+  /** The most connections in this state at once. A further one replaces the oldest. */
   readonly maxPending: number;
 }
 
@@ -69,20 +74,22 @@ export interface ListenOptions {
   readonly fetch?: ((request: Request) => Response | Promise<Response>) | undefined;
   /** Receives what an operator should know, such as that the listener waits for its own name to resolve. */
   readonly warn?: ((text: string) => void) | undefined;
+  /** With a signal, `listen` waits for a host name that does not resolve yet, and aborting the signal ends that wait. */
+  readonly signal?: AbortSignal | undefined;
 }
 
-/** One way for nodes and clients to reach each other. */
+/** A way for nodes and clients to reach each other. */
 export interface Transport {
-  /** Starts a connection to `url`; never throws, a bad or dead address ends in `closed`. */
+  /** Starts a connection to `url`. Never throws: an invalid or unreachable address ends in `closed`. */
   dial(url: string, handler: ConnectionHandler): Connection;
   /**
-   * Why nobody can ever be reached at this address, `undefined` if it is one that can be dialed: so that a wrong one is found
-   * out at once. A transport that does not say is given any.
+   * Explains why this transport can never dial `url`, so that a mistyped address is reported at once. Returns `undefined`
+   * for a valid address. Without this method every address counts as valid.
    */
   refusal?(url: string): string | undefined;
   /**
-   * Takes connections at `url`; `accept` is called for each, before anything is received on it, and `opened` is called
-   * on its result.
+   * Accepts connections at `url`. `accept` is called for each one before anything is received on it, and then `opened` is
+   * called on the handler that it returns.
    * @throws {ViewstampError} `AddressInUse` or `InvalidOptions`
    */
   listen(
@@ -92,5 +99,5 @@ export interface Transport {
   ): Promise<Listener>;
 }
 
-/** No frame is larger than this, in bytes: 1 MiB by default. Larger ones end the connection. */
+/** The size limit of a frame in bytes (1 MiB). A larger frame ends the connection. */
 export const MAX_FRAME_BYTES: number = 1 << 20;

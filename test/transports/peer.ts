@@ -52,7 +52,9 @@ async function visit(url: string): Promise<void> {
 
 async function leave(): Promise<void> {
   const place = await listen(webSocket(), "ws://127.0.0.1:0", echo);
-  const refused = dial(webSocket(), "ws://127.0.0.1:1");
+  const { listener: gone } = await listen(webSocket(), "ws://127.0.0.1:0");
+  await gone.close();
+  const refused = dial(webSocket(), gone.url);
   const [graceful] = await pair(webSocket(), place);
   const [left] = await pair(webSocket(), place);
   await converse(graceful);

@@ -1,6 +1,13 @@
 // What a connection does, written down, so that a test can wait for it.
 import * as assert from "uvu/assert";
-import type { Closed, Connection, ConnectionHandler, Listener, Transport } from "../../src/protocol/transport.ts";
+import type {
+  Closed,
+  Connection,
+  ConnectionHandler,
+  Listener,
+  ListenOptions,
+  Transport,
+} from "../../src/protocol/transport.ts";
 
 const patienceMs = 20_000;
 
@@ -110,15 +117,20 @@ export async function listen(
   transport: Transport,
   url: string,
   prepare: (recorder: Recorder) => void = () => {},
+  options: ListenOptions = {},
 ): Promise<Place> {
   const taken: Recorder[] = [];
-  const listener = await transport.listen(url, (connection) => {
-    const recorder = new Recorder();
-    recorder.connection = connection;
-    taken.push(recorder);
-    prepare(recorder);
-    return recorder;
-  });
+  const listener = await transport.listen(
+    url,
+    (connection) => {
+      const recorder = new Recorder();
+      recorder.connection = connection;
+      taken.push(recorder);
+      prepare(recorder);
+      return recorder;
+    },
+    options,
+  );
   afterwards(() => listener.close());
   return { listener, taken };
 }

@@ -8,6 +8,7 @@ import WebSocket, { WebSocketServer } from "ws";
 import { MAX_FRAME_BYTES } from "../../src/protocol/transport.ts";
 import { type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
 import { failure, testTransport } from "./conformance.ts";
+import { mockDns } from "./mock-dns.ts";
 import { afterwards, cleanUp, dial, echo, eventually, listen, pair, pattern, type Recorder } from "./recorder.ts";
 
 test.after.each(cleanUp);
@@ -87,7 +88,8 @@ test("names and IPv6 addresses can be listened at", async () => {
 });
 
 test("an address that is not of this machine can't be listened at", async () => {
-  for (const url of ["ws://192.0.2.77:7001", "ws://no-such-host.invalid:7001"]) {
+  mockDns(() => "ENOTFOUND");
+  for (const url of ["ws://192.0.2.77:7001", "ws://no-such-host.test:7001"]) {
     const error = await failure(listen(webSocket(), url));
     assert.is(error.code, "InvalidOptions");
     assert.match(error.message, url);
@@ -115,6 +117,17 @@ test("web pages are refused, and told why, unless their origin is listed", async
     [{ origins: [page] }, page, true],
     [{ origins: ["http://127.0.0.1:8080", page] }, page, true],
     [{ origins: ["*"] }, "null", true],
+    [{}, "http://localhost:5173", false],
+    ...[
+      "http://localhost:5173",
+      "https://localhost",
+      "http://app.localhost:3",
+      "http://127.0.0.1:80",
+      "http://[::1]:1",
+    ].map((origin) => [{ origins: ["localhost"] }, origin, true] as const),
+    ...["http://localhost.evil.example", "http://evillocalhost", "http://127.0.0.1.evil.example", "null", page].map(
+      (origin) => [{ origins: ["localhost"] }, origin, false] as const,
+    ),
   ] as const) {
     const place = await listen(webSocket(options), anyPort, echo);
     const answer = await upgradeFrom(origin, place.listener.url);

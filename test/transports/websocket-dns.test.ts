@@ -1,0 +1,78 @@
+// The WebSocket transport with a slow or failing resolver.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { webSocket } from "../../transports/websocket.ts";
+import { failure } from "./conformance.ts";
+import { mockDns } from "./mock-dns.ts";
+import { cleanUp, dial, echo, eventually, listen, pair } from "./recorder.ts";
+
+test.after.each(cleanUp);
+
+async function namedListener(): Promise<string> {
+  const { listener } = await listen(webSocket(), "ws://127.0.0.1:0");
+  return listener.url.replace("127.0.0.1", "a.test");
+}
+
+test("a look-up may take longer than the dial timeout, and dials share it", async () => {
+  const url = await namedListener();
+  const asked = mockDns(() => new Promise((resolve) => setTimeout(resolve, 2_200, "127.0.0.1")));
+  const transport = webSocket();
+  const dialers = [dial(transport, url), dial(transport, url)];
+  await eventually("the look-up", () => asked.length > 0);
+  assert.is(dialers[0]!.connection.dialing, 'the DNS look-up of "a.test"');
+  for (const dialer of dialers) await dialer.isOpen();
+  assert.is(dialers[0]!.connection.dialing, undefined);
+  assert.equal(asked, ["a.test"]);
+});
+
+test("a failed look-up names DNS, and is not taken for a dead process", async () => {
+  mockDns(() => "ENOTFOUND");
+  const closed = await dial(webSocket(), await namedListener()).isClosed();
+  assert.equal(closed, { refused: false, reason: 'the DNS look-up of "a.test" failed (ENOTFOUND)' });
+});
+
+test("the last known address is used while the resolver is down or hangs, but not once the name is gone", async () => {
+  const url = await namedListener();
+  let answer: string | Promise<string> = "127.0.0.1";
+  mockDns(() => answer);
+  const transport = webSocket();
+  await dial(transport, url).isOpen();
+  answer = "EAI_AGAIN";
+  await dial(transport, url).isOpen();
+  let finish = (_answer: string): void => {};
+  answer = new Promise((resolve) => {
+    finish = resolve;
+  });
+  await dial(transport, url).isOpen();
+  finish("ENOTFOUND");
+  await new Promise((resolve) => setTimeout(resolve));
+  assert.match((await dial(transport, url).isClosed()).reason, "ENOTFOUND");
+});
+
+test("a dial can be closed during its look-up", async () => {
+  const asked = mockDns(() => new Promise(() => {}));
+  const dialer = dial(webSocket(), await namedListener());
+  await eventually("the look-up", () => asked.length > 0);
+  dialer.connection.close("no longer needed");
+  assert.is((await dialer.isClosed()).reason, "no longer needed");
+});
+
+test("a listener waits for its own name, and says so once", async () => {
+  const asked = mockDns(() => (asked.length < 3 ? "ENOTFOUND" : "127.0.0.1"));
+  const warnings: string[] = [];
+  const { signal } = new AbortController();
+  const place = await listen(webSocket(), "ws://a.test:0", echo, { signal, warn: (text) => warnings.push(text) });
+  assert.match(place.listener.url, /^ws:\/\/a\.test:[1-9]/);
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0]!, /waiting.*DNS look-up of "a.test"/);
+  await pair(webSocket(), place);
+});
+
+test("the signal ends a listener's wait for its name", async () => {
+  mockDns(() => "EAI_AGAIN");
+  const stop = new AbortController();
+  const options = { signal: stop.signal, warn: () => queueMicrotask(() => stop.abort()) };
+  assert.is((await failure(listen(webSocket(), "ws://a.test:0", echo, options))).code, "Closed");
+});
+
+test.run();

@@ -1,0 +1,84 @@
+/**
+ * Binds a server to an address, and explains why that failed.
+ * @module
+ */
+import type { Server } from "node:net";
+import { ViewstampError } from "../src/protocol/errors.ts";
+import type { ListenOptions } from "../src/protocol/transport.ts";
+import { backoffMs } from "../src/util/backoff.ts";
+import { type Address, formatAddress } from "./websocket-address.ts";
+import { lookUp, lookUpFailure } from "./websocket-dns.ts";
+
+/** A Kubernetes pod's name resolves within seconds to a minute. A name that takes this long is probably mistyped. */
+const MAX_DNS_WAIT_MS = 300_000;
+const WARN_EVERY_MS = 30_000;
+
+/** @throws {ViewstampError} `AddressInUse`, `InvalidOptions`, or `Closed` if `options.signal` ends the wait for DNS */
+export async function bind(server: Server, address: Address, options: ListenOptions): Promise<void> {
+  const host = await ownIp(address, options);
+  return new Promise((resolve, reject) => {
+    const fail = (error: NodeJS.ErrnoException): void => reject(bindFailure(address, error));
+    server.once("error", fail);
+    server.listen({ host, port: address.port }, () => {
+      server.off("error", fail);
+      resolve();
+    });
+  });
+}
+
+async function ownIp(address: Address, { signal, warn }: ListenOptions): Promise<string> {
+  const url = formatAddress(address);
+  const advice = `check the name, or listen at ${everyInterface(address)} (listen, --listen)`;
+  const began = performance.now();
+  for (let attempt = 0, warnings = 0; !signal?.aborted; attempt++) {
+    try {
+      const [first] = await lookUp(address.host);
+      if (!signal?.aborted) return first!.address;
+    } catch (cause) {
+      const waitedMs = performance.now() - began;
+      const failure = lookUpFailure(address.host, cause);
+      if (signal === undefined || waitedMs >= MAX_DNS_WAIT_MS) {
+        const text = `cannot listen at ${url} because ${failure}: ${advice}`;
+        throw new ViewstampError("InvalidOptions", text, { cause, data: { url } });
+      }
+      if (waitedMs >= warnings * WARN_EVERY_MS && !signal.aborted) {
+        warnings++;
+        warn?.(`waiting for this node's own name to resolve: ${failure}. If this goes on, ${advice}`);
+      }
+      await pause(backoffMs(100, attempt, { maxMs: 1_000 }), signal);
+    }
+  }
+  throw new ViewstampError("Closed", `the node was stopped before it could listen at ${url}`);
+}
+
+function pause(ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", end);
+      resolve();
+    };
+    const timer = setTimeout(end, signal.aborted ? 0 : ms);
+    signal.addEventListener("abort", end);
+  });
+}
+
+function bindFailure(address: Address, cause: NodeJS.ErrnoException): ViewstampError {
+  const url = formatAddress(address);
+  const details = { cause, data: { url } };
+  if (cause.code === "EADDRINUSE") {
+    const text = `${url} is in use: stop the process that listens there, or choose another port`;
+    return new ViewstampError("AddressInUse", text, details);
+  }
+  const advice =
+    cause.code === "EADDRNOTAVAIL"
+      ? "it is not an address of this machine. If others reach this node at that address, " +
+        `listen at ${everyInterface(address)} (listen, --listen)`
+      : "use an address of this machine and a port that this user may open";
+  const text = `cannot listen at ${url} (${cause.code ?? cause.message}): ${advice}`;
+  return new ViewstampError("InvalidOptions", text, details);
+}
+
+function everyInterface(address: Address): string {
+  return formatAddress({ ...address, host: "0.0.0.0" });
+}

@@ -1,0 +1,84 @@
+/**
+ * The dialing side of the WebSocket transport. Clients use it alone, which keeps the listener out of their bundles.
+ * @module
+ */
+import type { LookupFunction } from "node:net";
+import WebSocket from "isomorphic-ws";
+import { type Connection, type ConnectionHandler, MAX_FRAME_BYTES, type Transport } from "../src/protocol/transport.ts";
+import { ADDRESS_FORM, parseAddress } from "./websocket-address.ts";
+import { WebSocketConnection } from "./websocket-connection.ts";
+import { lookUpFailure, Resolver } from "./websocket-dns.ts";
+import { invalid, type Settings, settingsOf, type WebSocketOptions } from "./websocket-options.ts";
+
+/**
+ * A WebSocket transport that dials but cannot listen.
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function webSocketDialer(options: WebSocketOptions = {}): Transport {
+  return new WebSocketDialer(settingsOf(options));
+}
+
+export class WebSocketDialer implements Transport {
+  readonly #settings: Settings;
+  readonly #resolver = new Resolver();
+  #ca: string | undefined;
+
+  constructor(settings: Settings) {
+    this.#settings = settings;
+    this.#ca = settings.firstTls.ca;
+  }
+
+  dial(url: string, handler: ConnectionHandler): Connection {
+    const connection = new WebSocketConnection(this.#settings.limits, () => handler);
+    connection.dial(() => this.#connect(url, connection));
+    return connection;
+  }
+
+  refusal(url: string): string | undefined {
+    return parseAddress(url)?.port ? undefined : `not an address of the form ${ADDRESS_FORM}: ${url}`;
+  }
+
+  listen(..._: Parameters<Transport["listen"]>): ReturnType<Transport["listen"]> {
+    return Promise.reject(invalid("a client's transport cannot listen: use webSocket()"));
+  }
+
+  #connect(url: string, connection: WebSocketConnection): WebSocket {
+    const refusal = this.refusal(url);
+    if (refusal !== undefined) throw invalid(refusal);
+    // A browser's WebSocket takes no options. It compresses only if the listener agrees.
+    if (!("terminate" in WebSocket.prototype)) return new WebSocket(url);
+    const options = {
+      perMessageDeflate: false,
+      maxPayload: MAX_FRAME_BYTES,
+      // How long one address of a host may take before the next is tried. It must be less than the time to suspect a node.
+      autoSelectFamilyAttemptTimeout: Math.max(10, Math.min(400, Math.floor(this.#settings.limits.dialTimeoutMs / 2))),
+      lookup: this.#lookupFor(connection),
+      ca: this.#currentCa(),
+      rejectUnauthorized: true,
+    };
+    return new WebSocket(url, options as WebSocket.ClientOptions);
+  }
+
+  #currentCa(): string | undefined {
+    try {
+      this.#ca = this.#settings.currentTls().ca;
+    } catch {
+      // The files may be in the middle of a renewal. A node's listener reports the failure.
+    }
+    return this.#ca;
+  }
+
+  #lookupFor(connection: WebSocketConnection): LookupFunction {
+    return (host, { all, hints = 0 }, done) => {
+      connection.lookingUp(host);
+      this.#resolver.resolve(host, hints).then(
+        (addresses) => {
+          connection.connecting();
+          if (all) done(null, [...addresses]);
+          else done(null, addresses[0]!.address, addresses[0]!.family);
+        },
+        (error) => done(new Error(lookUpFailure(host, error)), []),
+      );
+    };
+  }
+}

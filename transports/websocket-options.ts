@@ -1,0 +1,130 @@
+/**
+ * The options of the WebSocket transport, with their defaults and checks.
+ * @module
+ */
+import { ViewstampError } from "../src/protocol/errors.ts";
+import { isOrigin } from "./websocket-address.ts";
+import type { Limits } from "./websocket-connection.ts";
+
+/** Certificates and keys as PEM text (the contents of the files, not their names). */
+export interface TlsOptions {
+  /** The certificate that a listener serves, followed by any intermediate certificates. Requires `key`. */
+  readonly cert?: string | undefined;
+  /** The unencrypted private key of `cert`. */
+  readonly key?: string | undefined;
+  /** The certificate authorities to trust when dialing, instead of the runtime's own list. Browsers ignore it. */
+  readonly ca?: string | undefined;
+}
+
+/** Options of `webSocket`. */
+export interface WebSocketOptions {
+  /**
+   * A dial fails if it has not opened after this many milliseconds. The DNS look-up does not count: it has 30 seconds.
+   * @default 2_000
+   */
+  readonly dialTimeoutMs?: number;
+  /**
+   * How long a closing connection may take to deliver its queued frames, in milliseconds.
+   * @default 2_000
+   */
+  readonly closeTimeoutMs?: number;
+  /**
+   * A listener pings each connection about this often, in milliseconds, and closes it after three unanswered pings. This
+   * frees the connections of a machine that lost power.
+   * @default 30_000
+   */
+  readonly probeMs?: number;
+  /**
+   * The origins of the web pages that may connect to a listener, such as `["https://app.example"]`. `"localhost"` admits
+   * every page served from a loopback address, on any port, and `"*"` admits every page. The list is needed because a
+   * browser lets any page dial any address. Clients on Node, Bun and Deno send no origin and are always admitted.
+   * @default []
+   */
+  readonly origins?: readonly string[];
+  /**
+   * Certificates for `wss://` addresses. A listener needs `cert` and `key`. A dialer always verifies the certificate and
+   * the host name, and needs `ca` if a private authority signed the certificate.
+   *
+   * To renew certificates without a restart, pass a function. It is called for every new connection, so it must be quick.
+   * If it throws or returns something invalid, the last valid result stays in use and the listener warns.
+   */
+  readonly tls?: TlsOptions | (() => TlsOptions) | undefined;
+}
+
+/** The checked options. */
+export interface Settings {
+  readonly limits: Limits;
+  readonly origins: ReadonlySet<string>;
+  /** The TLS options when the transport was created. */
+  readonly firstTls: TlsOptions;
+  /** The TLS options now. Throws if the user's function fails or returns something invalid. */
+  readonly currentTls: () => TlsOptions;
+}
+
+const DEFAULT_LIMITS: Limits = { dialTimeoutMs: 2_000, closeTimeoutMs: 2_000, probeMs: 30_000 };
+
+/** Longer delays overflow the timers of every runtime, which then fire at once. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+
+/** @throws {ViewstampError} `InvalidOptions` */
+export function settingsOf(options: WebSocketOptions): Settings {
+  const { origins = [], tls = {}, ...limits } = options;
+  const read = typeof tls === "function" ? (): TlsOptions => checkedTls(tls()) : undefined;
+  const firstTls = read?.() ?? checkedTls(tls);
+  const currentTls = read ?? ((): TlsOptions => firstTls);
+  return { limits: checkedLimits(limits), origins: checkedOrigins(origins), firstTls, currentTls };
+}
+
+function checkedLimits(options: Partial<Limits>): Limits {
+  const limits = { ...DEFAULT_LIMITS };
+  for (const [name, value] of Object.entries(options)) {
+    if (!Object.hasOwn(limits, name))
+      throw invalid(
+        `webSocket has no option "${name}"; its options are ${Object.keys(limits).join(", ")}, origins, tls`,
+      );
+    if (value === undefined) continue;
+    if (!Number.isInteger(value) || value < 1 || value > MAX_TIMEOUT_MS)
+      throw invalid(`${name} must be a whole number from 1 to ${MAX_TIMEOUT_MS}, not ${shown(value)}`);
+    limits[name as keyof Limits] = value;
+  }
+  return limits;
+}
+
+function checkedOrigins(origins: readonly string[]): ReadonlySet<string> {
+  const example = 'such as "https://app.example"';
+  if (!Array.isArray(origins)) throw invalid(`origins must be a list of origins ${example}, not ${shown(origins)}`);
+  const wrong = origins.findIndex((origin) => origin !== "*" && origin !== "localhost" && !isOrigin(origin));
+  if (wrong === -1) return new Set(origins);
+  throw invalid(
+    `${shown(String(origins[wrong]))} in origins is not an origin: write it as browsers send it, ${example}, ` +
+      'or use "localhost" for local pages or "*" for all pages',
+  );
+}
+
+const PEM_LABELS: Readonly<Record<string, string>> = { cert: "CERTIFICATE", key: "PRIVATE KEY", ca: "CERTIFICATE" };
+
+/** The messages never show a value, because it may be a private key. */
+function checkedTls(tls: unknown): TlsOptions {
+  if (typeof tls !== "object" || tls === null || "then" in tls)
+    throw invalid("tls must be { cert, key, ca } with PEM text, or a synchronous function that returns that");
+  const texts: Record<string, string> = {};
+  for (const [name, value] of Object.entries(tls)) {
+    if (!Object.hasOwn(PEM_LABELS, name)) throw invalid(`tls has no option "${name}"; its options are cert, key, ca`);
+    if (value === undefined) continue;
+    // `readFileSync` without an encoding gives bytes.
+    const text: unknown = ArrayBuffer.isView(value) ? new TextDecoder().decode(value as Uint8Array) : value;
+    if (typeof text !== "string" || !text.includes(`${PEM_LABELS[name]}-----`))
+      throw invalid(`tls.${name} has no ${PEM_LABELS[name]} in PEM format: pass the text of a PEM file, not its name`);
+    texts[name] = text;
+  }
+  if ("cert" in texts !== "key" in texts) throw invalid("tls has only one of cert and key: pass both, or neither");
+  return texts;
+}
+
+function shown(value: unknown): string {
+  return typeof value === "string" ? JSON.stringify(value) : String(value);
+}
+
+export function invalid(message: string): ViewstampError {
+  return new ViewstampError("InvalidOptions", message);
+}
