@@ -25,11 +25,12 @@ export interface Security {
   nonce(): Uint8Array;
 }
 
-export const NONCE_BYTES = 32;
+const NONCE_BYTES = 32;
 const MAC_BYTES = 32;
+export const MAX_SIGNATURE_BYTES: number = MAX_SECRETS * MAC_BYTES;
 
-/** Not a literal, so that a bundler for browsers does not try to resolve it. */
-const cryptoModule = ["node", "crypto"].join(":");
+/** Named outside the import, so that a bundler for browsers does not try to resolve it. */
+const cryptoModule: string = "node:crypto";
 
 /** Loads the cryptography that a node with a secret needs. */
 export async function loadSecurity(secrets: Secrets, allowAnonymous: boolean): Promise<Security> {
@@ -48,7 +49,7 @@ export async function loadSecurity(secrets: Secrets, allowAnonymous: boolean): P
     verify: (credential, wallNow) => verifyCredential(secrets, credential, wallNow),
     sign: (purpose, data) => Uint8Array.from(macs(purpose, data).flatMap((mac) => [...mac])),
     isSigned(purpose, data, signature) {
-      if (signature.length % MAC_BYTES !== 0 || signature.length > MAX_SECRETS * MAC_BYTES) return false;
+      if (signature.length % MAC_BYTES !== 0 || signature.length > MAX_SIGNATURE_BYTES) return false;
       return macs(purpose, data).some((mac) => {
         for (let at = 0; at < signature.length; at += MAC_BYTES)
           if (timingSafeEqual(mac, signature.subarray(at, at + MAC_BYTES))) return true;

@@ -1,10 +1,11 @@
 /**
- * The first frame each way on a connection: who it is, and whether the two may talk.
+ * The handshake. The dialer sends a hello, and the listener answers with a welcome or a rejection. Between two nodes that both
+ * have a secret, a challenge and its proof come before that answer.
  * @module
  */
 import type { ErrorCode } from "./errors.ts";
 import type { MachineAbility } from "./machine.ts";
-import type { ClusterId, Identity } from "./view.ts";
+import type { ClusterId, Identity, NodeId } from "./view.ts";
 
 /** The protocol versions this code speaks. Version 2 adds client messages; peer messages are the same in both. */
 export const PROTOCOL_LEAST = 1;
@@ -32,21 +33,28 @@ export interface Hello {
   readonly machines: readonly MachineAbility[];
   /** Peers only. */
   readonly options: AgreedOptions | undefined;
-  /** A client's credential as UTF-8, or a peer's challenge. */
+  /** A client's credential as UTF-8, or the nonce of a peer that has a secret. */
   readonly authentication: Uint8Array | undefined;
+  /** Peers only: the quota on state that this node can hold, in bytes. */
+  readonly maxStateBytes?: number | undefined;
+  /** Clients only: the client cannot reach the primary and asks this node to relay the connection. */
+  readonly relay?: boolean | undefined;
 }
 
-/** Listener -> dialer: they may talk, in this protocol version. */
+/** Listener -> dialer: the connection is accepted, in this protocol version. */
 export interface Welcome {
   readonly accepted: true;
   readonly protocol: number;
   readonly clusterId: ClusterId | undefined;
   readonly node: Identity;
-  /** The largest command or query body it takes, in bytes. */
+  /** The largest command or query body that the node accepts, in bytes. */
   readonly maxBodyBytes: number;
   /** How much clocks may run apart, in percent; clients shorten their own deadlines by it. */
   readonly driftPercent: number;
+  /** The listener's proof of the secret, if it sent a challenge. */
   readonly authentication: Uint8Array | undefined;
+  /** Set by a node that relays the connection, on the primary's welcome. */
+  readonly relayedBy?: NodeId | undefined;
 }
 
 /** Listener -> dialer: a typed refusal; the connection ends after it. */

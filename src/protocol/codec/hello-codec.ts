@@ -1,6 +1,6 @@
 /**
- * The bytes of the hellos: `vs`, the kind, then a value. They must be read by every later version, so fields that are
- * not known are left out, not refused.
+ * The frames of the handshake: `vs`, the kind, then a value. Every other release must be able to read them, so unknown
+ * fields are dropped rather than refused.
  * @module
  */
 import * as v from "valibot";
@@ -26,10 +26,12 @@ import {
 const MARK = 0x7673;
 const HELLO = 1;
 const REPLY = 2;
+const CHALLENGE = 3;
+const PROOF = 4;
 
 const MAX_HELLO_BYTES = 64 * 1024;
 
-/** What a node refuses a hello with; a code of a later version counts as a protocol not spoken here. */
+/** The codes of a rejection. An unknown code, from a later release, is read as `WrongProtocol`. */
 const REJECTIONS: readonly ErrorCode[] = [
   "WrongCluster",
   "WrongProtocol",
@@ -55,6 +57,8 @@ const hello: Schema<Hello> = v.object({
   machines: v.array(v.object({ name, versions: v.array(positive) })),
   options: v.undefinedable(v.object({ minCopies: positive, maxBodyBytes: positive, driftPercent: quantity })),
   authentication: v.undefinedable(bytes),
+  maxStateBytes: v.optional(quantity),
+  relay: v.optional(v.boolean()),
 });
 
 const reply: Schema<HelloReply> = v.variant("accepted", [
@@ -66,6 +70,7 @@ const reply: Schema<HelloReply> = v.variant("accepted", [
     maxBodyBytes: positive,
     driftPercent: quantity,
     authentication: v.undefinedable(bytes),
+    relayedBy: v.optional(id),
   }) satisfies Schema<Welcome>,
   v.object({
     accepted: v.literal(false),
@@ -73,6 +78,8 @@ const reply: Schema<HelloReply> = v.variant("accepted", [
     text,
   }) satisfies Schema<Rejection>,
 ]);
+
+const authentication = v.object({ authentication: bytes });
 
 export function encodeHello(message: Hello): Uint8Array<ArrayBuffer> {
   return encode(HELLO, message);
@@ -82,7 +89,7 @@ export function encodeHello(message: Hello): Uint8Array<ArrayBuffer> {
 export function decodeHello(frame: Uint8Array): Hello {
   const decoded = parse(hello, decode(HELLO, frame), "hello");
   if (decoded.role === "peer" && (decoded.node === undefined || decoded.options === undefined)) {
-    throw badMessage("hello: a peer does not say who it is or its options");
+    throw badMessage("hello: a peer's hello lacks its node or its options");
   }
   return decoded;
 }
@@ -96,6 +103,30 @@ export function decodeHelloReply(frame: Uint8Array): HelloReply {
   return parse(reply, decode(REPLY, frame), "hello reply");
 }
 
+/** Listener -> dialer: the listener's nonce. Only a peer whose hello had a nonce is challenged. */
+export function encodeChallenge(nonce: Uint8Array): Uint8Array<ArrayBuffer> {
+  return encode(CHALLENGE, { authentication: nonce });
+}
+
+/**
+ * The nonce of a challenge, or `undefined` if the frame is of another kind.
+ * @throws {ViewstampError} `BadMessage`
+ */
+export function decodeChallenge(frame: Uint8Array): Uint8Array | undefined {
+  if (new Reader(frame).u32() !== MARK * 0x10000 + CHALLENGE) return undefined;
+  return parse(authentication, decode(CHALLENGE, frame), "challenge").authentication;
+}
+
+/** Dialer -> listener: the answer to a challenge. */
+export function encodeProof(proof: Uint8Array): Uint8Array<ArrayBuffer> {
+  return encode(PROOF, { authentication: proof });
+}
+
+/** @throws {ViewstampError} `BadMessage` */
+export function decodeProof(frame: Uint8Array): Uint8Array {
+  return parse(authentication, decode(PROOF, frame), "proof").authentication;
+}
+
 const scratch = new Writer();
 
 function encode(kind: number, value: unknown): Uint8Array<ArrayBuffer> {
@@ -106,10 +137,11 @@ function encode(kind: number, value: unknown): Uint8Array<ArrayBuffer> {
 }
 
 function decode(kind: number, frame: Uint8Array): unknown {
-  // Whoever sends it is a stranger yet, and to read values takes time.
+  // The sender is not authenticated yet, and decoding takes time.
   if (frame.length > MAX_HELLO_BYTES) throw badMessage(`a hello of ${frame.length} bytes`);
   const reader = new Reader(frame);
-  if (reader.u32() !== MARK * 0x10000 + kind) throw badMessage("this is no hello of viewstamp");
+  if (reader.u32() !== MARK * 0x10000 + kind)
+    throw badMessage("the frame is not the expected step of a viewstamp handshake");
   const value = readValue(reader);
   reader.finish();
   return value;

@@ -1,35 +1,47 @@
 /**
- * Clients of this node: their questions go to the core, its answers and news to them.
+ * The clients of this node. Their messages are checked and passed to the core, and its answers and cluster info go back to them.
  * @module
  */
+import type { Principal } from "../../auth/credentials.ts";
 import type {
   Answer,
-  AskStatus,
   ClientMessage,
-  Declined,
+  ConnectionMessage,
   News,
-  Query,
+  NodeStatus,
+  RefusalCode,
   Reply,
-  RequestRefused,
   ServerMessage,
 } from "../../protocol/client-messages.ts";
 import { decodeClientFrame, encodeServerFrames } from "../../protocol/codec/wire.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import type { Rejection } from "../../protocol/hello.ts";
+import { type Hello, PROTOCOL_NEWEST, type Rejection } from "../../protocol/hello.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
+import { ClientGuard, type GuardOptions, type Refusal } from "./client-guard.ts";
+import { messageFor } from "./downgrade.ts";
 import type { Guest, Seat } from "./inbound.ts";
 import { Outbox, type Outgoing, type Sink } from "./outbox.ts";
 
 export interface ClientsOptions {
   readonly outgoing: Outgoing;
   readonly maxClients: number;
+  /** The process's limit on open files, if that is what set `maxClients`. */
+  readonly maxOpenFiles?: number | undefined;
   readonly maxBodyBytes: number;
   readonly maxFrameMessages: number;
   readonly maxQueuedBytes: number;
   /** What is known when the core wakes. */
   readonly news: News;
   readonly accept: (event: CoreEvent) => void;
+  /** `undefined` on a node without a secret, where every client may do everything. */
+  readonly guard?: GuardOptions | undefined;
+  /** The peers that are connected without proof, for `status`. */
+  readonly anonymousPeers?: () => readonly string[];
+  /** How many clients this node relays to the primary. */
+  readonly relayed?: () => number;
+  /** Counts a refusal that did not come from the core. */
+  readonly refused?: ((code: RefusalCode) => void) | undefined;
 }
 
 /** Shorter answers always find room: whoever asks for many at once is bounded in how many. */
@@ -44,6 +56,11 @@ const SHARED_BYTES = 512 * 1024 * 1024;
 /** So many operators find room where clients find none: to see what is wrong, to add a node, to save a copy. */
 const VISITORS = 16;
 
+const TOO_MUCH_UNREAD: Refusal = { code: "OVERLOADED", text: "too many answers are unread on this connection" };
+
+/** `status` names at most this many addresses of anonymous clients. */
+const MAX_ANONYMOUS_LISTED = 100;
+
 /** This process itself asks as this client. */
 export const OWN_CLIENT = 0;
 
@@ -57,14 +74,14 @@ export class Clients {
   constructor(options: ClientsOptions, own: Sink<ServerMessage>) {
     this.#options = options;
     this.#news = options.news;
-    this.#sinks.set(OWN_CLIENT, own);
+    this.#sinks.set(OWN_CLIENT, { push: (message) => own.push(this.completed(message)) });
   }
 
   /** Every connected client, as one receiver of news. */
   readonly everyone: Sink<News> = {
     push: (news) => {
       this.#news = news;
-      for (const client of this.#connected) client.outbox.push(news);
+      for (const client of this.#connected) client.send(news);
     },
   };
 
@@ -78,16 +95,24 @@ export class Clients {
 
   /** Why no more clients are taken, or `undefined`. `isVisitor`: it calls no machine, as an operator's commands do. */
   full(isVisitor: boolean): Rejection | undefined {
-    const { maxClients } = this.#options;
-    if (this.#connected.size < maxClients + (isVisitor ? VISITORS : 0)) return undefined;
-    return { accepted: false, code: "Overloaded", text: `this node has ${maxClients} clients: ask another one` };
+    const { maxClients, maxOpenFiles } = this.#options;
+    if (this.#load < maxClients + (isVisitor ? VISITORS : 0)) return undefined;
+    const advice =
+      maxOpenFiles === undefined
+        ? ": close unused clients, or raise maxClients"
+        : `, because its process is limited to ${maxOpenFiles} open files: close unused clients, or raise that limit (ulimit -n)`;
+    return {
+      accepted: false,
+      code: "Overloaded",
+      text: `this node has reached its limit of ${maxClients} clients${advice}`,
+    };
   }
 
-  admit(connection: Connection, seat: Seat): Guest {
-    const client = new Client(++this.#numbered, connection, seat, this, this.#options);
+  admit(connection: Connection, seat: Seat, hello?: Hello, principal?: Principal): Guest {
+    const client = new Client(++this.#numbered, { connection, seat, hello, principal }, this, this.#options);
     this.#sinks.set(client.number, client);
     this.#connected.add(client);
-    client.outbox.push(this.#news);
+    client.send(this.#news);
     return client;
   }
 
@@ -96,88 +121,162 @@ export class Clients {
     this.#connected.delete(client);
     this.#options.accept({ type: "clientGone", client: client.number });
   }
+
+  /** Adds to a status what the core does not know: the connections. */
+  completed(message: ServerMessage): ServerMessage {
+    if (message.type !== "status") return message;
+    const { maxClients, guard } = this.#options;
+    const gauges = [...(message.status.gauges ?? []), { name: "clients", value: this.#load, limit: maxClients }];
+    const status: NodeStatus = { ...message.status, gauges };
+    return { ...message, status: guard === undefined ? status : { ...status, anonymous: this.#anonymous() } };
+  }
+
+  /** A relayed client counts twice, because it takes two connections. */
+  get #load(): number {
+    return this.#connected.size + 2 * (this.#options.relayed?.() ?? 0);
+  }
+
+  #anonymous(): string[] {
+    const { guard, anonymousPeers } = this.#options;
+    if (guard?.security.allowAnonymous !== true) return [];
+    const counts = new Map<string, number>();
+    for (const { isAnonymous, address } of this.#connected)
+      if (isAnonymous) counts.set(address, (counts.get(address) ?? 0) + 1);
+    const clients = [...counts].map(([address, count]) =>
+      count === 1 ? `client at ${address}` : `client at ${address} (${count} connections)`,
+    );
+    const unlisted = clients.splice(MAX_ANONYMOUS_LISTED).length;
+    if (unlisted > 0) clients.push(`clients at ${unlisted} more addresses`);
+    return [...(anonymousPeers?.() ?? []), ...clients];
+  }
+}
+
+/** A connection whose handshake has succeeded. */
+interface Arrival {
+  readonly connection: Connection;
+  readonly seat: Seat;
+  readonly hello: Hello | undefined;
+  /** From the hello's credential; `undefined` without one, and on a node without a secret. */
+  readonly principal: Principal | undefined;
 }
 
 class Client implements Guest, Sink<ServerMessage> {
   readonly name: string;
   readonly number: number;
-  readonly outbox: Outbox<ServerMessage>;
+  readonly address: string;
+  readonly #outbox: Outbox<ServerMessage>;
+  readonly #protocol: number;
+  readonly #guard: ClientGuard | undefined;
   readonly #clients: Clients;
   readonly #options: ClientsOptions;
 
-  constructor(number: number, connection: Connection, seat: Seat, clients: Clients, options: ClientsOptions) {
+  constructor(number: number, arrival: Arrival, clients: Clients, options: ClientsOptions) {
+    const { connection, seat, hello, principal } = arrival;
     this.name = `client ${number}`;
     this.number = number;
+    this.address = connection.remoteAddress ?? "an unknown address";
+    this.#protocol = Math.min(PROTOCOL_NEWEST, hello?.protocol.newest ?? PROTOCOL_NEWEST);
     this.#clients = clients;
     this.#options = options;
-    this.outbox = new Outbox({
+    this.#outbox = new Outbox({
       connection,
       outgoing: options.outgoing,
       encode: encodeServerFrames,
       cutOff: (reason) => seat.cutOff(reason),
     });
+    if (options.guard !== undefined) {
+      const send = (message: ServerMessage): void => this.send(message);
+      this.#guard = new ClientGuard(options.guard, { send, close: (reason) => seat.end(reason, false) }, principal);
+    } else if (hello?.authentication !== undefined) this.#ignoreCredential(0);
+  }
+
+  get isAnonymous(): boolean {
+    return this.#guard?.isAnonymous ?? true;
   }
 
   received(frame: Uint8Array): void {
-    const { accept, maxBodyBytes, maxFrameMessages } = this.#options;
+    const { maxFrameMessages } = this.#options;
     const messages = decodeClientFrame(frame);
     if (messages.length > maxFrameMessages)
-      throw new ViewstampError("BadMessage", `${messages.length} messages in one frame; at most ${maxFrameMessages}`);
-    for (const message of messages) {
-      if (message.type === "authenticate" || message.type === "sessionTicket") continue;
-      const bytes = bodyBytesOf(message);
-      if (bytes > maxBodyBytes) this.#refuse(message, `a body of ${bytes} bytes; at most ${maxBodyBytes}`);
-      else if ((message.type === "query" || message.type === "askStatus") && !this.#hasRoom(0))
-        this.outbox.push(this.#overloaded(message));
-      else accept({ type: "client", client: this.number, message });
-    }
+      throw new ViewstampError(
+        "BadMessage",
+        `a frame has ${messages.length} messages; the limit is ${maxFrameMessages}`,
+      );
+    for (const message of messages) this.#handle(message);
+  }
+
+  /** Everything for the client leaves through here, so that an old client gets only what it knows. */
+  send(message: ServerMessage, bytes = 0): void {
+    const known = messageFor(this.#protocol, message);
+    if (known !== undefined) this.#outbox.push(known, bytes);
   }
 
   /**
-   * Answers. A client that asks for more at once than it may leave unread must not be cut off for that: it would ask for the
-   * same again. A long answer for which there is no room is refused, and given when it is asked for again.
+   * Takes the core's answers. A client that asks for more than it may leave unread is not cut off, because it would ask for
+   * the same again. A long answer without room is refused, and sent when the client retries.
    */
   push(message: ServerMessage): void {
-    if (message.type === "status") return this.outbox.push(message, STATUS_BYTES);
+    this.#guard?.beforeAnswer(message);
+    if (message.type === "status") return this.send(this.#clients.completed(message), STATUS_BYTES);
     const bytes = message.type === "reply" || message.type === "answer" ? message.body.length : 0;
-    if (bytes > SHORT_BYTES && !this.#hasRoom(bytes)) this.outbox.push(this.#overloaded(message as Reply | Answer));
-    else this.outbox.push(message, bytes);
+    if (bytes > SHORT_BYTES && !this.#hasRoom(bytes)) this.#refuse(message as Reply | Answer, TOO_MUCH_UNREAD);
+    else this.send(message, bytes);
   }
 
   get isClosed(): boolean {
-    return this.outbox.isClosed;
+    return this.#outbox.isClosed;
   }
 
   cutOff(reason: string): void {
-    this.outbox.cutOff(reason);
+    this.#outbox.cutOff(reason);
   }
 
   left(): void {
-    this.outbox.close();
+    this.#guard?.close();
+    this.#outbox.close();
     this.#clients.forget(this);
   }
 
-  /** Half of what makes it be cut off is for what cannot be refused. */
+  #handle(message: ClientMessage | ConnectionMessage): void {
+    const guard = this.#guard;
+    if (message.type === "sessionTicket") return guard?.presentTicket(message);
+    if (message.type === "authenticate")
+      return guard === undefined ? this.#ignoreCredential(message.xid) : guard.authenticate(message);
+    const refusal = this.#checkLimits(message) ?? guard?.check(message);
+    if (refusal !== undefined) return this.#refuse(message, refusal);
+    const scope = guard?.scope;
+    const checked = message.type === "query" && scope !== undefined ? { ...message, scope } : message;
+    this.#options.accept({ type: "client", client: this.number, message: checked });
+  }
+
+  /** A node without a secret cannot verify a credential and needs none. */
+  #ignoreCredential(xid: number): void {
+    this.send({ type: "authenticated", xid, expiresInMs: undefined });
+  }
+
+  #checkLimits(message: ClientMessage): Refusal | undefined {
+    const { maxBodyBytes } = this.#options;
+    const bytes = bodyBytesOf(message);
+    if (bytes > maxBodyBytes)
+      return { code: "INVALID", text: `the call has ${bytes} bytes, and the limit is ${maxBodyBytes} (maxBodyBytes)` };
+    return (message.type === "query" || message.type === "askStatus") && !this.#hasRoom(0)
+      ? TOO_MUCH_UNREAD
+      : undefined;
+  }
+
+  /** Half of `maxQueuedBytes` is reserved for messages that cannot be refused. */
   #hasRoom(bytes: number): boolean {
-    const { queuedBytes } = this.outbox;
+    const { queuedBytes } = this.#outbox;
     const most = Math.min(this.#options.maxQueuedBytes / 2, SHARED_BYTES / this.#clients.count);
     return queuedBytes === 0 || queuedBytes + bytes <= most;
   }
 
-  #overloaded(of: Reply | Answer | Query | AskStatus): RequestRefused | Declined {
-    const refusal = { code: "OVERLOADED", text: "too much is unread on this connection" } as const;
-    if (of.type !== "reply") return { type: "declined", xid: of.xid, outcomeUnknown: false, ...refusal };
+  #refuse(of: ClientMessage | Reply | Answer, refusal: Refusal): void {
+    this.#options.refused?.(refusal.code);
+    if (of.type !== "request" && of.type !== "reply")
+      return this.send({ type: "declined", xid: of.xid, outcomeUnknown: false, ...refusal });
     const { session, number } = of;
-    return { type: "requestRefused", session, number, outcomeUnknown: true, ...refusal };
-  }
-
-  #refuse(message: ClientMessage, text: string): void {
-    const refusal = { code: "INVALID", outcomeUnknown: false, text } as const;
-    this.outbox.push(
-      message.type === "request"
-        ? { type: "requestRefused", session: message.session, number: message.number, ...refusal }
-        : { type: "declined", xid: message.xid, ...refusal },
-    );
+    this.send({ type: "requestRefused", session, number, outcomeUnknown: of.type === "reply", ...refusal });
   }
 }
 

@@ -1,7 +1,9 @@
 /**
- * Who may talk to whom: what is said first on a connection, and every reason to refuse (docs/internals/messages.md).
+ * The hello and the welcome of this node, and the checks that both ends are compatible (docs/internals/messages.md).
  * @module
  */
+import { quoted } from "../../auth/rights.ts";
+import type { Security } from "../../auth/security.ts";
 import type { ErrorCode } from "../../protocol/errors.ts";
 import {
   type AgreedOptions,
@@ -15,17 +17,23 @@ import type { MachineAbility } from "../../protocol/machine.ts";
 import { abilitiesText, newestCommon } from "../../protocol/machine-versions.ts";
 import { type ClusterId, compareIds, type Member, type NodeId } from "../../protocol/view.ts";
 
-/** What this node says of itself and holds others to. */
-export interface Credentials {
+/** This node, as it presents itself in a handshake. */
+export interface LocalNode {
   readonly self: Member;
-  /** What its program can run. */
+  /** The machine versions that its build supports. */
   readonly machines: readonly MachineAbility[];
   readonly options: AgreedOptions;
-  /** Asked anew for each connection: genesis makes it known. */
+  /** This node's quota on state, which may differ between nodes. */
+  readonly maxStateBytes?: number | undefined;
+  /** `undefined` on a node without a secret. */
+  readonly security?: Security | undefined;
+  /** Unknown until the node has bootstrapped or joined a cluster. */
   clusterId(mustBeDurable: boolean): ClusterId | undefined;
 }
 
-export function peerHello(own: Credentials): Hello {
+export type Credentials = LocalNode;
+
+export function peerHello(own: LocalNode): Hello {
   return {
     protocol: { least: PROTOCOL_LEAST, newest: PROTOCOL_NEWEST },
     role: "peer",
@@ -33,12 +41,13 @@ export function peerHello(own: Credentials): Hello {
     node: own.self,
     machines: own.machines,
     options: own.options,
-    authentication: undefined,
+    authentication: own.security?.nonce(),
+    ...(own.maxStateBytes === undefined ? {} : { maxStateBytes: own.maxStateBytes }),
   };
 }
 
 /** The answer to a hello that was not refused. */
-export function welcome(own: Credentials, hello: Hello): Welcome {
+export function welcome(own: LocalNode, hello: Hello): Welcome {
   return {
     accepted: true,
     protocol: Math.min(PROTOCOL_NEWEST, hello.protocol.newest),
@@ -51,9 +60,9 @@ export function welcome(own: Credentials, hello: Hello): Welcome {
 }
 
 /** Why a peer that dialed may not talk to this node, or `undefined`. */
-export function refusePeer(own: Credentials, hello: Hello): Rejection | undefined {
+export function refusePeer(own: LocalNode, hello: Hello): Rejection | undefined {
   if (hello.node === undefined || hello.options === undefined)
-    return rejection("BadMessage", "a peer's hello names its node and its options");
+    return rejection("BadMessage", "a peer's hello lacks its node or its options");
   return (
     refuseProtocol(hello) ??
     refuseOwnName(own, hello.node.id) ??
@@ -64,19 +73,19 @@ export function refusePeer(own: Credentials, hello: Hello): Rejection | undefine
 }
 
 /** Why a client may not talk to this node, or `undefined`. */
-export function refuseClient(own: Credentials, hello: Hello): Rejection | undefined {
+export function refuseClient(own: LocalNode, hello: Hello): Rejection | undefined {
   return refuseProtocol(hello) ?? refuseOldClient(own, hello.clusterId) ?? refuseClientMachines(own, hello);
 }
 
 /** Why this node does not talk to the one that answered at the address of `expected`, or `undefined`. */
-export function refuseWelcome(own: Credentials, expected: NodeId, reply: Welcome): Rejection | undefined {
+export function refuseWelcome(own: LocalNode, expected: NodeId, reply: Welcome): Rejection | undefined {
   if (reply.node.id !== expected)
     return rejection(
       "InvalidOptions",
-      `node "${reply.node.id}" answers at the address given for "${expected}": correct the cluster list`,
+      `node ${quoted(reply.node.id)} answers at the address given for "${expected}": correct the cluster list`,
     );
   if (reply.protocol < PROTOCOL_LEAST || reply.protocol > PROTOCOL_NEWEST)
-    return rejection("WrongProtocol", `it chose protocol ${reply.protocol}, which ${ours()}`);
+    return rejection("WrongProtocol", `the other side chose protocol ${reply.protocol}, but ${ours()}`);
   return refuseCluster(own, reply.clusterId);
 }
 
@@ -93,52 +102,49 @@ function ours(): string {
   return `this node speaks ${PROTOCOL_LEAST} to ${PROTOCOL_NEWEST}`;
 }
 
-function refuseOwnName(own: Credentials, id: NodeId): Rejection | undefined {
+function refuseOwnName(own: LocalNode, id: NodeId): Rejection | undefined {
   if (id !== own.self.id) return undefined;
-  return rejection(
-    "InvalidOptions",
-    `this node is "${id}" too: give each node an id of its own, and each id an address of its own`,
-  );
+  return rejection("InvalidOptions", `both nodes have the id "${id}": give each node its own id and its own address`);
 }
 
-/** Also of a connection that was open before one of the two had a cluster. */
-export function refuseCluster(own: Credentials, theirs: ClusterId | undefined): Rejection | undefined {
+/** Also checked on open connections, because this node may join a cluster after the handshake. */
+export function refuseCluster(own: LocalNode, theirs: ClusterId | undefined): Rejection | undefined {
   const ours = own.clusterId(false);
   if (theirs === undefined || ours === undefined || theirs === ours) return undefined;
   return rejection(
     "WrongCluster",
     `node "${own.self.id}" belongs to cluster ${ours}, the other side to cluster ${theirs}: correct the addresses; ` +
-      "a node moves to another cluster only with empty data",
+      "to move a node to another cluster, start it with an empty data directory",
   );
 }
 
-/** A client keeps to the cluster that it has met first: what it holds and waits for is there. */
-function refuseOldClient(own: Credentials, theirs: ClusterId | undefined): Rejection | undefined {
+/** A client stays with the first cluster that it reached, because its session and its locks are there. */
+function refuseOldClient(own: LocalNode, theirs: ClusterId | undefined): Rejection | undefined {
   if (refuseCluster(own, theirs) === undefined) return undefined;
   return rejection(
     "WrongCluster",
     `node "${own.self.id}" belongs to cluster ${own.clusterId(false)}, this client to cluster ${theirs}: correct the addresses, ` +
-      "or, if the cluster was made anew, connect a new client",
+      "or, if the cluster was recreated, connect a new client",
   );
 }
 
-function refusePeerMachines(own: Credentials, { machines }: Hello): Rejection | undefined {
+function refusePeerMachines(own: LocalNode, { machines }: Hello): Rejection | undefined {
   if (newestCommon([own.machines, machines]) !== undefined) return undefined;
   return rejection(
     "WrongMachine",
-    `the other side can run ${listed(machines)}, node "${own.self.id}" ${listed(own.machines)}: ` +
-      "all nodes of a cluster have the same machines, and a version of each in common (previous keeps the one before)",
+    `the other side can run ${listed(machines)}, but node "${own.self.id}" can run ${listed(own.machines)}: ` +
+      "start all nodes with the same machines and a common version of each (a machine's `previous` keeps its older version)",
   );
 }
 
-/** Of which version a call is, it says itself: the newest client may be served, or told so, by the oldest node. */
-function refuseClientMachines(own: Credentials, { machines }: Hello): Rejection | undefined {
+/** Versions are not compared here, because each call carries its own. */
+function refuseClientMachines(own: LocalNode, { machines }: Hello): Rejection | undefined {
   const lacking = machines.filter((wanted) => !own.machines.some(({ name }) => name === wanted.name));
   if (lacking.length === 0) return undefined;
   return rejection(
     "WrongMachine",
-    `the client calls ${listed(lacking)}, node "${own.self.id}" has ${listed(own.machines)}: ` +
-      "a cluster is started with all machines that its clients call (machines: […])",
+    `the client calls ${listed(lacking)}, but node "${own.self.id}" has ${listed(own.machines)}: ` +
+      "start the nodes with every machine that clients call (machines: […])",
   );
 }
 
@@ -146,17 +152,17 @@ function listed(machines: readonly MachineAbility[]): string {
   return abilitiesText([...machines].sort((a, b) => compareIds(a.name, b.name)));
 }
 
-function refuseOptions(own: Credentials, theirs: AgreedOptions): Rejection | undefined {
+function refuseOptions(own: LocalNode, theirs: AgreedOptions): Rejection | undefined {
   const names = ["minCopies", "maxBodyBytes", "driftPercent"] as const;
   const differing = names.filter((name) => theirs[name] !== own.options[name]);
   if (differing.length === 0) return undefined;
   const each = differing.map((name) => `${name} is ${theirs[name]} there and ${own.options[name]} here`);
   return rejection(
     "OptionsDisagree",
-    `${each.join(", ")} (node "${own.self.id}"): all nodes of a cluster are started with the same`,
+    `${each.join(", ")} (node "${own.self.id}"): start all nodes of the cluster with the same values`,
   );
 }
 
-function rejection(code: ErrorCode, text: string): Rejection {
+export function rejection(code: ErrorCode, text: string): Rejection {
   return { accepted: false, code, text };
 }

@@ -1,17 +1,22 @@
 /**
- * Connections that others dialed: who they are is said first, then each is a peer's or a client's.
+ * Inbound connections. Each one begins with the handshake and then belongs to a peer or a client.
  * @module
  */
 
-import { decodeHello, encodeHelloReply } from "../../protocol/codec/hello-codec.ts";
+import { NO_CREDENTIAL, type Principal } from "../../auth/credentials.ts";
+import { quoted } from "../../auth/rights.ts";
+import type { Security } from "../../auth/security.ts";
+import { decodeHello, decodeProof, encodeChallenge, encodeHelloReply } from "../../protocol/codec/hello-codec.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
-import type { Hello, Rejection } from "../../protocol/hello.ts";
+import { type ErrorCode, ViewstampError } from "../../protocol/errors.ts";
+import type { Hello, Rejection, Welcome } from "../../protocol/hello.ts";
 import type { Connection, ConnectionHandler } from "../../protocol/transport.ts";
-import type { ClusterId } from "../../protocol/view.ts";
-import { type Credentials, refuseClient, refuseCluster, refusePeer, welcome } from "./handshake.ts";
+import type { ClusterId, Member } from "../../protocol/view.ts";
+import { rejectionFor } from "./downgrade.ts";
+import { type LocalNode, refuseClient, refuseCluster, refusePeer, rejection, welcome } from "./handshake.ts";
+import { isDialerProof, noProof, withListenerProof, wrongProof } from "./peer-proof.ts";
 
-/** A connection that has said who it is. */
+/** A connection whose handshake has succeeded. */
 export interface Guest {
   /** For people. */
   readonly name: string;
@@ -23,26 +28,35 @@ export interface Guest {
 
 /** How a guest ends its own connection. */
 export interface Seat {
+  /** Whether the other end is a peer that has proved the secret. */
+  readonly isProven: boolean;
   end(reason: string, abrupt: boolean): void;
-  /** It misbehaves: at once, and said to people. */
+  /** Ends the connection at once and logs the reason. */
   cutOff(reason: string): void;
 }
 
 export interface DoorOptions {
   readonly environment: Environment;
-  readonly credentials: Credentials;
+  readonly credentials: LocalNode;
   readonly helloMs: number;
   readonly maxStrangers: number;
   readonly admitPeer: (hello: Hello, connection: Connection, seat: Seat) => Guest;
-  readonly admitClient: (connection: Connection, seat: Seat) => Guest;
+  readonly admitClient: (connection: Connection, seat: Seat, hello: Hello, principal: Principal | undefined) => Guest;
+  /**
+   * Offered every client that has passed all checks. A guest that it returns takes the connection and sends the welcome
+   * itself. If the primary cannot be reached, it calls `serveHere` later, and is dropped without `left`.
+   */
+  readonly relay?: (hello: Hello, connection: Connection, seat: Seat, serveHere: () => void) => Guest | undefined;
   readonly roomForClient: (hello: Hello) => Rejection | undefined;
   readonly rejected: (who: string, rejection: Rejection) => void;
+  /** Counts every rejection; `rejected` leaves repeated ones out. */
+  readonly refused?: ((code: ErrorCode) => void) | undefined;
   readonly cutOff: (who: string, reason: string) => void;
 }
 
-/** Clients that are refused come again each second, and may be many: of each refusal people hear so often. */
+/** Rejected callers retry every second and may be many, so the same text is logged at most this often. */
 const SAID_AGAIN_MS = 60_000;
-/** Texts hold what clients say of themselves. */
+/** The texts contain what callers claim about themselves, so their number has to be bounded. */
 const MOST_TEXTS = 100;
 
 export class Door {
@@ -61,11 +75,12 @@ export class Door {
   accept(connection: Connection): ConnectionHandler {
     const visit = new Visit(this, connection);
     this.#visits.add(visit);
-    if (this.strangers > this.options.maxStrangers) visit.end("too many connections that say nothing", true);
+    if (this.strangers > this.options.maxStrangers)
+      visit.end("too many connections are waiting for their handshake", true);
     return visit;
   }
 
-  clientRejected(rejection: Rejection): void {
+  logRarely(who: string, rejection: Rejection): void {
     const now = this.options.environment.now();
     const said = this.#said.get(rejection.text);
     if (said !== undefined && now - said.at < SAID_AGAIN_MS) {
@@ -75,8 +90,8 @@ export class Door {
     if (this.#said.size >= MOST_TEXTS) this.#said.clear();
     this.#said.set(rejection.text, { at: now, times: 0 });
     const times = said?.times ?? 0;
-    const text = times === 0 ? rejection.text : `${rejection.text} (${times} times since this was said)`;
-    this.options.rejected("a client", { ...rejection, text });
+    const text = times === 0 ? rejection.text : `${rejection.text} (${times} times since this was last logged)`;
+    this.options.rejected(who, { ...rejection, text });
   }
 
   forget(visit: Visit): void {
@@ -96,7 +111,10 @@ class Visit implements ConnectionHandler, Seat {
   readonly #door: Door;
   readonly #connection: Connection;
   readonly #deadline: Timer;
+  isProven = false;
   #guest: Guest | undefined;
+  /** Takes the next frame of the handshake. */
+  #expected: (frame: Uint8Array) => void = (frame) => this.#greet(frame);
   /** The guest's, as it said in its hello. */
   #clusterId: ClusterId | undefined;
   #stranger = true;
@@ -106,7 +124,7 @@ class Visit implements ConnectionHandler, Seat {
     this.#door = door;
     this.#connection = connection;
     const { environment, helloMs } = door.options;
-    this.#deadline = environment.setTimer(helloMs, () => this.end(`no hello within ${helloMs} ms`, true));
+    this.#deadline = environment.setTimer(helloMs, () => this.end(`no handshake within ${helloMs} ms`, true));
     door.strangers++;
   }
 
@@ -115,7 +133,7 @@ class Visit implements ConnectionHandler, Seat {
   received(frame: Uint8Array): void {
     if (this.#over) return;
     try {
-      if (this.#guest === undefined) this.#greet(decodeHello(frame));
+      if (this.#guest === undefined) this.#expected(frame);
       else this.#hear(this.#guest, frame);
     } catch (error) {
       if (!(error instanceof ViewstampError) || error.code !== "BadMessage") throw error;
@@ -136,7 +154,7 @@ class Visit implements ConnectionHandler, Seat {
 
   cutOff(reason: string): void {
     if (this.#over) return;
-    this.#door.options.cutOff(this.#guest?.name ?? "a stranger", reason);
+    this.#door.options.cutOff(this.#guest?.name ?? `an unidentified connection${this.#from}`, reason);
     this.end(reason, true);
   }
 
@@ -147,30 +165,87 @@ class Visit implements ConnectionHandler, Seat {
     else this.cutOff(refusal.text);
   }
 
-  #greet(hello: Hello): void {
-    const { credentials, roomForClient } = this.#door.options;
-    const refusal =
-      hello.role === "peer"
-        ? refusePeer(credentials, hello)
-        : (refuseClient(credentials, hello) ?? roomForClient(hello));
-    if (refusal === undefined) this.#welcome(hello);
-    else this.#reject(hello, refusal);
+  /** Authentication comes first, because the other rejections describe the cluster. */
+  #greet(frame: Uint8Array): void {
+    const hello = decodeHello(frame);
+    const { security } = this.#door.options.credentials;
+    const { role, authentication } = hello;
+    if (security !== undefined && authentication !== undefined) {
+      if (role === "peer") this.#challenge(security, hello, frame);
+      else this.#verify(security, hello, authentication);
+    } else if (security !== undefined && !security.allowAnonymous) {
+      this.#reject(
+        hello,
+        role === "peer" ? noProof((hello.node as Member).id) : rejection("Unauthorized", NO_CREDENTIAL),
+      );
+    } else if (role === "peer") this.#admitPeer(hello, (plain) => plain);
+    else this.#admitClient(hello, undefined);
   }
 
-  #welcome(hello: Hello): void {
-    const { credentials, admitPeer, admitClient } = this.#door.options;
+  #challenge(security: Security, hello: Hello, frame: Uint8Array): void {
+    const transcript = { hello: frame, nonce: security.nonce(), listener: this.#door.options.credentials.self.id };
+    this.#expected = (proof) => {
+      this.isProven = isDialerProof(security, transcript, decodeProof(proof));
+      if (this.isProven) this.#admitPeer(hello, (plain) => withListenerProof(security, transcript, plain));
+      else this.#reject(hello, wrongProof((hello.node as Member).id));
+    };
+    this.#connection.send(encodeChallenge(transcript.nonce));
+  }
+
+  #verify(security: Security, hello: Hello, credential: Uint8Array): void {
+    this.#expected = () => this.cutOff("it sent a message before its credential was verified");
+    security.verify(new TextDecoder().decode(credential), this.#door.options.environment.wallNow()).then(
+      (principal) => {
+        if (!this.#over) this.#admitClient(hello, principal);
+      },
+      (error: Error) => {
+        if (!this.#over) this.#reject(hello, rejection("Unauthorized", error.message));
+      },
+    );
+  }
+
+  #admitPeer(hello: Hello, signed: (plain: Welcome) => Welcome): void {
+    const { credentials, admitPeer } = this.#door.options;
+    const refusal = refusePeer(credentials, hello);
+    if (refusal !== undefined) return this.#reject(hello, refusal);
+    this.#accepted(hello);
+    this.#connection.send(encodeHelloReply(signed(welcome(credentials, hello))));
+    this.#guest = admitPeer(hello, this.#connection, this);
+  }
+
+  #admitClient(hello: Hello, principal: Principal | undefined): void {
+    const { credentials, roomForClient, admitClient, relay } = this.#door.options;
+    const refusal = refuseClient(credentials, hello) ?? roomForClient(hello);
+    if (refusal !== undefined) return this.#reject(hello, refusal);
+    this.#accepted(hello);
+    const serveHere = (): void => {
+      this.#connection.send(encodeHelloReply(welcome(credentials, hello)));
+      this.#guest = admitClient(this.#connection, this, hello, principal);
+    };
+    this.#guest = relay?.(hello, this.#connection, this, serveHere);
+    if (this.#guest === undefined) serveHere();
+  }
+
+  #accepted(hello: Hello): void {
     this.#known();
     this.#clusterId = hello.clusterId;
-    this.#connection.send(encodeHelloReply(welcome(credentials, hello)));
-    this.#guest =
-      hello.role === "peer" ? admitPeer(hello, this.#connection, this) : admitClient(this.#connection, this);
+    this.#connection.handshakeDone?.();
   }
 
-  #reject(hello: Hello, rejection: Rejection): void {
-    this.#connection.send(encodeHelloReply(rejection));
-    if (hello.node === undefined) this.#door.clientRejected(rejection);
-    else this.#door.options.rejected(`node "${hello.node.id}"`, rejection);
-    this.end(rejection.text, false);
+  #reject(hello: Hello, refusal: Rejection): void {
+    const { refused, rejected } = this.#door.options;
+    this.#connection.send(encodeHelloReply(rejectionFor(hello, refusal)));
+    refused?.(refusal.code);
+    const who = hello.role === "peer" ? `node ${quoted((hello.node as Member).id)}` : "a client";
+    // Anyone can claim to be a node, so an unauthenticated one must not be able to flood the log.
+    if (hello.role === "peer" && refusal.code !== "Unauthorized") rejected(who, refusal);
+    else this.#door.logRarely(`${who}${this.#from}`, refusal);
+    this.end(refusal.text, false);
+  }
+
+  get #from(): string {
+    const address = this.#connection.remoteAddress;
+    return address === undefined ? "" : ` from ${address}`;
   }
 
   #leave(): void {

@@ -1,19 +1,20 @@
 /**
- * The connection this node dials to one peer: hello, back-off, life probes. It carries messages to the peer; what the
- * peer says comes over the connection that it dials itself.
+ * The connection that this node dials to one peer: handshake, back-off and heartbeat probes. It carries messages to the peer.
+ * The peer's messages arrive over the connection that the peer dials.
  * @module
  */
 
-import { decodeHelloReply, encodeHello } from "../../protocol/codec/hello-codec.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import type { HelloReply, Rejection, Welcome } from "../../protocol/hello.ts";
+import type { Rejection, Welcome } from "../../protocol/hello.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
 import type { Closed, Connection, ConnectionHandler, Transport } from "../../protocol/transport.ts";
 import type { ClusterId, Identity, NodeId } from "../../protocol/view.ts";
+import { backoffMs } from "../../util/backoff.ts";
 import type { Address } from "../contract.ts";
-import { type Credentials, peerHello, refuseCluster, refuseWelcome } from "./handshake.ts";
+import { type LocalNode, refuseCluster } from "./handshake.ts";
 import { Outbox, type Outgoing, type Sink } from "./outbox.ts";
+import { DialerHandshake, type DialerStep } from "./peer-proof.ts";
 
 /** What happens to a link. */
 export interface LinkOwner {
@@ -28,7 +29,7 @@ export interface LinkSetup {
   readonly transport: Transport;
   readonly outgoing: Outgoing;
   readonly encode: (messages: readonly PeerMessage[]) => readonly Uint8Array[];
-  readonly credentials: Credentials;
+  readonly credentials: LocalNode;
   readonly helloMs: number;
   readonly probeMs: number;
 }
@@ -67,6 +68,7 @@ export class Link implements Address {
   #outbox: Outbox<PeerMessage> | undefined;
   /** The next dial, the deadline of the one under way, or the next probe. */
   #timer: Timer | undefined;
+  #isProven = false;
   #upSince = 0;
   #failures = 0;
   #shortLives = 0;
@@ -95,6 +97,11 @@ export class Link implements Address {
     return refuseCluster(this.#setup.credentials, this.#clusterId) === undefined ? this.#outbox : undefined;
   }
 
+  /** Whether the link is up to a peer that has not proved the secret. */
+  get isAnonymous(): boolean {
+    return this.#outbox !== undefined && !this.#isProven;
+  }
+
   /** For good; the core is told if it was up. */
   close(reason: string, abrupt: boolean): void {
     this.#isClosed = true;
@@ -115,13 +122,27 @@ export class Link implements Address {
   }
 
   #dial(): void {
-    const { environment, transport, helloMs } = this.#setup;
+    const { environment, transport, credentials, helloMs } = this.#setup;
+    const handshake = new DialerHandshake(credentials, this.id);
+    let wasSlow = false;
+    // A transport that is still dialing, as during a slow DNS look-up, has a deadline of its own.
+    const armDeadline = (): void => {
+      this.#timer?.cancel();
+      this.#timer = environment.setTimer(helloMs, () => {
+        if ((this.#connection as { dialing?: string } | undefined)?.dialing === undefined)
+          return this.#cut(`no answer within ${helloMs} ms`);
+        wasSlow = true;
+        armDeadline();
+      });
+    };
     const handler: ConnectionHandler = {
       opened: () => {
-        if (this.#handler === handler) this.#connection?.send(encodeHello(peerHello(this.#setup.credentials)));
+        if (this.#handler !== handler) return;
+        if (wasSlow) armDeadline();
+        this.#connection?.send(handshake.hello());
       },
       received: (frame) => {
-        if (this.#handler === handler) this.#received(frame);
+        if (this.#handler === handler) this.#received(frame, handshake);
       },
       closed: (closed) => {
         if (this.#handler === handler) this.#lost(closed);
@@ -129,30 +150,31 @@ export class Link implements Address {
     };
     this.#handler = handler;
     this.#connection = transport.dial(this.#dialed, handler);
-    this.#timer = environment.setTimer(helloMs, () => this.#cut(`no answer within ${helloMs} ms`));
+    armDeadline();
   }
 
-  #received(frame: Uint8Array): void {
-    if (this.#outbox === undefined) this.#greeted(frame);
+  #received(frame: Uint8Array, handshake: DialerHandshake): void {
+    if (this.#outbox === undefined) this.#greeted(frame, handshake);
     else if (frame.length === 0) this.#unansweredProbes = 0;
-    else this.#misbehaved("only the hello's answer comes this way");
+    else this.#misbehaved("it sent a message on a connection that it did not dial");
   }
 
-  #greeted(frame: Uint8Array): void {
-    let reply: HelloReply;
+  #greeted(frame: Uint8Array, handshake: DialerHandshake): void {
+    let step: DialerStep;
     try {
-      reply = decodeHelloReply(frame);
+      step = handshake.received(frame);
     } catch (error) {
       if (!(error instanceof ViewstampError)) throw error;
       this.#misbehaved(error.message);
       return;
     }
-    const refusal = reply.accepted ? refuseWelcome(this.#setup.credentials, this.id, reply) : reply;
-    if (refusal !== undefined) this.#rejected(reply.accepted ? "us" : "them", refusal);
-    else if (reply.accepted) this.#up(reply);
+    if (step.kind === "send") this.#connection?.send(step.frame);
+    else if (step.kind === "rejected") this.#rejected(step.by, step.rejection);
+    else this.#up(step.welcome, step.isProven);
   }
 
-  #up({ node, clusterId }: Welcome): void {
+  #up({ node, clusterId }: Welcome, isProven: boolean): void {
+    this.#isProven = isProven;
     const connection = this.#connection as Connection;
     this.#outbox = new Outbox({
       connection,
@@ -174,7 +196,7 @@ export class Link implements Address {
   #probeLater(): void {
     this.#timer = this.#setup.environment.setTimer(this.#setup.probeMs, () => {
       if (this.#unansweredProbes >= MAX_UNANSWERED_PROBES) {
-        this.#cut("it has not answered for too long");
+        this.#cut(`no answer to ${MAX_UNANSWERED_PROBES} heartbeat probes`);
         return;
       }
       // Since the hello this node may have joined another cluster than the peer's.
@@ -224,15 +246,14 @@ export class Link implements Address {
     if (this.#told === "up") this.#tell("down");
     this.#owner.linkRejected(this, by, rejection);
     this.#rejectedAt = this.#setup.environment.now();
-    this.#redial(Math.min(MAX_REJECTED_MS, FIRST_REJECTED_MS * 2 ** this.#rejections++));
+    this.#redial(backoffMs(FIRST_REJECTED_MS, this.#rejections++, { maxMs: MAX_REJECTED_MS }));
   }
 
   /** The first redial is immediate: it finds out whether the peer's process is gone. */
   #retryMs(): number {
     const failures = this.#failures++;
     if (failures === 0) return 0;
-    const longest = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(failures - 1, 10));
-    return longest * (0.5 + this.#setup.environment.random() / 2);
+    return backoffMs(FIRST_RETRY_MS, failures - 1, { maxMs: MAX_RETRY_MS, jitter: this.#setup.environment.random() });
   }
 
   #redial(ms: number): void {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { quoted } from "../../auth/rights.ts";
 import { decodePeerFrame } from "../../protocol/codec/wire.ts";
 import type { Hello, Rejection } from "../../protocol/hello.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
@@ -49,6 +50,13 @@ export class Mesh implements LinkOwner {
     return this.#links.get(id)?.sink;
   }
 
+  /** The peers that are connected, in either direction, without having proved the secret. */
+  anonymous(): string[] {
+    const dialed = [...this.#links.values()].filter((link) => link.isAnonymous).map(({ id }) => id);
+    const heard = [...this.#heard.values()].filter((peer) => peer.isAnonymous).map(({ identity }) => identity.id);
+    return [...new Set([...dialed, ...heard])].sort().map((id) => `node ${quoted(id)}`);
+  }
+
   /** A peer has dialed this node. A newer connection replaces an older one, whatever that still says. */
   admit(hello: Hello, connection: Connection, seat: Seat): Guest {
     const { id, incarnation, url } = hello.node as Member;
@@ -56,7 +64,8 @@ export class Mesh implements LinkOwner {
     const older = this.#heard.get(id);
     this.#heard.set(id, peer);
     older?.replace();
-    this.#options.accept({ type: "heardUp", peer: { id, incarnation, url } });
+    const quota = hello.maxStateBytes === undefined ? {} : { maxStateBytes: hello.maxStateBytes };
+    this.#options.accept({ type: "heardUp", peer: { id, incarnation, url }, ...quota });
     this.#links.get(id)?.wake();
     return peer;
   }
@@ -118,15 +127,19 @@ class HeardPeer implements Guest {
   readonly #seat: Seat;
 
   constructor(mesh: Mesh, identity: Identity, connection: Connection, seat: Seat) {
-    this.name = `node "${identity.id}"`;
+    this.name = `node ${quoted(identity.id)}`;
     this.identity = identity;
     this.#mesh = mesh;
     this.#connection = connection;
     this.#seat = seat;
   }
 
+  get isAnonymous(): boolean {
+    return !this.#seat.isProven;
+  }
+
   received(frame: Uint8Array): void {
-    // A life probe goes back as it came.
+    // A heartbeat probe is echoed.
     if (frame.length === 0) this.#connection.send(frame);
     else for (const message of decodePeerFrame(frame)) this.#mesh.hear(this, message);
   }

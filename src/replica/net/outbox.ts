@@ -84,7 +84,8 @@ export class Outbox<M> implements Sink<M> {
     this.#messages = [];
     this.#bytes = 0;
     for (const frame of encode(messages)) connection.send(frame);
-    if (connection.queuedBytes > maxQueuedBytes) cutOff(`it leaves ${connection.queuedBytes} bytes unread`);
+    if (connection.queuedBytes > maxQueuedBytes)
+      cutOff(`it reads too slowly: ${connection.queuedBytes} bytes are waiting to be sent to it`);
   }
 
   close(): void {

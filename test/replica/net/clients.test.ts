@@ -47,7 +47,7 @@ test("a client of another version is let in: each of its calls says of which ver
 for (const [what, changes, code, text] of [
   ["of another cluster", { clusterId: "c2" }, "WrongCluster", "this client to cluster c2.* connect a new client"],
   ["of another machine", { machines: [{ name: "stock", versions: [1] }] }, "WrongMachine", "stock"],
-  ["of a later protocol", { protocol: { least: 2, newest: 2 } }, "WrongProtocol", "speaks protocol 2 to 2"],
+  ["of a later protocol", { protocol: { least: 3, newest: 3 } }, "WrongProtocol", "speaks protocol 3 to 3"],
 ] as const) {
   test(`a client ${what} is refused`, async () => {
     const stage = new Stage();
@@ -79,7 +79,7 @@ test("a body that is too large is refused at the door", async () => {
     { type: "query", xid: 5, consistency: "local", body: body.subarray(1) },
   );
   await stage.world.run(5);
-  const text = "a body of 11 bytes; at most 10";
+  const text = "the call has 11 bytes, and the limit is 10 (maxBodyBytes)";
   assert.equal(client.said().slice(1), [
     { type: "requestRefused", session, number: 3, code: "INVALID", outcomeUnknown: false, text },
     { type: "declined", xid: 4, code: "INVALID", outcomeUnknown: false, text },

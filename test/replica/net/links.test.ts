@@ -13,7 +13,7 @@ test("a node dials the others of its cluster and says who it is", async () => {
     stage.net.dials.map(({ url }) => url),
     [bUrl],
   );
-  assert.equal(b.hellos(), [helloFrom("a", "a1")]);
+  assert.equal(b.hellos(), [helloFrom("a", "a1", { protocol: { least: 1, newest: 2 } })]);
   assert.equal(stage.core.of("linkUp"), [{ type: "linkUp", peer: { id: "b", incarnation: "b1" } }]);
 });
 
@@ -239,7 +239,7 @@ test("a stranger that talks nonsense, or says nothing, is sent away", async () =
   await stage.world.run(5);
   assert.equal(
     stage.of("cutOff").map(({ who }) => who),
-    ["a stranger"],
+    ["an unidentified connection"],
   );
   const mute = stage.net.dial("fake://a", loud);
   await stage.world.run(2500);
@@ -253,7 +253,7 @@ test("strangers are bounded", async () => {
   await stage.world.run(5);
   assert.equal(
     held.map(({ other }) => other?.closedWith),
-    [undefined, undefined, "too many connections that say nothing"],
+    [undefined, undefined, "too many connections are waiting for their handshake"],
   );
 });
 
@@ -266,7 +266,7 @@ test("a peer that is too slow is cut off, and dialed anew", async () => {
   stage.core.answer = (event) =>
     event.type === "tick" ? [{ type: "send", to: "b", message: fetchOf(1), after: 0 }] : [];
   await stage.world.run(60);
-  assert.is(near.closedWith, `it leaves ${17 * 1024 * 1024} bytes unread`);
+  assert.is(near.closedWith, `it reads too slowly: ${17 * 1024 * 1024} bytes are waiting to be sent to it`);
   assert.is(stage.of("cutOff").length, 1);
   assert.is(stage.core.of("linkUp").length, 2);
   assert.is(stage.core.of("linkDown").at(-1)?.refused, false);
@@ -358,10 +358,15 @@ test("peers whose machines have a version in common are let in, whatever else ea
 });
 
 for (const [what, changes, code, says] of [
-  ["protocols", { protocol: { least: 2, newest: 3 } }, "WrongProtocol", "upgrade this node"],
+  ["protocols", { protocol: { least: 3, newest: 4 } }, "WrongProtocol", "upgrade this node"],
   ["machines", { machines: [{ name: "kv", versions: [2] }] }, "WrongMachine", '"kv" version 2'],
   ["options", { options: { ...AGREED, driftPercent: 5 } }, "OptionsDisagree", "driftPercent is 5 there and 1 here"],
-  ["one name", { node: { id: "a", incarnation: "x", url: "fake://x" } }, "InvalidOptions", 'this node is "a" too'],
+  [
+    "one name",
+    { node: { id: "a", incarnation: "x", url: "fake://x" } },
+    "InvalidOptions",
+    'both nodes have the id "a"',
+  ],
 ] as const) {
   test(`peers with ${what} that do not fit are refused, and told why`, async () => {
     const stage = new Stage();

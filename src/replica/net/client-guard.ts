@@ -1,0 +1,207 @@
+/**
+ * Authorization of one client connection. Every message passes `check` before it reaches the core, so nothing is decided during
+ * execution, and replicas with different settings still agree (docs/operations/security.md).
+ * @module
+ */
+import { expiredText, NO_CREDENTIAL, type Principal } from "../../auth/credentials.ts";
+import { forbiddenText, missingRight, quoted, readScope } from "../../auth/rights.ts";
+import type { Security } from "../../auth/security.ts";
+import { OwnedSessions } from "../../auth/sessions.ts";
+import type { Need, ReadScope } from "../../protocol/access.ts";
+import type {
+  Authenticate,
+  ClientMessage,
+  KeepAlive,
+  RefusalCode,
+  ServerMessage,
+  SessionTicket,
+} from "../../protocol/client-messages.ts";
+import type { Environment, Timer } from "../../protocol/environment.ts";
+import type { ReplicatedMachine } from "../../protocol/machine.ts";
+import type { ClusterId, Viewstamp } from "../../protocol/view.ts";
+
+/** What all guards of a node with a secret share. */
+export interface GuardOptions {
+  readonly security: Security;
+  readonly environment: Environment;
+  readonly machine: Pick<ReplicatedMachine, "access">;
+  readonly clusterId: () => ClusterId | undefined;
+}
+
+/** The connection that a guard watches. */
+export interface Guarded {
+  send(message: ServerMessage): void;
+  close(reason: string): void;
+}
+
+export interface Refusal {
+  readonly code: RefusalCode;
+  readonly text: string;
+}
+
+/** After its credential has expired, a client has this long to renew it before it loses its connection. */
+const RENEWAL_GRACE_MS = 60_000;
+/** The wall clock can jump, and timers overflow after 24 days. */
+const MAX_EXPIRY_TIMER_MS = 3_600_000;
+
+const NOTHING: readonly Need[] = [];
+const ADMIN: readonly Need[] = ["admin"];
+
+interface Caller {
+  readonly principal: Principal;
+  /** `undefined` for an admin. */
+  readonly scope: ReadScope | undefined;
+  readonly sessions: OwnedSessions;
+}
+
+export class ClientGuard {
+  readonly #options: GuardOptions;
+  readonly #connection: Guarded;
+  /** `undefined` while the client has presented no credential. */
+  #caller: Caller | undefined;
+  /** A keep-alive for a session without a ticket. If the core confirms it, the session exists and gets one. */
+  #adopting: KeepAlive | undefined;
+  #expiry: Timer | undefined;
+  #isVerifying = false;
+  #isClosed = false;
+
+  constructor(options: GuardOptions, connection: Guarded, principal: Principal | undefined) {
+    this.#options = options;
+    this.#connection = connection;
+    if (principal !== undefined) this.#become(principal, 0);
+  }
+
+  get isAnonymous(): boolean {
+    return this.#caller === undefined;
+  }
+
+  /** What the client may read; `undefined` means everything. */
+  get scope(): ReadScope | undefined {
+    return this.#caller?.scope;
+  }
+
+  /** Why the message may not reach the core, or `undefined` if it may. */
+  check(message: ClientMessage): Refusal | undefined {
+    const { security, environment } = this.#options;
+    const caller = this.#caller;
+    if (caller === undefined)
+      return security.allowAnonymous ? undefined : { code: "UNAUTHORIZED", text: NO_CREDENTIAL };
+    const { principal, scope } = caller;
+    // This covers calls that need no right too: any request keeps its session alive.
+    const expired = expiredText(principal, environment.wallNow());
+    if (expired !== undefined) return { code: "UNAUTHORIZED", text: expired };
+    const refusal = "session" in message ? this.#checkSession(caller, message) : undefined;
+    if (refusal !== undefined || scope === undefined) return refusal;
+    const missing = missingRight(principal.rights, this.#needsOf(message));
+    return missing === undefined ? undefined : { code: "FORBIDDEN", text: forbiddenText(principal.subject, missing) };
+  }
+
+  presentTicket({ session, ticket }: SessionTicket): void {
+    this.#caller?.sessions.present(session, ticket);
+  }
+
+  /** The old credential stays in force until the new one is verified, and also if that fails. */
+  authenticate({ xid, credential }: Authenticate): void {
+    const { security, environment } = this.#options;
+    if (this.#isVerifying) return this.#decline(xid, "BUSY", "another credential is still being verified");
+    this.#isVerifying = true;
+    security.verify(credential, environment.wallNow()).then(
+      (principal) => this.#verified(principal, xid),
+      (error: Error) => {
+        this.#isVerifying = false;
+        this.#decline(xid, "UNAUTHORIZED", error.message);
+      },
+    );
+  }
+
+  /** Called before a message of the core is sent, so that a ticket arrives before the session that it is for. */
+  beforeAnswer(message: ServerMessage): void {
+    if (message.type === "opened") return this.#grant(message.session);
+    const adopting = this.#adopting;
+    if (adopting === undefined || !("xid" in message) || message.xid !== adopting.xid) return;
+    this.#adopting = undefined;
+    if (message.type === "keptAlive") this.#grant(adopting.session);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#expiry?.cancel();
+  }
+
+  #needsOf(message: ClientMessage): readonly Need[] {
+    const { machine } = this.#options;
+    switch (message.type) {
+      case "request":
+        return message.skip ? NOTHING : machine.access("command", message.body).needs;
+      case "query":
+        return machine.access("query", message.body).needs;
+      case "open":
+      case "keepAlive":
+      case "end":
+      case "askStatus":
+        return NOTHING;
+      // Membership changes, backups, and every message that is added later without a rule here.
+      default:
+        return ADMIN;
+    }
+  }
+
+  #checkSession(
+    { principal, sessions }: Caller,
+    message: Extract<ClientMessage, { readonly session: Viewstamp }>,
+  ): Refusal | undefined {
+    const cluster = this.#options.clusterId();
+    if (cluster === undefined) return { code: "BUSY", text: "this node has not joined a cluster yet" };
+    if (sessions.owns(cluster, message.session)) return undefined;
+    // While a cluster is being secured, sessions that were opened on a node without a secret have no ticket yet.
+    if (this.#options.security.allowAnonymous) {
+      if (message.type === "keepAlive") this.#adopting ??= message;
+      return undefined;
+    }
+    const { vid, seqno } = message.session;
+    const text = `session ${vid}.${seqno} does not belong to ${quoted(principal.subject)}: open a new session`;
+    return { code: "FORBIDDEN", text };
+  }
+
+  #grant(session: Viewstamp): void {
+    const cluster = this.#options.clusterId();
+    if (cluster !== undefined) this.#caller?.sessions.grant(cluster, session);
+  }
+
+  #verified(principal: Principal, xid: number): void {
+    this.#isVerifying = false;
+    if (this.#isClosed) return;
+    const before = this.#caller?.principal.subject ?? principal.subject;
+    if (before === principal.subject) return this.#become(principal, xid);
+    const text = `the new credential is for ${quoted(principal.subject)}, but this client is ${quoted(before)}`;
+    this.#decline(xid, "UNAUTHORIZED", `${text}: connect a new client to change the subject`);
+  }
+
+  #become(principal: Principal, xid: number): void {
+    const { security, environment } = this.#options;
+    const { subject, rights, expiresAt } = principal;
+    const sessions =
+      this.#caller?.sessions ??
+      new OwnedSessions(security, subject, (session, ticket) =>
+        this.#connection.send({ type: "sessionTicket", session, ticket }),
+      );
+    this.#caller = { principal, scope: rights.includes("admin") ? undefined : readScope(rights), sessions };
+    const expiresInMs = expiresAt === undefined ? undefined : Math.max(0, expiresAt - environment.wallNow());
+    this.#connection.send({ type: "authenticated", xid, expiresInMs });
+    this.#expiry?.cancel();
+    if (expiresAt !== undefined) this.#closeAt(expiresAt + RENEWAL_GRACE_MS);
+  }
+
+  #closeAt(wallTime: number): void {
+    const { environment } = this.#options;
+    const waitMs = Math.max(0, Math.min(wallTime - environment.wallNow(), MAX_EXPIRY_TIMER_MS));
+    this.#expiry = environment.setTimer(waitMs, () => {
+      if (environment.wallNow() < wallTime) this.#closeAt(wallTime);
+      else this.#connection.close("the credential has expired");
+    });
+  }
+
+  #decline(xid: number, code: RefusalCode, text: string): void {
+    this.#connection.send({ type: "declined", xid, code, outcomeUnknown: false, text });
+  }
+}

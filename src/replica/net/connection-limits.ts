@@ -1,0 +1,46 @@
+/**
+ * How many connections a node accepts. Every connection takes a file descriptor, and a node that runs out of them can neither
+ * reach its peers nor write its log.
+ * @module
+ */
+import type { HandshakeLimits } from "../../protocol/transport.ts";
+
+/** The limits that depend on file descriptors. */
+export interface ConnectionLimits {
+  readonly maxClients: number;
+  readonly maxStrangers: number;
+  /** The process's limit on open files, if that is what set `maxClients`. */
+  readonly maxOpenFiles?: number | undefined;
+}
+
+/** Room for a hello with the longest credential or the longest address. */
+const MAX_HANDSHAKE_BYTES = 16 * 1024;
+
+/** For the runtime itself, the data directory, and the operators who are admitted when clients are not. */
+const RESERVED_FILES = 80;
+/** One connection each way, and as many again while they are replaced. */
+const FILES_PER_NODE = 4;
+/** The share of the remaining descriptors that clients cannot take from pending handshakes. */
+const PENDING_SHARE = 1 / 8;
+const MIN_PENDING = 8;
+
+/** Lowers the limits so that clients and pending handshakes leave enough descriptors for `nodes` nodes and the storage. */
+export function withinOpenFiles(
+  wanted: ConnectionLimits,
+  maxOpenFiles: number | undefined,
+  nodes: number,
+): ConnectionLimits {
+  if (maxOpenFiles === undefined) return wanted;
+  const free = maxOpenFiles - RESERVED_FILES - FILES_PER_NODE * nodes;
+  const maxClients = Math.min(
+    wanted.maxClients,
+    Math.max(1, Math.floor(free - Math.max(MIN_PENDING, free * PENDING_SHARE))),
+  );
+  const maxStrangers = Math.min(wanted.maxStrangers, Math.max(MIN_PENDING, free - maxClients));
+  return { maxClients, maxStrangers, maxOpenFiles: maxClients < wanted.maxClients ? maxOpenFiles : undefined };
+}
+
+/** What the listener allows a connection before its handshake has ended. */
+export function handshakeLimits(limits: { readonly helloMs: number; readonly maxStrangers: number }): HandshakeLimits {
+  return { maxBytes: MAX_HANDSHAKE_BYTES, timeoutMs: limits.helloMs, maxPending: limits.maxStrangers };
+}

@@ -1,0 +1,88 @@
+/**
+ * What a client or peer of wire protocol 1 is sent. Its decoders are strict and end the connection at an unknown message, code
+ * or field. The lists name what protocol 1 knows, so anything added later is left out unless it is mapped here.
+ * @module
+ */
+import type { NodeStatus, RefusalCode, ServerMessage } from "../../protocol/client-messages.ts";
+import type { ErrorCode } from "../../protocol/errors.ts";
+import type { Hello, Rejection } from "../../protocol/hello.ts";
+
+const MESSAGES: ReadonlySet<ServerMessage["type"]> = new Set([
+  "reply",
+  "requestRefused",
+  "declined",
+  "opened",
+  "ended",
+  "answer",
+  "keptAlive",
+  "changed",
+  "copied",
+  "news",
+  "notice",
+  "status",
+]);
+
+const REFUSALS: ReadonlySet<RefusalCode> = new Set(["BUSY", "NOTPRIMARY", "SESSION_EXPIRED", "OVERLOADED", "INVALID"]);
+
+const REJECTIONS: ReadonlySet<ErrorCode> = new Set([
+  "WrongCluster",
+  "WrongProtocol",
+  "WrongMachine",
+  "OptionsDisagree",
+  "BadMessage",
+  "InvalidOptions",
+  "Overloaded",
+  "Closed",
+  "Busy",
+  "Internal",
+]);
+
+const STATUS_FIELDS: readonly (keyof NodeStatus)[] = [
+  "id",
+  "incarnation",
+  "clusterId",
+  "runtime",
+  "role",
+  "active",
+  "vid",
+  "primary",
+  "members",
+  "acceptors",
+  "barred",
+  "invited",
+  "viewstamp",
+  "commit",
+  "applied",
+  "hash",
+  "sessions",
+  "snapshotPauseMs",
+  "restorePauseMs",
+  "trouble",
+  "machines",
+];
+
+/** The message for a client of this protocol version, or `undefined` if that client cannot be sent it. */
+export function messageFor(protocol: number, message: ServerMessage): ServerMessage | undefined {
+  if (protocol > 1) return message;
+  switch (message.type) {
+    case "requestRefused":
+    case "declined":
+      if (REFUSALS.has(message.code)) return message;
+      // A full session table has always been OVERLOADED, at which an old client waits for room.
+      if (message.type === "declined" && message.code === "QUOTA_EXCEEDED") return { ...message, code: "OVERLOADED" };
+      // INVALID is the one code at which an old client fails the call at once and shows the text.
+      return { ...message, code: "INVALID" };
+    case "status": {
+      const fields = STATUS_FIELDS.map((field) => [field, message.status[field]]);
+      return { ...message, status: Object.fromEntries(fields) as NodeStatus };
+    }
+    default:
+      return MESSAGES.has(message.type) ? message : undefined;
+  }
+}
+
+/** The rejection for the sender of this hello. */
+export function rejectionFor({ protocol }: Hello, rejection: Rejection): Rejection {
+  if (protocol.newest > 1 || REJECTIONS.has(rejection.code)) return rejection;
+  return { ...rejection, code: "WrongProtocol", text: `${rejection.text}; this needs a newer release of viewstamp` };
+}
