@@ -27,6 +27,7 @@ export function isNode({ name }: Runtime): boolean {
 
 export function commandFor(runtime: Runtime, file: string): readonly string[] {
   const [binary = ""] = runtime.command;
+  if (isNode(runtime) && file.endsWith(".js")) return [binary, file];
   return isNode(runtime) ? [binary, bundleOf(file)] : [...runtime.command, file];
 }
 

@@ -56,7 +56,10 @@ class Watcher implements Load {
 }
 
 /** Fails if the lock tester does. */
-export async function underLoad(visitors: Visitors, story: (load: Load) => Promise<void>): Promise<void> {
+export async function underLoad(
+  visitors: Pick<Visitors, "strangerWithLocks">,
+  story: (load: Load) => Promise<void>,
+): Promise<void> {
   const watcher = new Watcher();
   const over = new AbortController();
   const tester = runLockTester({

@@ -1,0 +1,102 @@
+// A cluster of the first release is upgraded node by node, under load from that release's client.
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connect } from "../../mod.ts";
+import { kv } from "../../src/entry/kv.ts";
+import { connectLocks } from "../../src/entry/locks.ts";
+import { webSocket } from "../../transports/websocket.ts";
+import type { Child } from "../harness/child.ts";
+import { freePorts } from "../harness/ports.ts";
+import { HANG_MS, within } from "../harness/within.ts";
+import { root } from "../runtimes.ts";
+import { underLoad } from "../scenarios/load.ts";
+import { steadily } from "../scenarios/steady.ts";
+import { buildRelease, listOf, serve, serving } from "./release.ts";
+
+const old = await buildRelease();
+const currentCli = join(root, "src/cli/main.ts");
+const SESSION_TTL_MS = 60_000;
+
+// Node a starts as the primary. The first order has an old primary lead new backups. The second gives the role to a new
+// node while an old backup remains, because the smallest id takes over.
+for (const [order, signal] of [
+  [["c", "b", "a"], "SIGTERM"],
+  [["b", "a", "c"], "SIGKILL"],
+] as const) {
+  test(`nodes stopped with ${signal} are upgraded in the order ${order.join(", ")} and no call fails`, async () => {
+    const folder = mkdtempSync(join(tmpdir(), "viewstamp-upgrade-"));
+    const ports = await freePorts(3);
+    const urls = Object.fromEntries(["a", "b", "c"].map((id, index) => [id, `ws://127.0.0.1:${ports[index]}`]));
+    const options = { cluster: Object.values(urls), sessionTtlMs: SESSION_TTL_MS };
+    const nodes = new Map(Object.keys(urls).map((id) => [id, serve(old.cli, id, urls, folder)]));
+    const clients: { close(): Promise<void> }[] = [];
+    const opened = async <Client extends { close(): Promise<void> }>(connecting: Promise<Client>) => {
+      const client = await connecting;
+      clients.push(client);
+      return client;
+    };
+    const stop = (node: Child, how: NodeJS.Signals) => {
+      node.signal(how);
+      return within(HANG_MS, `${node.name} exits`, node.exited);
+    };
+    try {
+      await Promise.all([...nodes.values()].map(serving));
+      const store = await opened(old.connect({ ...options, machine: old.kv, transport: old.webSocket() }));
+      const held = await (await opened(old.connectLocks(options))).acquire("held throughout");
+
+      // A write that is lost or executed twice makes a comparison fail.
+      let count = 0;
+      let version = 0;
+      const increment = async () => {
+        const reply = await store.compareAndSet({ key: "count", version, value: String(count + 1) });
+        assert.ok(reply.done, `write ${count + 1} found version ${reply.version}, not ${version}`);
+        version = reply.version;
+        return ++count;
+      };
+      const currentClientWorks = async () => {
+        const current = await opened(connect({ ...options, machine: kv, transport: webSocket() }));
+        const acknowledged = count;
+        assert.ok(Number((await current.get("count"))?.value) >= acknowledged);
+        const locks = await opened(connectLocks(options));
+        assert.is(await locks.request(held.name, { ifAvailable: true }, (lock) => lock), null);
+        assert.ok((await locks.request("current", (lock) => lock.token)) > held.token);
+      };
+
+      await underLoad({ strangerWithLocks: () => old.connectLocks(options) }, async (load) => {
+        await steadily(increment, async (goesOn) => {
+          await goesOn();
+          await currentClientWorks();
+          for (const id of order) {
+            await stop(nodes.get(id)!, signal);
+            nodes.set(id, serve(currentCli, id, urls, folder));
+            await serving(nodes.get(id)!);
+            await goesOn();
+            await load.goesOn();
+            await currentClientWorks();
+          }
+        });
+      });
+
+      held.assertHeld();
+      assert.equal(await store.get("count"), { value: String(count), version });
+      for (const { name, facts } of nodes.values())
+        assert.equal(
+          facts.filter(({ event }) => ["setAside", "rejected", "stopped"].includes(event)),
+          [],
+          name,
+        );
+      const status = execFileSync(process.execPath, [old.cli, "status", "--json", "--cluster", listOf(urls)]);
+      assert.equal(JSON.parse(String(status)).members, ["a", "b", "c"]);
+    } finally {
+      await Promise.all(clients.map((client) => client.close()));
+      await Promise.all([...nodes.values()].map((node) => stop(node, "SIGKILL")));
+      rmSync(folder, { recursive: true, force: true });
+    }
+  });
+}
+
+test.run();

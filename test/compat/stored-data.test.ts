@@ -1,0 +1,131 @@
+// Data directories and a backup file written by the first release open with nothing lost. See make-fixture.ts.
+import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connect, startReplica, type Transport } from "../../mod.ts";
+import { builtInMachines } from "../../src/cli/built-in.ts";
+import { kv } from "../../src/entry/kv.ts";
+import { connectLocks } from "../../src/entry/locks.ts";
+import { fileStorage } from "../../src/storage/file.ts";
+import { memory } from "../../transports/memory.ts";
+import { root } from "../runtimes.ts";
+import { viewstamp } from "../scenarios/program-nodes.ts";
+import { listOf } from "./release.ts";
+
+const fixture = join(root, "test/compat/fixture");
+const expected = JSON.parse(readFileSync(join(root, "test/compat/expected.json"), "utf8"));
+const ids = Object.keys(expected.urls);
+const cluster: string[] = Object.values(expected.urls);
+let folder: string;
+
+test.before.each(() => {
+  folder = mkdtempSync(join(tmpdir(), "viewstamp-compat-"));
+});
+test.after.each(() => rmSync(folder, { recursive: true, force: true }));
+
+/** The stored views contain the ports of the run that wrote them. Those addresses are served in memory. */
+function inMemory(): Transport {
+  const network = memory();
+  const mapped = (url: string) => `memory://port-${new URL(url).port}`;
+  return {
+    dial: (url, handler) => network.dial(mapped(url), handler),
+    listen: async (url, accept) => {
+      const listener = await network.listen(mapped(url), accept);
+      return { url, close: () => listener.close() };
+    },
+  };
+}
+
+async function withNodes(running: readonly string[], work: (transport: Transport) => Promise<void>): Promise<void> {
+  const transport = inMemory();
+  const options = { cluster: expected.urls, machines: builtInMachines, transport };
+  const replicas = await Promise.all(
+    running.map((id) => startReplica({ ...options, id, storage: fileStorage(join(folder, id)) })),
+  );
+  try {
+    await work(transport);
+  } finally {
+    await Promise.all(replicas.map((replica) => replica.stop()));
+  }
+}
+
+async function hasEverything(transport: Transport): Promise<void> {
+  const store = await connect({ cluster, transport, machine: kv });
+  const locks = await connectLocks({ cluster, transport, cache: false });
+  try {
+    const { entries } = await store.list({ limit: 1000 });
+    assert.equal(
+      entries.map(({ key, value, version }) => ({
+        key,
+        value: typeof value === "string" ? value : [...value],
+        version,
+      })),
+      expected.entries,
+    );
+    const { held, pending } = await locks.query({ showsKept: true });
+    assert.equal(
+      held.map(({ name, mode, owner, clientId, token }) => ({ name, mode, owner, clientId, token: String(token) })),
+      expected.held,
+    );
+    assert.equal(
+      pending.map(({ name, mode, owner, clientId }) => ({ name, mode, owner, clientId })),
+      expected.pending,
+    );
+    for (const prefix of ["snapshot", "tail"]) {
+      assert.equal(await locks.runOnce(`${prefix}/claim`, { ttlMs: 1000 }, () => {}), { ran: false });
+      assert.is(await locks.request(`${prefix}/held`, { ifAvailable: true }, (lock) => lock), null);
+    }
+    const token = await locks.request("new", (lock) => lock.token);
+    for (const old of expected.held) assert.ok(token > BigInt(old.token), `token ${token} follows ${old.token}`);
+  } finally {
+    await Promise.all([store.close(), locks.close()]);
+  }
+}
+
+test("the fixture has held, shared and cached locks and waiters, before and after its snapshot", () => {
+  const names = (list: { name: string }[]) => [...new Set(list.map(({ name }) => name))].sort();
+  const under = (...kinds: string[]) =>
+    ["snapshot", "tail"].flatMap((prefix) => kinds.map((kind) => `${prefix}/${kind}`));
+  assert.equal(names(expected.held), under("cached", "held", "shared"));
+  assert.equal(names(expected.pending), under("held"));
+});
+
+test("every data directory passes log verify", async () => {
+  cpSync(fixture, folder, { recursive: true });
+  for (const id of ids) {
+    const { code, out, err } = await viewstamp("log", "verify", join(folder, id));
+    assert.is(code, 0, out + err);
+  }
+});
+
+// Two of three nodes form a view only if both kept their data, so a directory that was discarded cannot go unnoticed.
+for (const running of [
+  ["a", "b"],
+  ["b", "c"],
+]) {
+  test(`the directories of ${running.join(" and ")} open whole, and again after the current code has written to them`, async () => {
+    cpSync(fixture, folder, { recursive: true });
+    await withNodes(running, hasEverything);
+    await withNodes(running, hasEverything);
+  });
+}
+
+test("the backup file restores whole", async () => {
+  const data = listOf(Object.fromEntries(ids.map((id) => [id, join(folder, id)])));
+  const file = join(fixture, "state.backup");
+  const { code, err } = await viewstamp(
+    "snapshot",
+    "restore",
+    file,
+    "--cluster",
+    listOf(expected.urls),
+    "--data",
+    data,
+  );
+  assert.is(code, 0, err);
+  await withNodes(ids, hasEverything);
+});
+
+test.run();
