@@ -1,12 +1,12 @@
 /**
- * The lock tester: several clients fight over a few locks, and a referee watches that no two hold one at a time, that
- * fencing tokens only grow, and that nobody waits for ever. Scenarios, the simulator and the example run it.
+ * The lock tester: several clients compete for a few locks. A referee checks that no lock has two holders, that fencing
+ * tokens increase, and that every wait ends. Scenarios, the simulator and the example run it.
  * @module
  */
 import type { Lock, LockClient } from "../../src/entry/locks.ts";
 import { Referee } from "./referee.ts";
 
-/** Time and chance, so that the tester runs in a simulated world too. */
+/** The clock and random source. The simulator supplies its own. */
 export interface TesterTime {
   /** Milliseconds since any point. */
   now(): number;
@@ -24,7 +24,7 @@ export interface LockTesterOptions {
   readonly rounds?: number;
   /** A holder keeps its lock for up to so many milliseconds. Default 20. */
   readonly holdMs?: number;
-  /** Whoever waits longer for a lock waits for ever. Default 20 000 ms. */
+  /** A longer wait for a lock is a failure. Default 20 000 ms. */
   readonly maxWaitMs?: number;
   /** Names of locks begin with this. Default `"tester/"`. */
   readonly prefix?: string;
@@ -42,19 +42,19 @@ export type TesterProgress =
 
 export interface TesterReport {
   readonly ok: boolean;
-  /** What must not have happened, in words; empty if all went well. */
+  /** A description of each failed check. */
   readonly failures: readonly string[];
   /** How often a lock was taken. */
   readonly grants: number;
-  /** The longest time in which somebody waited for a lock that nobody held, in milliseconds. */
+  /** The longest time that a lock had a waiter but no holder, in milliseconds. */
   readonly longestGapMs: number;
-  /** The longest that anybody waited, in milliseconds. */
+  /** The longest wait for a lock, in milliseconds. */
   readonly longestWaitMs: number;
 }
 
 /** What the parts do, in order. */
 export const TESTER_PARTS: readonly string[] = [
-  "one client takes and releases two locks in turn",
+  "one client takes two locks in turn, then two clients each hold both at once",
   "all clients take one lock, each holds it a while",
   "all clients, several rounds each, on one lock",
   "two tasks in one client, several rounds each, on one lock",
@@ -82,7 +82,7 @@ export async function runLockTester(options: LockTesterOptions): Promise<TesterR
     } while (options.until !== undefined && !options.until.aborted && referee.failures.length === 0);
     await tester.lookForRemains();
   } catch (error) {
-    referee.fail(`the tester could not go on: ${String(error)}`);
+    referee.fail(`the tester stopped: ${String(error)}`);
   } finally {
     await Promise.all(clients.map((client) => client.close()));
   }
@@ -117,7 +117,7 @@ class Tester {
   }
 
   async runParts(): Promise<void> {
-    const parts = [this.#twoLocksInTurn, this.#allOnOne, this.#allInRounds, this.#twoTasks, this.#sixTasks];
+    const parts = [this.#twoLocks, this.#allOnOne, this.#allInRounds, this.#twoTasks, this.#sixTasks];
     for (const [index, run] of parts.entries()) {
       if (this.#until?.aborted && index > 0) return;
       this.#referee.begin(index + 1, TESTER_PARTS[index]!);
@@ -139,23 +139,26 @@ class Tester {
     }
   }
 
-  async #twoLocksInTurn(): Promise<void> {
-    const turn = async (name: string): Promise<void> => {
-      const holder = "client 0";
-      const waited = this.#referee.wait(name);
-      const lock = await this.#clients[0]!.acquire(name, { timeoutMs: this.#maxWaitMs }).finally(waited);
-      try {
-        await this.#hold(lock, holder);
-      } finally {
-        await lock.release();
-      }
-    };
+  async #twoLocks(): Promise<void> {
     await this.#watch("client 0", async () => {
-      for (let round = 0; round < 3; round++) {
-        await turn(`${this.#prefix}a`);
-        await turn(`${this.#prefix}b`);
-      }
+      await this.#holdAll(0, ["a"]);
+      await this.#holdAll(0, ["b"]);
     });
+    // Both clients take the locks in the same order, so they cannot deadlock.
+    await Promise.all([0, 1].map((client) => this.#watch(`client ${client}`, () => this.#holdAll(client, ["a", "b"]))));
+  }
+
+  /** Acquires the locks in order, holds them all at once, and releases them in reverse order. */
+  async #holdAll(client: number, [first, ...rest]: readonly string[]): Promise<void> {
+    const name = `${this.#prefix}${first}`;
+    const waited = this.#referee.wait(name);
+    const locks = this.#clients[client % this.#clients.length]!;
+    const lock = await locks.acquire(name, { timeoutMs: this.#maxWaitMs }).finally(waited);
+    try {
+      await this.#hold(lock, `client ${client}`, rest.length === 0 ? undefined : () => this.#holdAll(client, rest));
+    } finally {
+      await lock.release();
+    }
   }
 
   #allOnOne(): Promise<void> {
@@ -208,9 +211,10 @@ class Tester {
     }
   }
 
-  async #hold(lock: Lock, holder: string): Promise<void> {
+  async #hold(lock: Lock, holder: string, meanwhile?: () => Promise<void>): Promise<void> {
     const leave = this.#referee.enter(lock, holder);
     try {
+      if (meanwhile !== undefined) await meanwhile();
       await this.#time.sleep(this.#time.random() * this.#holdMs);
       lock.assertHeld();
     } finally {

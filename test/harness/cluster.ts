@@ -8,6 +8,7 @@ import { getRuntime, type RuntimeName } from "../runtimes.ts";
 import type { NodeOptions, Trap } from "./control.ts";
 import { NodeProcess, type Standing } from "./node-process.ts";
 import { freePorts } from "./ports.ts";
+import { assertViews } from "./view-sequence.ts";
 import { PROCESS_START_MS, STEP_MS, within } from "./within.ts";
 
 export interface ClusterOptions {
@@ -174,6 +175,20 @@ export class Cluster {
   /** Every view that a living node has told of in this life. */
   viewsSeen(): Standing[] {
     return [...this.#nodes.values()].flatMap((node) => node.views);
+  }
+
+  /**
+   * Asserts the whole sequence of views, as reported by all nodes in all their runs. A star marks the primary:
+   * `cluster.hadViews("p0* p1 p2", "p1* p2")`. A superfluous view, or two nodes that disagree on one, fails it.
+   */
+  hadViews(...expected: string[]): void {
+    const reported = [...this.#nodes.values()].flatMap((node) => node.everyView).sort((a, b) => a.vid - b.vid);
+    const distinct = new Map<string, string>();
+    for (const { vid, members, primary } of reported) {
+      const text = members.map((id) => (id === primary ? `${id}*` : id)).join(" ");
+      distinct.set(`${vid} ${text}`, text);
+    }
+    assertViews([...distinct.values()], expected);
   }
 
   /** Everything the nodes said. */

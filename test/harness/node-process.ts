@@ -145,7 +145,7 @@ export class NodeProcess {
   /** The newest view it spoke of in this life, and whether it is settled in it. */
   get standing(): Standing | undefined {
     const vid = Math.max(...this.facts.filter(tellsOfView).map((fact) => fact["vid"] as number));
-    return this.#everyView.findLast((view) => view.vid === vid);
+    return this.everyView.findLast((view) => view.vid === vid);
   }
 
   /** The views it told of in this life. */
@@ -153,8 +153,8 @@ export class NodeProcess {
     return this.#viewsIn(this.facts);
   }
 
-  /** A restarted node says where it stands in a view that it told of in an earlier life. */
-  get #everyView(): Standing[] {
+  /** The views that it reported in all its runs. A restarted node can settle in a view that it reported before. */
+  get everyView(): Standing[] {
     return this.#viewsIn([...this.#pastLives.flatMap(({ facts }) => facts), ...this.facts]);
   }
 

@@ -97,6 +97,7 @@ for (const [has, misses, fate] of [
     await cluster.view("p0", "p1", "p2");
     assert.is(await witness.tally.add({ name: "t", by: 100 }), has === "p1" ? 111 : 101);
     await visitors.agree("p0", "p1", "p2");
+    cluster.hadViews("p0* p1 p2", "p1* p2", "p0 p1* p2");
   });
 }
 
@@ -123,6 +124,7 @@ for (const [has, misses] of [
     await cluster.restart("p0");
     await cluster.view("p0", "p1", "p2");
     await visitors.agree("p0", "p1", "p2");
+    cluster.hadViews("p0* p1 p2", "p1* p2", "p0 p1* p2");
   });
 }
 
@@ -170,6 +172,7 @@ oneWay("24: a backup is paused for 10 s", three, async (cluster, visitors) => {
     assert.ok(longestGapMs < limitMs, `writes stalled for ${Math.round(longestGapMs)} ms`);
   });
   await visitors.agree("p0", "p1", "p2");
+  cluster.hadViews("p0* p1 p2", "p0* p1", "p0* p1 p2");
 });
 
 oneWay("26: a joiner is admitted and the old primary dies before anything else", three, async (cluster, visitors) => {
@@ -195,6 +198,7 @@ oneWay("26: a joiner is admitted and the old primary dies before anything else",
   });
   assert.is(await client.tally.add({ name: "t", by: 1 }), 22);
   await visitors.agree("p0", "p2");
+  cluster.hadViews("p0* p1 p2", "p1* p2", "p0 p1* p2", "p0* p2");
 });
 
 oneWay(

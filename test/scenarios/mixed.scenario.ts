@@ -24,6 +24,7 @@ for (const runtimes of orders) {
       await load.goesOn();
     });
     await visitors.agree("p0", "p1", "p2");
+    cluster.hadViews("p0* p1 p2", "p1* p2", "p0 p1* p2");
   });
 }
 

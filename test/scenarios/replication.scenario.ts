@@ -18,6 +18,7 @@ eitherWay("8: nothing happens", three, async (cluster, visitors) => {
     await load.goesOn();
   });
   await cluster.view("p0", "p1", "p2");
+  cluster.hadViews("p0* p1 p2");
 });
 
 eitherWay("9: a backup is killed at a random moment", three, async (cluster, visitors) => {
@@ -28,6 +29,7 @@ eitherWay("9: a backup is killed at a random moment", three, async (cluster, vis
     await cluster.view(...cluster.ids.filter((id) => id !== victim));
     await load.goesOn();
   });
+  cluster.hadViews("p0* p1 p2", `p0* ${victim === "p1" ? "p2" : "p1"}`);
 });
 
 eitherWay("10: a backup is killed at a random moment and restarted", three, async (cluster, visitors) => {
@@ -41,6 +43,7 @@ eitherWay("10: a backup is killed at a random moment and restarted", three, asyn
     await cluster.view("p0", "p1", "p2");
     await load.goesOn();
   });
+  cluster.hadViews("p0* p1 p2", `p0* ${victim === "p1" ? "p2" : "p1"}`, "p0* p1 p2");
 });
 
 eitherWay("11: the primary is killed at a random moment", three, async (cluster, visitors) => {
@@ -50,6 +53,7 @@ eitherWay("11: the primary is killed at a random moment", three, async (cluster,
     assert.is((await cluster.view("p1", "p2")).primary, "p1");
     await load.goesOn();
   });
+  cluster.hadViews("p0* p1 p2", "p1* p2");
 });
 
 eitherWay(
@@ -66,6 +70,7 @@ eitherWay(
       await cluster.view("p0", "p1", "p2");
       await load.goesOn();
     });
+    cluster.hadViews("p0* p1 p2", "p1* p2", "p0 p1* p2");
   },
 );
 
@@ -80,6 +85,7 @@ eitherWay("13: a backup dies after it has the entry, before its OK, and restarts
     await cluster.view("p0", "p1", "p2");
     await load.goesOn();
   });
+  cluster.hadViews("p0* p1 p2", "p0* p1", "p0* p1 p2");
 });
 
 const diesOnLearning: Trap = {
@@ -100,6 +106,7 @@ eitherWay("14: a second backup dies on learning the view, before it is active", 
     await cluster.view("p0", "p1", "p2");
     await load.goesOn();
   });
+  cluster.hadViews("p0* p1 p2 p3 p4", "p0* p1 p2 p3", "p0* p1 p2");
 });
 
 eitherWay("15: the primary dies on learning the view, before it is active", five, async (cluster, visitors) => {
@@ -112,6 +119,7 @@ eitherWay("15: the primary dies on learning the view, before it is active", five
     assert.is((await cluster.view("p1", "p2", "p3")).primary, "p1");
     await load.goesOn();
   });
+  cluster.hadViews("p0* p1 p2 p3 p4", "p0* p1 p2 p3", "p1* p2 p3");
 });
 
 const cutOffAfterFirst: Trap = {
@@ -136,6 +144,7 @@ eitherWay(
       await cluster.view("p0", "p1", "p2");
       await load.goesOn();
     });
+    cluster.hadViews("p0* p1 p2", "p1* p2", "p0 p1* p2");
   },
 );
 

@@ -13,16 +13,19 @@ scenario("0: three fresh nodes agree on one view", three, async (cluster) => {
   const { primary, members } = await cluster.view("p0", "p1", "p2");
   assert.is(primary, "p0");
   assert.equal(members, ["p0", "p1", "p2"]);
+  cluster.hadViews("p0* p1 p2");
 });
 
 scenario("1: a killed backup leaves the view", three, async (cluster) => {
   await cluster.kill("p2");
   assert.is((await cluster.view("p0", "p1")).primary, "p0");
+  cluster.hadViews("p0* p1 p2", "p0* p1");
 });
 
 scenario("2: a killed primary is replaced by the next in order", three, async (cluster) => {
   await cluster.kill("p0");
   assert.is((await cluster.view("p1", "p2")).primary, "p1");
+  cluster.hadViews("p0* p1 p2", "p1* p2");
 });
 
 scenario("3: a backup that was killed comes back with its data", three, async (cluster) => {
@@ -30,6 +33,7 @@ scenario("3: a backup that was killed comes back with its data", three, async (c
   await cluster.view("p0", "p1");
   await cluster.restart("p2");
   assert.is((await cluster.view("p0", "p1", "p2")).primary, "p0");
+  cluster.hadViews("p0* p1 p2", "p0* p1", "p0* p1 p2");
 });
 
 for (const [first, second] of [
@@ -47,6 +51,8 @@ for (const [first, second] of [
     await cluster.view("p0", first);
     await cluster.restart(second);
     await cluster.view("p0", "p1", "p2");
+    // If p2 returns first, it may be admitted before p1 is removed. If p1 does, it may resume the old view.
+    cluster.hadViews("p0* p1 p2", "p0* p1", ...(first === "p2" ? ["p0* p1 p2?", "p0* p2"] : ["p0* p1?"]), "p0* p1 p2");
   });
 }
 
@@ -62,6 +68,7 @@ scenario("5: a proposer dies after the promises, before any accept", three, asyn
   await cluster.node("p1").keepsSilentAbout("view", 3_000);
   await cluster.restart("p2");
   assert.is((await cluster.view("p1", "p2")).primary, "p1");
+  cluster.hadViews("p0* p1 p2", "p1* p2");
 });
 
 /** With the proposer's own, the second `accepted` makes three of four: chosen, and nobody knows. */
@@ -95,6 +102,7 @@ scenario("6: a proposer dies after a majority has accepted, before it decides", 
   await cluster.restart("p3");
   await cluster.view("p1", "p2");
   await isDecidedAfterAll(cluster);
+  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", "p1* p2", "p1* p2 p3");
 });
 
 scenario("7: what a majority has accepted survives on their disks", four, async (cluster) => {
@@ -104,6 +112,7 @@ scenario("7: what a majority has accepted survives on their disks", four, async 
   await Promise.all(["p1", "p2"].map((id) => cluster.node(id).keepsSilentAbout("active", 3_000)));
   await cluster.restart("p3");
   await isDecidedAfterAll(cluster);
+  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", "p1* p2", "p1* p2 p3");
 });
 
 test.run();

@@ -13,6 +13,7 @@ scenario(8, "nothing happens", three, async (s) => {
   await load.ends();
   await s.writableView("abc");
   assert.is(s.newest.vid, 1);
+  s.hadViews("Abc");
 });
 
 scenario(9, "a backup is killed at a random moment", three, async (s) => {
@@ -22,6 +23,7 @@ scenario(9, "a backup is killed at a random moment", three, async (s) => {
   s.kill(victim);
   await s.writableView(s.others(victim), { primary: "a" });
   await load.goesOn();
+  s.hadViews("Abc", `A${victim === "b" ? "c" : "b"}`);
 });
 
 scenario(10, "a backup is killed at a random moment and restarted", three, async (s) => {
@@ -34,6 +36,7 @@ scenario(10, "a backup is killed at a random moment and restarted", three, async
   s.restart(victim);
   await s.writableView("abc", { primary: "a" });
   await load.goesOn();
+  s.hadViews("Abc", `A${victim === "b" ? "c" : "b"}`, "Abc");
 });
 
 scenario(11, "the primary is killed at a random moment", three, async (s) => {
@@ -42,6 +45,7 @@ scenario(11, "the primary is killed at a random moment", three, async (s) => {
   s.kill("a");
   await s.writableView("bc", { primary: "b" });
   await load.goesOn();
+  s.hadViews("Abc", "Bc");
 });
 
 scenario(12, "the primary dies after exactly one backup has the entry, and restarts", three, async (s) => {
@@ -56,6 +60,7 @@ scenario(12, "the primary dies after exactly one backup has the entry, and resta
   s.restart("a");
   await s.writableView("abc", { primary: "b" });
   await load.goesOn();
+  s.hadViews("Abc", "Bc", "aBc");
 });
 
 scenario(13, "a backup dies after it has the entry, before its OK, and restarts", three, async (s) => {
@@ -68,6 +73,7 @@ scenario(13, "a backup dies after it has the entry, before its OK, and restarts"
   s.restart("c");
   await s.writableView("abc", { primary: "a" });
   await load.goesOn();
+  s.hadViews("Abc", "Ab", "Abc");
 });
 
 /** e dies before its OK, and another on learning the view without e, before that is active. */
@@ -85,6 +91,7 @@ scenario(14, "a second backup dies on learning the view, before it is active", f
   await secondDies(s, "d");
   await s.writableView("abc", { primary: "a" });
   await load.goesOn();
+  s.hadViews("Abcde", "Abcd", "Abc");
 });
 
 scenario(15, "the primary dies on learning the view, before it is active", five, async (s) => {
@@ -93,6 +100,7 @@ scenario(15, "the primary dies on learning the view, before it is active", five,
   await secondDies(s, "a");
   await s.writableView("bcd", { primary: "b" });
   await load.goesOn();
+  s.hadViews("Abcde", "Abcd", "Bcd");
 });
 
 scenario(16, "the primary is cut off after the first backup has the entry, and healed later", three, async (s) => {
@@ -110,6 +118,7 @@ scenario(16, "the primary is cut off after the first backup has the entry, and h
   s.rejoin("a");
   await s.writableView("abc", { primary: "b" });
   await load.goesOn();
+  s.hadViews("Abc", "Bc", "aBc");
 });
 
 test.run();

@@ -8,6 +8,7 @@ import { type ClusterParts, SimCluster } from "../../../src/simulator/world/clus
 import type { SimNode } from "../../../src/simulator/world/node.ts";
 import { Random } from "../../../src/simulator/world/random.ts";
 import type { World } from "../../../src/simulator/world/world.ts";
+import { assertViews } from "../../harness/view-sequence.ts";
 import { LockTesterLoad } from "./lock-tester-load.ts";
 import { Moments } from "./moments.ts";
 import { SteadyLoad, type SteadyOptions } from "./steady-load.ts";
@@ -208,6 +209,14 @@ export class Stage {
     this.#probe ??= this.visitor();
     await this.within(`a write in view {${members}}`, this.#write(this.#probe), end - this.world.now);
     return view;
+  }
+
+  /** Asserts the whole sequence of chosen views. The primary is the capital letter: `hadViews("Abc", "Bc")`. */
+  hadViews(...expected: string[]): void {
+    const chosen = [...this.cluster.ledger.facts.chosen.values()]
+      .sort((a, b) => a.vid - b.vid)
+      .map((view) => membersOf(view).replace(view.primary, view.primary.toUpperCase()));
+    assertViews(chosen, expected);
   }
 
   /** No view is chosen for so long. */

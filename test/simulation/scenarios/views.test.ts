@@ -11,16 +11,19 @@ const four = { nodes: 4 };
 scenario(0, "three fresh nodes agree on one view", three, async (s) => {
   assert.is(s.newest.vid, 1);
   assert.is(membersOf(s.newest), "abc");
+  s.hadViews("Abc");
 });
 
 scenario(1, "a killed backup leaves the view", three, async (s) => {
   s.kill("c");
   await s.writableView("ab", { primary: "a" });
+  s.hadViews("Abc", "Ab");
 });
 
 scenario(2, "a killed primary is replaced by the next in order", three, async (s) => {
   s.kill("a");
   await s.writableView("bc", { primary: "b" });
+  s.hadViews("Abc", "Bc");
 });
 
 scenario(3, "a backup that was killed comes back with its data", three, async (s) => {
@@ -28,6 +31,7 @@ scenario(3, "a backup that was killed comes back with its data", three, async (s
   await s.writableView("ab");
   s.restart("c");
   await s.writableView("abc", { primary: "a" });
+  s.hadViews("Abc", "Ab", "Abc");
 });
 
 scenario(4, "one of three alone decides nothing and says BUSY, until either comes back", three, async (s) => {
@@ -42,6 +46,8 @@ scenario(4, "one of three alone decides nothing and says BUSY, until either come
   await s.writableView(`a${first}`);
   s.restart(second!);
   await s.writableView("abc");
+  // If c returns first, it may be admitted before b is removed. If b does, it may resume the old view.
+  s.hadViews("Abc", "Ab", ...(first === "c" ? ["Abc?", "Ac"] : ["Ab?"]), "Abc");
 });
 
 scenario(5, "a proposer dies after the promises, before any accept", three, async (s) => {
@@ -51,6 +57,7 @@ scenario(5, "a proposer dies after the promises, before any accept", three, asyn
   await s.noNewView(3_000);
   s.restart("c");
   await s.writableView("bc", { primary: "b" });
+  s.hadViews("Abc", "Bc");
 });
 
 /** The value is chosen, and a dies before anybody has learned that: either before it has itself, or before it says so. */
@@ -66,9 +73,6 @@ async function acceptedButNotDecided(s: Stage): Promise<void> {
 /** The value that a left behind becomes view 2; only a later view is without a. */
 async function isDecidedAfterAll(s: Stage): Promise<void> {
   await s.writableView("bcd", { primary: "b" });
-  const { chosen } = s.cluster.ledger.facts;
-  assert.is(membersOf(chosen.get(2)!), "abc");
-  assert.is(membersOf(chosen.get(3)!), "bc");
 }
 
 scenario(6, "a proposer dies after a majority has accepted, before it decides", four, async (s) => {
@@ -77,6 +81,7 @@ scenario(6, "a proposer dies after a majority has accepted, before it decides", 
   for (const id of "bc") assert.is(s.node(id).core?.view?.vid, 1, `${id} knows of the decision`);
   s.restart("d");
   await isDecidedAfterAll(s);
+  s.hadViews("Abcd", "Abc", "Bc", "Bcd");
 });
 
 scenario(7, "what a majority has accepted survives on their disks", four, async (s) => {
@@ -88,6 +93,7 @@ scenario(7, "what a majority has accepted survives on their disks", four, async 
   await s.noNewView(3_000);
   s.restart("d");
   await isDecidedAfterAll(s);
+  s.hadViews("Abcd", "Abc", "Bc", "Bcd");
 });
 
 test.run();
