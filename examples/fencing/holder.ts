@@ -1,6 +1,6 @@
 /**
- * A process that takes the lock, and later writes under it without a look at `lock.signal` or the clock: the holder that
- * a lock alone cannot stop. It speaks in JSON lines.
+ * Takes the lock and later writes without checking `lock.signal`. A lock alone cannot stop such a holder. It reports to
+ * `main.ts` in JSON lines.
  * @module
  */
 import { createInterface } from "node:readline";

@@ -1,6 +1,6 @@
 /**
- * A holder is paused for longer than its lock lasts, the next one writes, the first wakes up and writes too. With a fence
- * its write is refused; without one it is not:
+ * A lock holder is paused until its session expires, and a second client takes the lock and writes. The first holder then
+ * resumes and writes too. A fence rejects that late write.
  *
  *     node --import tsx examples/fencing/main.ts
  *
@@ -20,7 +20,7 @@ function tell(text: string): void {
   console.log(`${String(Math.round(performance.now() - started)).padStart(6)} ms  ${text}`);
 }
 
-/** Two ledgers for the same entries: one behind a fence, one that believes whoever comes. */
+/** Two ledgers for the same entries: one with a fence and one without. */
 const guard = fence();
 const fenced: string[] = [];
 const open: string[] = [];
@@ -31,13 +31,13 @@ function write(entry: string, token: bigint): "written" | "refused" {
     guard.check("ledger", token);
   } catch (error) {
     if (error instanceof ViewstampError && error.code === "Fenced") {
-      tell(`REFUSED "${entry}": ${error.message}`);
+      tell(`the fence rejects "${entry}": ${error.message}`);
       return "refused";
     }
     throw error;
   }
   fenced.push(entry);
-  tell(`written "${entry}" under token ${token}`);
+  tell(`the fence accepts "${entry}" with token ${token}`);
   return "written";
 }
 
@@ -55,7 +55,7 @@ const next = await connectLocks({ cluster: urls, owner: "next" });
 async function said(event: string): Promise<bigint> {
   const fact = await within(
     60_000,
-    `the holder says: ${event}`,
+    `the holder reports "${event}"`,
     holder.waitFor((fact) => fact.event === event),
   );
   return BigInt(fact["token"] as string);
@@ -63,20 +63,21 @@ async function said(event: string): Promise<bigint> {
 
 try {
   const first = await said("held");
+  tell(`the first client holds the lock with token ${first}`);
   write("opening balance", first);
-  tell(`SIGSTOP for the holder (process ${holder.pid}): its lock lasts one second of silence`);
+  tell(`the first client is paused with SIGSTOP; its session expires after one second`);
   holder.signal("SIGSTOP");
-  // It finds this when it wakes.
+  // The holder reads this line when it resumes.
   holder.say({ event: "write" });
   await using second = await next.acquire("ledger", { timeoutMs: 60_000 });
-  tell(`the next client has the lock, token ${second.token}`);
+  tell(`the second client gets the lock with token ${second.token}`);
   write("a payment", second.token);
-  tell("SIGCONT: the holder wakes up, and does not look whether it still holds the lock");
+  tell("the first client resumes and writes without checking that it still holds the lock");
   holder.signal("SIGCONT");
-  const outcome = write("an old balance over it", await said("write"));
+  const outcome = write("a stale balance", await said("write"));
   const isRight = outcome === "refused" && second.token > first && fenced.at(-1) === "a payment";
-  tell(`behind the fence the ledger ends with "${fenced.at(-1)}", without it with "${open.at(-1)}"`);
-  tell(isRight ? "as it should be" : "THE FENCE DID NOT HOLD");
+  tell(`the last entry is "${fenced.at(-1)}"; without the fence it is "${open.at(-1)}"`);
+  tell(isRight ? "ok: the fence stopped the late write" : "FAIL: the fence did not stop the late write");
   process.exitCode = isRight ? 0 : 1;
 } finally {
   holder.signal("SIGKILL");

@@ -1,53 +1,70 @@
 /**
- * The lock tester at work: six clients, over and over, until the story is told. Says now and then who holds what.
+ * Runs the lock tester in a loop and lets the demo wait for its grants.
  * @module
  */
 import type { LockClient } from "viewstamp/locks";
 import { runLockTester, TESTER_PARTS, type TesterProgress, type TesterReport } from "./lock-tester.ts";
-import { gray, type Narrator, red } from "./narrator.ts";
+import { type Narrator, red } from "./narrator.ts";
 
-/** A glimpse this often is enough for a person. */
-const glimpseMs = 700;
-/** Even on a slow machine nothing takes longer. */
+/** The limit on each wait, generous enough for a slow machine. */
 const patienceMs = 30_000;
+
+export interface Grant {
+  readonly name: string;
+  readonly holder: string;
+  readonly token: bigint;
+}
 
 export class Fight {
   readonly #narrator: Narrator;
   readonly #over = new AbortController();
   readonly #report: Promise<TesterReport>;
   readonly #parts = new Set<number>();
-  #grants = 0;
-  #glimpsedAt = performance.now();
-  #lookAgain: () => void = () => {};
+  readonly #grants: Grant[] = [];
+  #check: () => void = () => {};
 
   constructor(narrator: Narrator, connect: (client: number) => Promise<LockClient>) {
     this.#narrator = narrator;
-    narrator.tell("six clients begin to fight over locks");
     this.#report = runLockTester({ connect, until: this.#over.signal, onProgress: (progress) => this.#see(progress) });
   }
 
-  /** Waits for so many more grants. */
-  async goesOn(grants: number): Promise<void> {
-    const target = this.#grants + grants;
-    await this.#until(() => this.#grants >= target);
+  /** Waits for `count` more grants and returns them. */
+  async next(count: number): Promise<Grant[]> {
+    const from = this.#grants.length;
+    await this.#until(() => this.#grants.length >= from + count);
+    return this.#grants.slice(from, from + count);
   }
 
-  /** Waits until every part has been played, and gives the tester's report. */
+  /** Waits until a lock passes from one client to another, and returns both grants. */
+  async handOver(): Promise<readonly Grant[]> {
+    const found = (): Grant[] => {
+      const [before, after] = this.#grants.slice(-2);
+      return before && after && before.name === after.name && before.holder !== after.holder ? [before, after] : [];
+    };
+    let pair: Grant[] = [];
+    await this.#until(() => {
+      if (pair.length === 0) pair = found();
+      return pair.length > 0;
+    });
+    return pair;
+  }
+
+  /** Waits until every part has begun, then returns the tester's report. */
   async end(): Promise<TesterReport> {
     await this.#until(() => this.#parts.size === TESTER_PARTS.length);
     this.#over.abort();
     return this.#report;
   }
 
-  /** A tester that has failed ends by itself. */
+  /** Also returns if the tester fails, because no more grants will come. */
   async #until(holds: () => boolean): Promise<void> {
     let limit: ReturnType<typeof setTimeout> | undefined;
     const held = new Promise<void>((resolve, reject) => {
-      this.#lookAgain = () => {
+      this.#check = () => {
         if (holds()) resolve();
       };
       limit = setTimeout(() => reject(new Error(`no locks were granted for ${patienceMs} ms`)), patienceMs);
-      this.#lookAgain();
+      this.#check();
     });
     await Promise.race([held, this.#report]).finally(() => clearTimeout(limit));
   }
@@ -55,16 +72,7 @@ export class Fight {
   #see(progress: TesterProgress): void {
     if (progress.event === "part") this.#parts.add(progress.part);
     if (progress.event === "failure") this.#narrator.tell(red(progress.text));
-    if (progress.event === "held") {
-      this.#grants++;
-      this.#glimpse(progress.name, progress.holder, progress.token);
-    }
-    this.#lookAgain();
-  }
-
-  #glimpse(name: string, holder: string, token: bigint): void {
-    if (performance.now() - this.#glimpsedAt < glimpseMs) return;
-    this.#glimpsedAt = performance.now();
-    this.#narrator.tell(gray(`${holder} holds ${name}, token ${token}; ${this.#grants} grants so far`));
+    if (progress.event === "held") this.#grants.push({ ...progress, holder: progress.holder.replace(/ task.*/, "") });
+    this.#check();
   }
 }

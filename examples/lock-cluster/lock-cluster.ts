@@ -1,5 +1,5 @@
 /**
- * Three replicas as three processes, and waiting for what they say.
+ * Runs three nodes as separate processes and waits for their events.
  * @module
  */
 import { spawn } from "node:child_process";
@@ -8,13 +8,13 @@ import type { Runtime } from "../../test/runtimes.ts";
 import { type Fact, program, ReplicaProcess } from "./replica-process.ts";
 
 const ids = ["a", "b", "c"];
-/** Nothing here takes longer, even on a slow machine. */
+/** The limit on each wait, generous enough for a slow machine. */
 const patienceMs = 30_000;
 
 export class LockCluster {
   readonly replicas: readonly ReplicaProcess[];
   readonly urls: readonly string[];
-  /** The replica that last said that it takes requests. */
+  /** The node that last became the active primary. */
   #primary: string | undefined;
 
   constructor(folder: string, ports: readonly number[], runtimes: readonly Runtime[]) {
@@ -34,11 +34,11 @@ export class LockCluster {
     for (const replica of this.replicas) replica.onFact((fact) => listener(replica.id, fact));
   }
 
-  /** Starts all replicas; gives the primary, once all of them are level. */
+  /** Starts all replicas; returns the primary once all have caught up. */
   async start(): Promise<string> {
-    const level = this.replicas.map((replica) => replica.next(isLevel, patienceMs));
+    const serving = this.replicas.map((replica) => replica.next(isServing, patienceMs));
     for (const replica of this.replicas) replica.start();
-    await Promise.all(level);
+    await Promise.all(serving);
     return this.nextPrimary();
   }
 
@@ -46,12 +46,12 @@ export class LockCluster {
     await this.#replica(id).kill();
   }
 
-  /** Starts a replica again, with its data; resolves when it is a level member. */
+  /** Starts a replica again, with its data; resolves when it has caught up and is a member. */
   async restart(id: string): Promise<void> {
     const replica = this.#replica(id);
-    const level = replica.next(isLevel, patienceMs);
+    const serving = replica.next(isServing, patienceMs);
     replica.start();
-    await level;
+    await serving;
   }
 
   /** The primary, once there is one. */
@@ -62,7 +62,7 @@ export class LockCluster {
     return this.#primary!;
   }
 
-  /** Whether all replicas have executed the same, as `viewstamp status` says. */
+  /** Whether `viewstamp status` shows the same log position and state hash on all nodes. */
   async replicasAgree(): Promise<boolean> {
     const deadline = performance.now() + patienceMs;
     do {
@@ -72,7 +72,7 @@ export class LockCluster {
     return false;
   }
 
-  /** Ends all of them in good order; one that does not end is killed. */
+  /** Stops all nodes gracefully and kills any that hang. */
   async stop(): Promise<void> {
     await Promise.all(this.replicas.map((replica) => replica.stop()));
   }
@@ -105,7 +105,7 @@ export class LockCluster {
   }
 }
 
-/** A primary that takes requests, or a backup that is level with it. */
-function isLevel({ event }: Fact): boolean {
+/** An active primary, or a backup that has caught up. */
+function isServing({ event }: Fact): boolean {
   return event === "active" || event === "following";
 }

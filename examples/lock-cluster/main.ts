@@ -1,6 +1,6 @@
 /**
- * `npm start`: three replicas on three runtimes, six clients that fight over locks, and a crash in between. A person sees
- * what happens; the exit code says whether the locks held.
+ * `npm start`: six clients compete for locks on three nodes while the primary crashes and restarts. The exit code is 0 if
+ * every check passed.
  * @module
  */
 import { mkdtempSync, rmSync } from "node:fs";
@@ -13,7 +13,7 @@ import { getRuntime } from "../../test/runtimes.ts";
 import { Fight } from "./fight.ts";
 import { LockCluster } from "./lock-cluster.ts";
 import type { TesterReport } from "./lock-tester.ts";
-import { cyan, gray, green, Narrator, red } from "./narrator.ts";
+import { gray, green, Narrator, red } from "./narrator.ts";
 
 const { values: options } = parseArgs({ options: { keep: { type: "boolean", default: false } } });
 const narrator = new Narrator();
@@ -35,44 +35,53 @@ async function show(): Promise<boolean> {
 }
 
 function introduce(): void {
-  narrator.say("Three replicas, six clients that fight over locks, and a crash.\n");
+  narrator.say("Six clients compete for locks on a three-node cluster while its primary crashes.");
+  narrator.step("Start the cluster");
   for (const { id, runtime, place } of cluster.replicas) {
-    narrator.say(`  ${id}   ${`${runtime.name} ${runtime.version}`.padEnd(14)} ${gray(place.url)}`);
+    narrator.tell(`node ${id} starts on ${`${runtime.name} ${runtime.version}`.padEnd(14)} ${gray(place.url)}`);
   }
-  narrator.say();
 }
 
 async function story(): Promise<TesterReport> {
-  cluster.onFact((id, fact) => narrator.hear(id, fact));
+  cluster.onFact((_, fact) => narrator.hear(fact));
   const primary = await cluster.start();
-  const fight = new Fight(narrator, (client) => connectLocks({ cluster: cluster.urls, owner: `client ${client}` }));
-  await fight.goesOn(80);
+  narrator.tell(green("the cluster is up"));
 
-  narrator.tell(red(`SIGKILL for ${primary}, the primary`));
+  narrator.step("Pass a lock between clients");
+  const fight = new Fight(narrator, (client) => connectLocks({ cluster: cluster.urls, owner: `client ${client}` }));
+  const [first, second] = await fight.handOver();
+  if (first !== undefined && second !== undefined) {
+    narrator.tell(`${first.holder} holds lock ${first.name} with fencing token ${first.token}`);
+    narrator.tell(`the lock passes to ${second.holder} with the higher token ${second.token}`);
+  }
+  await fight.next(80);
+
+  narrator.step("Kill the primary");
+  narrator.tell(red(`node ${primary} is killed with SIGKILL`));
   const killedAt = performance.now();
   await cluster.kill(primary);
-  await cluster.nextPrimary();
-  await fight.goesOn(1);
-  narrator.tell(green(`locks are granted again, ${Math.round(performance.now() - killedAt)} ms after the crash`));
-  await fight.goesOn(80);
+  const successor = await cluster.nextPrimary();
+  await fight.next(1);
+  const gapMs = Math.round(performance.now() - killedAt);
+  narrator.tell(green(`node ${successor} has taken over; locks are granted again ${gapMs} ms after the crash`));
+  await fight.next(80);
 
-  narrator.tell(cyan(`${primary} is started again, with its data`));
+  narrator.step("Bring the node back");
+  narrator.tell(`node ${primary} restarts from its data directory`);
   await cluster.restart(primary);
-  narrator.tell(green(`${primary} is a member again, and level`));
-  await fight.goesOn(80);
+  narrator.tell(green(`node ${primary} has caught up and is a member again`));
+  await fight.next(80);
   return fight.end();
 }
 
 function verdict({ ok, failures, grants, longestGapMs, longestWaitMs }: TesterReport, equal: boolean): boolean {
-  const line = (good: boolean, text: string): void => narrator.say(`  ${good ? green("yes") : red("NO ")}  ${text}`);
-  narrator.say("\nVerdict");
-  line(ok, `${grants} times a lock was granted: never to two at once, never with a token twice`);
-  for (const failure of failures) narrator.say(`       ${red(failure)}`);
-  line(equal, "the three replicas have the same state");
-  narrator.say(
-    `       longest gap: ${Math.round(longestGapMs)} ms in which a lock was free and wanted, and nobody had it`,
-  );
-  narrator.say(`       longest wait of a client for its turn: ${Math.round(longestWaitMs)} ms\n`);
+  const line = (good: boolean, text: string): void => narrator.say(`  ${good ? green("ok  ") : red("FAIL")}  ${text}`);
+  narrator.step("Check the result");
+  line(ok, `${grants} grants: no lock had two holders or was lost, and its tokens always increased`);
+  for (const failure of failures) narrator.say(`        ${red(failure)}`);
+  line(equal, "all three nodes have the same state");
+  narrator.say(`        longest time that a lock was free while a client waited: ${Math.round(longestGapMs)} ms`);
+  narrator.say(`        longest wait for a lock: ${Math.round(longestWaitMs)} ms\n`);
   return ok && equal;
 }
 
@@ -85,9 +94,9 @@ async function keep(): Promise<void> {
   narrator.say(`  ${program} get color ${where}`);
   narrator.say(`  ${program} lock door ${where} -- sh -c 'echo "token $VIEWSTAMP_TOKEN"; sleep 5'\n`);
   narrator.say(
-    "Kill a replica and look at its status, then come back here: Ctrl-C ends the cluster and removes its data.\n",
+    "Try killing a node and running status again. Press Ctrl-C here to stop the cluster and delete its data.\n",
   );
-  for (const { id, pid } of cluster.replicas) narrator.say(`  ${gray(`${id} is process ${pid}`)}`);
+  for (const { id, pid } of cluster.replicas) narrator.say(`  ${gray(`node ${id} is process ${pid}`)}`);
   await interrupted;
 }
 

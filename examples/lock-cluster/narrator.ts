@@ -1,5 +1,5 @@
 /**
- * Tells a person what happens, one calm line at a time. Colours where they are welcome.
+ * Prints the demo's output, in colour on a terminal.
  * @module
  */
 import type { Fact } from "./replica-process.ts";
@@ -19,36 +19,28 @@ export const gray: (text: string) => string = paint(90);
 
 export class Narrator {
   readonly #startedAt: number = performance.now();
-  readonly #told = new Set<string>();
+  readonly #views = new Set<number | undefined>();
+  #steps = 0;
 
   say(text = ""): void {
     console.log(text);
   }
 
-  /** A line with the time since the beginning. */
+  /** A line with the time since the start. */
   tell(text: string): void {
     const seconds = ((performance.now() - this.#startedAt) / 1000).toFixed(2);
     console.log(`${gray(`${seconds.padStart(6)} s`)}  ${text}`);
   }
 
-  /** What a replica says. Every one of them tells of each view: once is enough for a person. */
-  hear(id: string, fact: Fact): void {
-    const text = textOf(id, fact);
-    if (text === undefined || this.#told.has(text)) return;
-    this.#told.add(text);
-    this.tell(text);
+  /** A numbered heading. */
+  step(title: string): void {
+    console.log(`\n${cyan(`${++this.#steps}. ${title}`)}`);
   }
-}
 
-function textOf(id: string, { event, vid, members, primary }: Fact): string | undefined {
-  switch (event) {
-    case "view":
-      return `${cyan(`view ${vid}`)}   members ${members?.join(" ")}   primary ${primary}`;
-    case "active":
-      return `${green(`${id} takes requests`)} in view ${vid}`;
-    case "joining":
-      return `${id} is not in view ${vid} and asks to join`;
-    default:
-      return undefined;
+  /** Prints each view once, although every node reports it. */
+  hear({ event, vid, members, primary }: Fact): void {
+    if (event !== "view" || this.#views.has(vid)) return;
+    this.#views.add(vid);
+    this.tell(`view ${vid}: members ${members?.join(" ")}, primary ${primary}`);
   }
 }

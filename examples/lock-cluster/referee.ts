@@ -1,6 +1,5 @@
 /**
- * Watches the holders of locks from outside: who is in, with which token, and how long a lock stood idle while somebody
- * wanted it.
+ * Checks locks from the outside: their holders, their tokens, and how long a lock was free while a client waited.
  * @module
  */
 import type { Lock } from "../../src/entry/locks.ts";
@@ -11,7 +10,7 @@ interface Watched {
   readonly holders: Set<string>;
   lastToken: bigint;
   waiters: number;
-  /** Since when somebody wants it and nobody has it. */
+  /** When the lock began to have a waiter but no holder. */
   idleSince: number;
 }
 
@@ -38,7 +37,7 @@ export class Referee {
     this.#progress({ event: "failure", text });
   }
 
-  /** Somebody begins to wait; call the result, once or more, when the wait is over. */
+  /** Records the start of a wait; call the result, once or more, when the wait is over. */
   wait(name: string): () => void {
     const lock = this.#watched(name);
     const since = this.#time.now();
@@ -53,7 +52,7 @@ export class Referee {
     };
   }
 
-  /** Somebody has the lock; call the result when it is about to give it back. */
+  /** Records a grant; call the result just before the release. */
   enter({ name, token, signal }: Lock, holder: string): () => void {
     const lock = this.#watched(name);
     for (const other of lock.holders) this.fail(`${holder} and ${other} held ${name} at the same time`);

@@ -1,5 +1,5 @@
 /**
- * One replica as a process of its own: `viewstamp serve --json`, on any runtime. It tells what happens as JSON lines.
+ * One replica as a process of its own: `viewstamp serve --json`, on any runtime. It reports events as JSON lines.
  * @module
  */
 import { type ChildProcess, spawn } from "node:child_process";
@@ -51,7 +51,7 @@ export class ReplicaProcess {
     return this.#child?.pid;
   }
 
-  /** Starts the process; what happens is told to the listeners. */
+  /** Starts the process; listeners receive its events. */
   start(): void {
     const { id, data, cluster } = this.place;
     const [file = "", ...before] = this.runtime.command;
@@ -81,19 +81,20 @@ export class ReplicaProcess {
     return new Promise((resolve, reject) => {
       const stop = this.onFact((fact) => {
         if (matches(fact)) resolve(fact);
-        else if (fact.event === "gone") reject(new Error(`replica ${this.id} has ended\n${this.#complaints}`));
+        else if (fact.event === "gone")
+          reject(new Error(`replica ${this.id} exited unexpectedly\n${this.#complaints}`));
         else return;
         stop();
         clearTimeout(limit);
       });
       const limit = setTimeout(() => {
         stop();
-        reject(new Error(`replica ${this.id} did not get there within ${limitMs} ms\n${this.#complaints}`));
+        reject(new Error(`replica ${this.id} was not ready within ${limitMs} ms\n${this.#complaints}`));
       }, limitMs);
     });
   }
 
-  /** SIGKILL: no hand-over, no last word. */
+  /** SIGKILL: the node cannot hand over. */
   async kill(): Promise<void> {
     await this.#end("SIGKILL");
   }

@@ -1,9 +1,9 @@
 /**
- * Three versions of one machine in the simulator: two with a bug, which it finds, and the right one, which passes.
+ * Three versions of one machine in the simulator: two with a bug, which it finds, and the correct one, which passes.
  *
  *     node --import tsx examples/simulate-your-machine/main.ts
  *
- * The exit code is 0 if both bugs were found and the right machine passed.
+ * The exit code is 0 if both bugs were found and the correct machine passed.
  */
 import * as v from "valibot";
 import { command, defineMachine, query } from "viewstamp";
@@ -23,7 +23,7 @@ const leave = command(guest, (theatre: Theatre, { guest }, ctx) => {
 
 const right = defineMachine({ name: "seats", version: 1, init: empty, commands: { sit, leave }, queries });
 
-/** Each replica executes a command at a moment of its own: their wall clocks differ. */
+/** A bug: each replica executes the command at a different time, so each reads a different clock value. */
 const sitByClock = command(guest, (theatre: Theatre, { guest }) => take(theatre, guest, Date.now()));
 const byClock = defineMachine({
   name: "seats",
@@ -33,7 +33,7 @@ const byClock = defineMachine({
   queries,
 });
 
-/** A replica that was restored from this snapshot has another line than one that was there all the time. */
+/** A bug: a replica restored from this snapshot has its queue in a different order. */
 const byNumber = defineMachine({
   name: "seats",
   version: 1,
@@ -48,14 +48,14 @@ function test(machine: typeof right): Promise<SimulationReport> {
   return simulate({
     machine,
     seeds: SEEDS,
-    // What a client does, again and again, while nodes crash and the network breaks.
+    // Each client repeats this while nodes crash and the network fails.
     workload: async ({ client, random, sleep }) => {
       const guest = random.integer(1, 99);
       await client.sit({ guest });
       await sleep(random.integer(0, 300));
       await client.leave({ guest });
     },
-    // What must be true when all has healed.
+    // This must hold after the faults have ended.
     check: ({ state }) => state.taken.size + state.free.length === SEATS,
   });
 }
@@ -63,7 +63,7 @@ function test(machine: typeof right): Promise<SimulationReport> {
 function show(title: string, { text, failure }: SimulationReport): void {
   console.log(`\n${title}\n  ${text.replaceAll("\n", "\n  ")}`);
   if (failure === undefined) return;
-  console.log("  the end of its story:");
+  console.log("  the last events before the failure:");
   for (const line of failure.story.slice(-6)) console.log(`  ${line.slice(0, 150)}`);
 }
 
@@ -71,12 +71,12 @@ const clock = await test(byClock);
 show("A machine that reads the wall clock", clock);
 
 const order = await test(byNumber);
-show("A machine whose snapshot forgets who came first", order);
+show("A machine whose snapshot loses the order of the queue", order);
 
 const repaired = await test(right);
 show("The same machine without the bugs", repaired);
 
 const found = clock.failure?.rule === 10 && order.failure?.rule === 10;
 const [bugs, end] = [found ? "Both bugs were found" : "A bug was missed", repaired.ok ? "passed" : "failed"];
-console.log(`\n${bugs}; the right machine ${end}.`);
+console.log(`\n${bugs}; the correct machine ${end}.`);
 process.exitCode = found && repaired.ok ? 0 : 1;
