@@ -1,5 +1,5 @@
 /**
- * What `simulate` takes, and the checks at its door.
+ * The options of `simulate` and their validation.
  * @module
  */
 import type { MachineClient, MachinesClient } from "../client/connect.ts";
@@ -12,43 +12,43 @@ import type { PlanWishes } from "./plan.ts";
 import type { SimulatedRound, UserSimulation } from "./workload/user.ts";
 import type { SimulatedCall } from "./workload/user-calls.ts";
 
-/** What may be asked for beside the machine and what is done with it; the seed draws the rest. */
+/** Options common to both forms of `simulate`. Each seed chooses the settings that are left out. */
 export interface SimulateOptions {
-  /** How many seeds are tried, one after another, up to the first failure. Default 100. */
+  /** The number of seeds to run. The run stops at the first failure. Default 100. */
   readonly seeds?: number;
-  /** The first one; each is one more. Default 1: the same seeds every time. For fresh ones give `Date.now()`. */
+  /** The first of the consecutive seeds. Default 1. Pass `Date.now()` for different seeds on each run. */
   readonly firstSeed?: number;
-  /** How many nodes, from 1 to 7. Default: drawn, mostly 3. */
+  /** How many nodes, from 1 to 7. Default: chosen by the seed, usually 3. */
   readonly nodes?: number;
-  /** How many clients, from 1 to 20. Default: drawn, from 1 to 5. */
+  /** How many clients, from 1 to 20. Default: chosen by the seed, from 1 to 5. */
   readonly clients?: number;
-  /** How often each client goes through the workload, from 1 to 1000. Default 20. */
+  /** How many times each client runs the workload, from 1 to 1000. Default 20. */
   readonly rounds?: number;
   /**
-   * Only these kinds of faults (`faultKinds` lists all), or `[]` for none. Default: each seed draws its own mix. Some take three
-   * nodes.
+   * The kinds of faults to inject, from `faultKinds`, or `[]` for none. Some kinds need at least three nodes. Default: each
+   * seed chooses its own mix.
    */
   readonly faults?: readonly string[];
-  /** Ends it after the seed that is under way: `simulate` rejects with the signal's reason. */
+  /** Stops the run after the current seed. `simulate` rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
 /** Options of `simulate` for one machine. */
 export interface SimulateMachineOptions<Of extends AnyMachine, Notes = undefined> extends SimulateOptions {
-  /** The machine that is tested. */
+  /** The machine to test. */
   readonly machine: Of;
   /**
-   * What a client does, from calls to the end: one round. A client that dies goes on with its next round in its next life.
-   * `Timeout`, `SessionExpired`, `NoQuorum`, `Busy`, `Overloaded` and `Closed` may leave it uncaught and end the round;
-   * anything else that it throws is a failure. It waits for calls and for `sleep` only.
+   * One round of one client. A client that dies restarts with its next round. An uncaught `Timeout`, `SessionExpired`,
+   * `NoQuorum`, `Busy`, `Overloaded` or `Closed` only ends the round; any other error fails the seed. The workload must
+   * await nothing but the client's calls and `sleep`.
    */
   readonly workload: (round: SimulatedRound<MachineClient<Of>, Notes>) => unknown;
   /**
-   * Makes what rounds and `check` get as `notes`, anew for each seed: for what clients are told. What lies outside of it is that of all
-   * seeds before, too, and the replay of one seed goes another way.
+   * Creates a fresh value for each seed, which the rounds and `check` receive as `notes`. Record what clients observe
+   * there. A variable outside it would carry data over from earlier seeds, and a failure might not reproduce.
    */
   readonly notes?: () => Notes;
-  /** Looks at the end of each seed, when all has healed; throwing, or giving `false`, is a failure. */
+  /** Runs at the end of each seed, after the cluster has recovered. The seed fails if it throws or returns `false`. */
   readonly check?: (end: SimulatedEnd<ReturnType<Of["init"]>, SimulatedCall<Of>, MachineClient<Of>, Notes>) => unknown;
 }
 
@@ -59,7 +59,7 @@ export type StatesOf<Of extends readonly AnyMachine[]> = {
 
 /** Options of `simulate` for several machines in one cluster. */
 export interface SimulateMachinesOptions<Of extends readonly AnyMachine[], Notes = undefined> extends SimulateOptions {
-  /** The machines that are tested; clients call each by its name. */
+  /** The machines to test; clients call each by its name. */
   readonly machines: Of;
   /** As for one machine. */
   readonly workload: (round: SimulatedRound<MachinesClient<Of>, Notes>) => unknown;
@@ -69,15 +69,15 @@ export interface SimulateMachinesOptions<Of extends readonly AnyMachine[], Notes
   readonly check?: (end: SimulatedEnd<StatesOf<Of>, SimulatedCall<Of[number]>, MachinesClient<Of>, Notes>) => unknown;
 }
 
-/** How a seed ended: all faults are over, all rounds too, and the replicas have been found equal. */
+/** The argument of `check`. All faults and rounds have ended, and the replicas have the same state. */
 export interface SimulatedEnd<State, Call, Client, Notes = undefined> {
-  /** The machine's state, which all replicas have in common; of several machines, a record of states by name. */
+  /** The machine's final state. With several machines, a record of states by name. */
   readonly state: State;
   /** Every call that any client has made, in order. */
   readonly calls: readonly Call[];
   /** A fresh client, for queries. */
   readonly client: Client;
-  /** What the option `notes` has made for this seed, and rounds have put into it. */
+  /** The value that the `notes` option created for this seed, as the rounds left it. */
   readonly notes: Notes;
 }
 
@@ -114,7 +114,7 @@ const optionNames = [...whatNames, "seeds", "firstSeed", "nodes", "clients", "ro
 /** @throws {ViewstampError} `InvalidOptions` */
 export function checked(given: SimulateOptions): Checked {
   const options = given as AnyOptions;
-  if (typeof options !== "object" || options === null) throw invalid("the options of simulate are an object", {});
+  if (typeof options !== "object" || options === null) throw invalid("the options of simulate must be an object", {});
   refuseUnknown(options, optionNames, "simulate");
   const { machine, machines, workload, notes, check, nodes, clients, faults, signal } = options;
   const {
@@ -132,20 +132,23 @@ export function checked(given: SimulateOptions): Checked {
   };
   const tooMuch = nodes === undefined || nodes >= 3 ? undefined : faults?.find((kind) => takesThree(kind));
   if (tooMuch !== undefined)
-    throw invalid(`the fault ${JSON.stringify(tooMuch)} takes at least three nodes`, { option: "faults" });
+    throw invalid(`the fault ${JSON.stringify(tooMuch)} needs at least three nodes, but nodes is ${nodes}`, {
+      option: "faults",
+    });
   if ((machine === undefined) === (machines === undefined))
-    throw invalid("simulate takes either machine or machines", { option: "machine" });
+    throw invalid("simulate needs either machine or machines, but not both", { option: "machine" });
   if (Array.isArray(machine))
-    throw invalid("machine is one machine; for several there is machines", { option: "machine" });
+    throw invalid("machine must be a single machine; use machines for several", { option: "machine" });
   if (machines !== undefined && !Array.isArray(machines))
-    throw invalid("machines is a list; for one there is machine", { option: "machines" });
+    throw invalid("machines must be an array; use machine for a single one", { option: "machines" });
   const all = (machine ?? machines) as UserSimulation["machines"];
   replicated(all);
   if (typeof workload !== "function")
-    throw invalid("workload is what a client does: a function", { option: "workload" });
-  if (check !== undefined && typeof check !== "function") throw invalid("check is a function", { option: "check" });
+    throw invalid("workload must be a function that runs one round of a client", { option: "workload" });
+  if (check !== undefined && typeof check !== "function")
+    throw invalid("check must be a function", { option: "check" });
   if (notes !== undefined && typeof notes !== "function")
-    throw invalid("notes is a function that makes them, for each seed", { option: "notes" });
+    throw invalid("notes must be a function that creates the notes for each seed", { option: "notes" });
   if (signal !== undefined && !isSignal(signal)) throw invalid("signal must be an AbortSignal", { option: "signal" });
   return { seeds, firstSeed, signal, wishes, simulation: { machines: all, workload, notes, check, rounds } };
 }
@@ -157,15 +160,15 @@ function takesThree(kind: string): boolean {
 
 function whole(option: string, value: number, least: number, most: number): number {
   if (Number.isInteger(value) && value >= least && value <= most) return value;
-  const given = typeof value === "string" ? `the text ${JSON.stringify(value)}` : String(value);
+  const given = typeof value === "string" ? `the string ${JSON.stringify(value)}` : String(value);
   throw invalid(`${option} must be a whole number from ${least} to ${most}, not ${given}`, { option });
 }
 
 function checkedFaults(faults: readonly string[]): readonly string[] {
-  if (!Array.isArray(faults)) throw invalid("faults is a list of kinds of faults", { option: "faults" });
+  if (!Array.isArray(faults)) throw invalid("faults must be an array of names from faultKinds", { option: "faults" });
   for (const kind of faults) {
     if (!faultKinds.includes(kind))
-      throw invalid(`there is no fault ${JSON.stringify(kind)}; there are: ${faultKinds.join(", ")}`, {
+      throw invalid(`unknown fault ${JSON.stringify(kind)}; choose from: ${faultKinds.join(", ")}`, {
         option: "faults",
       });
   }

@@ -1,5 +1,5 @@
 /**
- * A user's own machine in the simulator: many seeds, what they found, and how to see it again.
+ * Runs a user's machine in the simulator and reports the first failing seed.
  * @module
  */
 import { startCore } from "../client/core.ts";
@@ -30,57 +30,63 @@ import { Random } from "./world/random.ts";
 
 /** What went wrong in one seed. */
 export interface SimulationFailure {
-  /** The seed that shows it. */
+  /** The seed that failed. */
   readonly seed: number;
   /** The rule that was broken, from 1 to 15; 0 if the machine, the workload or the check threw. */
   readonly rule: number;
-  /** What that rule says. */
+  /** The text of that rule. */
   readonly statement: string;
   /** What happened. */
   readonly text: string;
-  /** What the machine, the workload or the check threw, if that was it. */
+  /** The error that the machine, the workload or the check threw, if any. */
   readonly cause?: unknown;
-  /** Who did what, line by line, from the beginning of the seed to the failure. */
+  /** The trace of the seed up to the failure, one event per line. */
   readonly story: readonly string[];
-  /** How to see it again. */
+  /** The call that reproduces the failure. */
   readonly replay: string;
 }
 
-/** What many seeds came to. Plain data. */
+/** The result of {@link simulate}. */
 export interface SimulationReport {
-  /** Whether nothing was found. */
+  /** True if every seed passed. */
   readonly ok: boolean;
-  /** All of it in a few lines, for people: `assert.ok(report.ok, report.text)`. */
+  /** A readable summary, for use as in `assert.ok(report.ok, report.text)`. */
   readonly text: string;
-  /** Seeds that were run, the failed one included. */
+  /** The number of seeds that ran, including a failed one. */
   readonly seeds: number;
-  /** Events in all of them. */
+  /** The number of simulated events in all seeds. */
   readonly steps: number;
-  /** Calls that were answered. */
+  /** The number of calls that got a reply. */
   readonly calls: number;
   /** Simulated time, in milliseconds. */
   readonly simulatedMs: number;
   /** How often each kind of fault happened. */
   readonly faults: Readonly<Record<string, number>>;
-  /** What was found first. */
+  /** The failure that ended the run, if any. */
   readonly failure?: SimulationFailure;
 }
 
 const PAUSES_MS = [0, 20, 100, 200];
-const NEVER_THROWS = "Never an error from the machine, the workload or the check.";
+const NEVER_THROWS = "The machine, the workload and the check do not throw.";
 
 /**
- * Runs a machine on simulated clusters in which nodes crash, lose power and disks, clocks drift, the network drops and cuts,
- * and clients die; every choice comes from the seed. Found are: replicas that differ (a machine that reads a clock or
- * chance, keeps something outside of its state, or is another after a snapshot), errors that a machine or the workload
- * throws, waits without end, and whatever `check` refuses. It resolves with a report, whatever was found. All replicas are in
- * this process: what they have in common (its id, its environment, its host, a cache outside of the state that is filled once
- * and never changed) differs on no replica here, and only `check` sees what is wrong with it. Nor is a clock seen that the
- * machine's module took from the globals before the run, such as `const { now } = Date`.
+ * Runs a machine on simulated clusters, one for each seed. Nodes crash and lose power or disks, clocks drift, the network
+ * drops messages and partitions, and clients die. The promise resolves with a report, also when a seed fails.
  *
- * A machine with `previous` is upgraded in each seed by rolling restarts: nodes begin with older programs, get newer ones, and
- * switch (with `faults`, all of them once the faults are over). Clients are of any of its versions, but all have the newest one's calls: until the switch a round may also end with
- * `WrongMachine`, `UnknownCommand` or `InvalidInput`.
+ * A seed fails if:
+ * - replicas diverge, because the machine reads a clock or a random source, keeps data outside its state, or changes when
+ *   it is restored from a snapshot;
+ * - the machine or the workload throws an unexpected error;
+ * - a wait never ends;
+ * - `check` throws or returns `false`.
+ *
+ * All replicas run in this process, so the simulator cannot detect a dependency on something that they share, such as the
+ * process id, the environment, the host name or a cache that is filled once. Use `check` for those. It also misses a
+ * clock that the machine's module captured before the run, as in `const { now } = Date`.
+ *
+ * A machine with `previous` is upgraded in each seed by rolling restarts. If `faults` is given, the upgrade happens after
+ * the faults end. A client may declare any of the versions but always has the calls of the newest. Until the cluster
+ * switches, a round may therefore also end with `WrongMachine`, `UnknownCommand` or `InvalidInput`.
  *
  * @example
  * ```ts
@@ -90,7 +96,7 @@ const NEVER_THROWS = "Never an error from the machine, the workload or the check
  *   check: ({ state, calls }) => {
  *     const added = calls.flatMap((call) => (call.name === "add" && call.outcome === "done" ? [call.input.by] : []));
  *     const sure = added.reduce((sum, by) => sum + by, 0);
- *     if ((state.get("bolt") ?? 0) < sure) throw new Error(`${sure} were added, and ${state.get("bolt")} are there`);
+ *     if ((state.get("bolt") ?? 0) < sure) throw new Error(`${sure} were added, but only ${state.get("bolt")} are in stock`);
  *   },
  * });
  * if (!report.ok) throw new Error(report.text);
@@ -102,7 +108,7 @@ const NEVER_THROWS = "Never an error from the machine, the workload or the check
 export function simulate<Of extends AnyMachine, Notes = undefined>(
   options: SimulateMachineOptions<Of, Notes>,
 ): Promise<SimulationReport>;
-/** The same for several machines in one cluster: `client.stock.add(…)`, `state.stock`. */
+/** Simulates several machines in one cluster. Calls and states go by name: `client.stock.add(…)`, `state.stock`. */
 export function simulate<const Of extends readonly AnyMachine[], Notes = undefined>(
   options: SimulateMachinesOptions<Of, Notes>,
 ): Promise<SimulationReport>;
@@ -265,13 +271,13 @@ class Tally {
     if (failure !== undefined) return { ok: false, text: failedText(failure), ...numbers, faults, failure };
     const count = Object.values(faults).reduce((sum, one) => sum + one, 0);
     const seconds = Math.round(this.#simulatedMs / 1000);
-    const text = `${this.#seeds} seeds found nothing: ${this.#calls} calls, ${count} faults, ${seconds} simulated seconds`;
+    const text = `${this.#seeds} seeds passed: ${this.#calls} calls, ${count} faults, ${seconds} simulated seconds`;
     return { ok: true, text, ...numbers, faults };
   }
 }
 
 function failedText({ seed, rule, statement, text, replay }: SimulationFailure): string {
-  return `seed ${seed} breaks rule ${rule}: ${text}\n  the rule: ${statement}\n  to see it again: ${replay}`;
+  return `seed ${seed} failed: ${text}\n  rule ${rule}: ${statement}\n  to reproduce: ${replay}`;
 }
 
 /** What is still told in the turn in which it happened says no more. */
@@ -285,7 +291,8 @@ function failureOf({ outcome, cause }: SeedRun, again: SeedRun): SimulationFailu
   const { seed, violation } = outcome;
   const { rule = 0, statement = "", text = "" } = violation ?? {};
   const same = again.outcome.violation?.text === text;
-  const unsure = " (run again, this seed went another way: something depends on the world outside of the simulation)";
+  const unsure =
+    " (a second run of this seed behaved differently, so something depends on state outside the simulation)";
   return {
     seed,
     rule,

@@ -135,7 +135,7 @@ class Run {
         await new Afterlife(this.#cluster, this.#plan, this.#parts).begin(this.#copies);
     } catch (error) {
       if (error instanceof Spinning) this.#stuck(error.message);
-      else this.#cluster.found({ rule: 0, statement: "Never an unexpected error.", text: stackOf(error) });
+      else this.#cluster.found({ rule: 0, statement: "No unexpected error is thrown.", text: stackOf(error) });
     }
     world.story.fold(world.steps);
   }

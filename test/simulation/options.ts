@@ -7,23 +7,27 @@ import { LASTING_FAULTS } from "../../src/simulator/faults/lasting.ts";
 import { type PlanWishes, WORKS, type Work } from "../../src/simulator/plan.ts";
 import { type RuntimeName, runtimeNames } from "../runtimes.ts";
 
-export const USAGE = `npm run sim -- [options]
-  --seeds N      how many seeds (default 100; 1 with --seed; at most 2000 for each of --mutants)
-  --seed S       the first seed (default: from the clock)
-  --nodes N      instead of a drawn number; also --clients N and --calls N
-  --work WHAT    calls: these and faults only, no locks, elections, upgrades, operators, large values, far nodes,
-                 nor faults that last; locks: these above all
-  --versions N   machine versions that nodes are upgraded to, instead of a drawn number
-  --faults A,B   only these kinds, beside those that last; "none" for none at all, "list" to see them
-  --lasting KIND this one lasts into the healing, where a node can be missed: "stays down", "stays deaf" …
-  --workers N    so many processes (default 2; 1 with --trace)
-  --runtime R    what they run on: node, bun, deno, or current for the newest Node (default: the fastest that is here);
-                 with --trace and --hash it is the one that this program runs on
-  --trace        tell the story of each run
-  --hash         print each run's hash
-  --keep-going   do not end at the first failure
-  --mutants      plant known bugs, one after another: each must be caught; --mutants=TEXT for those whose name has it
-  --json         totals as one line of JSON, and each failure on stderr at once; not with --trace or --hash`;
+export const USAGE = `Usage: npm run sim -- [options]
+
+Run simulated clusters under faults and check the invariants. A seed always produces the same run.
+
+Options:
+  --seeds N      run N seeds (default 100; 1 with --seed; up to 2000 per mutant with --mutants)
+  --seed S       start at seed S (default: derived from the clock)
+  --nodes N      use N nodes (default: chosen by the seed); likewise --clients N and --calls N
+  --work KIND    calls: only plain calls and faults, without locks, elections, upgrades, operator actions,
+                 large values, distant nodes or lasting faults; locks: mostly lock requests
+  --versions N   upgrade the nodes through N machine versions (default: chosen by the seed)
+  --faults A,B   inject only these faults, apart from lasting ones; "none" injects none, "list" prints the names
+  --lasting KIND keep this fault after the others end, if the cluster can spare a node: "stays down", "stays deaf", …
+  --workers N    use N worker processes (default 2)
+  --runtime R    run the workers on node, bun, deno or current, the newest Node (default: the fastest installed)
+  --trace        print every event of each run; runs in this process, without workers
+  --hash         print the hash of each run; runs in this process, without workers
+  --keep-going   continue after a failure
+  --mutants      plant known bugs one at a time and check that each is caught; --mutants=TEXT selects them by name
+  --json         print the totals as one line of JSON and failures to stderr; not with --trace or --hash
+  --help         show this help`;
 
 export interface SimOptions {
   readonly firstSeed: number;
@@ -45,7 +49,7 @@ const MOST_SEEDS = 1e9;
 /** What may be said beside `--mutants`. */
 const WITH_MUTANTS: ReadonlySet<string> = new Set(["mutants", "seeds", "seed", "workers", "runtime", "json", "help"]);
 
-/** @throws {TypeError} with what is wrong, in words for whoever typed it */
+/** @throws {TypeError} with what is wrong, as a message for the user */
 export function parseOptions(args: readonly string[]): SimOptions {
   const { values } = parseArgs({
     args: args.filter((one) => one !== "--").map((one) => (one === "--mutants" ? "--mutants=" : one)),
@@ -73,12 +77,12 @@ export function parseOptions(args: readonly string[]): SimOptions {
   const listFaults = values.faults === "list";
   if (alone && values.runtime !== undefined)
     throw new TypeError(
-      "--trace and --hash are of this very process: start test/simulation/sim.ts on the runtime itself",
+      "--trace and --hash run in this process and ignore --runtime; start test/simulation/sim.ts with that runtime instead",
     );
-  if (alone && values.json) throw new TypeError("--json is one line, and --trace and --hash print many");
+  if (alone && values.json) throw new TypeError("--json cannot be combined with --trace or --hash");
   const unheeded = Object.entries(values).find(([name, value]) => !WITH_MUTANTS.has(name) && value);
   if (values.mutants !== undefined && unheeded !== undefined)
-    throw new TypeError(`--mutants takes no --${unheeded[0]}: each mutant says what it needs`);
+    throw new TypeError(`--mutants takes no --${unheeded[0]}: each mutant has its own settings`);
   if (values.work === "calls" && values.versions !== undefined)
     throw new TypeError("--work calls takes no --versions: nothing is upgraded");
   if (values.work === "calls" && values.lasting !== undefined)
@@ -87,7 +91,7 @@ export function parseOptions(args: readonly string[]): SimOptions {
   const kinds = listFaults ? undefined : faults(values.faults);
   const tooMuch = kinds?.find((kind) => FAULTS_OF_THREE.includes(kind));
   if (nodes !== undefined && nodes < 3 && tooMuch !== undefined)
-    throw new TypeError(`the fault ${JSON.stringify(tooMuch)} takes at least three nodes`);
+    throw new TypeError(`the fault ${JSON.stringify(tooMuch)} needs at least three nodes`);
   const ofPrograms = kinds?.find((kind) => kind in PROGRAM_FAULTS);
   if (values.work === "calls" && ofPrograms !== undefined)
     throw new TypeError(`--work calls has no fault ${JSON.stringify(ofPrograms)}: nothing is upgraded`);
@@ -143,7 +147,7 @@ function runtime(text: string | undefined): RuntimeName | undefined {
 function work(text: string | undefined): Work | undefined {
   const found = WORKS.find((one) => one === text);
   if (text === undefined || found !== undefined) return found;
-  throw new TypeError(`--work must be one of ${WORKS.join(" and ")}, not ${JSON.stringify(text)}`);
+  throw new TypeError(`--work must be one of ${WORKS.join(", ")}, not ${JSON.stringify(text)}`);
 }
 
 function lasting(text: string | undefined): string | undefined {
@@ -158,6 +162,6 @@ function faults(text: string | undefined): readonly string[] | undefined {
   if (text === "none") return [];
   const kinds = text.split(",");
   const unknown = kinds.find((kind) => !Object.hasOwn({ ...FAULTS, ...DEMANDED_FAULTS }, kind));
-  if (unknown !== undefined) throw new TypeError(`--faults: there is no fault "${unknown}"; see --faults list`);
+  if (unknown !== undefined) throw new TypeError(`--faults: unknown fault "${unknown}"; see --faults list`);
   return kinds;
 }

@@ -109,7 +109,8 @@ async function main(): Promise<number> {
     if (isMissing && !options.json) say(`FAILED: never happened: ${never.join(", ")}`);
     if (notJudged !== undefined && !options.json) say(`coverage not judged: ${notJudged}`);
     const rare = notJudged === undefined ? notMet(totals) : [];
-    if (rare.length > 0 && !options.json) say(`did not happen, and need not in so few seeds: ${rare.join(", ")}`);
+    if (rare.length > 0 && !options.json)
+      say(`rare events that did not occur (normal for this few seeds): ${rare.join(", ")}`);
     return totals.failures.length > 0 || isMissing ? 1 : 0;
   }
   return 0;

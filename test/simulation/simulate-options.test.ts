@@ -1,4 +1,4 @@
-// The options of `simulate`: what is refused at the door.
+// The options of `simulate`: what is refused.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -14,20 +14,20 @@ const counter = defineMachine({
   commands: { add: command(v.number(), (state, by) => (state.count += by)) },
 });
 
-test("bad options are refused at the door", async () => {
+test("bad options are refused", async () => {
   const options = { machine: counter, workload: () => {} };
   const refused: readonly (readonly [object | null, string])[] = [
-    [null, "are an object"],
+    [null, "must be an object"],
     [{ ...options, seed: 1 }, 'no option "seed"'],
     [{ workload: () => {} }, "either machine or machines"],
     [{ ...options, machines: [kv] }, "either machine or machines"],
     [{ ...options, machine: {} }, "made by defineMachine"],
-    [{ ...options, machine: [counter] }, "machine is one machine"],
-    [{ machines: counter, workload: () => {} }, "machines is a list"],
+    [{ ...options, machine: [counter] }, "machine must be a single machine"],
+    [{ machines: counter, workload: () => {} }, "machines must be an array"],
     [{ machines: [], workload: () => {} }, "at least one machine"],
-    [{ machine: counter }, "workload is what a client does"],
-    [{ ...options, check: true }, "check is a function"],
-    [{ ...options, notes: [] }, "notes is a function"],
+    [{ machine: counter }, "workload must be a function"],
+    [{ ...options, check: true }, "check must be a function"],
+    [{ ...options, notes: [] }, "notes must be a function"],
     [{ ...options, signal: {} }, "signal must be an AbortSignal"],
     [{ ...options, seeds: 0 }, "seeds must be a whole number"],
     [{ ...options, rounds: null }, "rounds must be a whole number"],
@@ -35,9 +35,9 @@ test("bad options are refused at the door", async () => {
     [{ ...options, nodes: 8 }, "nodes must be a whole number from 1 to 7"],
     [{ ...options, clients: 1.5 }, "clients must be a whole number"],
     [{ ...options, rounds: "9" }, "rounds must be a whole number"],
-    [{ ...options, faults: ["rain"] }, 'there is no fault "rain"; there are: kill'],
-    [{ ...options, faults: "kill" }, "faults is a list"],
-    [{ ...options, nodes: 2, faults: ["kill", "bit rot"] }, '"bit rot" takes at least three nodes'],
+    [{ ...options, faults: ["rain"] }, 'unknown fault "rain"; choose from: kill'],
+    [{ ...options, faults: "kill" }, "faults must be an array"],
+    [{ ...options, nodes: 2, faults: ["kill", "bit rot"] }, '"bit rot" needs at least three nodes'],
   ];
   for (const [given, text] of refused) {
     try {

@@ -26,7 +26,7 @@ outside("that is only written by commands and read by queries is found", async (
     },
   });
   assert.is(failure?.rule, 10);
-  const says = /^query get\("bolt"\) of machine "prices" says \d+ of an empty state, of which it has said \d+ before: /;
+  const says = /^query get\("bolt"\) of machine "prices" returned \d+ for an empty state, but earlier returned \d+: /;
   assert.match(failure?.text ?? "", says);
 });
 
@@ -109,10 +109,7 @@ ticking("that tick does not move on is found", async () => {
   });
   const { failure } = await simulate({ machine, seeds: 5, workload: ({ client }) => client.look() });
   assert.is(failure?.rule, 15);
-  assert.match(
-    failure?.text ?? "",
-    /^after 300 ticks the deadline is still 50, which has passed: tick must move it on/,
-  );
+  assert.match(failure?.text ?? "", /^after 300 ticks the deadline is still 50, which has passed: tick must advance/);
 });
 
 ticking("may stay for a while, when there is much to do by then", async () => {

@@ -45,7 +45,7 @@ test("a snapshot that shows what has changed since it was begun is found, with w
   assert.is(failure?.rule, 10);
   assert.match(
     failure?.text ?? "",
-    /machine "sliced" differs at snapshot.*: \d+ on .* taken while commands went on, \d+ in .* VersionedMap/,
+    /machine "sliced" differs at snapshot.*: \d+ on .* taken while commands were executing, \d+ in .* VersionedMap/,
   );
   const copied = await simulated((state) => [...state][Symbol.iterator]());
   assert.ok(copied.ok, copied.text);
@@ -79,7 +79,7 @@ test("a snapshot that forgets what only queries read is found", async () => {
   assert.is(failure?.rule, 10);
   assert.match(
     failure?.text ?? "",
-    /query seen\(\) of machine "forgetful" says \d+ on a machine restored .*, \d+ in a replay/,
+    /query seen\(\) of machine "forgetful" returned \d+ on a machine restored .*, but \d+ in a replay/,
   );
 });
 
@@ -106,7 +106,7 @@ test("large values that are changed in place are found as small ones are", async
     seeds: 5,
     workload: ({ client, random }) => client.put({ key: random.integer(1, 4), value: random.integer(1, 200) }),
   });
-  assert.match(failure?.text ?? "", /taken while commands went on/);
+  assert.match(failure?.text ?? "", /taken while commands were executing/);
 });
 
 test.run();

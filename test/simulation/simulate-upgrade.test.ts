@@ -105,7 +105,7 @@ test("a migration that throws is found", async () => {
     }, 30),
   );
   assert.is(failure.rule, 0);
-  assert.match(failure.text, /throws in migrate/);
+  assert.match(failure.text, /threw in migrate/);
 });
 
 test.run();

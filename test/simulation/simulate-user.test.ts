@@ -48,7 +48,7 @@ test("what clients were told is noted anew for each seed", async () => {
   const notes = (): never => {
     throw new Error("no notes");
   };
-  found(await simulate({ machine: counter, seeds: 1, notes, workload: () => {} }), "notes throws: no notes");
+  found(await simulate({ machine: counter, seeds: 1, notes, workload: () => {} }), "notes threw: no notes");
 });
 
 test("a signal ends it after the seed that is under way", async () => {

@@ -80,7 +80,7 @@ good("passes, and what was done adds up", async () => {
   assert.ok(Object.keys(report.faults).length > 5, JSON.stringify(report.faults));
   assert.not("failure" in report);
   assert.ok(kinds.has("add done") && kinds.has("count done"));
-  assert.match(report.text, /^12 seeds found nothing: \d+ calls/);
+  assert.match(report.text, /^12 seeds passed: \d+ calls/);
 });
 
 good("passes beside another one, and clients call both by name", async () => {
@@ -271,7 +271,7 @@ bad("that has another order after a snapshot is found, and both orders are shown
   assert.is(failure.rule, 10);
   assert.match(
     failure.text,
-    /command next\(\) of machine "queue" at \d+\.\d+ .* says \d+ on .*restored.*, \d+ in a replay.*: .* must come through snapshot and restore/,
+    /command next\(\) of machine "queue" at \d+\.\d+ .* returned \d+ on .*restored.*, but \d+ in a replay.*: snapshot and restore must preserve/,
   );
 });
 
@@ -292,13 +292,13 @@ bad("that keeps something outside of its state is found", async () => {
   let outside = 0;
   const { rule, text } = await foundIn(doing(() => ++outside));
   assert.is(rule, 10);
-  assert.match(text, /says \d+ on node \w, \d+ in a replay of the whole log: .* keep nothing outside/);
+  assert.match(text, /returned \d+ on node \w, but \d+ in a replay of the whole log: .* keep nothing outside/);
 });
 
 bad("whose empty state is shared is found", async () => {
   const shared = { list: [] };
   const { text } = await foundIn(doing((state) => void state.list.splice(0, 9, 1), { init: () => shared }));
-  assert.match(text, "gives the same object again");
+  assert.match(text, "returned the same object twice");
 });
 
 bad("whose query changes the state is found, and the query named", async () => {
@@ -308,7 +308,7 @@ bad("whose query changes the state is found, and the query named", async () => {
   const look = ({ client }: { client: unknown }) => (client as { look(): Promise<unknown> }).look();
   const { rule, text } = await failureOf(simulate({ machine, workload: look }));
   assert.is(rule, 10);
-  assert.match(text, 'query look() of machine "odd" changes the state');
+  assert.match(text, 'query look() of machine "odd" changed the state');
 });
 
 bad("whose states differ unseen is found at the end, with the place", async () => {
@@ -330,7 +330,7 @@ bad("that throws is found with what it threw", async () => {
     }),
   );
   assert.is(rule, 0);
-  assert.is(text, 'machine "odd" throws in act: RangeError: too far');
+  assert.is(text, 'machine "odd" threw in act: RangeError: too far');
   assert.instance(cause, RangeError);
   assert.ok(statement.length > 0);
 });
@@ -362,17 +362,17 @@ load("that reads, then writes, loses updates: a check finds it, from the same se
     });
   const first = await failureOf(lossy({}));
   assert.is(first.rule, 0);
-  assert.match(first.text, /^the check throws: \d+ were counted, and \d+ are there$/);
+  assert.match(first.text, /^the check threw: \d+ were counted, and \d+ are there$/);
   assert.instance(first.cause, Error);
   const again = await failureOf(lossy({ firstSeed: first.seed, seeds: 1 }));
   assert.is(again.text, first.text);
   assert.equal(again.story, first.story);
 });
 
-load("whose check says false has failed", async () => {
+load("whose check returned false has failed", async () => {
   const options = { machine: counter, rounds: 1, faults: [], check: () => false };
   const { text } = await failureOf(simulate({ ...options, workload: ({ client }) => client.add(1) }));
-  assert.is(text, "the check says false");
+  assert.is(text, "the check returned false");
 });
 
 load("may leave what a client meets in trouble uncaught, and nothing else", async () => {
@@ -381,7 +381,7 @@ load("may leave what a client meets in trouble uncaught, and nothing else", asyn
   assert.ok((await failing(new ViewstampError("Timeout", "late"))).ok);
   const { rule, text, cause } = await failureOf(failing(new TypeError("oops")));
   assert.is(rule, 0);
-  assert.match(text, /^the workload throws in round 1 of client \d: TypeError: oops$/);
+  assert.match(text, /^the workload threw in round 1 of client \d: TypeError: oops$/);
   assert.instance(cause, TypeError);
   assert.match((await failureOf(failing(new MachineError("NO")))).text, "MachineError: NO");
 });
@@ -391,12 +391,12 @@ load("that never ends is found by rule 15, whatever it waits for", async () => {
     failureOf(simulate({ machine: counter, nodes: 1, clients: 1, seeds: 1, faults: [], workload }));
   const outside = await waiting(() => new Promise(() => {}));
   assert.is(outside.rule, 15);
-  assert.match(outside.text, "round 1 of client 1 does not end: it waits for something outside of the simulation");
+  assert.match(outside.text, "round 1 of client 1 does not end: it waits for something outside the simulation");
   const asleep = await waiting(async ({ sleep }) => {
     for (;;) await sleep(1000);
   });
   assert.is(asleep.rule, 15);
-  assert.match(asleep.text, "client 1 has made 3601 calls and pauses in 3600 s of one round, which does not end");
+  assert.match(asleep.text, "client 1 has made 3601 calls and sleeps in 3600 s without finishing its round");
 });
 
 load("that goes on for long is given the time for it", async () => {
@@ -424,7 +424,7 @@ load("that calls without end is found by rule 15, after a bounded number of call
     }),
   );
   assert.is(rule, 15);
-  assert.match(text, "client 1 has made 20000 calls and pauses");
+  assert.match(text, "client 1 has made 20000 calls and sleeps");
 });
 
 load("that calls without end is found though each call ends at once, and lets go of the process", async () => {
@@ -447,7 +447,7 @@ load("that calls without end is found though each call ends at once, and lets go
   assert.match(withBadInput.text, "round 1 of client 1 does not end");
   const afterTheEnd = await stubborn((client) => client.close(), 1);
   assert.is(afterTheEnd.rule, 0);
-  assert.match(afterTheEnd.text, "closed by the workload");
+  assert.match(afterTheEnd.text, "the workload closed client");
 });
 
 load("with input that its machine does not take is found in the first round", async () => {
@@ -461,7 +461,7 @@ load("with input that its machine does not take is found in the first round", as
     }),
   );
   assert.is(rule, 0);
-  assert.match(text, /^the workload throws in round 1 of client \d: ViewstampError: input of counter\.add/);
+  assert.match(text, /^the workload threw in round 1 of client \d: ViewstampError: input of counter\.add/);
 });
 
 load("that sleeps for a time that is none is told so", async () => {

@@ -96,7 +96,7 @@ test("a runtime is named as it is called, and any that is here does without a na
   assert.is(parseOptions(["--runtime=bun"]).runtime, "bun");
   assert.is(parseOptions([]).runtime, undefined);
   assert.throws(() => parseOptions(["--work=calls", "--faults=newer program"]), /nothing is upgraded/);
-  assert.throws(() => parseOptions(["--nodes=1", "--faults=kill,lost disk"]), /"lost disk" takes at least three/);
+  assert.throws(() => parseOptions(["--nodes=1", "--faults=kill,lost disk"]), /"lost disk" needs at least three/);
   assert.throws(() => parseOptions(["--runtime=rhino"]), /--runtime must be one of node, current, bun, deno/);
   assert.ok(workerCommand().length > 0);
 });
@@ -104,13 +104,13 @@ test("a runtime is named as it is called, and any that is here does without a na
 test("of work there is all, or calls alone", () => {
   assert.is(parseOptions([]).wishes.work, undefined);
   assert.equal(wishArguments(parseOptions(["--work=calls"]).wishes), ["--work=calls"]);
-  assert.throws(() => parseOptions(["--work=some"]), /--work must be one of calls and locks, not "some"/);
+  assert.throws(() => parseOptions(["--work=some"]), /--work must be one of calls, locks, not "some"/);
 });
 
 test("a fault is one that there is, and a trace is of the process that tells it", () => {
   assert.equal(parseOptions(["--faults=kill,lost fsync"]).wishes.faults, ["kill", "lost fsync"]);
-  assert.throws(() => parseOptions(["--faults=constructor"]), /there is no fault "constructor"/);
-  assert.throws(() => parseOptions(["--hash", "--runtime=bun"]), /are of this very process/);
+  assert.throws(() => parseOptions(["--faults=constructor"]), /unknown fault "constructor"/);
+  assert.throws(() => parseOptions(["--hash", "--runtime=bun"]), /run in this process/);
 });
 
 test("a fault that lasts can be asked for", () => {
@@ -122,8 +122,8 @@ test("a fault that lasts can be asked for", () => {
 });
 
 test("what would not be heeded is refused", () => {
-  assert.throws(() => parseOptions(["--trace", "--json"]), /--json is one line/);
-  assert.throws(() => parseOptions(["--hash", "--json"]), /--json is one line/);
+  assert.throws(() => parseOptions(["--trace", "--json"]), /--json cannot be combined/);
+  assert.throws(() => parseOptions(["--hash", "--json"]), /--json cannot be combined/);
   for (const more of ["--nodes=3", "--faults=kill", "--trace", "--hash", "--keep-going"])
     assert.throws(
       () => parseOptions(["--mutants", more]),

@@ -37,11 +37,11 @@ function wallMs({ nowMs }: Shown): number {
 
 const SECOND_NS = 1_000_000_000n;
 
-const CLOCK = "it is another moment on every replica: use ctx.now, or let the client send the time";
-const CHANCE = "it is another number on every replica: use ctx.random()";
-const OUTSIDE = "a machine waits for nothing and calls nobody: let the client do it, and send what came of it";
-const PLACE = "it depends on the locale or time zone of the replica";
-const DIGITS = "its last digits differ from engine to engine";
+const CLOCK = "each replica would read a different time: use ctx.now, or let the client send the time";
+const CHANCE = "each replica would get a different value: use ctx.random()";
+const OUTSIDE = "a machine must not wait or do I/O: do that in the client and send the result as input";
+const PLACE = "the result depends on the locale or time zone of the replica";
+const DIGITS = "the last digits of the result differ between JavaScript engines";
 
 const localText = ["localeCompare", "toLocaleLowerCase", "toLocaleUpperCase"];
 const localDate = [

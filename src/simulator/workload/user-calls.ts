@@ -16,20 +16,20 @@ import type { Environment } from "../../protocol/environment.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 
-/** How a call ended. `unknown`: it may have been done, or may not; `failed`: it surely was not. */
+/** How a call ended. A `failed` call did not execute. An `unknown` call may or may not have executed. */
 export type SimulatedOutcome<Reply> =
   | { readonly outcome: "done"; readonly reply: Reply }
   | { readonly outcome: "refused"; readonly error: MachineError }
   | { readonly outcome: "failed"; readonly error: ViewstampError }
   | { readonly outcome: "unknown" };
 
-/** Who made a call, and when: in milliseconds since the seed began. */
+/** The client and timing of a call. Times are simulated milliseconds since the start of the seed. */
 export interface CallFacts {
   /** The client's number, from 1. */
   readonly client: number;
-  /** When it was made. */
+  /** When the client made the call. */
   readonly madeMs: number;
-  /** When its end was learned; `undefined` if that never happened. */
+  /** When the call settled, or `undefined` if it never did. */
   readonly endedMs: number | undefined;
 }
 
@@ -39,11 +39,11 @@ export type NamedCall<Machine extends string, Name, Call extends AnyCommand | An
   readonly machine: Machine;
   /** The command's or query's name. */
   readonly name: Name;
-  /** As it was given. */
+  /** The input that the client passed. */
   readonly input: InputOf<Call>;
 } & SimulatedOutcome<OutputOf<Call>>;
 
-/** Any call of a machine: compare `name` and `outcome`, and the compiler knows the rest. */
+/** Any call of a machine. Narrow it by `name` and `outcome` to get the types of its input and reply. */
 export type SimulatedCall<Of extends AnyMachine> = Of extends AnyMachine
   ?
       | { [Name in keyof Of["commands"]]: NamedCall<Of["name"], Name, Of["commands"][Name]> }[keyof Of["commands"]]
@@ -105,7 +105,7 @@ export class CallBook {
     if (round.steps < MOST_STEPS && ms < MOST_ROUND_MS) return;
     const seconds = Math.round(ms / 1000);
     this.#tooMany(
-      `client ${client} has made ${round.steps} calls and pauses in ${seconds} s of one round, which does not end`,
+      `client ${client} has made ${round.steps} calls and sleeps in ${seconds} s without finishing its round`,
     );
   }
 

@@ -42,16 +42,17 @@ const STEPS_PER_SNAPSHOT = 8;
 
 const REPLAY = "a replay of the whole log";
 const RESTORED = "a machine restored from a snapshot";
-const OVERTAKEN = "a machine restored from a snapshot that was taken while commands went on";
-const AT_ONCE = "one from a snapshot taken at once";
+const OVERTAKEN = "a machine restored from a snapshot that was taken while commands were executing";
+const AT_ONCE = "one restored from a snapshot taken in a single step";
 
 /** What to do about it. */
 const HINTS = {
-  replica: "a machine goes by its state, its input and ctx alone: keep nothing outside of them",
-  kept: "keep nothing outside of the state (variables of the module, objects that init gives to all), change nothing after a command has returned, and use no object in two places of the state; if it is a clock or chance, use ctx.now and ctx.random()",
+  replica: "a machine may depend only on its state, its input and ctx; keep nothing outside them",
+  kept: "keep all data in the state (no module variables, no objects shared between calls of init), change nothing after a command returns, and do not store one object in two places; for time and randomness, use ctx.now and ctx.random()",
   restored:
-    "all that commands and queries go by, the order of things included, must come through snapshot and restore; if it is a clock or chance, use ctx.now and ctx.random()",
-  overtaken: "what snapshot gives is the state as it was when it was called: copy what changes, or use VersionedMap",
+    "snapshot and restore must preserve everything that commands and queries depend on, including order; for time and randomness, use ctx.now and ctx.random()",
+  overtaken:
+    "snapshot must yield the state as it was when snapshot was called; copy data that can change, or use VersionedMap",
 } as const;
 
 export class UserMachines {
@@ -153,18 +154,18 @@ export class UserMachines {
       for (const bytes of encoded) this.#encodedBytes += bytes.length;
       return encoded;
     } catch (error) {
-      this.#found(0, `no snapshot can be taken: ${String(error)}`, error);
+      this.#found(0, `taking a snapshot failed: ${String(error)}`, error);
       return [];
     }
   }
 
   changedByQuery(what: string, node: NodeId): void {
-    this.#found(10, `${what} changes the state, on ${node} alone: a query must leave it as it is`);
+    this.#found(10, `${what} changed the state on node ${node}; a query must not modify the state`);
   }
 
   ticksInVain(due: number, ticks: number): void {
     const what = `after ${ticks} ticks the deadline is still ${due}, which has passed`;
-    this.#found(15, `${what}: tick must move it on, or it is due again at once, without end`);
+    this.#found(15, `${what}: tick must advance or clear the deadline, or it runs forever`);
   }
 
   /**
@@ -181,7 +182,7 @@ export class UserMachines {
     const before = this.#saidOfEmpty.get(key) ?? said;
     this.#saidOfEmpty.set(key, before);
     if (isEqual(said, before)) return;
-    const differ = `says ${replyText(said)} of an empty state, of which it has said ${replyText(before)} before`;
+    const differ = `returned ${replyText(said)} for an empty state, but earlier returned ${replyText(before)}`;
     this.#found(10, `${what()} ${differ}: ${HINTS.replica}`);
   }
 
@@ -191,7 +192,7 @@ export class UserMachines {
       this.run(what, () => machine.query(query, now)),
     );
     if (isEqual(said!, expected!)) return;
-    const differ = `says ${replyText(said!)} on ${RESTORED}, ${replyText(expected!)} in ${REPLAY}`;
+    const differ = `returned ${replyText(said!)} on ${RESTORED}, but ${replyText(expected!)} in ${REPLAY}`;
     this.#found(10, `${what()} ${differ}: ${this.#hintFor(RESTORED)}`);
   }
 
@@ -222,7 +223,7 @@ export class UserMachines {
   #compareSaid(step: LogStep, who: string, said: Applied, expected: Applied): void {
     if (isSame(said, expected)) return;
     const on = who === RESTORED ? RESTORED : `node ${who}`;
-    const differ = `says ${textOf(said)} on ${on}, ${textOf(expected)} in ${REPLAY}`;
+    const differ = `returned ${textOf(said)} on ${on}, but ${textOf(expected)} in ${REPLAY}`;
     this.#found(10, `${step.what()} at ${step.at} ${differ}: ${this.#hintFor(who)}`);
   }
 
@@ -270,7 +271,7 @@ export class UserMachines {
       });
       return fresh;
     } catch (error) {
-      this.#found(10, `a snapshot cannot be taken and restored: ${String(error)}`, error);
+      this.#found(10, `taking and restoring a snapshot failed: ${String(error)}`, error);
       return undefined;
     }
   }
@@ -287,7 +288,10 @@ export class UserMachines {
   #checkFresh({ states }: Instance): void {
     for (const [name, state] of this.#first) {
       if (states.get(name) === state)
-        this.#found(10, `init of machine "${name}" gives the same object again: every replica needs one of its own`);
+        this.#found(
+          10,
+          `init of machine "${name}" returned the same object twice; it must create a new state for each replica`,
+        );
     }
     if (this.#first.size === 0) for (const [name, state] of states) this.#first.set(name, state);
   }
@@ -298,7 +302,7 @@ export class UserMachines {
 
   #instance(definitions: readonly AnyMachine[] = this.#newest): Instance {
     const trace = ({ machine, where, error }: MachineFault): void =>
-      this.#found(0, `machine "${machine}" throws in ${where}: ${String(error)}`, error);
+      this.#found(0, `machine "${machine}" threw in ${where}: ${String(error)}`, error);
     const instance = this.run(beginning, () => new Instance(definitions, trace));
     this.#checkFresh(instance);
     return instance;

@@ -11,33 +11,33 @@ import { fadingClient } from "./fading-client.ts";
 import { CallBook, WrittenCore } from "./user-calls.ts";
 import type { Found, UserMachines } from "./user-machine.ts";
 
-/** A seeded stream of chance: the same on every runtime. */
+/** A seeded random source that gives the same values on every runtime. */
 export interface SimulatedRandom {
   /** A number in [0, 1). */
   fraction(): number;
   /** A whole number from `least` to `most`, both included. */
   integer(least: number, most: number): number;
-  /** True as often as `probability` says, which is between 0 and 1. */
+  /** True with the given probability, from 0 to 1. */
   chance(probability: number): boolean;
-  /** One of these; the list must not be empty. */
+  /** A random item; the list must not be empty. */
   pick<Item>(list: readonly Item[]): Item;
-  /** The same items in an order of chance. */
+  /** The same items in random order. */
   shuffle<Item>(list: readonly Item[]): Item[];
 }
 
-/** What a workload gets: one round of one client. */
+/** The argument of `workload`, for one round of one client. */
 export interface SimulatedRound<Client, Notes = undefined> {
-  /** Connected to the cluster, with the calls of the machine; a new one for each life of the client. */
+  /** A connected client with the machine's calls. It is replaced when the simulated client restarts. */
   readonly client: Client;
   /** The client's number, from 1. */
   readonly number: number;
-  /** Counts this client's rounds from 1, over all its lives. */
+  /** Counts this client's rounds from 1, across restarts. */
   readonly round: number;
-  /** All chance must come from here, so that the seed can be replayed. */
+  /** All randomness must come from here, so that the seed can be replayed. */
   readonly random: SimulatedRandom;
-  /** Waits so many simulated milliseconds; a round ends within an hour of them. */
+  /** Waits for `ms` simulated milliseconds. A round must end within one simulated hour. */
   readonly sleep: (ms: number) => Promise<void>;
-  /** What the option `notes` has made for this seed: one for all clients. */
+  /** The value that the `notes` option created for this seed. All clients share it. */
   readonly notes: Notes;
 }
 
@@ -97,7 +97,7 @@ export class UserWorkload implements Workload {
     try {
       this.#notes = simulation.notes?.();
     } catch (error) {
-      found(0, `notes throws: ${error instanceof Error ? error.message : String(error)}`, error);
+      found(0, `notes threw: ${error instanceof Error ? error.message : String(error)}`, error);
     }
     this.ticks = [simulation.machines].flat().some(({ deadline }) => deadline !== undefined);
   }
@@ -141,13 +141,13 @@ export class UserWorkload implements Workload {
 
   open(): string {
     const [first] = this.#workers;
-    if (first === undefined) return "not all clients have begun";
+    if (first === undefined) return "not all clients have started";
     const [number, { round, asleep }] = first;
     const calls = this.#book.openOf(number).map(({ machine, name }) => `${machine}.${name}`);
     const waits = [...calls, ...(asleep > 0 ? ["sleep"] : [])];
     const end =
       this.#concluding === "not yet" ? `round ${round} of client ${number} does not end` : "check does not end";
-    const outside = "something outside of the simulation (wait for calls of the client and for sleep only)";
+    const outside = "something outside the simulation (await only the client's calls and sleep)";
     return `${end}: it waits for ${waits.length > 0 ? waits.join(", ") : outside}`;
   }
 
@@ -211,7 +211,7 @@ export class UserWorkload implements Workload {
   }
 
   #roundFailed(number: number, round: number, error: unknown): void {
-    this.#found(0, `the workload throws in round ${round} of client ${number}: ${String(error)}`, error);
+    this.#found(0, `the workload threw in round ${round} of client ${number}: ${String(error)}`, error);
   }
 
   async #check(life: ClientLife): Promise<void> {
@@ -225,9 +225,9 @@ export class UserWorkload implements Workload {
     this.#book.roundBegins(life.number);
     try {
       const said = await check?.({ state, calls, client: this.#clientOf(life), notes: this.#notes });
-      if (said === false) this.#found(0, "the check says false");
+      if (said === false) this.#found(0, "the check returned false");
     } catch (error) {
-      this.#found(0, `the check throws: ${error instanceof Error ? error.message : String(error)}`, error);
+      this.#found(0, `the check threw: ${error instanceof Error ? error.message : String(error)}`, error);
     }
     this.#workers.delete(life.number);
   }
@@ -236,7 +236,7 @@ export class UserWorkload implements Workload {
     const closed = (): void => {
       // After the check nobody needs it any more.
       if (this.#concluding === "not yet")
-        this.#found(0, `client ${number} is closed by the workload: leave that to the simulator, later rounds need it`);
+        this.#found(0, `the workload closed client ${number}, which later rounds need; let the simulator close it`);
     };
     const client = typedClient(new WrittenCore(core, number, this.#book, closed), this.#simulation.machines);
     return fadingClient(client, () => this.#isOver);

@@ -164,6 +164,6 @@ function nameOf(kind: "command" | "query", bytes: Uint8Array): string {
     const { machine, name, input } = decodeCall(bytes);
     return `${kind} ${name}(${input === undefined ? "" : shown(input)}) of machine "${machine}"`;
   } catch {
-    return `a ${kind} that is none`;
+    return `a malformed ${kind}`;
   }
 }

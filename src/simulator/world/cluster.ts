@@ -271,7 +271,7 @@ export class SimCluster {
       broken: (node: SimNode, code: string, text: string) =>
         this.found({
           rule: code === "Diverged" ? 10 : 0,
-          statement: "Never a broken invariant of the code itself.",
+          statement: "The code's own assertions hold.",
           text: `${node.id} stops: ${code}: ${text}`,
         }),
     };
@@ -316,7 +316,7 @@ export class SimCluster {
     life.onEnd(end);
     lane.then(end, (error: unknown) => {
       end();
-      this.found({ rule: 0, statement: "Never an unexpected error.", text: stackOf(error) });
+      this.found({ rule: 0, statement: "No unexpected error is thrown.", text: stackOf(error) });
     });
   }
 
@@ -364,7 +364,11 @@ export class SimCluster {
     try {
       return decodePeerFrame(frame);
     } catch (error) {
-      this.found({ rule: 0, statement: "Never bytes that are no message.", text: `${from} sends ${stackOf(error)}` });
+      this.found({
+        rule: 0,
+        statement: "Every frame sent is a valid message.",
+        text: `${from} sends ${stackOf(error)}`,
+      });
       return [];
     }
   }

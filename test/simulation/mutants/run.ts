@@ -108,7 +108,7 @@ async function hunted(
       const text = (error as Error).message;
       if (!(error instanceof WorkerHangs)) return over({ kind: "broke", text });
       // Code that spins lets no client go on.
-      failure = { seed: error.seed, rule: HANGS, statement: "Never a wait without an end.", text };
+      failure = { seed: error.seed, rule: HANGS, statement: "Every run ends.", text };
     }
     done = failure === undefined ? seeds : failure.seed - firstSeed + 1;
     if (failure === undefined) break;

@@ -27,7 +27,7 @@ interface Grounds {
 export const committedStays: Rule = {
   number: 7,
   statement:
-    "Never a committed entry lost, reordered or changed; never a reply, grant or notice from an uncommitted one.",
+    "A committed entry is never lost, reordered or changed. Replies, grants and notifications come only from committed entries.",
   watch(facts, violated) {
     const grounds: Grounds = { requests: new Set(), notices: new Set(), ended: new Set(), wishes: new Map() };
     const { requests, notices, ended, wishes } = grounds;

@@ -14,8 +14,7 @@ import type { Rule } from "../observer.ts";
 export const durableBeforeSent: Rule = {
   number: 2,
   statement:
-    "Never a promise, accept, `invoked`, `readied` or view adoption sent before the sender's disk holds it; never an " +
-    "upgrade stamped before all members have promised to run it.",
+    "A node sends a promise, accept, `invoked`, `readied` or view adoption only after it is on disk. An upgrade enters the log only after all members have promised to run it.",
   watch(facts, violated) {
     return {
       writing(node, record) {

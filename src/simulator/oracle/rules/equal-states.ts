@@ -21,7 +21,8 @@ interface Seen {
 
 export const equalStates: Rule = {
   number: 10,
-  statement: "Never equal applied position with unequal state hash; never snapshot and log unequal to full replay.",
+  statement:
+    "Replicas at the same log position have the same state. A snapshot plus the log after it equals a replay of the whole log.",
   watch(facts, violated) {
     const hashes = new Map<number, Seen>();
     const snapshots = new Map<number, Seen>();

@@ -10,7 +10,7 @@ import type { Rule } from "../observer.ts";
 
 export const exactlyOnce: Rule = {
   number: 9,
-  statement: "Never a request executed twice, or retried with another reply.",
+  statement: "A request executes at most once, and a retry gets the same reply.",
   watch(_facts, violated) {
     const replies = new Map<string, number>();
     const executed = new Set<string>();

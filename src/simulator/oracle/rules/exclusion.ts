@@ -12,8 +12,7 @@ import type { Rule } from "../observer.ts";
 
 export const exclusion: Rule = {
   number: 12,
-  statement:
-    "Never two exclusive holders, or an exclusive beside a shared one; never a dead session holding or waiting.",
+  statement: "An exclusive holder is the only holder of its lock. An ended session neither holds nor waits for a lock.",
   watch(facts, violated) {
     return {
       applied(entry, _result, locks) {

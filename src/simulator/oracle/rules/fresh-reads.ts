@@ -13,7 +13,7 @@ interface Question {
 
 export const freshReads: Rule = {
   number: 8,
-  statement: "Never a read older than what was committed when it was asked.",
+  statement: "A read reflects everything that was committed before it was requested.",
   watch(facts, violated) {
     /** A client asks again under the same number, so that several of one may wait; they are answered in their order. */
     const asked = new Map<string, Question[]>();

@@ -11,7 +11,7 @@ import type { Rule } from "../observer.ts";
 export const goodEnd: Rule = {
   number: 15,
   statement:
-    "Never, after faults end, a live client still waiting, hashes unequal, memory or timers still growing; never a cluster with a majority of acceptors up, and with a holder of everything committed among them, that forms no writable view.",
+    "After the faults end, every live client finishes, replicas agree, and memory and timers stop growing. A writable view forms if a majority of acceptors is up and one of them has all committed entries.",
   watch(facts, violated) {
     return {
       proposed(node, proposal) {

@@ -14,7 +14,7 @@ import { faultOfChange } from "./view-changes.ts";
 export const inSync: Rule = {
   number: 3,
   statement:
-    "Never a member of any decided view missing an entry committed in an earlier one; never a view decided without its predecessor's acceptors; within one life of a node, never its view or applied position going back, nor its log's end except by dropping uncommitted entries.",
+    "Every member of a decided view has all entries committed in earlier views, and the previous view's acceptors decide the view. While a node runs, its view and applied position never go back, and its log shrinks only by uncommitted entries.",
   watch(facts, violated) {
     /** By view: the incarnation of its primary that has put forward an admission. */
     const admitting = new Map<number, string>();

@@ -8,7 +8,7 @@ import type { Rule } from "../observer.ts";
 
 export const noAmnesia: Rule = {
   number: 6,
-  statement: "Never two live incarnations of one node counted; never amnesiac state counted in any quorum.",
+  statement: "A quorum never counts two incarnations of one node, or a node that has lost its data.",
   watch(facts, violated) {
     return {
       chosen(view) {

@@ -9,7 +9,7 @@ import type { Recovery } from "../recovery.ts";
 
 export const noCorruption: Rule = {
   number: 11,
-  statement: "Never corrupt bytes read as data or as absence.",
+  statement: "Corrupt bytes are never taken for valid data or for missing data.",
   watch(_facts, violated) {
     return {
       recovering(node, state, recovery) {

@@ -7,7 +7,7 @@ import type { Rule } from "../observer.ts";
 
 export const noOldCommits: Rule = {
   number: 5,
-  statement: "Never, after view v is active, a commit in an older view that v's start does not hold.",
+  statement: "Once a view is active, an older view commits only entries that the newer view started with.",
   watch(facts, violated) {
     return {
       committed(node, view, _from, through) {

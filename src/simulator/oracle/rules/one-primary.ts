@@ -8,8 +8,7 @@ import type { Rule } from "../observer.ts";
 
 export const onePrimary: Rule = {
   number: 4,
-  statement:
-    "Never two active primaries in one view, nor one view activated by two lives; never one viewstamp for two entries.",
+  statement: "A view has at most one active primary and is activated by one process. A viewstamp identifies one entry.",
   watch(facts, violated) {
     /** By seqno and vid: the hash of the entry. */
     const stamped = new Map<number, Map<number, number>>();

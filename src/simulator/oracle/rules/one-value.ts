@@ -13,7 +13,7 @@ import type { Rule } from "../observer.ts";
 
 export const oneValue: Rule = {
   number: 1,
-  statement: "Never two values decided for one instance; never two values accepted under one ballot.",
+  statement: "At most one value is decided for a Paxos instance, and at most one is accepted under a ballot.",
   watch(facts, violated) {
     const campaigns = new Map<string, number>();
     const one = (instance: number, ballot: Ballot, value: View, who: string): void => {

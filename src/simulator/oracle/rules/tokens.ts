@@ -22,7 +22,8 @@ interface Question {
 
 export const tokens: Rule = {
   number: 13,
-  statement: "Never a token repeated or decreased; never a client trusting a lock after the server may give it away.",
+  statement:
+    "Fencing tokens never repeat or decrease. A client stops trusting a lock before the cluster can grant it to another client.",
   watch(facts, violated) {
     const asked = new Map<string, Question>();
     const line = new TimeLine();

@@ -22,7 +22,7 @@ import type { Rule } from "../observer.ts";
 
 export const wakeUps: Rule = {
   number: 14,
-  statement: "Never a free lock with a waiter and no grant under way; never a lost wake-up after fail-over.",
+  statement: "A free lock with a waiter is always being granted, also after a failover.",
   watch(facts, violated) {
     /** By question: the session that asks to be kept alive. */
     const asking = new Map<string, string>();
