@@ -56,7 +56,14 @@ export function oneWay(title: string, options: ClusterOptions, story: Story, lim
 }
 
 function play(ways: readonly string[], title: string, options: ClusterOptions, story: Story, limitMs?: number): void {
-  for (const way of ways) scenario(`${title} (cache ${way})`, options, story, limitMs, way === "on" ? {} : false);
+  for (const way of ways)
+    scenario(
+      `${title} (cache ${way})`,
+      options,
+      story,
+      limitMs,
+      way === "on" ? { minReuses: 0, idleMs: 10_000 } : false,
+    );
 }
 
 /** uvu drops the rest of a suite when something that is no Error is thrown. */

@@ -4,9 +4,9 @@
  * @module
  */
 
-import { semaphoreName } from "../../locks/client/names.ts";
 import type { Lock, LockGroup, LockMode } from "../../locks/client/types.ts";
 import type { ClusterLocks } from "../../locks/cluster-locks.ts";
+import { semaphoreName } from "../../locks/machine/names.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import type { Random } from "../world/random.ts";
 import type { Taken } from "./lock-holds.ts";

@@ -76,9 +76,11 @@ export class Locking {
   /** A client begins a life. Its locks may be kept after use. */
   connect(life: ClientLife, random: Random): LockTester {
     const { share, size, idleMs } = this.options.cache;
+    // Most clients cache from the first use, so that short runs exercise the cache.
+    const minReuses = random.pick([0, 0, 0, 1]);
     const { core, sleep } = life;
     core.onNotice("locks", (notice) => this.#holds.noticed(notice as LockNotice));
-    const locks = new ClusterLocks(core, { cache: random.chance(share) && { size, idleMs } });
+    const locks = new ClusterLocks(core, { cache: random.chance(share) && { size, idleMs, minReuses } });
     return {
       life,
       locks,

@@ -58,7 +58,7 @@ export class Stage {
     this.random = new Random(seed).fork("script");
     this.cluster = new SimCluster(seed, drawn(this.random, options), parts, tell);
     this.world = this.cluster.world;
-    this.#cache = options.cache ?? (this.random.fork("cache").chance(0.5) ? {} : false);
+    this.#cache = options.cache ?? (this.random.fork("cache").chance(0.5) ? { minReuses: 0, idleMs: 10_000 } : false);
     this.moments = new Moments(this.cluster);
     const { network } = this.cluster;
     const delay = this.random.pick([network.usual.delay, { least: 0.5, most: 3, rare: 20 }]);
