@@ -21,6 +21,8 @@
  * @module
  */
 
+export { type CredentialOptions, issueCredential } from "./src/auth/credentials.ts";
+export { generateSecret } from "./src/auth/secrets.ts";
 export type {
   Caller,
   CallsOf,

@@ -16,9 +16,11 @@ import { MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import { type Address, HAND_LIMITS, type ReplicaEvent, type ReplicaSetup, tellObserver } from "../replica/contract.ts";
 import { realBrain } from "../replica/core-factory.ts";
+import { withinOpenFiles } from "../replica/net/connection-limits.ts";
 import { memoryDefaults } from "../rsm/memory-defaults.ts";
 import { systemEnvironment } from "./environment.ts";
 import { heapLimitBytes } from "./heap-limit.ts";
+import type { Host } from "./host.ts";
 import { runtimeName } from "./runtime.ts";
 
 /** Options of `startReplica`. Times are milliseconds, sizes are bytes. */
@@ -43,10 +45,22 @@ export interface ReplicaOptions extends Partial<CoreOptions> {
   /** The address that peers and clients dial. Default: this node's address in `cluster`. */
   readonly advertise?: string;
   /**
-   * The most client connections. Further clients are refused with `Overloaded` and retry with back-off.
+   * The most client connections. Further clients are refused with `Overloaded` and retry with back-off. The node lowers
+   * this limit if the process may not open enough files (`ulimit -n`).
    * @default 10_000
    */
   readonly maxClients?: number;
+  /**
+   * The cluster's secret, at least 32 characters: `viewstamp secret` prints one. Peers must prove it, and clients need a
+   * credential signed with it. During a rotation, give a list; all are accepted. Default: anyone may connect.
+   */
+  readonly secret?: string | readonly string[] | undefined;
+  /**
+   * With `secret`: also admit peers and clients that present no proof, with every right. Use it only while securing a
+   * running cluster; `status` lists them under `anonymous`.
+   * @default false
+   */
+  readonly allowAnonymous?: boolean | undefined;
   /** Receives the node's events, for logging. Exceptions are ignored. Default: the node is silent. */
   readonly observer?: (event: ReplicaEvent) => void;
 }
@@ -95,6 +109,9 @@ const schema = v.strictObject({
   listen: v.optional(address),
   advertise: v.optional(address),
   maxClients: v.optional(whole(1, 1_000_000)),
+  // Checked by `parseSecrets`, whose errors never show the value.
+  secret: v.optional(v.unknown()),
+  allowAnonymous: v.optional(v.boolean("must be true or false")),
   observer: v.optional(v.function("must be a function")),
   heartbeatMs: v.optional(whole(5, 60_000)),
   suspectMs: v.optional(whole(15, 600_000)),
@@ -120,10 +137,14 @@ const schema = v.strictObject({
  * Everything a replica needs, defaults filled in.
  * @throws {ViewstampError} `InvalidOptions`
  */
-export function setupOf(given: ReplicaOptions): ReplicaSetup {
+export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host = {}): ReplicaSetup {
   const isList = typeof given?.cluster === "string";
   const options = (isList ? { ...given, cluster: parseNamedCluster(given.cluster) } : given) as Named;
   checkShape(options);
+  if (options.secret !== undefined && security === undefined)
+    throw invalid("secret", "only startReplica takes a secret: an in-process cluster has no network to protect");
+  if (options.allowAnonymous === true && security === undefined)
+    throw invalid("allowAnonymous", "allowAnonymous needs a secret: without one, a node admits everyone anyway");
   const { cluster, machine, machines, storage, transport = webSocket(), observer } = options;
   const { own, listen, advertise } = addressesOf(options);
   checkDialed(options, transport);
@@ -144,10 +165,15 @@ export function setupOf(given: ReplicaOptions): ReplicaSetup {
     options: core,
     limits: {
       ...HAND_LIMITS,
-      maxClients: options.maxClients ?? HAND_LIMITS.maxClients,
+      ...withinOpenFiles(
+        { maxClients: options.maxClients ?? HAND_LIMITS.maxClients, maxStrangers: HAND_LIMITS.maxStrangers },
+        maxOpenFiles,
+        listed.length,
+      ),
       // Three times there and back: for TCP, the WebSocket and the hello.
       helloMs: Math.max(HAND_LIMITS.helloMs, 4 * core.suspectMs),
     },
+    security,
     environment: systemEnvironment,
     runtime: runtimeName(),
     makeBrain: realBrain,

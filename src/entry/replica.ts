@@ -13,10 +13,12 @@
  * ```
  * @module
  */
+import { exposureWarning } from "../auth/exposure.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { NodeId } from "../protocol/view.ts";
 import { launch } from "../replica/replica.ts";
+import { loadHost } from "./host.ts";
 import { type ReplicaOptions, setupOf } from "./replica-setup.ts";
 
 /** A running node, as `startReplica` gives it. */
@@ -50,8 +52,10 @@ export interface Replica extends AsyncDisposable {
  * @throws {ViewstampError} `InvalidOptions`, `AddressInUse`, `DataInUse`, `StorageFailed`, `WrongMachine`
  */
 export async function startReplica(options: ReplicaOptions): Promise<Replica> {
-  const setup = setupOf(options);
+  const setup = setupOf(options, await loadHost(options));
   const replica = await launch(setup);
+  const exposure = exposureWarning(replica.url, setup.security);
+  if (exposure !== undefined) replica.tell({ event: "warning", text: exposure });
   if (setup.cluster.length === 2)
     replica.tell({
       event: "warning",

@@ -2,6 +2,7 @@
  * What a replica is made from, and what it tells: the hands' side of the bargain with the core.
  * @module
  */
+import type { Security } from "../auth/security.ts";
 import type { News } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { ErrorCode } from "../protocol/errors.ts";
@@ -60,6 +61,8 @@ export interface HandLimits {
   readonly maxQueuedBytes: number;
   /** Client connections; one more is refused with `Overloaded`. */
   readonly maxClients: number;
+  /** The process's limit on open files, if that is what set `maxClients`. */
+  readonly maxOpenFiles?: number | undefined;
   /** Connections that have not said who they are; one more is ended at once. */
   readonly maxStrangers: number;
   /** A connection that has not said who it is, or a dial without an answer, is given up. */
@@ -99,6 +102,8 @@ export interface ReplicaSetup {
   readonly machine: () => ReplicatedMachine;
   readonly options: CoreOptions;
   readonly limits: HandLimits;
+  /** `undefined` on a node without a secret. */
+  readonly security?: Security | undefined;
   readonly environment: Environment;
   /** Named in `status`: `"node 20.20.2"`. */
   readonly runtime: string;

@@ -14,6 +14,7 @@ import { closeDown } from "./closing.ts";
 import type { Brain, CoreLike, ReplicaEvent, ReplicaSetup } from "./contract.ts";
 import { brokenInvariant, haltReason, listenFailure, storageFailure } from "./failures.ts";
 import { OWN_CLIENT } from "./net/clients.ts";
+import { handshakeLimits } from "./net/connection-limits.ts";
 import type { LastEffect } from "./performer.ts";
 import { Rooms } from "./wiring.ts";
 
@@ -109,7 +110,7 @@ export class Life {
 
   #listen(booted: Booted): void {
     const accept = (connection: Connection): ConnectionHandler => this.#accept(connection);
-    this.#setup.transport.listen(this.#listenAt, accept).then(
+    this.#setup.transport.listen(this.#listenAt, accept, { handshake: handshakeLimits(this.#setup.limits) }).then(
       (listener) => this.#wake(booted, listener),
       (error) => this.#fail(listenFailure(error)),
     );
@@ -152,7 +153,7 @@ export class Life {
     const start = { self, cluster, options, seed, now, runtime, sliceEntries, sliceSessions, ...found };
     const core: CoreLike = this.#brain.wake(start);
     this.#wakeMs = environment.now() - now;
-    return new Rooms(this.#setup, core, self, this.#machine.able, {
+    return new Rooms(this.#setup, core, self, this.#machine, {
       tell: (event) => this.#owner.tell(event),
       last: (effect) => this.#last(effect),
       failed: (error) => this.#fail(brokenInvariant(error)),

@@ -4,7 +4,7 @@
  */
 import type { ServerMessage } from "../protocol/client-messages.ts";
 import { encodePeerFrames } from "../protocol/codec/wire.ts";
-import type { MachineAbility } from "../protocol/machine.ts";
+import type { MachineAbility, ReplicatedMachine } from "../protocol/machine.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
 import type { ClusterId, Member } from "../protocol/view.ts";
 import type { CoreEvent } from "../rsm/events.ts";
@@ -12,7 +12,7 @@ import type { CoreLike, ReplicaEvent, ReplicaSetup, Tap } from "./contract.ts";
 import { Durability } from "./durability.ts";
 import { brokenInvariant, storageFailure } from "./failures.ts";
 import { Clients } from "./net/clients.ts";
-import type { Credentials } from "./net/handshake.ts";
+import type { LocalNode } from "./net/handshake.ts";
 import { Door } from "./net/inbound.ts";
 import { Mesh } from "./net/mesh.ts";
 import { Outgoing, type Sink } from "./net/outbox.ts";
@@ -39,15 +39,9 @@ export class Rooms {
   readonly #durability: Durability;
   readonly #snapshots: Snapshots;
 
-  constructor(
-    setup: ReplicaSetup,
-    core: CoreLike,
-    self: Member,
-    machines: readonly MachineAbility[],
-    owner: RoomsOwner,
-  ) {
+  constructor(setup: ReplicaSetup, core: CoreLike, self: Member, machine: ReplicatedMachine, owner: RoomsOwner) {
     const { environment, storage, limits } = setup;
-    const credentials = credentialsOf(setup, core, self, machines);
+    const credentials = localNodeOf(setup, core, self, machine.able);
     const tell = (event: ReplicaEvent): void => owner.tell(event);
     const accept = (event: CoreEvent): void => this.#stepper.accept(event);
     const failed = (error: unknown): void => owner.failed(brokenInvariant(error));
@@ -62,7 +56,7 @@ export class Rooms {
     const { sliceMs } = limits;
     this.#snapshots = new Snapshots({ storage, environment, sliceMs, accept, failed: diskFailed });
     this.mesh = makeMesh(setup, credentials, this.#outgoing, accept, tell);
-    const clients = makeClients(setup, core, this.#outgoing, accept, owner.own);
+    const clients = makeClients(setup, core, machine, this.mesh, this.#outgoing, accept, owner.own);
     this.door = makeDoor(setup, credentials, this.mesh, clients, tell);
     const perform = performWith({
       environment,
@@ -99,21 +93,21 @@ export class Rooms {
   }
 }
 
-function credentialsOf(
-  { options }: ReplicaSetup,
+function localNodeOf(
+  { options, security }: ReplicaSetup,
   core: CoreLike,
   self: Member,
   machines: readonly MachineAbility[],
-): Credentials {
-  const { minCopies, maxBodyBytes, driftPercent } = options;
+): LocalNode {
+  const { minCopies, maxBodyBytes, driftPercent, maxStateBytes } = options;
   const clusterId = (mustBeDurable: boolean): ClusterId | undefined => core.clusterId(mustBeDurable);
-  return { self, machines, options: { minCopies, maxBodyBytes, driftPercent }, clusterId };
+  return { self, machines, options: { minCopies, maxBodyBytes, driftPercent }, maxStateBytes, security, clusterId };
 }
 
 type Accept = (event: CoreEvent) => void;
 type Tell = (event: ReplicaEvent) => void;
 
-function makeMesh(setup: ReplicaSetup, credentials: Credentials, outgoing: Outgoing, accept: Accept, tell: Tell): Mesh {
+function makeMesh(setup: ReplicaSetup, credentials: LocalNode, outgoing: Outgoing, accept: Accept, tell: Tell): Mesh {
   const { environment, transport, limits, options, id, cluster, tap } = setup;
   const { helloMs } = limits;
   const encode = tap?.framed === undefined ? encodePeerFrames : tapped(tap);
@@ -131,19 +125,23 @@ function tapped(tap: Tap): (messages: readonly PeerMessage[]) => readonly Uint8A
 }
 
 function makeClients(
-  { limits, options }: ReplicaSetup,
+  { limits, options, security, environment }: ReplicaSetup,
   core: CoreLike,
+  machine: ReplicatedMachine,
+  mesh: Mesh,
   outgoing: Outgoing,
   accept: Accept,
   own: Sink<ServerMessage>,
 ): Clients {
-  const { maxClients, maxFrameMessages, maxQueuedBytes } = limits;
+  const { maxClients, maxOpenFiles, maxFrameMessages, maxQueuedBytes } = limits;
   const { maxBodyBytes } = options;
-  const bounds = { maxClients, maxBodyBytes, maxFrameMessages, maxQueuedBytes };
-  return new Clients({ outgoing, ...bounds, news: core.news(), accept }, own);
+  const bounds = { maxClients, maxOpenFiles, maxBodyBytes, maxFrameMessages, maxQueuedBytes };
+  const guard = security && { security, environment, machine, clusterId: () => core.clusterId(false) };
+  const anonymousPeers = (): string[] => mesh.anonymous();
+  return new Clients({ outgoing, ...bounds, guard, anonymousPeers, news: core.news(), accept }, own);
 }
 
-function makeDoor(setup: ReplicaSetup, credentials: Credentials, mesh: Mesh, clients: Clients, tell: Tell): Door {
+function makeDoor(setup: ReplicaSetup, credentials: LocalNode, mesh: Mesh, clients: Clients, tell: Tell): Door {
   const { environment, limits } = setup;
   return new Door({
     environment,
@@ -151,7 +149,7 @@ function makeDoor(setup: ReplicaSetup, credentials: Credentials, mesh: Mesh, cli
     helloMs: limits.helloMs,
     maxStrangers: limits.maxStrangers,
     admitPeer: (hello, connection, seat) => mesh.admit(hello, connection, seat),
-    admitClient: (connection, seat) => clients.admit(connection, seat),
+    admitClient: (connection, seat, hello, principal) => clients.admit(connection, seat, hello, principal),
     roomForClient: ({ machines }) => clients.full(machines.length === 0),
     rejected: (who, { code, text }) => tell({ event: "rejected", by: "us", who, code, text }),
     cutOff: (who, reason) => tell({ event: "cutOff", who, reason }),
