@@ -243,7 +243,7 @@ test("a stranger that talks nonsense, or says nothing, is sent away", async () =
   );
   const mute = stage.net.dial("fake://a", loud);
   await stage.world.run(2500);
-  assert.is(mute.other?.closedWith, "no hello within 2000 ms");
+  assert.is(mute.other?.closedWith, "no handshake within 2000 ms");
 });
 
 test("strangers are bounded", async () => {
