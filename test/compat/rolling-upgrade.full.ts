@@ -1,5 +1,5 @@
 // A cluster of the first release is upgraded node by node, under load from that release's client.
-import { execFileSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -89,8 +89,10 @@ for (const [order, signal] of [
           [],
           name,
         );
-      const status = execFileSync(process.execPath, [old.cli, "status", "--json", "--cluster", listOf(urls)]);
-      assert.equal(JSON.parse(String(status)).members, ["a", "b", "c"]);
+      const args = [old.cli, "status", "--json", "--cluster", listOf(urls)];
+      const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
+      assert.is(status, 0, stdout + stderr);
+      assert.equal(JSON.parse(stdout).members, ["a", "b", "c"]);
     } finally {
       await Promise.all(clients.map((client) => client.close()));
       await Promise.all([...nodes.values()].map((node) => stop(node, "SIGKILL")));

@@ -35,7 +35,7 @@ export const QUICK = {
     "scenarios/mixed.scenario.ts": [""],
   } as Readonly<Record<string, readonly string[]>>,
 
-  /** Scenarios with locks run once, with the lock cache on, which is the client's default. */
+  /** Scenarios with locks run once, with the lock cache on. */
   cache: "on",
 
   /** Simulator seeds, in addition to those that once found a bug. */

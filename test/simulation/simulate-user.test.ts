@@ -93,7 +93,7 @@ test("a workload that closes its client is told not to", async () => {
       await client.close();
     },
   });
-  found(report, "closed by the workload");
+  found(report, "the workload closed client");
 });
 
 test("a format of the place is found wherever it was made", async () => {
@@ -121,10 +121,7 @@ test("what is kept outside of the state is called that, where there is no snapsh
     ...{ name: "list", version: 1, init: () => ({ list: [] as object[] }) },
     commands: { add: command(v.number(), ({ list }, by) => void list.push({ id: ++id, by })) },
   });
-  found(
-    await simulate({ machine, workload: ({ client }) => client.add(1), seeds: 5 }),
-    "keep nothing outside of the state",
-  );
+  found(await simulate({ machine, workload: ({ client }) => client.add(1), seeds: 5 }), "keep all data in the state");
 });
 
 test("many things may be due at one moment", async () => {
