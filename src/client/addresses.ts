@@ -26,6 +26,7 @@ export class Addresses {
   /** The address under which each id was met, or was given. It wins over what news say: a proxy may be in between. */
   readonly #byId = new Map<NodeId, string>();
   #next: number;
+  #nextGiven = 0;
 
   /** `start` in [0, 1) chooses the address that is tried first. */
   constructor(given: readonly GivenAddress[], start: number) {
@@ -40,6 +41,27 @@ export class Addresses {
 
   get size(): number {
     return this.#known.size;
+  }
+
+  get givenCount(): number {
+    return this.#given.size;
+  }
+
+  /** Whether every given address is on this machine. */
+  get isLoopback(): boolean {
+    return [...this.#given].every((url) => /^wss?:\/\/(localhost|127(\.\d+){3}|\[::1\])[:/]/.test(url));
+  }
+
+  /** The next of the addresses that the user gave. */
+  nextGiven(): string {
+    const name = [...this.#given][this.#nextGiven++ % this.#given.size] as string;
+    return (this.#known.get(name) as Known).url;
+  }
+
+  /** The addresses at which the primary may be reachable: where it was given or met, and the one that it advertises. */
+  routesTo(news: News): string[] {
+    const names = new Set([this.#byId.get(news.primary), canonicalUrl(news.primaryUrl)]);
+    return [...names].flatMap((name) => this.#known.get(name ?? "")?.url ?? []);
   }
 
   /** The next address in turn that is not out. */
@@ -100,14 +122,15 @@ export class Addresses {
     if (known !== undefined) known.failure = reason;
   }
 
-  /** The last refusal, if every known address refuses this client. */
+  /**
+   * The last refusal, if every known address refuses this client. A refused credential also counts if the other addresses
+   * do not answer, because all nodes share one secret.
+   */
   rejection(): ViewstampError | undefined {
-    let last: ViewstampError | undefined;
-    for (const { rejection } of this.#known.values()) {
-      if (rejection === undefined) return undefined;
-      last = rejection;
-    }
-    return last;
+    const all = [...this.#known.values()];
+    if (all.every(({ rejection }) => rejection !== undefined)) return all.at(-1)?.rejection;
+    if (all.some(({ failure }) => failure === undefined)) return undefined;
+    return all.find(({ rejection }) => rejection?.code === "Unauthorized")?.rejection;
   }
 
   /** Nodes may be restarted with what this client wants: each is asked anew before all are said to refuse. */

@@ -8,16 +8,21 @@ import { ViewstampError } from "../protocol/errors.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { addressesOf, type ClusterAddresses } from "./cluster-list.ts";
 import { startCore } from "./core.ts";
+import { credentialOnce } from "./credential.ts";
+import { FINAL_REFUSALS } from "./explain.ts";
 import { Link, type LinkEnd, type LinkOwner } from "./link.ts";
 import { type ClientCredential, checkCredential, MAX_TIMEOUT_MS } from "./options.ts";
-import { visitorHello } from "./visitor-hello.ts";
 
 /** What one address answered: a status, or why there is none. */
 export type StatusAnswer =
   | { readonly url: string; readonly status: NodeStatus; readonly error: undefined }
   | { readonly url: string; readonly status: undefined; readonly error: ViewstampError };
 
-/** Asks every address at the same time; each has `timeoutMs` to answer. Never rejects for a node's sake. */
+/**
+ * Asks every address at once. Each node has `timeoutMs` to answer, and more while the transport waits for DNS. A node that
+ * fails gives an answer with an error, not a rejection.
+ * @throws {ViewstampError} `InvalidOptions`, or `Unauthorized` if the credential function fails
+ */
 export async function clusterStatus(
   cluster: ClusterAddresses,
   environment: Environment,
@@ -26,9 +31,15 @@ export async function clusterStatus(
   credential?: ClientCredential,
 ): Promise<StatusAnswer[]> {
   checkCredential(credential);
-  const answers = addressesOf(cluster, transport).map(
-    ({ url }) =>
-      new Promise<StatusAnswer>((resolve) => new StatusProbe(url, environment, transport, timeoutMs, resolve)),
+  const addresses = addressesOf(cluster, transport);
+  const options = {
+    environment,
+    transport,
+    timeoutMs,
+    credential: await credentialOnce(credential, environment, timeoutMs),
+  };
+  const answers = addresses.map(
+    ({ url }) => new Promise<StatusAnswer>((resolve) => new StatusProbe(url, options, resolve)),
   );
   return await Promise.all(answers);
 }
@@ -67,28 +78,43 @@ const DECIDE_MS = 5000;
 
 const XID = 1;
 
+interface ProbeOptions {
+  readonly environment: Environment;
+  readonly transport: Transport;
+  readonly timeoutMs: number;
+  readonly credential: string | undefined;
+}
+
 class StatusProbe implements LinkOwner {
   readonly #url: string;
   readonly #link: Link;
-  readonly #timer: Timer;
+  #timer: Timer;
   readonly #answer: (answer: StatusAnswer) => void;
 
-  constructor(
-    url: string,
-    environment: Environment,
-    transport: Transport,
-    timeoutMs: number,
-    answer: (answer: StatusAnswer) => void,
-  ) {
+  constructor(url: string, options: ProbeOptions, answer: (answer: StatusAnswer) => void) {
+    const { environment, transport, credential } = options;
     this.#url = url;
     this.#answer = answer;
-    this.#timer = environment.setTimer(timeoutMs, () => {
+    this.#timer = this.#deadline(options, false);
+    // The probe's own deadline applies, not those of the link.
+    const limits = { helloMs: MAX_TIMEOUT_MS, silenceMs: MAX_TIMEOUT_MS };
+    this.#link = new Link(transport, environment, { url, greeting: { credential }, ...limits }, this);
+  }
+
+  /** `wasResolving`: the look-up was still running at the last deadline, so the node has not had its full time yet. */
+  #deadline(options: ProbeOptions, wasResolving: boolean): Timer {
+    const { environment, timeoutMs } = options;
+    return environment.setTimer(timeoutMs, () => {
+      const { dialing } = this.#link;
+      const isResolving = dialing?.includes("DNS") ?? false;
+      if (isResolving || wasResolving) {
+        this.#timer = this.#deadline(options, isResolving);
+        return;
+      }
       this.#link.drop("no answer", true);
-      this.#fail(new ViewstampError("Timeout", `${url} gave no answer within ${timeoutMs} ms`));
+      const why = dialing === undefined ? "" : ` (still waiting for ${dialing})`;
+      this.#fail(new ViewstampError("Timeout", `${this.#url} gave no answer within ${timeoutMs} ms${why}`));
     });
-    // One limit for all of it: those of the link come later.
-    const later = Math.min(timeoutMs + 1, MAX_TIMEOUT_MS);
-    this.#link = new Link(transport, environment, { url, hello: visitorHello, helloMs: later, silenceMs: later }, this);
   }
 
   welcomed(link: Link): void {
@@ -103,7 +129,7 @@ class StatusProbe implements LinkOwner {
       this.#answer({ url: this.#url, status: message.status, error: undefined });
     } else if (message.type === "declined" && message.xid === XID) {
       link.drop("declined");
-      this.#fail(new ViewstampError("Busy", `${this.#url} declined: ${message.text}`));
+      this.#fail(new ViewstampError(FINAL_REFUSALS[message.code] ?? "Busy", `${this.#url} declined: ${message.text}`));
     }
   }
 

@@ -2,12 +2,12 @@
  * What each answer of the cluster means for the session and the calls that wait.
  * @module
  */
-import type { Declined, RefusalCode, RequestRefused, ServerMessage } from "../protocol/client-messages.ts";
+import type { Declined, RefusalCode, RequestRefused, ServerMessage, Thrown } from "../protocol/client-messages.ts";
 import type { Welcome } from "../protocol/hello.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import type { WaitingCalls } from "./call.ts";
-import { refusedError } from "./explain.ts";
+import { FINAL_REFUSALS, refusedError } from "./explain.ts";
 import type { Questions } from "./questions.ts";
 import type { SessionKeeper } from "./session-keeper.ts";
 
@@ -16,6 +16,8 @@ export interface AnswerOwner {
   progress(): void;
   /** Something was refused for now, and is to be sent again. */
   refused(code: RefusalCode, text: string): void;
+  /** The node does not accept the credential of the connection any more. */
+  unauthorized(): void;
   noticed(body: Uint8Array, session: SessionId): void;
 }
 
@@ -24,6 +26,8 @@ export class Answers {
   readonly #questions: Questions;
   readonly #opening: WaitingCalls;
   readonly #owner: AnswerOwner;
+  /** Belongs to the message that directly follows it. */
+  #thrown: Thrown | undefined;
 
   constructor(keeper: SessionKeeper, questions: Questions, opening: WaitingCalls, owner: AnswerOwner) {
     this.#keeper = keeper;
@@ -35,15 +39,18 @@ export class Answers {
   /** `welcome` is that of the node which says it. What belongs to nothing that waits is a late repetition. */
   received(message: ServerMessage, welcome: Welcome | undefined): void {
     const { driftPercent, maxBodyBytes } = welcome ?? { driftPercent: 0, maxBodyBytes: 0 };
+    const thrown = this.#thrown;
+    this.#thrown = message.type === "thrown" ? message : undefined;
+    if ("code" in message && message.code === "UNAUTHORIZED") this.#owner.unauthorized();
     switch (message.type) {
       case "reply":
-        if (this.#isOwn(message.session)) this.#replied(message.number, message.body);
+        if (this.#isOwn(message.session)) this.#replied(message.number, message.body, thrown);
         return;
       case "requestRefused":
         if (this.#isOwn(message.session)) this.#requestRefused(message);
         return;
       case "answer":
-        this.#answered(message.xid, message.body);
+        this.#answered(message.xid, message.body, thrown);
         return;
       case "changed":
         this.#answered(message.xid, message.vid);
@@ -61,6 +68,11 @@ export class Answers {
       case "notice":
         if (this.#isOwn(message.session)) this.#owner.noticed(message.body, this.#keeper.live?.id as SessionId);
         return;
+      case "sessionTicket":
+        this.#keeper.ticketReceived(message);
+        return;
+      case "authenticated":
+      case "thrown":
       case "ended":
       case "news":
       case "status":
@@ -77,15 +89,15 @@ export class Answers {
     return this.#keeper.current?.isAsking(xid) ?? false;
   }
 
-  #replied(number: number, body: Uint8Array): void {
+  #replied(number: number, body: Uint8Array, thrown: Thrown | undefined): void {
     this.#owner.progress();
-    this.#keeper.current?.requests.answered(number)?.answered(body);
+    this.#keeper.current?.requests.answered(number, body.length)?.answered(body, thrown);
   }
 
-  #answered(xid: number, answer: Uint8Array | number): void {
+  #answered(xid: number, answer: Uint8Array | number, thrown?: Thrown): void {
     // Any node answers a local query: that says nothing about the primary.
     if (this.#questions.isForPrimary(xid)) this.#owner.progress();
-    this.#questions.answered(xid)?.answered(answer);
+    this.#questions.answered(xid)?.answered(answer, thrown);
   }
 
   #opened(session: Viewstamp, ttlMs: number, driftPercent: number, maxBodyBytes: number): void {
@@ -108,20 +120,32 @@ export class Answers {
       this.#keeper.lose("the cluster has ended it");
       return;
     }
+    // A skip needs no right, so the session itself belongs to another subject.
+    if (code === "FORBIDDEN" && pending.wasSkipped) {
+      this.#keeper.lose(text);
+      return;
+    }
     requests.refused(pending, outcomeUnknown);
-    if (code === "INVALID") pending.reject(refusedError("InvalidInput", pending.call?.what ?? "a command", text));
+    const what = pending.call?.what ?? "a command";
+    const final = FINAL_REFUSALS[code];
+    if (final !== undefined) pending.reject((mayBeDone) => refusedError(final, what, text, mayBeDone));
+    else if (code === "INVALID") pending.reject(() => refusedError("InvalidInput", what, text));
     this.#owner.refused(code, text);
   }
 
   #sessionDeclined({ code, text }: Declined): void {
     const session = this.#keeper.current;
-    if (session?.live === undefined && code === "INVALID") {
-      const refused = (): Error => refusedError("InvalidOptions", "opening a session", text);
+    const final = code === "INVALID" ? "InvalidOptions" : FINAL_REFUSALS[code];
+    if (session?.live === undefined && final !== undefined) {
+      const refused = (): Error => refusedError(final, "opening a session", text);
       this.#keeper.let(text)?.requests.failAll(refused);
       this.#opening.failAll(refused);
     } else if (session?.live !== undefined && code === "SESSION_EXPIRED") {
       this.#keeper.lose("the cluster has ended it");
+    } else if (code === "FORBIDDEN") {
+      this.#keeper.lose(text);
     } else {
+      if (session !== undefined && code === "UNAUTHORIZED") session.refusal = `its keep-alive was refused (${text})`;
       session?.askAgain();
       this.#owner.refused(code, text);
     }
@@ -133,6 +157,11 @@ export class Answers {
     if (code === "INVALID") {
       const call = this.#questions.answered(xid);
       call?.failed(refusedError(question.type === "change" ? "ChangeRefused" : "InvalidInput", call.what, text));
+      return;
+    }
+    const final = FINAL_REFUSALS[code];
+    if (final !== undefined) {
+      this.#questions.reject(xid, (what, mayBeDone) => refusedError(final, what, text, mayBeDone || outcomeUnknown));
       return;
     }
     this.#questions.refused(xid, outcomeUnknown);

@@ -2,19 +2,21 @@
  * Copies the whole state of a cluster: from its primary, as it is after everything acknowledged before the copy began.
  * @module
  */
-import type { Copied, NodeStatus, ServerMessage } from "../protocol/client-messages.ts";
+import type { Copied, NodeStatus, RefusalCode, ServerMessage } from "../protocol/client-messages.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 import { sameVersions } from "../protocol/machine-versions.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { type ClusterId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
+import { backoffMs } from "../util/backoff.ts";
 import { offAbort, onAbort } from "./aborts.ts";
 import { clusterStatus, type StatusAnswer } from "./admin.ts";
+import { credentialOnce } from "./credential.ts";
+import { FINAL_REFUSALS } from "./explain.ts";
 import { Link, type LinkEnd, type LinkOwner } from "./link.ts";
 import { newestStatus } from "./newest-status.ts";
 import { type ClientCredential, type ClusterAddresses, MAX_TIMEOUT_MS } from "./options.ts";
-import { visitorHello } from "./visitor-hello.ts";
 
 export interface CopyOptions {
   readonly cluster: ClusterAddresses;
@@ -51,12 +53,14 @@ export async function copyState(options: CopyOptions): Promise<CopiedState> {
     return options.take(chunk);
   };
   let before: unknown;
-  for (let statusMs = STATUS_MS; ; ) {
+  const credential = await unlessAborted(credentialOnce(options.credential, environment, timeoutMs), signal);
+  for (let failures = 0; ; ) {
+    const statusMs = backoffMs(STATUS_MS, failures, { maxMs: MAX_TIMEOUT_MS });
     const left = Math.max(1, Math.ceil(end - environment.now()));
-    const asked = clusterStatus(cluster, environment, transport, Math.min(left, statusMs), options.credential);
+    const asked = clusterStatus(cluster, environment, transport, Math.min(left, statusMs), credential);
     const answers = await unlessAborted(asked, signal);
     try {
-      return await copyFrom(answers, { ...options, take });
+      return await copyFrom(answers, { ...options, credential, take });
     } catch (error) {
       const isPassing = error instanceof ViewstampError && (error.code === "NoQuorum" || error.code === "Busy");
       // Nodes that took too long may be far away: they get more time.
@@ -66,20 +70,24 @@ export async function copyState(options: CopyOptions): Promise<CopiedState> {
       if (isSilent || environment.now() + AGAIN_MS > end) throw left < statusMs ? (before ?? error) : error;
       before = error;
       // Who is only busy is near enough.
-      if (isPassing && error.code === "NoQuorum") statusMs = Math.min(MAX_TIMEOUT_MS, 2 * statusMs);
+      if (isPassing && error.code === "NoQuorum") failures++;
     }
     await unlessAborted(new Promise<void>((resolve) => environment.setTimer(AGAIN_MS, resolve)), signal);
   }
 }
 
-function copyFrom(answers: readonly StatusAnswer[], options: CopyOptions): Promise<CopiedState> {
+/** The options once a credential function has been called. */
+type Resolved = CopyOptions & { readonly credential: string | undefined };
+
+function copyFrom(answers: readonly StatusAnswer[], options: Resolved): Promise<CopiedState> {
   const view = newestStatus(answers.flatMap(({ status }) => status ?? []));
   const primary = view?.members.find(({ id }) => id === view.primary);
   if (view === undefined || primary === undefined) return Promise.reject(noPrimary(answers));
-  // Where it has answered: a proxy may be in between.
+  // Prefer the address at which the primary answered. Any other node that knows it can relay, unless it is too old for that.
   const met = answers.find(({ status }) => status?.id === primary.id && status.incarnation === primary.incarnation);
+  const relay = answers.find(({ status }) => status === view && status.gauges !== undefined);
   return new Promise((resolve, reject) => {
-    new Copying(met?.url ?? primary.url, options, (error, copied) => {
+    new Copying(met?.url ?? relay?.url ?? primary.url, options, (error, copied) => {
       if (error === undefined) resolve({ ...(copied as Taken), clusterId: view.clusterId });
       else reject(error);
     });
@@ -97,9 +105,11 @@ function unlessAborted<T>(asked: Promise<T>, signal: AbortSignal | undefined): P
 }
 
 function noPrimary(answers: readonly StatusAnswer[]): ViewstampError {
+  const unauthorized = answers.find(({ error }) => error?.code === "Unauthorized")?.error;
+  if (unauthorized !== undefined) return unauthorized;
   const silent = answers.filter(({ status }) => status === undefined);
   const why = silent.map(({ error }) => error?.message).join(", ");
-  const also = why === "" ? "" : `; without an answer: ${why}`;
+  const also = why === "" ? "" : `; unreachable: ${why}`;
   const nobody = silent.length === answers.length;
   const message = nobody ? `no node answers: ${why}` : `no node that answers knows a primary${also}`;
   return new ViewstampError("NoQuorum", message, { data: { missing: silent.map(({ url }) => url) } });
@@ -138,13 +148,18 @@ class Copying implements LinkOwner {
   #over = false;
   readonly #abort = (): void => this.#finish(this.#options.signal?.reason);
 
-  constructor(url: string, options: CopyOptions, done: (error: unknown, taken: Taken | undefined) => void) {
+  constructor(url: string, options: Resolved, done: (error: unknown, taken: Taken | undefined) => void) {
     this.#options = options;
     this.#done = done;
-    const { transport, environment, timeoutMs } = options;
+    const { transport, environment, timeoutMs, credential } = options;
     this.#deadline = this.#limit();
     const later = Math.min(timeoutMs + 1, MAX_TIMEOUT_MS);
-    this.#link = new Link(transport, environment, { url, hello: visitorHello, helloMs: later, silenceMs: later }, this);
+    this.#link = new Link(
+      transport,
+      environment,
+      { url, greeting: { credential, relay: true }, helloMs: later, silenceMs: later },
+      this,
+    );
     if (options.signal !== undefined) onAbort(options.signal, this.#abort);
   }
 
@@ -185,7 +200,9 @@ class Copying implements LinkOwner {
     } else if (sameVersions(machines, this.#machines ?? [])) {
       this.#finish(undefined, { at: this.#at, chunks: this.#next, machines });
     } else {
-      this.#finish(new ViewstampError("Busy", `${this.#link.url}: its machines were upgraded meanwhile; ask again`));
+      this.#finish(
+        new ViewstampError("Busy", `${this.#link.url}: the machines were upgraded during the backup; try again`),
+      );
     }
   }
 
@@ -196,7 +213,9 @@ class Copying implements LinkOwner {
 
   #take({ at, index, isEnd, body }: Copied): void {
     if (index !== this.#next || (this.#at !== undefined && !sameViewstamp(this.#at, at))) {
-      return this.#finish(new ViewstampError("BadMessage", `${this.#link.url} gave another chunk than the next one`));
+      return this.#finish(
+        new ViewstampError("BadMessage", `${this.#link.url} sent a chunk of the backup out of order`),
+      );
     }
     this.#at = at;
     if (isEnd) return this.#askStatus();
@@ -212,7 +231,10 @@ class Copying implements LinkOwner {
     );
   }
 
-  #declined(code: string, text: string): void {
+  #declined(code: RefusalCode, text: string): void {
+    const final = FINAL_REFUSALS[code];
+    if (final !== undefined)
+      return this.#finish(new ViewstampError(final, `${this.#link.url} refused the backup: ${text}`));
     // Whoever stays busy may have been replaced without knowing it.
     if (this.#next > 0 || code === "INVALID" || code === "NOTPRIMARY" || ++this.#refusals > MOST_REFUSALS) {
       return this.#finish(

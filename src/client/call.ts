@@ -2,6 +2,7 @@
  * One call under way: how it ends, and that it ends once: by its answer, its time limit, its signal or an error.
  * @module
  */
+import type { Thrown } from "../protocol/client-messages.ts";
 import { offAbort, onAbort } from "./aborts.ts";
 import type { Limited } from "./deadlines.ts";
 
@@ -22,6 +23,9 @@ export interface CallDesk {
 /** A reply's or answer's body, the view a change of membership led to, or nothing but that it is done. */
 export type CallAnswer = Uint8Array | number | undefined;
 
+/** `thrown` is what the machine threw, if the node has reported it. */
+export type Resolve = (answer: CallAnswer, thrown: Thrown | undefined) => void;
+
 export class Call implements Limited {
   dueAt: number;
   place = -1;
@@ -31,7 +35,7 @@ export class Call implements Limited {
   holder: Holder | undefined;
   readonly #desk: CallDesk;
   readonly #signal: AbortSignal | undefined;
-  readonly #resolve: (answer: CallAnswer) => void;
+  readonly #resolve: Resolve;
   readonly #reject: (reason: unknown) => void;
   readonly #aborted: (() => void) | undefined;
   #over = false;
@@ -43,7 +47,7 @@ export class Call implements Limited {
     timeoutMs: number,
     signal: AbortSignal | undefined,
     desk: CallDesk,
-    resolve: (answer: CallAnswer) => void,
+    resolve: Resolve,
     reject: (reason: unknown) => void,
   ) {
     this.what = what;
@@ -61,10 +65,10 @@ export class Call implements Limited {
     onAbort(signal, this.#aborted);
   }
 
-  answered(answer: CallAnswer): void {
+  answered(answer: CallAnswer, thrown?: Thrown): void {
     if (!this.#finish()) return;
     try {
-      this.#resolve(answer);
+      this.#resolve(answer, thrown);
     } catch (error) {
       this.#reject(error);
     }

@@ -10,9 +10,16 @@ import type { SessionId } from "../protocol/session.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { CallOptions, ClientCore, QueryOptions, SessionChange } from "./contract.ts";
 import { connectCore } from "./core.ts";
-import { type ClientTuning, type ClusterAddresses, invalid, refuseUnknown, TUNING_NAMES } from "./options.ts";
+import {
+  type ClientTuning,
+  type ClusterAddresses,
+  invalid,
+  refuseUnknown,
+  shownValue,
+  TUNING_NAMES,
+} from "./options.ts";
 
-/** A call with its input, which may be left out where the schema allows `undefined`. */
+/** The method for one command or query. Its input is optional if the schema allows `undefined`. */
 export type Caller<Input, Options, Output> = undefined extends Input
   ? (input?: Input, options?: Options) => Promise<Output>
   : (input: Input, options?: Options) => Promise<Output>;
@@ -30,17 +37,17 @@ export type CallsOf<Of extends AnyMachine> = {
   readonly [Name in keyof Of["queries"]]: QueryCaller<Of["queries"][Name]>;
 };
 
-/** What every typed client has beside its calls. */
+/** The members that every typed client has in addition to the commands and queries of its machines. */
 export interface ClientMembers {
-  /** The session's id; `undefined` before the first command and after a loss. */
+  /** The id of the current session. It is `undefined` before the first command and after the session is lost. */
   readonly session: SessionId | undefined;
-  /** Opens a session if there is none, so that notices come before the first command. */
+  /** Opens a session if there is none, so that the client receives notifications before its first command. */
   openSession(options?: CallOptions): Promise<SessionId>;
-  /** Calls back when a session is opened or lost. Returns the undo. */
+  /** Calls `handler` when a session opens or is lost. Returns a function that removes the handler. */
   onSession(handler: (change: SessionChange) => void): () => void;
   /**
-   * Ends the session in good order, within a bounded time, and every connection. Calls under way reject with `Closed`.
-   * It may be called again.
+   * Ends the session and closes all connections, within `closeMs`. Calls in progress reject with `Closed`. It is safe to
+   * call `close` more than once.
    */
   close(): Promise<void>;
   /** The same as `close`, for `await using`. */
@@ -50,7 +57,7 @@ export interface ClientMembers {
 /** A client of one machine: `client.add(…)`. */
 export type MachineClient<Of extends AnyMachine> = CallsOf<Of> &
   ClientMembers & {
-    /** Calls back for each notice to this client's session; one may come twice. Returns the undo. */
+    /** Calls `handler` for each notification to this session, possibly twice. Returns a function that removes the handler. */
     onNotice(handler: (notice: NoticeOf<Of>, session: SessionId) => void): () => void;
   };
 
@@ -58,7 +65,7 @@ export type MachineClient<Of extends AnyMachine> = CallsOf<Of> &
 export type MachinesClient<Of extends readonly AnyMachine[]> = {
   readonly [One in Of[number] as One["name"]]: CallsOf<One>;
 } & ClientMembers & {
-    /** Calls back for each notice of that machine to this client's session; one may come twice. Returns the undo. */
+    /** Calls `handler` for each notification from `machine`, possibly twice. Returns a function that removes the handler. */
     onNotice<Name extends Of[number]["name"]>(
       machine: Name,
       handler: (notice: NoticeOf<Extract<Of[number], { readonly name: Name }>>, session: SessionId) => void,
@@ -122,12 +129,14 @@ function checkMachines(machine: unknown, machines: unknown): readonly AnyMachine
   if ((machine === undefined) === (machines === undefined))
     throw invalid("a client takes either machine or machines", { option: "machine" });
   const all: readonly unknown[] = machine !== undefined ? [machine] : Array.isArray(machines) ? machines : [];
-  if (all.length === 0) throw invalid("machines is a list of at least one machine", { option: "machines" });
+  if (all.length === 0) throw invalid("machines must be an array of at least one machine", { option: "machines" });
   const names = new Set<string>();
   const checked: AnyMachine[] = [];
   for (const one of all) {
-    if (!isMachine(one)) throw invalid("a machine of a client is what defineMachine gave", { option: "machine" });
-    if (names.has(one.name)) throw invalid(`machines holds two named ${one.name}`, { option: "machines" });
+    if (!isMachine(one))
+      throw invalid(`a machine must be the result of defineMachine, not ${shownValue(one)}`, { option: "machine" });
+    if (names.has(one.name))
+      throw invalid(`machines has two named ${one.name}; each needs its own name`, { option: "machines" });
     names.add(one.name);
     checked.push(one);
   }

@@ -6,50 +6,51 @@ import type { Environment } from "../protocol/environment.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { SessionId } from "../protocol/session.ts";
 
-/** Given with every call. */
+/** The options that every call takes. */
 export interface CallOptions {
-  /** Aborts the wait; the call rejects with the signal's reason. The command may still be done. */
+  /** Aborts the wait. The call rejects with the signal's reason, but a command may still take effect. */
   readonly signal?: AbortSignal;
-  /** Rejects with `Timeout` after this many milliseconds. */
+  /** The call rejects with `Timeout` after this many milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
 }
 
-/** Given with every command. */
+/** The options of a command. */
 export interface CommandOptions extends CallOptions {
-  /** Only in this session: if it is over by then the call rejects with `SessionExpired`, and changes nothing. */
+  /** Runs the command only in this session. If the session has ended, the call rejects with `SessionExpired`. */
   readonly session?: SessionId;
 }
 
-/** Given with every query. */
+/** The options of a query. */
 export interface QueryOptions extends CallOptions {
   /**
-   * `local` reads the applied state of any replica, which may lag.
+   * A `linearizable` query sees every write that completed before it. A `local` query reads the state of the connected
+   * node, which may be out of date.
    * @default "linearizable"
    */
   readonly consistency?: "linearizable" | "local";
 }
 
-/** The session a client has now. */
+/** A client's open session. */
 export interface LiveSession {
-  /** Its name in the cluster, never used again. */
+  /** The id of the session. The cluster never reuses an id. */
   readonly id: SessionId;
-  /** Silence for this many milliseconds ends it. */
+  /** The cluster ends the session after this many milliseconds without a keep-alive. */
   readonly ttlMs: number;
   /**
-   * Until this moment (`environment.now()`) the cluster cannot have ended the session: counted from before the last
-   * confirmed keep-alive was sent, shortened by the drift allowed.
+   * The cluster cannot end the session before this time, on the clock of `performance.now()`. It is the TTL, less the allowed
+   * clock drift, after the last confirmed keep-alive was sent.
    */
   readonly trustedUntil: number;
-  /** By so many percent a clock of the cluster may run faster than this client's. */
+  /** How much faster than the client's clock a node's clock may run, in percent. */
   readonly driftPercent: number;
-  /** No command may take more bytes than this. */
+  /** The largest encoded command that the cluster accepts, in bytes. */
   readonly maxBodyBytes: number;
 }
 
-/** What happens to a client's session. */
+/** A change of a client's session. */
 export type SessionChange =
   | { readonly type: "opened"; readonly session: LiveSession }
-  /** Over, or no longer to be trusted: what it held is lost. A new one is opened when it is needed. */
+  /** The session has ended or may have ended, and its locks are lost. The next command opens a new session. */
   | { readonly type: "lost"; readonly id: SessionId; readonly reason: string };
 
 /** A client's core, without types for the machine. */
@@ -58,7 +59,9 @@ export interface ClientCore {
   readonly session: LiveSession | undefined;
   /** Why the cluster takes no calls now, as far as this client sees; `undefined` if it sees nothing wrong. */
   readonly trouble: ViewstampError | undefined;
-  /** Opens a session if there is none, and gives it. */
+  /** The cause to report when a command has had no answer in time and `trouble` is `undefined`. */
+  unanswered?(): ViewstampError;
+  /** Opens a session if there is none, and returns it. */
   openSession(options?: CallOptions): Promise<LiveSession>;
   /**
    * Runs a command exactly once and gives its reply. Calls are executed in the order they are made.

@@ -2,12 +2,12 @@
  * The client with promises: what typed clients and the lock client build on.
  * @module
  */
-import { decodeNotice, decodeReply, encodeCall, type MachineNotice } from "../protocol/calls.ts";
+import { decodeNotice, encodeCall, type MachineNotice } from "../protocol/calls.ts";
 import type { Change } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
-import { MachineError, ViewstampError } from "../protocol/errors.ts";
+import { ViewstampError } from "../protocol/errors.ts";
 import type { SessionId } from "../protocol/session.ts";
-import type { CallAnswer } from "./call.ts";
+import type { Resolve } from "./call.ts";
 import type { CallOptions, ClientCore, CommandOptions, LiveSession, QueryOptions, SessionChange } from "./contract.ts";
 import { Engine, type EngineObserver } from "./engine.ts";
 import { Handlers } from "./handlers.ts";
@@ -20,8 +20,10 @@ import {
   invalid,
   refuseUnknown,
   settingsOf,
+  shownValue,
   TUNING_NAMES,
 } from "./options.ts";
+import { outcomeOf } from "./outcome.ts";
 
 type NoticeHandler = (notice: unknown, session: SessionId) => void;
 
@@ -42,7 +44,9 @@ export interface AdminCore extends ClientCore {
 export function startCore(options: ClientOptions): AdminCore {
   refuseUnknown(options, optionNames, "a client");
   if (typeof options.transport?.dial !== "function")
-    throw invalid("transport is missing: give one, such as webSocket()", { option: "transport" });
+    throw invalid(`transport must be a transport such as webSocket(), not ${shownValue(options.transport)}`, {
+      option: "transport",
+    });
   return new Core(options, settingsOf(options.cluster, options));
 }
 
@@ -86,6 +90,10 @@ class Core implements AdminCore, EngineObserver {
     return this.#engine.trouble;
   }
 
+  unanswered(): ViewstampError {
+    return this.#engine.unanswered();
+  }
+
   connected(options: CallOptions = {}): Promise<void> {
     return new Promise((resolve, reject) => {
       checkCallOptions(options);
@@ -108,7 +116,7 @@ class Core implements AdminCore, EngineObserver {
       checkCommandOptions(options);
       const body = encodeCall(machine, command, input, this.#versionOf(machine));
       const what = `${machine}.${command}`;
-      const call = this.#engine.begin(what, options, (answer) => resolve(outcomeOf(what, answer, true)), reject);
+      const call = this.#engine.begin(what, options, resolver(what, true, resolve), reject);
       if (call !== undefined) this.#engine.execute(call, body, options.session);
     });
   }
@@ -119,7 +127,7 @@ class Core implements AdminCore, EngineObserver {
       const { consistency = "linearizable" } = options;
       const body = encodeCall(machine, query, input, this.#versionOf(machine));
       const what = `${machine}.${query}`;
-      const call = this.#engine.begin(what, options, (answer) => resolve(outcomeOf(what, answer, false)), reject);
+      const call = this.#engine.begin(what, options, resolver(what, false, resolve), reject);
       if (call !== undefined) this.#engine.ask(call, { type: "query", consistency, body });
     });
   }
@@ -182,24 +190,6 @@ function readNotice(body: Uint8Array): MachineNotice | undefined {
   }
 }
 
-/** @throws {MachineError | ViewstampError} what the machine answered, if that is no value */
-function outcomeOf(what: string, answer: CallAnswer, isCommand: boolean): unknown {
-  const reply = decodeReply(answer as Uint8Array);
-  switch (reply.type) {
-    case "ok":
-      return reply.value;
-    case "refused":
-      throw new MachineError(reply.code, reply.data);
-    case "failed":
-      // What the machine changed before it failed, or before its reply did, stays.
-      throw new ViewstampError(reply.code, `${what}: ${reply.text}${adviceOn(reply.code)}`, {
-        outcomeUnknown: isCommand && reply.code === "MachineFailed",
-      });
-  }
-}
-
-/** What the machine says is the same on every replica; this is for whoever has called it. */
-function adviceOn(code: string): string {
-  if (code !== "WrongMachine") return "";
-  return " (once all nodes have the new program they switch by themselves; what is in the way their observers and `viewstamp status` say)";
+function resolver(what: string, isCommand: boolean, resolve: (value: unknown) => void): Resolve {
+  return (answer, thrown) => resolve(outcomeOf(what, answer as Uint8Array, isCommand, thrown));
 }

@@ -11,22 +11,26 @@ import { MAX_FRAME_BYTES } from "../protocol/transport.ts";
 import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import { Addresses } from "./addresses.ts";
 import { type AnswerOwner, Answers } from "./answers.ts";
+import { Authentication, type AuthenticationOwner } from "./authentication.ts";
 import { Hold } from "./backoff.ts";
-import { Call, type CallAnswer, type CallDesk, WaitingCalls } from "./call.ts";
+import { Call, type CallDesk, type Resolve, WaitingCalls } from "./call.ts";
 import type { CallOptions, LiveSession, SessionChange } from "./contract.ts";
 import { Deadlines } from "./deadlines.ts";
 import {
   causeOf,
   closedError,
   expiredError,
+  FINAL_REFUSALS,
   overloadedError,
   type Refusal,
   type Situation,
   sameError,
   timeoutError,
+  unansweredError,
 } from "./explain.ts";
+import type { Link } from "./link.ts";
 import type { ClientOptions, ClientSettings } from "./options.ts";
-import { Follower, type FollowerOwner } from "./primary-finder.ts";
+import { PrimaryFinder, type PrimaryFinderOwner } from "./primary-finder.ts";
 import { type Asked, Questions } from "./questions.ts";
 import { SessionKeeper } from "./session-keeper.ts";
 
@@ -54,11 +58,12 @@ const MAX_SILENCE_MS = 8000;
 /** A body and what is around it fit into one frame. */
 const MAX_BODY_BYTES = MAX_FRAME_BYTES - 1024;
 
-export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
+export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOwner, CallDesk {
   readonly #environment: Environment;
   readonly #settings: ClientSettings;
   readonly #addresses: Addresses;
-  readonly #follower: Follower;
+  readonly #finder: PrimaryFinder;
+  readonly #authentication: Authentication;
   readonly #keeper: SessionKeeper;
   readonly #deadlines: Deadlines;
   readonly #hold: Hold;
@@ -74,6 +79,8 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
   #ending: Ending | undefined;
   /** The session has been checked since this frame began. */
   #inFrame = false;
+  /** The connection on which the session's ticket has been presented or received. */
+  #ticketedLink: Link | undefined;
 
   constructor(options: ClientOptions, settings: ClientSettings, observer: EngineObserver) {
     const { environment, machines, transport } = options;
@@ -82,10 +89,12 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
     this.#settings = settings;
     this.#observer = observer;
     this.#addresses = new Addresses(addresses, environment.random());
-    const follow = { transport, environment, addresses: this.#addresses, machines, silenceMs };
-    this.#follower = new Follower({ ...follow, mostSilenceMs: Math.min(MAX_SILENCE_MS, ttlMs / 3) }, this);
     let xid = 0;
     this.#nextXid = () => ++xid;
+    const authentication = new Authentication(options.credential, environment, this.#nextXid, this);
+    this.#authentication = authentication;
+    const follow = { transport, environment, addresses: this.#addresses, authentication, machines, silenceMs };
+    this.#finder = new PrimaryFinder({ ...follow, mostSilenceMs: Math.min(MAX_SILENCE_MS, ttlMs / 3) }, this);
     this.#keeper = new SessionKeeper({
       environment,
       ttlMs,
@@ -99,11 +108,11 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
       this.#deadlines.expire();
     });
     this.#hold = new Hold(environment, () => this.#tryAgain());
-    this.#send = (message) => this.#follower.home?.send(message);
+    this.#send = (message) => this.#finder.home?.send(message);
   }
 
   start(): void {
-    this.#follower.start();
+    this.#finder.start();
   }
 
   /** The session, unless it is over. */
@@ -117,13 +126,12 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
     return this.#keeper.live;
   }
 
+  get sessionTtlMs(): number | undefined {
+    return this.#keeper.live?.ttlMs;
+  }
+
   /** Begins a call, or rejects it at once. */
-  begin(
-    what: string,
-    options: CallOptions,
-    resolve: (answer: CallAnswer) => void,
-    reject: (reason: unknown) => void,
-  ): Call | undefined {
+  begin(what: string, options: CallOptions, resolve: Resolve, reject: (reason: unknown) => void): Call | undefined {
     const { signal, timeoutMs = this.#settings.timeoutMs } = options;
     this.#keeper.check();
     if (signal?.aborted === true) reject(signal.reason);
@@ -139,7 +147,7 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
 
   /** Answered once a node has accepted this client. */
   connect(call: Call): void {
-    if (this.#follower.home === undefined) this.#connecting.add(call);
+    if (this.#finder.home === undefined) this.#connecting.add(call);
     else call.answered(undefined);
   }
 
@@ -158,13 +166,13 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
   execute(call: Call, body: Uint8Array, session: SessionId | undefined): void {
     if (this.#isTooLarge(call, body)) return;
     if (session !== undefined && session !== this.#keeper.live?.id) {
-      call.failed(expiredError(session, "its time was up before the call was sent", false));
+      call.failed(expiredError(session, "it expired before the call was sent", false));
       return;
     }
     const { requests, at } = this.#keeper.want();
-    if (requests.size >= this.#settings.maxOutstanding) {
+    if (requests.outstanding >= this.#settings.maxOutstanding) {
       if (at === undefined) requests.forgetGivenUp();
-      if (requests.size >= this.#settings.maxOutstanding) {
+      if (requests.outstanding >= this.#settings.maxOutstanding) {
         call.failed(this.#overloaded());
         return;
       }
@@ -209,6 +217,23 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
     return causeOf(this.#situation);
   }
 
+  unanswered(): ViewstampError {
+    return unansweredError(this.#situation);
+  }
+
+  credentialReady(): void {
+    this.#finder.start();
+    this.#tryAgain();
+  }
+
+  credentialFailed(error: ViewstampError): void {
+    this.#failAll(error);
+  }
+
+  unauthorized(): void {
+    this.#authentication.invalidate();
+  }
+
   arrived(): void {
     this.#keeper.check();
     this.#hold.lift();
@@ -232,10 +257,15 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
 
   isWaiting(): boolean {
     const inFlight = (this.#keeper.current?.inFlight ?? 0) + this.#questions.inFlight;
-    return inFlight > 0 || this.#ending?.xid !== undefined;
+    return inFlight > 0 || this.#ending?.xid !== undefined || this.#authentication.isWaiting;
   }
 
   refusedEverywhere(error: ViewstampError): void {
+    this.#failAll(error);
+    if (error.code === "Unauthorized" && !this.#closed) this.#authentication.invalidate();
+  }
+
+  #failAll(error: ViewstampError): void {
     this.#keeper.check();
     const again = (outcomeUnknown: boolean): ViewstampError => sameError(error, outcomeUnknown);
     const session = this.#keeper.live === undefined ? this.#keeper.let(error.message) : this.#keeper.current;
@@ -246,42 +276,50 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
   received(message: ServerMessage): void {
     if (!this.#inFrame) this.#keeper.check();
     this.#inFrame = true;
+    if (this.#authentication.received(message)) return;
+    if (message.type === "sessionTicket") this.#ticketedLink = this.#finder.home;
     const ending = this.#ending;
-    if (ending === undefined) this.#answers.received(message, this.#follower.home?.welcome);
+    if (ending === undefined) this.#answers.received(message, this.#finder.home?.welcome);
     else if (message.type === "ended" && message.xid === ending.xid) this.#finish();
     else if (message.type === "declined" && message.xid === ending.xid) this.#endDeclined(ending, message);
   }
 
   frameDone(): void {
     this.#inFrame = false;
+    this.#keeper.acknowledgeWhenIdle();
     this.#pump();
   }
 
   progress(): void {
     this.#refusal = undefined;
     this.#hold.progress();
-    this.#follower.progress();
+    this.#finder.progress();
   }
 
   refused(code: RefusalCode, text: string): void {
     this.#refusal = {
       code,
       text,
-      url: this.#follower.home?.url ?? "",
+      url: this.#finder.home?.url ?? "",
       since: this.#refusal?.since ?? this.#environment.now(),
     };
     this.#hold.start();
-    if (code === "BUSY") this.#follower.doubt();
-    if (code === "NOTPRIMARY") this.#follower.disown();
+    if (code === "BUSY") this.#finder.doubt();
+    if (code === "NOTPRIMARY") this.#finder.disown();
   }
 
   get #situation(): Situation {
-    const { home, isAtPrimary } = this.#follower;
+    const { home, isAtPrimary } = this.#finder;
     const refusal = this.#refusal;
     return {
       now: this.#environment.now(),
       connection: home === undefined ? "none" : isAtPrimary ? "primary" : "other",
-      missing: this.#addresses.missing(),
+      missing: this.#finder.missing(),
+      url: home?.url,
+      quietMs: home?.quietMs ?? 0,
+      isPrimaryActive: this.#finder.isPrimaryActive,
+      lacksLocalCluster: !this.#finder.hasConnected && this.#addresses.isLoopback,
+      credentialProblem: this.#authentication.problem,
       // What another node has said may have been true long ago.
       refusal: refusal?.url === home?.url ? refusal : undefined,
     };
@@ -292,19 +330,21 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
   }
 
   #isTooLarge(call: Call, body: Uint8Array): boolean {
-    const most = Math.min(MAX_BODY_BYTES, this.#follower.home?.welcome?.maxBodyBytes ?? MAX_BODY_BYTES);
+    const most = Math.min(MAX_BODY_BYTES, this.#finder.home?.welcome?.maxBodyBytes ?? MAX_BODY_BYTES);
     if (body.length <= most) return false;
-    const message = `${call.what} takes ${body.length} bytes, at most ${most} may be sent`;
+    const message = `${call.what} is ${body.length} bytes when encoded, and the limit is ${most}; send less, or raise maxBodyBytes on all nodes`;
     call.failed(new ViewstampError("InvalidInput", message, { data: { bytes: body.length, most } }));
     return true;
   }
 
   /** Sends what can be sent. It leaves at the end of this turn, in one frame. */
   #pump(): void {
-    const { home } = this.#follower;
-    if (home === undefined) return;
+    const { home } = this.#finder;
+    if (home === undefined || this.#finder.isMoving || !this.#authentication.prepareSend()) return;
+    const isServed = !this.#hold.isHeld && this.#finder.isAtPrimary;
+    if (isServed && home !== this.#ticketedLink) this.#presentTicket(home);
     this.#questions.sendToAny(this.#send);
-    if (this.#hold.isHeld || !this.#follower.isAtPrimary) return;
+    if (!isServed) return;
     const message = this.#keeper.ask();
     if (message !== undefined) home.send(message);
     const session = this.#keeper.current;
@@ -316,6 +356,14 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
     home.send({ type: "end", xid: ending.xid, session: ending.session });
   }
 
+  /** A ticket gets no answer. It leaves together with the first keep-alive, so the connection does not look silent. */
+  #presentTicket(home: Link): void {
+    this.#ticketedLink = home;
+    const session = this.#ending?.session ?? this.#keeper.current?.at;
+    const ticket = session === undefined ? undefined : this.#keeper.ticketFor(session);
+    if (ticket !== undefined && home.speaks(2)) home.send(ticket);
+  }
+
   #tryAgain(): void {
     this.#keeper.check();
     this.#questions.release();
@@ -323,7 +371,7 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
   }
 
   #endDeclined(ending: Ending, { code, text }: Declined): void {
-    if (code === "SESSION_EXPIRED" || code === "INVALID") {
+    if (code === "SESSION_EXPIRED" || code === "INVALID" || code in FINAL_REFUSALS) {
       this.#finish();
       return;
     }
@@ -343,7 +391,8 @@ export class Engine implements FollowerOwner, AnswerOwner, CallDesk {
     timer.cancel();
     this.#hold.lift();
     this.#deadlines.stop();
-    this.#follower.close("the client was closed");
+    this.#authentication.close();
+    this.#finder.close("the client was closed");
     done();
   }
 }

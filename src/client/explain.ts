@@ -5,6 +5,13 @@
 import type { RefusalCode } from "../protocol/client-messages.ts";
 import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
 
+/** The refusals that are never retried, and the errors that they become. */
+export const FINAL_REFUSALS: Readonly<Partial<Record<RefusalCode, ErrorCode>>> = {
+  UNAUTHORIZED: "Unauthorized",
+  FORBIDDEN: "Forbidden",
+  QUOTA_EXCEEDED: "QuotaExceeded",
+};
+
 /** The refusals since anything last went well. */
 export interface Refusal {
   readonly code: RefusalCode;
@@ -20,7 +27,19 @@ export interface Situation {
   readonly connection: "none" | "primary" | "other";
   readonly missing: readonly { readonly url: string; readonly reason: string }[];
   readonly refusal: Refusal | undefined;
+  /** The address of the current connection. */
+  readonly url: string | undefined;
+  /** For how long that node has owed an answer and sent nothing. */
+  readonly quietMs: number;
+  readonly isPrimaryActive: boolean;
+  /** All addresses are on this machine, and no node has ever answered. */
+  readonly lacksLocalCluster: boolean;
+  /** Set while the client waits for its credential function. */
+  readonly credentialProblem: ViewstampError | undefined;
 }
+
+/** A primary that owes an answer for this long is reported as the cause of a delay. */
+const SUSPICIOUS_QUIET_MS = 250;
 
 /** The time limit of `what` has passed. */
 export function timeoutError(
@@ -29,45 +48,63 @@ export function timeoutError(
   outcomeUnknown: boolean,
   situation: Situation,
 ): ViewstampError {
-  const cause = causeOf(situation);
+  const cause = causeOf(situation) ?? unansweredError(situation);
   const { refusal, missing, now } = situation;
-  const because = cause === undefined ? "" : `: ${cause.message}`;
   const outcome = outcomeUnknown ? "; it may still be done" : "";
-  return new ViewstampError("Timeout", `${what} had no answer within ${Math.round(timeoutMs)} ms${because}${outcome}`, {
-    cause,
-    outcomeUnknown,
-    data: {
-      timeoutMs,
-      missing: missing.map(({ url }) => url),
-      ...(refusal === undefined
-        ? {}
-        : { lastRefusal: { code: refusal.code, text: refusal.text, forMs: now - refusal.since } }),
+  return new ViewstampError(
+    "Timeout",
+    `${what} had no answer within ${Math.round(timeoutMs)} ms: ${cause.message}${outcome}`,
+    {
+      cause,
+      outcomeUnknown,
+      data: {
+        timeoutMs,
+        missing: missing.map(({ url }) => url),
+        ...(refusal === undefined
+          ? {}
+          : { lastRefusal: { code: refusal.code, text: refusal.text, forMs: now - refusal.since } }),
+      },
     },
-  });
+  );
 }
 
 /** What keeps calls from being answered, if anything does. */
-export function causeOf({ now, connection, missing, refusal }: Situation): ViewstampError | undefined {
+export function causeOf(situation: Situation): ViewstampError | undefined {
+  const { now, connection, missing, refusal, credentialProblem } = situation;
+  if (credentialProblem !== undefined) return credentialProblem;
   const urls = missing.map(({ url }) => url);
   if (refusal !== undefined && connection !== "none") {
     const { code, text, url, since } = refusal;
     const said = text === "" ? code : `${code} (${text})`;
     const message = `${url} has answered ${said} for ${Math.round(now - since)} ms${alsoMissing(missing)}`;
-    return new ViewstampError(code === "OVERLOADED" ? "Overloaded" : "Busy", message, { data: { missing: urls } });
+    return new ViewstampError(FINAL_REFUSALS[code] ?? (code === "OVERLOADED" ? "Overloaded" : "Busy"), message, {
+      data: { missing: urls },
+    });
   }
   if (connection === "none") {
     const message = missing.length === 0 ? "no node has answered" : `no node answers: ${listed(missing)}`;
-    return new ViewstampError("NoQuorum", message, { data: { missing: urls } });
+    const hint = situation.lacksLocalCluster ? "; to start a local cluster, run `viewstamp dev`" : "";
+    return new ViewstampError("NoQuorum", message + hint, { data: { missing: urls } });
   }
   if (connection === "other") {
     const message = `no primary is to be found${alsoMissing(missing)}`;
     return new ViewstampError("NoQuorum", message, { data: { missing: urls } });
   }
-  return undefined;
+  if (situation.quietMs >= SUSPICIOUS_QUIET_MS) return unansweredError(situation);
+  if (situation.isPrimaryActive) return undefined;
+  const message = `the primary at ${situation.url} is not taking requests${alsoMissing(missing)}`;
+  return new ViewstampError("Busy", message, { data: { missing: urls } });
+}
+
+/** The cause of a timeout when the primary has not answered and nothing else is known. */
+export function unansweredError({ url, quietMs }: Situation): ViewstampError {
+  const silence = quietMs < 1 ? "has not answered" : `has sent nothing for ${Math.round(quietMs)} ms`;
+  const message = `the cluster's primary${url === undefined ? "" : ` at ${url}`} ${silence}`;
+  return new ViewstampError("NoQuorum", message, { data: { missing: url === undefined ? [] : [url] } });
 }
 
 function alsoMissing(missing: Situation["missing"]): string {
-  return missing.length === 0 ? "" : `; without an answer: ${listed(missing)}`;
+  return missing.length === 0 ? "" : `; unreachable: ${listed(missing)}`;
 }
 
 function listed(missing: Situation["missing"]): string {
@@ -79,21 +116,26 @@ export function closedError(outcomeUnknown: boolean): ViewstampError {
 }
 
 export function expiredError(id: string, reason: string, outcomeUnknown: boolean): ViewstampError {
-  const message = `session ${id} is over: ${reason}. What it held is lost; the next command opens a new session`;
+  const message = `session ${id} has ended: ${reason}. Its locks are lost; the next command opens a new session`;
   return new ViewstampError("SessionExpired", message, { outcomeUnknown, data: { session: id } });
 }
 
 /** The same error for another call: each rejects with its own. */
 export function sameError(error: ViewstampError, outcomeUnknown: boolean): ViewstampError {
-  return new ViewstampError(error.code, error.message, { cause: error, outcomeUnknown, data: error.data });
+  return new ViewstampError(error.code, error.message, {
+    cause: error.cause ?? error,
+    outcomeUnknown,
+    data: error.data,
+  });
 }
 
 export function overloadedError(maxOutstanding: number): ViewstampError {
-  const message = `${maxOutstanding} calls of this client are under way: wait for some, or raise maxOutstanding`;
+  const message = `${maxOutstanding} calls of this client are in progress; wait for some to finish, or raise maxOutstanding`;
   return new ViewstampError("Overloaded", message, { data: { maxOutstanding } });
 }
 
-/** The cluster found something wrong with what it was asked, and says what. */
-export function refusedError(code: ErrorCode, what: string, text: string): ViewstampError {
-  return new ViewstampError(code, `${what} was refused: ${text}`);
+/** The cluster refused a call, and `text` says why. */
+export function refusedError(code: ErrorCode, what: string, text: string, outcomeUnknown = false): ViewstampError {
+  const outcome = outcomeUnknown ? "; it may still be done, because an earlier attempt had no answer" : "";
+  return new ViewstampError(code, `${what} was refused: ${text}${outcome}`, { outcomeUnknown });
 }

@@ -2,14 +2,16 @@
  * One connection to one node: hello, batches, and the two time limits after which a silent node is given up.
  * @module
  */
-import type { ClientMessage, ServerMessage } from "../protocol/client-messages.ts";
+import type { ClientMessage, ConnectionMessage, ServerMessage } from "../protocol/client-messages.ts";
 import { decodeHelloReply, encodeHello } from "../protocol/codec/hello-codec.ts";
 import { decodeServerFrame, encodeClientFrames } from "../protocol/codec/wire.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { Hello, HelloReply, Welcome } from "../protocol/hello.ts";
+import type { HelloReply, Welcome } from "../protocol/hello.ts";
 import type { Closed, Connection, ConnectionHandler, Transport } from "../protocol/transport.ts";
+import { clientHello, type Greeting } from "./hello.ts";
 import { patientTimer } from "./patient-timer.ts";
+import { WakefulClock } from "./trust.ts";
 
 /** Why a link came to its end. `rejection`: the node refuses this client for good. */
 export interface LinkEnd {
@@ -33,8 +35,8 @@ export interface LinkOwner {
 
 export interface LinkOptions {
   readonly url: string;
-  readonly hello: Hello;
-  /** From the dial to the first news, or whatever else the owner waits for before it calls `settled`. */
+  readonly greeting: Greeting;
+  /** From the dial to the first news, or whatever else the owner waits for before it calls `settled`. A slow dial is extra. */
   readonly helloMs: number;
   readonly silenceMs: number;
 }
@@ -44,14 +46,20 @@ const passing: ReadonlySet<string> = new Set(["Busy", "Overloaded", "Closed", "N
 
 export class Link implements ConnectionHandler {
   readonly url: string;
+  hasOpened = false;
   welcome: Welcome | undefined;
+  /** The credential that the node has for this connection, and when it expires on the `WakefulClock`. */
+  credential: string | undefined;
+  credentialExpiresAt: number = Number.POSITIVE_INFINITY;
   readonly #environment: Environment;
-  readonly #owner: LinkOwner;
+  #owner: LinkOwner;
   readonly #options: LinkOptions;
   readonly #connection: Connection;
-  #outbox: ClientMessage[] = [];
+  #outbox: (ClientMessage | ConnectionMessage)[] = [];
   #flushing = false;
   #over = false;
+  /** The transport bounds the dial itself, so the hello deadline starts again when the connection opens. */
+  readonly #isDialBounded: boolean;
   #helloTimer: Timer | undefined;
   #silenceTimer: Timer | undefined;
   /** The longest that an answer took; `undefined` before the first. */
@@ -64,8 +72,35 @@ export class Link implements ConnectionHandler {
     this.#environment = environment;
     this.#owner = owner;
     this.#options = options;
-    this.#helloTimer = patientTimer(environment, options.helloMs, () => this.#silent(options.helloMs));
+    this.credential = options.greeting.credential;
+    this.#awaitHello();
     this.#connection = transport.dial(options.url, this);
+    this.#isDialBounded = this.dialing !== undefined;
+  }
+
+  /** What the transport is still waiting for, such as a DNS look-up. */
+  get dialing(): string | undefined {
+    return this.#connection.dialing;
+  }
+
+  /** For how long the node has owed an answer and sent nothing. */
+  get quietMs(): number {
+    return this.#quietSince === undefined ? 0 : this.#environment.now() - this.#quietSince;
+  }
+
+  /** Whether the node understands the messages of this protocol version. */
+  speaks(protocol: number): boolean {
+    return (this.welcome?.protocol ?? 0) >= protocol;
+  }
+
+  authenticated(credential: string | undefined, expiresInMs: number | undefined): void {
+    this.credential = credential;
+    this.credentialExpiresAt =
+      WakefulClock.of(this.#environment).earliest() + (expiresInMs ?? Number.POSITIVE_INFINITY);
+  }
+
+  handOver(owner: LinkOwner): void {
+    this.#owner = owner;
   }
 
   /** The first exchange is complete; from now on only unanswered questions make silence suspicious. */
@@ -75,7 +110,7 @@ export class Link implements ConnectionHandler {
   }
 
   /** Leaves at the end of this turn, together with all others of the turn. */
-  send(message: ClientMessage): void {
+  send(message: ClientMessage | ConnectionMessage): void {
     if (this.#over) return;
     this.#outbox.push(message);
     if (this.#flushing) return;
@@ -91,7 +126,10 @@ export class Link implements ConnectionHandler {
   }
 
   opened(): void {
-    if (!this.#over) this.#connection.send(encodeHello(this.#options.hello));
+    if (this.#over) return;
+    this.hasOpened = true;
+    if (this.#isDialBounded) this.#awaitHello();
+    this.#connection.send(encodeHello(clientHello(this.#options.greeting)));
   }
 
   received(frame: Uint8Array): void {
@@ -107,6 +145,15 @@ export class Link implements ConnectionHandler {
 
   closed(closed: Closed): void {
     this.#end({ kind: closed.refused ? "refused" : "closed", reason: closed.reason, rejection: undefined });
+  }
+
+  /** The transport ends a dial that takes too long itself, and allows more time for a DNS look-up than this deadline does. */
+  #awaitHello(): void {
+    const { helloMs } = this.#options;
+    this.#helloTimer?.cancel();
+    this.#helloTimer = patientTimer(this.#environment, helloMs, () => {
+      if (this.dialing === undefined) this.#silent(helloMs);
+    });
   }
 
   #understand<T>(frame: Uint8Array, decode: (frame: Uint8Array) => T): T | undefined {
@@ -136,7 +183,9 @@ export class Link implements ConnectionHandler {
       this.slowestMs = Math.max(this.slowestMs ?? 0, this.#environment.now() - this.#quietSince);
     for (const message of messages) {
       if (this.#over) return;
-      this.#owner.received(this, message);
+      if (message.type === "authenticated" && message.xid === 0)
+        this.authenticated(this.credential, message.expiresInMs);
+      else this.#owner.received(this, message);
     }
     if (this.#over) return;
     this.#owner.frameDone(this);

@@ -60,7 +60,10 @@ export interface ClientSettings extends Readonly<Record<NumberOption, number>> {
 /** Timers of all runtimes fire at once beyond this. */
 export const MAX_TIMEOUT_MS: number = 2 ** 31 - 1;
 
-/** What replicas can be started with; what the cluster takes it says itself. */
+/** Nodes do not read a longer credential. */
+export const MAX_CREDENTIAL_LENGTH = 8192;
+
+/** The widest range of session TTLs that nodes can be configured with. The cluster checks its own range. */
 export const TTL_LIMITS: { readonly least: number; readonly most: number } = { least: 50, most: 24 * 60 * 60 * 1000 };
 
 const limits: Readonly<Record<NumberOption, { least: number; most: number; usual: number }>> = {
@@ -103,6 +106,10 @@ function rangeOf(name: NumberOption): string {
 
 /** @throws {ViewstampError} `InvalidOptions`. The message never contains the value, which may be secret. */
 export function checkCredential(credential: unknown): void {
+  if (typeof credential === "string" && credential.length > MAX_CREDENTIAL_LENGTH) {
+    const text = `credential must have at most ${MAX_CREDENTIAL_LENGTH} characters, not ${credential.length}`;
+    throw invalid(text, { option: "credential" });
+  }
   if (credential === undefined || typeof credential === "function" || typeof credential === "string") return;
   const hint = credential instanceof Promise ? "a promise; await it, or pass the function itself" : kindOf(credential);
   throw invalid(`credential must be a string or a function that returns one, not ${hint}`, { option: "credential" });

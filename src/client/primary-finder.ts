@@ -1,22 +1,26 @@
 /**
- * Finds the primary and stays with it. One connection is `home`; while that is not the primary's, or the primary cannot
- * serve, a `scout` looks for a better one, and home's news are heard meanwhile. A scout that takes long may be far away or dead:
- * the next address is dialed beside it, and whoever answers first counts.
+ * Finds the primary and stays connected to it. `home` is the connection in use. While it does not lead to a primary that
+ * serves, a `scout` connection probes another address. A slow scout is kept, the next address is dialed beside it, and the
+ * first to answer counts. A client that cannot reach the primary asks another node to relay its connection.
  * @module
  */
 import type { News, ServerMessage } from "../protocol/client-messages.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import { type Hello, PROTOCOL_LEAST, PROTOCOL_NEWEST, type Welcome } from "../protocol/hello.ts";
+import type { Welcome } from "../protocol/hello.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { ClusterId } from "../protocol/view.ts";
+import { backoffMs } from "../util/backoff.ts";
 import type { Addresses } from "./addresses.ts";
-import { Backoff } from "./backoff.ts";
+import type { Authentication } from "./authentication.ts";
+import { Backoff, redialMs } from "./backoff.ts";
+import { canonicalUrl } from "./cluster-list.ts";
+import { DirectRoute } from "./direct-route.ts";
 import { Link, type LinkEnd, type LinkOwner } from "./link.ts";
 import { patientTimer } from "./patient-timer.ts";
 
-export interface FollowerOwner {
+export interface PrimaryFinderOwner {
   /** There is a new home: nothing has been sent on it yet. */
   arrived(): void;
   /** Home is gone: what was sent and not answered is to be sent again. */
@@ -30,12 +34,15 @@ export interface FollowerOwner {
   refusedEverywhere(error: ViewstampError): void;
   /** Whether something sent to home has no answer yet. */
   isWaiting(): boolean;
+  /** The TTL of the open session, if there is one. */
+  readonly sessionTtlMs: number | undefined;
 }
 
-export interface FollowerOptions {
+export interface PrimaryFinderOptions {
   readonly transport: Transport;
   readonly environment: Environment;
   readonly addresses: Addresses;
+  readonly authentication: Authentication;
   readonly machines: readonly MachineVersion[];
   readonly silenceMs: number;
   /** What was learned of slow answers must not have the session end before a dead home is noticed. */
@@ -60,9 +67,20 @@ const REFUSED_PAUSE_MS = 1000;
 const FULL_PAUSE_MS = 1000;
 const MAX_FULL_PAUSE_MS = 16_000;
 
-export class Follower implements LinkOwner {
-  readonly #options: FollowerOptions;
-  readonly #owner: FollowerOwner;
+/** The least time between two requests for a relay to the same primary. */
+const RELAY_AGAIN_MS = 250;
+/** The most dials to one address that the transport has not completed, as during a slow DNS look-up. */
+const MAX_DIALING = 2;
+
+/**
+ * How the client last reached a primary. `direct`: at the address that the primary advertises. `relayed`: through another
+ * node. `unknown`: neither so far, so the given addresses may be those of a load balancer.
+ */
+type Route = "unknown" | "direct" | "relayed";
+
+export class PrimaryFinder implements LinkOwner {
+  readonly #options: PrimaryFinderOptions;
+  readonly #owner: PrimaryFinderOwner;
   readonly #backoff: Backoff;
   #home: Link | undefined;
   /** The newest news that home itself has sent. */
@@ -95,8 +113,17 @@ export class Follower implements LinkOwner {
    * loses its disk founds another.
    */
   #clusterId: ClusterId | undefined;
+  #route: Route = "unknown";
+  /** Exists only while home is relayed. */
+  #direct: DirectRoute | undefined;
+  /** When home's address was last dialed for a relay to the primary of the newest view. */
+  #relayAskedAt: number = Number.NEGATIVE_INFINITY;
+  /** Dials in a row that reached no node. */
+  #failedDials = 0;
+  #hasConnected = false;
+  #lastDialed: string | undefined;
 
-  constructor(options: FollowerOptions, owner: FollowerOwner) {
+  constructor(options: PrimaryFinderOptions, owner: PrimaryFinderOwner) {
     this.#options = options;
     this.#owner = owner;
     this.#backoff = new Backoff(options.environment);
@@ -114,8 +141,37 @@ export class Follower implements LinkOwner {
     return welcome !== undefined && this.#trust !== "disowned" && this.#news?.primary === welcome.node.id;
   }
 
+  /** Whether the primary says that it takes requests. */
+  get isPrimaryActive(): boolean {
+    return this.#news?.active ?? false;
+  }
+
+  /** Whether any node has ever accepted this client. */
+  get hasConnected(): boolean {
+    return this.#hasConnected;
+  }
+
+  /**
+   * Whether a direct connection is about to replace a relayed home. Nothing new is sent meanwhile: a command that was in
+   * flight during the move would have an unknown outcome.
+   */
+  get isMoving(): boolean {
+    return this.#direct?.isReady ?? false;
+  }
+
+  /** The addresses that have not answered, and why. */
+  missing(): { readonly url: string; readonly reason: string }[] {
+    const reasons = new Map(this.#options.addresses.missing().map(({ url, reason }) => [url, reason]));
+    for (const scout of [...this.#late.keys(), this.#scout]) {
+      const isNews = scout !== undefined && (scout !== this.#scout || !reasons.has(scout.url));
+      if (isNews && scout.dialing !== undefined) reasons.set(scout.url, `still waiting for ${scout.dialing}`);
+    }
+    return [...reasons].map(([url, reason]) => ({ url, reason }));
+  }
+
+  /** Starts the search, or resumes it once there is a credential. */
   start(): void {
-    this.#look();
+    if (this.#retry === undefined) this.#look();
   }
 
   close(reason: string): void {
@@ -124,7 +180,7 @@ export class Follower implements LinkOwner {
     this.#cancelRetry();
     this.#dropScouts(reason);
     this.#home?.drop(reason);
-    this.#home = undefined;
+    this.#setHome(undefined);
   }
 
   /** The primary did what it was asked: there is no doubt, and the next trouble is met without delay. */
@@ -154,13 +210,15 @@ export class Follower implements LinkOwner {
   }
 
   welcomed(link: Link, welcome: Welcome): void {
-    if (!this.#isForeign(link, welcome.clusterId)) this.#options.addresses.welcomed(link.url, welcome.node.id);
+    this.#failedDials = 0;
+    if (this.#isForeign(link, welcome.clusterId)) return;
+    this.#options.addresses.welcomed(link.url, welcome.relayedBy ?? welcome.node.id);
   }
 
   /** Whether it is of another cluster than the one this client began with: then it is left. */
   #isForeign(link: Link, clusterId: ClusterId | undefined): boolean {
     if (clusterId === undefined || this.#clusterId === undefined || clusterId === this.#clusterId) return false;
-    const reason = `${link.url} is of cluster ${clusterId}, this client began with ${this.#clusterId}`;
+    const reason = `${link.url} belongs to cluster ${clusterId}, but this client first connected to cluster ${this.#clusterId}; correct the addresses, or connect a new client`;
     const rejection = new ViewstampError("WrongCluster", reason, { data: { url: link.url } });
     link.drop(reason, true);
     this.ended(link, { kind: "rejected", reason, rejection });
@@ -173,7 +231,9 @@ export class Follower implements LinkOwner {
   }
 
   frameDone(link: Link): void {
-    if (link === this.#home) this.#owner.frameDone();
+    if (link !== this.#home) return;
+    this.#owner.frameDone();
+    this.#moveIfDrained();
   }
 
   isWaiting(link: Link): boolean {
@@ -182,21 +242,32 @@ export class Follower implements LinkOwner {
 
   ended(link: Link, end: LinkEnd): void {
     if (this.#closed) return;
-    const { addresses } = this.#options;
-    if (this.#news !== undefined && addresses.ofPrimary(this.#news) === link.url) this.#failedPrimary = link.url;
+    const { addresses, authentication } = this.#options;
+    const isUnauthorized = end.rejection?.code === "Unauthorized";
+    if (isUnauthorized && authentication.replaceRejected(link)) {
+      this.#recall(link);
+      this.#look();
+      return;
+    }
+    const isPrimary = this.#news !== undefined && addresses.ofPrimary(this.#news) === link.url;
+    if (isPrimary) this.#failedPrimary = link.url;
     addresses.failed(link.url, end.reason, end.rejection);
+    if (link === this.#home) this.#failedDials = 0;
+    else if (!link.hasOpened) this.#failedDials++;
     this.#recall(link);
     if (link === this.#home) {
       this.#lostHome = link.url;
       this.#learnSilence(link, end);
-      this.#home = undefined;
+      this.#setHome(undefined);
       this.#homeNews = undefined;
       this.#trust = "trusted";
       // What was planned for a busy home may be far off.
       this.#cancelRetry();
       this.#owner.left();
     }
-    const rejection = this.#home === undefined ? addresses.rejection() : undefined;
+    // If the primary refuses the credential, it does not help that another node has accepted it.
+    const isFinal = isUnauthorized && !this.isAtPrimary && (isPrimary || link.url === this.#home?.url);
+    const rejection = isFinal ? end.rejection : this.#home === undefined ? addresses.rejection() : undefined;
     if (end.kind === "full" && this.#isSentAway()) this.#lookAfter(this.#fullPauseMs());
     else if (rejection === undefined) this.#look();
     else this.#refusedEverywhere(rejection);
@@ -216,7 +287,9 @@ export class Follower implements LinkOwner {
     this.#late.set(scout, this.#options.environment.now());
     if (this.#news !== undefined && addresses.ofPrimary(this.#news) === scout.url) this.#failedPrimary = scout.url;
     addresses.delayed(scout.url, `no answer within ${PATIENCE_MS} ms`);
-    this.#look();
+    const rejection = this.#home === undefined ? addresses.rejection() : undefined;
+    if (rejection?.code === "Unauthorized") this.#refusedEverywhere(rejection);
+    else this.#look();
   }
 
   /**
@@ -238,8 +311,8 @@ export class Follower implements LinkOwner {
   }
 
   #fullPauseMs(): number {
-    const full = Math.min(MAX_FULL_PAUSE_MS, FULL_PAUSE_MS * 2 ** Math.min(this.#full - 1, 10));
-    return full * (0.5 + 0.5 * this.#options.environment.random());
+    const jitter = this.#options.environment.random();
+    return backoffMs(FULL_PAUSE_MS, this.#full - 1, { maxMs: MAX_FULL_PAUSE_MS, jitter });
   }
 
   #refusedEverywhere(error: ViewstampError): void {
@@ -260,6 +333,8 @@ export class Follower implements LinkOwner {
       this.#trust = "trusted";
       this.#backoff.reset();
       this.#doubts = 0;
+      this.#failedDials = 0;
+      this.#relayAskedAt = Number.NEGATIVE_INFINITY;
     }
     if (this.#recall(link)) this.#judge(link, news);
     else if (link === this.#home) this.#toldAtHome(link, news);
@@ -298,18 +373,56 @@ export class Follower implements LinkOwner {
       if (this.#late.size > 0 && this.#backoff.isLong) this.#lookAfter(AGAIN_MS);
       return;
     }
-    this.#home = scout;
     if (isPrimary) this.#full = 0;
+    this.#moveTo(scout, news);
+  }
+
+  #moveTo(link: Link, news: News): void {
+    const former = this.#home;
     this.#homeNews = news;
     this.#homeToldAt = this.#options.environment.now();
     this.#trust = "trusted";
     this.#failedPrimary = undefined;
-    scout.settled();
+    this.#hasConnected = true;
+    link.settled();
+    this.#setHome(link);
+    if (link.welcome?.relayedBy !== undefined) this.#relayed(link, link.welcome, news);
+    else if (this.isAtPrimary && canonicalUrl(link.url) === canonicalUrl(news.primaryUrl)) this.#route = "direct";
     if (former !== undefined) {
       this.#owner.left();
       former.drop("moving to another node");
     }
     this.#owner.arrived();
+  }
+
+  #setHome(link: Link | undefined): void {
+    this.#direct?.stop();
+    this.#direct = undefined;
+    this.#home = link;
+    this.#options.authentication.attach(link);
+  }
+
+  /** Home is relayed. The client uses it at once, and tries the primary's own address in the background. */
+  #relayed(home: Link, { node: primary }: Welcome, news: News): void {
+    const { addresses, authentication, environment } = this.#options;
+    this.#route = "relayed";
+    const urls = addresses.routesTo(news).filter((url) => url !== home.url);
+    if (urls.length === 0) return;
+    this.#direct = new DirectRoute({
+      environment,
+      primary,
+      urls,
+      dial: (url, owner) => (authentication.prepareDial() ? this.#connect(url, false, owner) : undefined),
+      ready: () => this.#moveIfDrained(),
+    });
+  }
+
+  #moveIfDrained(): void {
+    if (!this.isMoving || this.#owner.isWaiting()) return;
+    const link = this.#direct?.take(this) as Link;
+    this.#options.addresses.welcomed(link.url, (link.welcome as Welcome).node.id);
+    this.#moveTo(link, this.#homeNews as News);
+    this.#look();
   }
 
   /** Nobody knows a better one: home is asked again. */
@@ -330,14 +443,16 @@ export class Follower implements LinkOwner {
     const primary = this.#primaryToTry();
     if (this.#scout !== undefined && (primary === undefined || primary === this.#scout.url)) return;
     this.#dropScout("the primary is elsewhere");
-    const wait = this.#trust === "doubted" ? this.#doubtMs() : this.#backoff.delay();
+    const usualMs = this.#trust === "doubted" ? this.#doubtMs() : this.#backoff.delay();
+    const wait = Math.max(usualMs, redialMs(this.#failedDials, this.#owner.sessionTtlMs, this.#options.environment));
     if (wait === 0) this.#dial();
     else if (this.#retry === undefined) this.#lookAfter(wait);
   }
 
   #doubtMs(): number {
-    const doublings = Math.min(MAX_DOUBLINGS, Math.max(0, this.#doubts - DOUBTS_IN_A_ROW));
-    return doublings === 0 ? DOUBT_MS : DOUBT_MS * 2 ** doublings * (0.5 + 0.5 * this.#options.environment.random());
+    const doublings = this.#doubts - DOUBTS_IN_A_ROW;
+    if (doublings <= 0) return DOUBT_MS;
+    return backoffMs(DOUBT_MS, doublings, { maxDoublings: MAX_DOUBLINGS, jitter: this.#options.environment.random() });
   }
 
   #lookAfter(ms: number): void {
@@ -350,14 +465,17 @@ export class Follower implements LinkOwner {
 
   #dial(): void {
     this.#cancelRetry();
+    const { addresses, authentication, environment } = this.#options;
+    if (!authentication.prepareDial()) return;
     this.#backoff.tried();
-    const { addresses, environment, transport } = this.#options;
     const passed = this.#homeToPass() ?? this.#lostHome;
     const url =
       this.#primaryToTry() ??
-      addresses.next((one) => one === passed || this.#isUnderWay(one)) ??
+      this.#gatewayToTry() ??
+      addresses.next((one) => one === passed || this.#isUnderWay(one) || this.#isCrowded(one)) ??
       // Several nodes may be behind one address, and this one dead.
-      addresses.next((one) => one === passed);
+      addresses.next((one) => one === passed || this.#isCrowded(one));
+    this.#lastDialed = url;
     this.#lostHome = undefined;
     if (url === undefined) {
       this.#reown();
@@ -365,10 +483,22 @@ export class Follower implements LinkOwner {
       return;
     }
     if (this.#trust === "doubted") this.#doubts++;
-    const options = { url, hello: this.#hello(), helloMs: HELLO_MS, silenceMs: this.#silenceMs };
-    const scout = new Link(transport, environment, options, this);
+    if (url === this.#home?.url) this.#relayAskedAt = environment.now();
+    const scout = this.#connect(url, this.#expectsRelay || this.#isPrimaryOutOfReach, this);
     this.#scout = scout;
     this.#impatience = patientTimer(environment, PATIENCE_MS, () => this.#becomeLate(scout));
+  }
+
+  #connect(url: string, relay: boolean, owner: LinkOwner): Link {
+    const { authentication, environment, machines, transport } = this.#options;
+    const greeting = { credential: authentication.credential, machines, clusterId: this.#clusterId, relay };
+    return new Link(transport, environment, { url, greeting, helloMs: HELLO_MS, silenceMs: this.#silenceMs }, owner);
+  }
+
+  #isCrowded(url: string): boolean {
+    return (
+      [...this.#late.keys()].filter((scout) => scout.url === url && scout.dialing !== undefined).length >= MAX_DIALING
+    );
   }
 
   /** Whether a scout was late there a moment ago. */
@@ -389,24 +519,41 @@ export class Follower implements LinkOwner {
     return isAsked || environment.now() - this.#homeToldAt < silenceMs ? home?.url : undefined;
   }
 
-  #hello(): Hello {
-    return {
-      protocol: { least: PROTOCOL_LEAST, newest: PROTOCOL_NEWEST },
-      role: "client",
-      clusterId: this.#clusterId,
-      node: undefined,
-      machines: this.#options.machines.map(({ name, version }) => ({ name, versions: [version] })),
-      options: undefined,
-      authentication: undefined,
-    };
+  /** Whether the nodes' own addresses are likely to be unreachable. A single address is often that of a load balancer. */
+  get #expectsRelay(): boolean {
+    return this.#route === "relayed" || (this.#route === "unknown" && this.#options.addresses.givenCount === 1);
   }
 
-  /** Where the news say the primary is, unless that is known to be of no use. */
+  /** Whether home names a primary that this client has no working address for. */
+  get #isPrimaryOutOfReach(): boolean {
+    const home = this.#home;
+    if (home === undefined || this.#news === undefined || this.#news.primary === "" || this.isAtPrimary) return false;
+    const url = this.#options.addresses.ofPrimary(this.#news);
+    return this.#route === "relayed" || url === undefined || url === this.#failedPrimary || url === home.url;
+  }
+
+  /** The address that leads to the primary, directly or by a relay, unless it is known to be of no use. */
   #primaryToTry(): string | undefined {
     if (this.#news === undefined || this.#trust !== "trusted") return undefined;
+    const home = this.#home;
+    if (home !== undefined && this.#isPrimaryOutOfReach) {
+      // A primary that was reached directly before is more likely dead than out of reach.
+      const againMs = this.#route === "direct" ? AGAIN_MS : RELAY_AGAIN_MS;
+      const isDue = this.#options.environment.now() - this.#relayAskedAt >= againMs;
+      return isDue && home.speaks(2) && !this.#isUnderWay(home.url) ? home.url : undefined;
+    }
+    if (this.#route === "relayed") return undefined;
     const url = this.#options.addresses.ofPrimary(this.#news);
-    const isOut = url === undefined || url === this.#failedPrimary || url === this.#home?.url || this.#isUnderWay(url);
+    const isOut = url === undefined || url === this.#failedPrimary || url === home?.url || this.#isUnderWay(url);
     return isOut ? undefined : url;
+  }
+
+  /** Without a connection, every second dial of a client that expects a relay goes to a given address. */
+  #gatewayToTry(): string | undefined {
+    if (this.#home !== undefined || !this.#expectsRelay) return undefined;
+    const url = this.#options.addresses.nextGiven();
+    const isRepeated = url === this.#lastDialed && this.#lostHome === undefined;
+    return isRepeated || this.#isCrowded(url) ? undefined : url;
   }
 
   #dropScout(reason: string): void {

@@ -66,6 +66,14 @@ export class Questions implements Holder {
     return question.call;
   }
 
+  /** The cluster refused it for good. An earlier attempt at a change may still have been decided. */
+  reject(xid: number, reason: (what: string, outcomeUnknown: boolean) => Error): void {
+    const question = this.#all.get(xid);
+    if (question === undefined) return;
+    this.#remove(question);
+    question.call.failed(reason(question.call.what, question.message.type === "change" && question.inDoubt));
+  }
+
   /** The question numbered so, if its answer has not come. */
   find(xid: number): Asked | undefined {
     return this.#all.get(xid)?.message;

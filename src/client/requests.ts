@@ -11,6 +11,11 @@ const NOTHING: Uint8Array = new Uint8Array(0);
 /** More waits here for answers: a keep-alive behind all of a large batch could come too late, over a slow connection. */
 const MOST_BYTES_IN_FLIGHT = 512 * 1024;
 
+/** An idle client acknowledges its replies once the cluster retains this much. Less is not worth a log entry. */
+const ACKNOWLEDGE_BYTES = 4 * 1024;
+/** What a retained reply costs beyond its body. */
+const REPLY_OVERHEAD_BYTES = 64;
+
 /** A number that has no reply yet, or whose reply has come before those of lower numbers. */
 export class Pending implements Holder {
   number: number;
@@ -21,10 +26,14 @@ export class Pending implements Holder {
   state: "unsent" | "sent" | "answered" = "unsent";
   /** How long it was when it was sent on this connection. */
   sentBytes = 0;
+  /** Whether it was last sent as a skip. */
+  wasSkipped = false;
+  /** What the cluster retains for its reply. */
+  replyBytes = 0;
   /** Whether it may have been stamped by an earlier sending. */
   #inDoubt = false;
 
-  constructor(number: number, body: Uint8Array, call: Call) {
+  constructor(number: number, body: Uint8Array, call: Call | undefined) {
     this.number = number;
     this.body = body;
     this.call = call;
@@ -40,11 +49,11 @@ export class Pending implements Holder {
     return this.#inDoubt || this.state !== "unsent";
   }
 
-  /** The cluster will never do it: only its number is still to be filled. */
-  reject(reason: Error): void {
+  /** The cluster refused it for good. Only its number is still to be filled. */
+  reject(reason: (outcomeUnknown: boolean) => Error): void {
     const { call } = this;
-    this.abandon();
-    call?.failed(reason);
+    const outcomeUnknown = this.abandon();
+    call?.failed(reason(outcomeUnknown));
   }
 
   /** To be sent again. `inDoubt`: what was sent may have been stamped. */
@@ -65,6 +74,26 @@ export class Requests {
   #inFlight = 0;
   /** Of those. */
   #bytesInFlight = 0;
+  /** The size of the delivered replies that no request has acknowledged or will acknowledge. */
+  #unacknowledgedBytes = 0;
+  /** The number of the last skip that was added only to acknowledge replies. */
+  #acknowledgement = 0;
+
+  /** `size` without a skip that only acknowledges: the numbers that count against `maxOutstanding`. */
+  get outstanding(): number {
+    return this.size - (this.#acknowledgement >= this.#oldest ? 1 : 0);
+  }
+
+  /** Whether the cluster retains many delivered replies, and no request is left to acknowledge them. */
+  get needsAcknowledgement(): boolean {
+    return this.#unacknowledgedBytes >= ACKNOWLEDGE_BYTES && this.size === 0;
+  }
+
+  /** Adds a skip, which changes nothing but carries `acknowledgedThrough` into the log. */
+  acknowledge(): void {
+    this.#acknowledgement = this.#next;
+    this.add(NOTHING, undefined);
+  }
 
   /** How many numbers the cluster keeps or may still have to keep a reply for. */
   get size(): number {
@@ -80,10 +109,11 @@ export class Requests {
     return this.#firstUnsent < this.#next;
   }
 
-  add(body: Uint8Array, call: Call): void {
+  add(body: Uint8Array, call: Call | undefined): void {
+    this.#unacknowledgedBytes = 0;
     if (this.size === this.#ring.length) this.#grow();
     const pending = new Pending(this.#next, body, call);
-    call.holder = pending;
+    if (call !== undefined) call.holder = pending;
     this.#ring[this.#next & (this.#ring.length - 1)] = pending;
     this.#next++;
   }
@@ -110,6 +140,7 @@ export class Requests {
       this.#bytesInFlight += pending.sentBytes;
       this.#inFlight++;
       const skip = pending.call === undefined;
+      pending.wasSkipped = skip;
       send({ type: "request", session, number, acknowledgedThrough: this.#oldest - 1, skip, body: pending.body });
     }
     this.#firstUnsent = number;
@@ -129,12 +160,13 @@ export class Requests {
   }
 
   /** Its reply has come. Gives the call that waits for it; nothing for a reply that came before. */
-  answered(number: number): Call | undefined {
+  answered(number: number, replyBytes: number): Call | undefined {
     const pending = this.find(number);
     if (pending === undefined) return undefined;
     const { call } = pending;
     this.#isBack(pending);
     pending.state = "answered";
+    pending.replyBytes = replyBytes + REPLY_OVERHEAD_BYTES;
     pending.call = undefined;
     pending.body = NOTHING;
     this.#advance();
@@ -171,14 +203,14 @@ export class Requests {
   /** Rejects every call that waits here; the numbers stay. */
   failAll(reason: (outcomeUnknown: boolean) => Error): void {
     for (const pending of this.unanswered()) {
-      const { call } = pending;
-      if (call !== undefined) call.failed(reason(pending.abandon()));
+      if (pending.call !== undefined) pending.reject(reason);
     }
   }
 
   #advance(): void {
     const mask = this.#ring.length - 1;
     while (this.#oldest < this.#next && this.#ring[this.#oldest & mask]?.state === "answered") {
+      this.#unacknowledgedBytes += (this.#ring[this.#oldest & mask] as Pending).replyBytes;
       this.#ring[this.#oldest & mask] = undefined;
       this.#oldest++;
     }

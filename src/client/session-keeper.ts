@@ -3,9 +3,9 @@
  * it holds.
  * @module
  */
-import type { KeepAlive, Open } from "../protocol/client-messages.ts";
+import type { KeepAlive, Open, SessionTicket } from "../protocol/client-messages.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
-import type { Viewstamp } from "../protocol/view.ts";
+import { sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import type { LiveSession, SessionChange } from "./contract.ts";
 import { expiredError } from "./explain.ts";
 import { Session } from "./session.ts";
@@ -13,13 +13,16 @@ import { Session } from "./session.ts";
 /** Timers stand still while the machine sleeps: so soon after it has woken up it is seen that the session is over. */
 const LOOK_EVERY_MS = 1000;
 
+/** An idle client waits this long for a command that would acknowledge its replies at no cost. */
+const ACKNOWLEDGE_AFTER_MS = 250;
+
 export interface SessionKeeperOptions {
   readonly environment: Environment;
   readonly ttlMs: number;
   readonly nextXid: () => number;
   /** Told of a loss before anything else is done because of it. */
   readonly changed: (change: SessionChange) => void;
-  /** A keep-alive is due. */
+  /** A keep-alive or an acknowledgement is due. */
   readonly due: () => void;
 }
 
@@ -28,6 +31,9 @@ export class SessionKeeper {
   #session: Session | undefined;
   #timer: Timer | undefined;
   #timerAt = 0;
+  #acknowledgeTimer: Timer | undefined;
+  /** The newest ticket. It outlives `#session`, because `close` needs it to end the session. */
+  #ticket: SessionTicket | undefined;
 
   constructor(options: SessionKeeperOptions) {
     this.#options = options;
@@ -50,7 +56,29 @@ export class SessionKeeper {
 
   /** To be called before anything that depends on the session, whenever this process gets to run. */
   check(): void {
-    if (this.#session?.isOver) this.lose("no keep-alive was confirmed in time");
+    if (this.#session?.isOver) this.lose(this.#session.refusal ?? "no keep-alive was confirmed in time");
+  }
+
+  /** A session's first ticket arrives before the session is known to be open. */
+  ticketReceived(ticket: SessionTicket): void {
+    const at = this.#session?.at;
+    if (at === undefined || sameViewstamp(at, ticket.session)) this.#ticket = ticket;
+  }
+
+  ticketFor(session: Viewstamp): SessionTicket | undefined {
+    return this.#ticket !== undefined && sameViewstamp(this.#ticket.session, session) ? this.#ticket : undefined;
+  }
+
+  /** Lets the cluster forget delivered replies, unless another command follows soon. */
+  acknowledgeWhenIdle(): void {
+    const requests = this.#session?.requests;
+    if (this.#acknowledgeTimer !== undefined || requests?.needsAcknowledgement !== true) return;
+    this.#acknowledgeTimer = this.#options.environment.setTimer(ACKNOWLEDGE_AFTER_MS, () => {
+      this.#acknowledgeTimer = undefined;
+      this.check();
+      if (requests.needsAcknowledgement) requests.acknowledge();
+      this.#options.due();
+    });
   }
 
   /** The open or keep-alive to send now, if one is due. */
@@ -86,6 +114,8 @@ export class SessionKeeper {
     this.#session = undefined;
     this.#timer?.cancel();
     this.#timer = undefined;
+    this.#acknowledgeTimer?.cancel();
+    this.#acknowledgeTimer = undefined;
     if (session?.live !== undefined) this.#options.changed({ type: "lost", id: session.live.id, reason });
     return session;
   }

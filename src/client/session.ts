@@ -33,10 +33,17 @@ class Live implements LiveSession {
   get trustedUntil(): number {
     return this.trust.until;
   }
+
+  toJSON(): LiveSession {
+    const { id, ttlMs, trustedUntil, driftPercent, maxBodyBytes } = this;
+    return { id, ttlMs, trustedUntil, driftPercent, maxBodyBytes };
+  }
 }
 
 export class Session {
   readonly requests: Requests = new Requests();
+  /** Why the cluster refused the last keep-alive, if that was for the credential. */
+  refusal: string | undefined;
   readonly #clock: WakefulClock;
   readonly #ttlMs: number;
   #live: Live | undefined;
@@ -109,6 +116,7 @@ export class Session {
   keptAlive(driftPercent: number): void {
     const { sent } = this.#asked as { sent: number };
     this.#asked = undefined;
+    this.refusal = undefined;
     this.#live?.trust.confirm(sent, driftPercent);
   }
 

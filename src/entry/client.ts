@@ -11,7 +11,7 @@
  * ```
  * @module
  */
-import { webSocket } from "../../transports/websocket.ts";
+import { webSocketDialer } from "../../transports/websocket-dialer.ts";
 import {
   type ClientMembers,
   connectClient,
@@ -67,7 +67,7 @@ export function connect<const Of extends readonly AnyMachine[]>(
 ): Promise<MachinesClient<Of>>;
 export async function connect(options: ClusterConnection): Promise<ClientMembers> {
   refuseUnknown(options, optionNames, "connect");
-  const complete = { ...options, transport: options.transport ?? webSocket(), environment: systemEnvironment };
+  const complete = { ...options, transport: options.transport ?? webSocketDialer(), environment: systemEnvironment };
   return connectClient(complete as MachineClientOptions<AnyMachine>);
 }
 

@@ -269,10 +269,7 @@ test("another chunk than the next, silence, a lost connection or no primary ends
   const unfounded = copying(world, [lost.url, fresh.url]);
   await world.pass(600);
   assert.is(unfounded.copied.code, "NoQuorum");
-  assert.match(
-    unfounded.copied.error?.message ?? "",
-    /^no node that answers knows a primary; without an answer: .*lost/,
-  );
+  assert.match(unfounded.copied.error?.message ?? "", /^no node that answers knows a primary; unreachable: .*lost/);
   const { answer } = fresh;
   let asked = 0;
   fresh.answer = (...given) => (asked++ < 3 ? answer(...given) : []);

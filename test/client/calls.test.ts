@@ -215,7 +215,7 @@ test("a Timeout without a primary says so", async () => {
   a.down = true;
   const call = watch(world.client().execute("m", "put", 1, { timeoutMs: 1000 }));
   await world.pass(1000);
-  assert.match(String(call.error?.message), /no primary is to be found; without an answer: memory:\/\/a/);
+  assert.match(String(call.error?.message), /no primary is to be found; unreachable: memory:\/\/a/);
 });
 
 test("an aborted call rejects at once with the signal's reason", async () => {

@@ -363,7 +363,7 @@ test("dead addresses are tried in turn, with pauses that grow to a bound", async
   world.client();
   await world.pass(10_000);
   const dials = [a, b, c].map((node) => node.dials.length);
-  assert.ok(Math.min(...dials) >= 15 && Math.max(...dials) <= 40, String(dials));
+  assert.ok(Math.min(...dials) >= 5 && Math.max(...dials) <= 7, String(dials));
   assert.ok(Math.max(...dials) - Math.min(...dials) <= 1, String(dials));
 });
 

@@ -1,6 +1,7 @@
 // Commands of a session: numbers, order, retries, skips.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { decodeCall } from "../../src/protocol/calls.ts";
 import { numbers, obey, onlySessions, refuse, replyTo, SESSION, World, watch } from "./world.ts";
 
 test("a command opens a session, and its reply is the promise's result", async () => {
@@ -44,6 +45,10 @@ test("calls are numbered in the order they are made, also while the session is b
   await world.settle();
   const requests = a.requests();
   assert.is(numbers(requests), "1 2 3 4");
+  assert.equal(
+    requests.map(({ body }) => decodeCall(body).input),
+    [10, 20, 30, 40],
+  );
 });
 
 test("all messages of a turn leave in one frame", async () => {

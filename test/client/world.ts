@@ -3,7 +3,7 @@
 import { type AdminCore, startCore } from "../../src/client/core.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
 import { decodeCall, encodeReply } from "../../src/protocol/calls.ts";
-import type { ClientMessage, News, Request, ServerMessage } from "../../src/protocol/client-messages.ts";
+import type { ClientMessage, News, RefusalCode, Request, ServerMessage } from "../../src/protocol/client-messages.ts";
 import { decodeHello, encodeHelloReply } from "../../src/protocol/codec/hello-codec.ts";
 import { decodeClientFrame, encodeServerFrame } from "../../src/protocol/codec/wire.ts";
 import type { Environment, Timer } from "../../src/protocol/environment.ts";
@@ -138,6 +138,10 @@ export class Node {
   /** How far away it is: its welcome takes so long. */
   welcomeMs = 0;
   reply: HelloReply;
+  /** Chooses another reply for some hellos. */
+  greet: ((hello: Hello) => HelloReply | undefined) | undefined;
+  /** How long it says that a credential is valid. */
+  expiresInMs: number | undefined;
   news: News;
   answer: Answer = obey;
   readonly dials: number[] = [];
@@ -213,6 +217,8 @@ export class NodeEnd {
   readonly frames: number[] = [];
   hello: Hello | undefined;
   isOpen = true;
+  /** How long a credential is valid on this connection. */
+  expiresInMs: number | undefined;
   readonly #world: World;
   readonly #node: Node;
   readonly #client: ClientEnd;
@@ -253,8 +259,11 @@ export class NodeEnd {
   }
 
   #welcome(): void {
-    this.#client.deliver(encodeHelloReply(this.#node.reply));
-    if (this.#node.reply.accepted) this.send(this.#node.news);
+    const reply = this.#node.greet?.(this.hello as Hello) ?? this.#node.reply;
+    this.#client.deliver(encodeHelloReply(reply));
+    this.expiresInMs = this.#node.expiresInMs;
+    if (this.expiresInMs !== undefined) this.send({ type: "authenticated", xid: 0, expiresInMs: this.expiresInMs });
+    if (reply.accepted) this.send(this.#node.news);
     else this.close();
   }
 }
@@ -327,6 +336,9 @@ export const obey: Answer = (message) => {
       return [{ type: "answer", xid: message.xid, body: echo(message.body) }];
     case "change":
       return [{ type: "changed", xid: message.xid, vid: 9 }];
+    case "authenticate":
+      return [{ type: "authenticated", xid: message.xid, expiresInMs: end.expiresInMs }];
+    case "sessionTicket":
     case "askStatus":
     case "copy":
       return [];
@@ -345,11 +357,7 @@ function echo(body: Uint8Array): Uint8Array {
   return encodeReply({ type: "ok", value: decodeCall(body).input });
 }
 
-export function refuse(
-  { session, number }: Request,
-  code: "BUSY" | "NOTPRIMARY" | "SESSION_EXPIRED" | "OVERLOADED" | "INVALID",
-  outcomeUnknown = false,
-): ServerMessage {
+export function refuse({ session, number }: Request, code: RefusalCode, outcomeUnknown = false): ServerMessage {
   return { type: "requestRefused", session, number, code, outcomeUnknown, text: "because" };
 }
 
