@@ -17,6 +17,7 @@ import { Door } from "./net/inbound.ts";
 import { Mesh } from "./net/mesh.ts";
 import { Outgoing, type Sink } from "./net/outbox.ts";
 import { type LastEffect, performWith } from "./performer.ts";
+import { Relay } from "./relay.ts";
 import { Snapshots } from "./snapshots.ts";
 import { Stepper } from "./stepper.ts";
 
@@ -34,6 +35,7 @@ export class Rooms {
   readonly core: CoreLike;
   readonly mesh: Mesh;
   readonly door: Door;
+  readonly #relay: Relay;
   readonly #stepper: Stepper;
   readonly #outgoing: Outgoing;
   readonly #durability: Durability;
@@ -56,8 +58,9 @@ export class Rooms {
     const { sliceMs } = limits;
     this.#snapshots = new Snapshots({ storage, environment, sliceMs, accept, failed: diskFailed });
     this.mesh = makeMesh(setup, credentials, this.#outgoing, accept, tell);
-    const clients = makeClients(setup, core, machine, this.mesh, this.#outgoing, accept, owner.own);
-    this.door = makeDoor(setup, credentials, this.mesh, clients, tell);
+    this.#relay = makeRelay(setup, core);
+    const clients = makeClients(setup, core, machine, this.mesh, this.#relay, this.#outgoing, accept, owner.own);
+    this.door = makeDoor(setup, credentials, this.mesh, clients, this.#relay, tell);
     const perform = performWith({
       environment,
       mesh: this.mesh,
@@ -90,6 +93,7 @@ export class Rooms {
     // The way over the network and another disk is longer than the one over the own disk: it begins first.
     this.#outgoing.flush();
     this.#durability.flush();
+    this.#relay.followView();
   }
 }
 
@@ -124,11 +128,17 @@ function tapped(tap: Tap): (messages: readonly PeerMessage[]) => readonly Uint8A
   };
 }
 
+function makeRelay({ environment, transport, id, cluster, limits }: ReplicaSetup, core: CoreLike): Relay {
+  const { maxQueuedBytes } = limits;
+  return new Relay({ environment, transport, self: id, listed: cluster, maxQueuedBytes, news: () => core.news() });
+}
+
 function makeClients(
   { limits, options, security, environment }: ReplicaSetup,
   core: CoreLike,
   machine: ReplicatedMachine,
   mesh: Mesh,
+  relay: Relay,
   outgoing: Outgoing,
   accept: Accept,
   own: Sink<ServerMessage>,
@@ -138,10 +148,20 @@ function makeClients(
   const bounds = { maxClients, maxOpenFiles, maxBodyBytes, maxFrameMessages, maxQueuedBytes };
   const guard = security && { security, environment, machine, clusterId: () => core.clusterId(false) };
   const anonymousPeers = (): string[] => mesh.anonymous();
-  return new Clients({ outgoing, ...bounds, guard, anonymousPeers, news: core.news(), accept }, own);
+  return new Clients(
+    { outgoing, ...bounds, guard, anonymousPeers, relayed: () => relay.count, news: core.news(), accept },
+    own,
+  );
 }
 
-function makeDoor(setup: ReplicaSetup, credentials: LocalNode, mesh: Mesh, clients: Clients, tell: Tell): Door {
+function makeDoor(
+  setup: ReplicaSetup,
+  credentials: LocalNode,
+  mesh: Mesh,
+  clients: Clients,
+  relay: Relay,
+  tell: Tell,
+): Door {
   const { environment, limits } = setup;
   return new Door({
     environment,
@@ -150,6 +170,7 @@ function makeDoor(setup: ReplicaSetup, credentials: LocalNode, mesh: Mesh, clien
     maxStrangers: limits.maxStrangers,
     admitPeer: (hello, connection, seat) => mesh.admit(hello, connection, seat),
     admitClient: (connection, seat, hello, principal) => clients.admit(connection, seat, hello, principal),
+    relay: (hello, connection, seat, serveHere) => relay.admit(hello, connection, seat, serveHere),
     roomForClient: ({ machines }) => clients.full(machines.length === 0),
     rejected: (who, { code, text }) => tell({ event: "rejected", by: "us", who, code, text }),
     cutOff: (who, reason) => tell({ event: "cutOff", who, reason }),
