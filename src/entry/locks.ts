@@ -15,7 +15,7 @@
  * ```
  * @module
  */
-import { webSocket } from "../../transports/websocket.ts";
+import { webSocketDialer } from "../../transports/websocket-dialer.ts";
 import { connectCore } from "../client/core.ts";
 import {
   type ClientTuning,
@@ -32,13 +32,15 @@ import { systemEnvironment } from "./environment.ts";
 
 /** Options of `connectLocks`. Times are milliseconds. */
 export interface ConnectLocksOptions extends ClientTuning, LockClientOptions {
-  /** Addresses of nodes; some of them are enough, the client finds the primary and follows it. */
+  /**
+   * The addresses of some or all nodes, as a list, a record or one string. The client finds and follows the primary.
+   */
   readonly cluster: ClusterAddresses;
   /** Default: WebSockets. */
   readonly transport?: Transport;
   /**
-   * `connectLocks`, `query` and `runOnce` reject with `Timeout` after this long, if not told otherwise. Default 30 000. A wait for a
-   * lock ends after the `timeoutMs` of its own request, if that has one.
+   * The default time limit of `connectLocks`, `query` and `runOnce`. Default 30,000. It does not apply to waiting for a
+   * lock: set `timeoutMs` on the request for that.
    */
   readonly timeoutMs?: number;
 }
@@ -46,21 +48,21 @@ export interface ConnectLocksOptions extends ClientTuning, LockClientOptions {
 const optionNames: readonly string[] = ["cluster", "transport", "owner", "cache", ...TUNING_NAMES];
 
 /**
- * Connects to a cluster that runs the lock machine; resolves once the cluster has opened a session for this client.
- * The client keeps the process alive until it is closed.
+ * Connects to a cluster that runs the lock machine, and resolves once a session is open. The client keeps the process
+ * alive until it is closed.
  *
  * @example
  * ```ts
  * const locks = await connectLocks({ cluster: ["ws://127.0.0.1:7001"], owner: "billing", sessionTtlMs: 5_000 });
  * ```
  *
- * @throws {ViewstampError} `InvalidOptions`; `Timeout` if no node accepts it, or no majority serves it, within
- * `timeoutMs` (30 s unless you say), with what is missing as its `cause`; or why every node refuses: `WrongMachine`,
- * `WrongCluster`, `WrongProtocol`
+ * @throws {ViewstampError} `InvalidOptions`; `Timeout` if the cluster does not serve the client within `timeoutMs`,
+ * with the reason as its `cause`; `Unauthorized`, `WrongMachine`, `WrongCluster` or `WrongProtocol` if the nodes refuse
+ * it
  */
 export async function connectLocks(options: ConnectLocksOptions): Promise<ClusterLocks> {
   refuseUnknown(options, optionNames, "connectLocks");
-  const { owner = "", cache = {}, transport = webSocket(), ...rest } = options;
+  const { owner = "", cache = {}, transport = webSocketDialer(), ...rest } = options;
   readClientOptions({ owner, cache });
   const machines = [LOCK_MACHINE];
   const environment = systemEnvironment;
@@ -77,7 +79,7 @@ export async function connectLocks(options: ConnectLocksOptions): Promise<Cluste
 }
 
 export type { CallOptions, QueryOptions } from "../client/contract.ts";
-export type { ClientTuning, ClusterAddresses } from "../client/options.ts";
+export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
 export { LockClient } from "../locks/client/client.ts";
 export type { CacheOptions, LockClientOptions } from "../locks/client/options.ts";
 export { Semaphore, type SemaphoreHost } from "../locks/client/semaphore.ts";

@@ -1,5 +1,5 @@
 /**
- * The locks of a cluster in the shape of redlock 5, for programs that move over. MIGRATION.md says what is different.
+ * The API of redlock 4 and 5, for programs that migrate from Redis. docs/guides/migrating.md lists the differences.
  *
  * @example
  * ```ts
@@ -11,6 +11,7 @@
  *   await save(row, { fence: lock.tokens.get("invoice/42") ?? 0n, signal });
  * });
  * ```
+ *
  * @module
  */
 export { ClusterLocks } from "../locks/cluster-locks.ts";
@@ -19,6 +20,7 @@ export {
   type ExecutionStats,
   Redlock,
   type RedlockAbortSignal,
+  type RedlockCallback,
   RedlockLock,
   type RedlockRoutine,
   type RedlockSettings,

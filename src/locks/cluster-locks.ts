@@ -1,5 +1,5 @@
 /**
- * The locks of a cluster with what is built on them.
+ * The lock client together with elections and `runOnce`.
  * @module
  */
 import type { ClientCore } from "../client/contract.ts";
@@ -16,7 +16,7 @@ import { type OnceResult, type RunOnceOptions, runOnceWith } from "./recipes/onc
 let environmentIn: (locks: ClusterLocks) => Environment;
 
 /**
- * A lock client that also elects leaders, and has things done once. `connectLocks` makes one.
+ * A lock client that also offers leader election and `runOnce`. Created by `connectLocks`.
  *
  * @example
  * ```ts
@@ -25,7 +25,7 @@ let environmentIn: (locks: ClusterLocks) => Environment;
  *   try {
  *     await schedule({ fence: term, signal });
  *   } catch (error) {
- *     if (!signal.aborted) throw error; // the term is over, and it stands for election again
+ *     if (!signal.aborted) throw error; // the term has ended; the election continues
  *   }
  * }
  * ```
@@ -39,7 +39,7 @@ export class ClusterLocks extends LockClient {
   readonly #end: AbortController = new AbortController();
 
   /**
-   * Over a client's core, which becomes its own: closing the one closes the other.
+   * Wraps a client core and takes ownership of it: closing this client closes the core.
    * @throws {ViewstampError} `InvalidOptions`
    */
   constructor(core: ClientCore, options: LockClientOptions = {}) {
@@ -48,8 +48,8 @@ export class ClusterLocks extends LockClient {
   }
 
   /**
-   * Stands for election as the leader of `name`, until it is closed. An election is the lock of that name, held
-   * exclusively: `query` shows who leads and who stands in line, and a steal unseats the leader.
+   * Campaigns for the leadership of `name` until the election is closed. The leader is the exclusive holder of the lock
+   * `name`, so `query` lists the leader and the candidates, and a steal removes the leader.
    *
    * @example
    * ```ts
@@ -58,13 +58,13 @@ export class ClusterLocks extends LockClient {
    *   try {
    *     await schedule({ fence: term, signal });
    *   } catch (error) {
-   *     if (!signal.aborted) throw error; // the term is over, and it stands for election again
+   *     if (!signal.aborted) throw error; // the term has ended; the election continues
    *   }
    * }
    * ```
    *
-   * @throws {TypeError} for a name, a signal or a time that is none
-   * @throws {DOMException} `NotSupportedError` for names beginning with "-"
+   * @throws {TypeError} for an invalid name, signal or duration
+   * @throws {DOMException} `NotSupportedError` for names that begin with "-"
    * @throws {ViewstampError} `InvalidInput` for a name that is too long; `InvalidOptions` for an unknown option
    */
   elect(name: string, options: ElectOptions = {}): Election {
@@ -86,32 +86,33 @@ export class ClusterLocks extends LockClient {
   }
 
   /**
-   * Who leads the election `name`: first who leads now (`undefined`: nobody), then each change, as found by asking the
-   * cluster every `intervalMs` (1000) while the next one is waited for. Short terms in between may not be seen. While the
-   * cluster cannot be reached the last one stands; if it was made anew, the iteration throws `WrongCluster`.
+   * Yields the current leader of `name` (`undefined` if there is none), then each change. It polls every `intervalMs`
+   * while the caller waits for the next value, so it can miss short terms. During an outage it yields nothing and keeps
+   * polling. The iteration throws `WrongCluster` if the cluster was recreated, and `Unauthorized` or `Forbidden` if the
+   * credential is refused.
    *
    * @example
    * ```ts
    * for await (const leader of locks.observe("scheduler")) console.log(leader?.owner ?? "nobody", "leads");
    * ```
    *
-   * @throws as `elect` does
+   * @throws the errors of `elect`
    */
   observe(name: string, options: ObserveOptions = {}): AsyncGenerator<Leader | undefined, void, undefined> {
     return observeLeader(this.#core, this.#end.signal, readTerms(name, undefined).name, options);
   }
 
   /**
-   * Runs the callback unless somebody in the cluster has run one for this key within `ttlMs`: of all processes that call
-   * it for one key in that time, one runs. Time is the cluster's own, which stands still while no node can serve; if all nodes
-   * are stopped at once, or the primary is back before another has taken its place, up to ten minutes more are not counted.
+   * Runs the callback unless any client has claimed this key within the last `ttlMs`. Time is the cluster's replicated
+   * time, which stops while no node can serve. Up to ten more minutes go uncounted if all nodes stop at once, or if the
+   * primary restarts before another node replaces it.
    *
-   * It is claimed before it runs and stays claimed whatever becomes of it: a callback that throws rejects here and is not
-   * run by others until the time is up, and neither is one whose process died. At most once, never twice.
+   * The guarantee is at most once. The key is claimed before the callback runs, and stays claimed even if the callback
+   * throws or its process dies.
    *
-   * Who hears of its claim late (a failover, a pause) runs only if its time is surely not over by its own clock; else it claims
-   * anew, which succeeds if nobody else has claimed since. So runs begin in the order of their claims; one that takes longer
-   * than `ttlMs` may still be at it when the next begins.
+   * If a failover or pause delays the claim's reply beyond `ttlMs`, the client claims again before it runs the
+   * callback. Runs therefore start in the order of their claims, but a run that lasts longer than `ttlMs` can overlap
+   * the next one.
    *
    * @example
    * ```ts
@@ -119,9 +120,10 @@ export class ClusterLocks extends LockClient {
    * ```
    *
    * @throws what the callback throws
-   * @throws {TypeError} for a callback that is none
-   * @throws {ViewstampError} `InvalidInput`, `InvalidOptions`; `Timeout` (also if `ttlMs` is shorter than it takes to hear of a claim), `Overloaded`,
-   * `Closed` … : then it did not run here, and where `outcomeUnknown` says so it may be claimed all the same
+   * @throws {TypeError} if the callback is not a function
+   * @throws {ViewstampError} `InvalidInput`, `InvalidOptions`, `Overloaded`, `Closed`, `Unauthorized`, `Forbidden`,
+   * `QuotaExceeded`, or `Timeout` (also if `ttlMs` is shorter than a round trip). The callback has not run, but if
+   * `outcomeUnknown` is set the key may be claimed.
    */
   runOnce<T>(key: string, options: RunOnceOptions, callback: () => T): Promise<OnceResult<Awaited<T>>> {
     return requested(({ resolve, reject, excuse }) => {
@@ -133,7 +135,7 @@ export class ClusterLocks extends LockClient {
     });
   }
 
-  /** Closes: what is built on locks first. */
+  /** Ends this client's elections and observers, then closes the client. */
   override close(): Promise<void> {
     endWaits(this);
     this.#end.abort();

@@ -262,6 +262,10 @@ export class FakeCore implements ClientCore {
     return this.#live;
   }
 
+  unanswered(): ViewstampError {
+    return new ViewstampError("NoQuorum", "the cluster has not answered");
+  }
+
   get handlers(): number {
     return this.#notices.size + this.#sessions.size;
   }

@@ -252,8 +252,10 @@ export class Claims implements ClaimKeeper {
   }
 
   /** Has the cluster know what is used of the kept locks; gives all of them as they are now. */
-  tellUses(): KeptLock[] {
-    const kept = this.#book.all().filter(({ keep, state }) => keep > 0 && (state === "free" || state === "locked"));
+  tellUses(isMeant: (name: string) => boolean): KeptLock[] {
+    const kept = this.#book
+      .all()
+      .filter(({ name, keep, state }) => keep > 0 && (state === "free" || state === "locked") && isMeant(name));
     const told = kept.map((claim): KeptLock => {
       const { name, session, xid, uses, keeping } = claim;
       const base = { name, session, owner: this.#owner };
@@ -321,7 +323,7 @@ export class Claims implements ClaimKeeper {
     if (claim.state !== "acquiring") return;
     const parsed = v.safeParse(acquireReplySchema, reply);
     if (!parsed.success) {
-      this.#fail(claim, new ViewstampError("BadMessage", "the cluster's answer to a lock request is none"));
+      this.#fail(claim, new ViewstampError("BadMessage", "the cluster sent a malformed reply to a lock request"));
       return;
     }
     const { output } = parsed;

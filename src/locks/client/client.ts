@@ -22,6 +22,7 @@ import {
   readTerms,
   refuseUnknownOptions,
   type Terms,
+  warnOfUnknownOptions,
 } from "./options.ts";
 import { querySnapshot } from "./query.ts";
 import { type Desk, LockRequest, type Outcome } from "./request.ts";
@@ -42,24 +43,20 @@ let returnedIn: (locks: LockClient, name: string) => Promise<void>;
 let endWaitsIn: (locks: LockClient) => void;
 
 /**
- * Locks of a cluster, in the hands of one client. `request` and `query` have the shape and the rules of the Web Locks
- * API. `connectLocks` makes one.
+ * A client for the locks of a cluster, created by `connectLocks`. `request` and `query` follow the Web Locks API.
  *
- * Every wait for a lock ends: by the grant, an abort, `timeoutMs`, or `close`. If the client's session is lost (it was cut
- * off from the cluster for longer than its TTL) then what it held is lost, which `lock.signal` says in time, and what
- * waited stands in line anew. A lock is released when its holder says so, when its client closes, or when its client
- * has been silent for the session's TTL.
+ * A wait ends with a grant, an abort, `timeoutMs` or `close`. A lock ends when it is released, when the client closes,
+ * or when the session expires because the client was out of contact for its TTL. On expiry `lock.signal` aborts in
+ * time, and waiting requests queue again in a new session.
  *
- * The client keeps a lock after use until others want it, and takes it again without any message (`cache`). A kept lock
- * that is not in use counts as available to others: but for speed nothing tells that it was kept. Only who is first among
- * those whose turn it is may differ; if a request is given up before its client could hear whether a kept lock is in use,
- * those behind it go on as if it had never been; and a request that is made under a lock, and that nobody waits for, may be
- * called back after the lock's own promise has resolved.
+ * Frequently used locks are cached (see `CacheOptions`). Other clients see an idle cached lock as available. Caching
+ * affects only speed and ordering: concurrent requests may be granted in a different order; a request that is cancelled
+ * before a caching client has answered does not affect those behind it; and a request that is started inside a callback
+ * and not awaited may run after the outer request has resolved.
  *
- * Clients take turns: whoever asks for a lock goes before what others have asked for beyond their next turn, so that a client with a
- * thousand tasks holds nobody up. One client's requests keep their order. `requestAll` overtakes nobody, and is overtaken by nobody.
- * So whoever needs several locks at once takes them by `requestAll`: tasks that ask for one after another without waiting
- * can come to wait for each other here, though all of them ask in the same order.
+ * Clients are served round-robin, so one client with many requests does not starve the others. The requests of one
+ * client keep their order. `requestAll` neither passes other requests nor is passed by them. Use it to take several
+ * locks: issuing separate requests without awaiting each one can deadlock, even if every task uses the same order.
  *
  * @example
  * ```ts
@@ -87,7 +84,7 @@ export class LockClient {
   #closed: Promise<void> | undefined;
 
   /**
-   * A lock client over a client's core, which becomes its own: closing the one closes the other.
+   * Wraps a client core and takes ownership of it: closing this client closes the core.
    * @throws {ViewstampError} `InvalidOptions`
    */
   constructor(core: ClientCore, options: LockClientOptions = {}) {
@@ -107,12 +104,12 @@ export class LockClient {
   }
 
   /**
-   * Waits for the lock, calls back with it, and releases it when what the callback returned has settled; the result is
-   * the callback's. One client's requests are granted in the order they are made, also across names; but one that waits
-   * for another holder does not hold up those behind it.
+   * Waits for the lock, runs the callback, and releases the lock when the callback's result settles. Resolves with that
+   * result. One client's requests are granted in order, also across names, but a request that waits for another holder
+   * does not block later ones.
    *
-   * If the lock is lost before the callback is done the promise rejects at once, and the callback's result is ignored:
-   * have it watch `lock.signal`.
+   * If the lock is lost while the callback runs, the promise rejects at once and the callback's result is ignored. The
+   * callback should watch `lock.signal`.
    *
    * @example
    * ```ts
@@ -123,12 +120,13 @@ export class LockClient {
    * ```
    *
    * @throws what the callback throws
-   * @throws {TypeError} for arguments that are none
-   * @throws {DOMException} `NotSupportedError` for options that exclude each other and names beginning with "-";
-   * `AbortError` when the lock is stolen
-   * @throws the signal's reason, when it is aborted during the wait
-   * @throws {ViewstampError} `LockLost`, `Timeout`, `Overloaded`, `Closed`, `InvalidInput` for a name that is too long; or why
-   * every node refuses this client, such as `WrongCluster`
+   * @throws {TypeError} for invalid arguments
+   * @throws {DOMException} `NotSupportedError` for conflicting options and for names that begin with "-"; `AbortError`
+   * if the lock is stolen
+   * @throws the signal's reason, if the signal aborts during the wait
+   * @throws {ViewstampError} `LockLost`, `Timeout`, `Overloaded`, `Closed`, `Unauthorized`, `Forbidden`,
+   * `QuotaExceeded`; `InvalidInput` for a name that is too long; or the reason why every node refuses this client, such
+   * as `WrongCluster`
    */
   request<T>(name: string, callback: LockCallback<T>): Promise<Awaited<T>>;
   /** The same, with options. */
@@ -137,7 +135,7 @@ export class LockClient {
     options: LockOptions & { readonly ifAvailable?: false },
     callback: LockCallback<T>,
   ): Promise<Awaited<T>>;
-  /** The same, with a lock that may be `null`. */
+  /** With `ifAvailable`, the callback receives `null` if the lock is not free. */
   request<T>(name: string, options: LockOptions, callback: LockCallback<T, Lock | null>): Promise<Awaited<T>>;
   request<T>(
     name: string,
@@ -149,6 +147,7 @@ export class LockClient {
     const callback = (isBare ? options : rest[0]) as LockCallback<T, Lock | null>;
     const read = (): Terms => readTerms(name, isBare ? undefined : options, () => readCallback(callback));
     try {
+      if (!isBare) warnOfUnknownOptions(options);
       return this.#request(callback, read);
     } catch (error) {
       // It was called without its object.
@@ -157,17 +156,17 @@ export class LockClient {
   }
 
   /**
-   * Waits for the lock and gives it; the caller releases it.
+   * Waits for the lock and resolves with it. The caller must release it.
    *
    * @example
    * ```ts
    * await using lock = await locks.acquire("invoice/42", { timeoutMs: 5_000 });
    * ```
    *
-   * @throws as `request` does, but for the callback; {ViewstampError} `InvalidOptions` for an option that there is not
+   * @throws the errors of `request`, and {ViewstampError} `InvalidOptions` for an unknown option
    */
   acquire(name: string, options?: LockOptions & { readonly ifAvailable?: false }): Promise<AcquiredLock>;
-  /** The same; `null` if it was only wanted if available, and is not. */
+  /** With `ifAvailable`, resolves with `null` if the lock is not free. */
   acquire(name: string, options: LockOptions): Promise<AcquiredLock | null>;
   acquire(name: string, options?: LockOptions): Promise<AcquiredLock | null> {
     try {
@@ -180,12 +179,12 @@ export class LockClient {
   }
 
   /**
-   * Waits for several locks, calls back with all of them, and releases them when what the callback returned has settled.
-   * They are granted in one step of the cluster: whoever waits for several holds none of them meanwhile, so there is no
-   * deadlock, in whatever order clients name them; and nobody overtakes it at any of them, so it is not starved. Whoever
-   * already holds a lock and asks for more can wait in a circle with it: take all at once, or set `timeoutMs`.
+   * Waits for several locks, runs the callback, and releases them when the callback's result settles. The locks are
+   * granted atomically and none is held during the wait, so the order of the names cannot cause a deadlock. Later
+   * requests do not pass this one, so it cannot starve. Requesting more locks while holding some can still deadlock:
+   * take them all at once, or set `timeoutMs`.
    *
-   * Its options are for all of the locks. If one of them is lost the promise rejects at once.
+   * The options apply to all of the locks. If any lock is lost, the promise rejects at once.
    *
    * @example
    * ```ts
@@ -194,7 +193,8 @@ export class LockClient {
    * });
    * ```
    *
-   * @throws as `request` does; {TypeError} if `names` is no array or an empty one; {ViewstampError} `InvalidInput` for more than 64 names
+   * @throws the errors of `request`; {TypeError} unless `names` is a non-empty array; {ViewstampError} `InvalidInput`
+   * for more than 64 names
    */
   requestAll<T>(names: readonly string[], callback: LockCallback<T, LockGroup>): Promise<Awaited<T>>;
   /** The same, with options. */
@@ -203,7 +203,7 @@ export class LockClient {
     options: GroupOptions & { readonly ifAvailable?: false },
     callback: LockCallback<T, LockGroup>,
   ): Promise<Awaited<T>>;
-  /** The same, with locks that may be `null`. */
+  /** With `ifAvailable`, the callback receives `null` unless all of the locks are free. */
   requestAll<T>(
     names: readonly string[],
     options: GroupOptions,
@@ -224,20 +224,20 @@ export class LockClient {
   }
 
   /**
-   * Waits for several locks, as `requestAll` does, and gives them; the caller releases them.
+   * Waits for several locks, as `requestAll` does, and resolves with them. The caller must release them.
    *
    * @example
    * ```ts
    * await using both = await locks.acquireAll(["account/1", "account/2"], { timeoutMs: 5_000 });
    * ```
    *
-   * @throws as `requestAll` does, but for the callback; {ViewstampError} `InvalidOptions` for an option that there is not
+   * @throws the errors of `requestAll`, and {ViewstampError} `InvalidOptions` for an unknown option
    */
   acquireAll(
     names: readonly string[],
     options?: GroupOptions & { readonly ifAvailable?: false },
   ): Promise<AcquiredLocks>;
-  /** The same; `null` if they were only wanted if available, and one of them is not. */
+  /** With `ifAvailable`, resolves with `null` unless all of the locks are free. */
   acquireAll(names: readonly string[], options: GroupOptions): Promise<AcquiredLocks | null>;
   acquireAll(names: readonly string[], options?: GroupOptions): Promise<AcquiredLocks | null> {
     return new Promise((resolve, reject) => {
@@ -247,16 +247,16 @@ export class LockClient {
   }
 
   /**
-   * The semaphore of this name: `permits` (1 to 4096) may hold it at once, in the whole cluster. Nothing is sent until a
-   * permit is asked for.
+   * Returns a semaphore that allows `permits` (1 to 4096) concurrent holders across the cluster. Nothing is sent until
+   * a permit is requested.
    *
    * @example
    * ```ts
    * await using permit = await locks.semaphore("uploads", 4).acquire();
    * ```
    *
-   * @throws {TypeError} for permits that are none
-   * @throws {DOMException} `NotSupportedError` for names beginning with "-"
+   * @throws {TypeError} for an invalid number of permits
+   * @throws {DOMException} `NotSupportedError` for names that begin with "-"
    * @throws {ViewstampError} `InvalidInput` for a name that is too long
    */
   semaphore(name: string, permits: number): Semaphore {
@@ -276,37 +276,40 @@ export class LockClient {
   }
 
   /**
-   * Who holds and who waits, in the whole cluster, with all that this client has asked for before; what it asks for or gives
-   * back until the answer comes may be seen, too. Thousands of locks come in several pages, each read at its own moment.
-   * Clients that keep locks are asked for what they use, for up to a second, and give back the others; with `showsKept` they are not
-   * asked.
+   * Lists the holders and waiters of all locks that the credential may read, or of `options.names`. The result reflects
+   * everything that this client requested before the call, and may reflect later changes. Long listings are read in
+   * pages, each at a different moment.
+   *
+   * Clients with cached locks get up to a second to report which are in use, and give up the rest. To poll, set
+   * `showsKept`, which skips that step.
    *
    * @example
    * ```ts
    * for (const { name, clientId, ageMs } of (await locks.query()).held) console.log(name, clientId, ageMs);
    * ```
    *
-   * @throws {ViewstampError} `Timeout`, `Closed` …
+   * @throws {ViewstampError} `Timeout`, `Closed`, `Unauthorized`, `Forbidden`, `InvalidOptions`
    */
   async query(options?: LockQueryOptions): Promise<LockSnapshot> {
     const { claims, line } = this.#desk;
     return await querySnapshot(this.#core, readQueryOptions(options), {
       // What is free and asked for has its user before the answer comes.
-      tellUses: () => claims.tellUses().filter(({ name, requests }) => requests.length > 0 || !line.isWanted([name])),
+      tellUses: (isMeant) =>
+        claims.tellUses(isMeant).filter(({ name, requests }) => requests.length > 0 || !line.isWanted([name])),
       backlog: () => line.backlog(),
     });
   }
 
   /**
-   * Ends the client: locks that are held are lost (`LockLost`), then released; waits reject with `Closed`. Resolves when
-   * the cluster knows, or after a bounded time when it cannot be reached.
+   * Closes the client. Held locks signal `LockLost` and are released, and waiting requests reject with `Closed`.
+   * Resolves when the cluster has confirmed, or after a bounded time if it is unreachable.
    */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
   }
 
-  /** Closes: for `await using`. */
+  /** Calls `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

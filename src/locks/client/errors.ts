@@ -4,15 +4,17 @@
  */
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { semaphoreIn, shownName } from "../machine/names.ts";
+import { MAX_REQUESTS_PER_SESSION } from "../machine/words.ts";
+import { withJson } from "./shown.ts";
 
 /** Why a lock was lost. */
 export type LossReason = "session" | "stolen" | "closed" | "maxHoldMs";
 
 const reasons: Readonly<Record<LossReason, string>> = {
-  session: "its session ended, or could not be confirmed in time",
-  stolen: "another request has stolen it",
-  closed: "its client was closed",
-  maxHoldMs: "it was held for as long as maxHoldMs allows",
+  session: "the client's session expired, or the cluster did not confirm it in time",
+  stolen: "it was stolen by another request",
+  closed: "the client was closed",
+  maxHoldMs: "it was held for the maximum time (maxHoldMs)",
 };
 
 /** Why, in words, if this is the loss of a lock. */
@@ -23,7 +25,7 @@ export function whyLost(loss: unknown): string | undefined {
 
 export function lossOf(name: string, token: bigint, reason: LossReason): ViewstampError {
   return new ViewstampError("LockLost", `${titled([name])} is lost: ${reasons[reason]}`, {
-    data: { reason, name: shownName(name), token },
+    data: withJson({ reason, name: shownName(name), token }),
   });
 }
 
@@ -44,7 +46,7 @@ export function isClosed(loss: ViewstampError): boolean {
 
 export function releasedError(name: string, token: bigint): ViewstampError {
   return new ViewstampError("LockLost", `${titled([name])} is not held: it was released`, {
-    data: { reason: "released", name: shownName(name), token },
+    data: withJson({ reason: "released", name: shownName(name), token }),
   });
 }
 
@@ -65,11 +67,16 @@ export function stolenError(name: string): DOMException {
 }
 
 export function closedError(): ViewstampError {
-  return new ViewstampError("Closed", "the lock client is closed; connect a new one");
+  return new ViewstampError("Closed", "the lock client is closed; call connectLocks() to create a new one");
 }
 
-export function crowdedError(cause?: unknown): ViewstampError {
-  const text = "this client holds or waits for too many locks; release some first";
+export function crowdedError(cause?: MachineError): ViewstampError {
+  const { limit = MAX_REQUESTS_PER_SESSION } = (cause?.data ?? {}) as { readonly limit?: number };
+  // The machine uses one code for two limits.
+  const text =
+    limit === MAX_REQUESTS_PER_SESSION
+      ? `this client holds or waits for too many locks (the limit is ${limit}); release some first`
+      : `too many requests are waiting to steal this lock (the limit is ${limit}); try again in a second`;
   return new ViewstampError("Overloaded", text, cause === undefined ? {} : { cause });
 }
 
@@ -82,11 +89,16 @@ export function refusalOf(error: unknown, name: string): unknown {
 
 function permitsError(cause: MachineError, name: string): ViewstampError {
   const { permits } = cause.data as { readonly permits: number };
-  const text = `${titled([name])} has ${permits} permits as long as anybody holds or waits for one; ask for as many`;
+  const text = `${titled([name])} is in use with ${permits} permits; all clients must use that number while any permit is held or requested`;
   return new ViewstampError("InvalidOptions", text, { cause, data: { name: shownName(name), permits } });
 }
 
 /** The session or the whole client has ended, and with it every claim of it. */
 export function isOver(error: unknown): boolean {
   return error instanceof ViewstampError && (error.code === "SessionExpired" || error.code === "Closed");
+}
+
+/** Whether the cluster refused the call because of the credential or the quota. Retrying at once does not help. */
+export function isDenied(error: unknown): boolean {
+  return error instanceof ViewstampError && ["Unauthorized", "Forbidden", "QuotaExceeded"].includes(error.code);
 }

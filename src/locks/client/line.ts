@@ -44,9 +44,13 @@ export class Line {
     this.#backoff = new Backoff(core.environment);
   }
 
-  /** Why the cluster grants nothing now, if it is not because others hold. */
-  get trouble(): ViewstampError | undefined {
-    return this.#core.trouble ?? this.#trouble;
+  /**
+   * Why the cluster has not granted a request; `undefined` if other holders are the reason. A short timeout expires
+   * before the client has noticed an outage, so a request without any reply is also put down to the cluster.
+   */
+  troubleOf({ place }: QueuedRequest): ViewstampError | undefined {
+    const isUnanswered = this.#isOpening || this.#claims.hasUnheardBefore(place + 1);
+    return this.#core.trouble ?? this.#trouble ?? (isUnanswered ? this.#core.unanswered?.() : undefined);
   }
 
   /** A use of a lock that is kept and free, if nobody stands before whoever asks; `isLate`: it is handed over late. */

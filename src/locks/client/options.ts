@@ -3,7 +3,7 @@
  * "request()", and Web IDL), in its order and with its error types.
  * @module
  */
-import { isSignal, MAX_TIMEOUT_MS, refuseUnknown } from "../../client/options.ts";
+import { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { semaphoreName } from "../machine/names.ts";
 import type { LockMode } from "../machine/words.ts";
@@ -16,25 +16,34 @@ import {
   MAX_OWNER_LENGTH,
   MAX_PERMITS,
 } from "../machine/words.ts";
+import { quoted } from "./errors.ts";
+import { warnOfMisspellings } from "./misspelling.ts";
 import type { LockQueryOptions } from "./types.ts";
 
-/** What a lock client can be told. */
+/** Options of a lock client. */
 export interface LockClientOptions {
-  /** Who this client is, shown to people by `query`; at most 256 characters. Default `""`. */
+  /** A label for this client, shown by `query`. At most 256 characters. Default `""`. */
   readonly owner?: string;
-  /** Whether and how the client keeps locks after use. `false`: it gives every lock back at once. */
+  /** How frequently used locks are cached. With `false`, every release goes to the cluster. */
   readonly cache?: CacheOptions | false;
 }
 
-/** How a lock client keeps locks after use, until others want them. Of a shared lock that is one client at a time: as long as several read, each asks the cluster. */
+/**
+ * A client caches a lock that it takes many times in quick succession, and then takes it without contacting the
+ * cluster. It returns the lock when another client asks for it, or after `idleMs` without use.
+ *
+ * If the process exits or freezes while a lock is cached, other clients wait until its session expires. Call `close()`
+ * first, or set `cache: false`. A shared lock is cached only while a single client uses it.
+ */
 export interface CacheOptions {
-  /** How many locks are kept at most; beyond that one of those that were idle longest goes back. Default 1024. */
+  /** The maximum number of cached locks. When the cache is full, the longest-idle lock is returned. Default 1024. */
   readonly size?: number;
   /**
-   * A lock that was not used for this many milliseconds goes back, at the latest a quarter of that later. If the client
-   * dies, others wait for its session's end where it kept a lock. Default 10 000.
+   * A cached lock is returned after this many milliseconds without use, plus at most a quarter of that. A request
+   * counts as a reuse if it follows a release within this time. Default 100.
    */
   readonly idleMs?: number;
+  /** A lock is cached after this many reuses in a row. With 0 it is cached from its first use. Default 8. */
   readonly minReuses?: number;
 }
 
@@ -55,28 +64,41 @@ export interface LockClientTerms {
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export function readClientOptions({ owner = "", cache = {} }: LockClientOptions): LockClientTerms {
-  demand(
-    typeof owner === "string" && owner.length <= MAX_OWNER_LENGTH,
-    `owner must be a string of at most ${MAX_OWNER_LENGTH} characters`,
-  );
+  demand(isOwner(owner), ownerRule(owner));
   if (cache === false) return { owner, cache: undefined };
-  demand(typeof cache === "object" && cache !== null, "cache must be false or an object with size and idleMs");
-  refuseUnknown(cache, ["size", "idleMs", "minReuses"], "the cache of a lock client");
+  demand(typeof cache === "object" && cache !== null, `cache must be false or an object, not ${shownValue(cache)}`);
+  refuseUnknown(cache, ["size", "idleMs", "minReuses"], "cache");
   const { size = 1024, idleMs = 100, minReuses = 8 } = cache;
   demand(
     Number.isInteger(size) && size >= 1 && size <= MAX_CACHE_SIZE,
-    `cache.size must be a whole number from 1 to ${MAX_CACHE_SIZE}; for none at all say cache: false`,
+    `cache.size must be a whole number from 1 to ${MAX_CACHE_SIZE}, not ${shownValue(size)}; to disable the cache, set cache: false`,
   );
   demand(
     typeof idleMs === "number" && idleMs >= 1 && idleMs <= MAX_TIMEOUT_MS,
-    `cache.idleMs must be a number from 1 to ${MAX_TIMEOUT_MS}`,
+    `cache.idleMs must be a number from 1 to ${MAX_TIMEOUT_MS}, not ${shownValue(idleMs)}`,
   );
-  demand(Number.isSafeInteger(minReuses) && minReuses >= 0, "cache.minReuses must be a whole number of at least 0");
+  demand(
+    Number.isInteger(minReuses) && minReuses >= 0,
+    `cache.minReuses must be a whole number of at least 0, not ${shownValue(minReuses)}`,
+  );
   return { owner, cache: { size, idleMs, minReuses } };
 }
 
 function demand(condition: boolean, message: string): asserts condition {
   if (!condition) throw new ViewstampError("InvalidOptions", message);
+}
+
+function isOwner(owner: unknown): owner is string {
+  return typeof owner === "string" && owner.length <= MAX_OWNER_LENGTH;
+}
+
+function ownerRule(owner: unknown): string {
+  return `owner must be a string of at most ${MAX_OWNER_LENGTH} characters, not ${lengthOrValue(owner)}`;
+}
+
+/** How an error shows a value that should have been a short string. */
+export function lengthOrValue(value: unknown): string {
+  return typeof value === "string" ? `${value.length} characters` : shownValue(value);
 }
 
 /** What is the same for requests of every kind. */
@@ -130,15 +152,20 @@ export function readTerms(name: unknown, options: unknown, convertLast: () => vo
 /** The same of a request for several locks, each of which is asked for once. */
 export function readGroupTerms(names: unknown, options: unknown): GroupTerms {
   if (!Array.isArray(names) || names.length === 0)
-    throw new TypeError("names must be an array of lock names, not empty");
+    throw new TypeError(
+      `names must be an array of at least one lock name, not ${Array.isArray(names) ? "an empty array" : shownValue(names)}`,
+    );
   const texts = [...new Set(names.map(textOf))];
   const given = readOptions(options);
   const { ifAvailable, steal, ...wish } = given;
   for (const text of texts) checkName(text);
   if (texts.length > MAX_GROUP) {
-    throw new ViewstampError("InvalidInput", `at most ${MAX_GROUP} locks can be asked for together`);
+    throw new ViewstampError(
+      "InvalidInput",
+      `at most ${MAX_GROUP} locks can be requested together, not ${texts.length}`,
+    );
   }
-  if (steal) throw unsupported("several locks cannot be stolen together");
+  if (steal) throw unsupported("steal cannot be used with several locks; steal them one at a time");
   checkTogether(given);
   return { names: texts, how: ifAvailable ? "ifAvailable" : "wait", ...wish };
 }
@@ -153,23 +180,35 @@ export function refuseUnknownOptions(options: unknown, whose: string): void {
   if (typeof options === "object" && options !== null) refuseUnknown(options, LOCK_OPTIONS, whose);
 }
 
-/** In the standard `query` takes nothing, and so leaves alone whatever it is called with: an event, say. */
+/** `request` ignores unknown options, as the standard requires, but warns about likely misspellings. */
+export function warnOfUnknownOptions(options: unknown): void {
+  warnOfMisspellings(options, LOCK_OPTIONS, "request");
+}
+
+const QUERY_OPTIONS = ["consistency", "names", "showsKept", "signal", "timeoutMs"];
+
+/** The standard's `query` takes no argument, so a program may pass it anything, such as an event. */
 export function readQueryOptions(options: unknown): LockQueryOptions {
+  warnOfMisspellings(options, QUERY_OPTIONS, "query");
   const given = Object(options) as Readonly<Record<string, unknown>>;
-  const known = ["consistency", "showsKept", "signal", "timeoutMs"].filter((name) => given[name] !== undefined);
+  const { names } = given;
+  if (names !== undefined) {
+    const isList = Array.isArray(names) && names.every((name) => typeof name === "string");
+    demand(isList, `names must be an array that contains only strings, not ${shownValue(names)}`);
+    for (const name of names) checkName(name);
+  }
+  const known = QUERY_OPTIONS.filter((name) => given[name] !== undefined);
   return Object.fromEntries(known.map((name) => [name, given[name]]));
 }
 
 /** A semaphore's name, as the cluster knows it. */
 export function readSemaphore(name: unknown, permits: unknown): { readonly name: string; readonly permits: number } {
   const text = textOf(name);
-  checkName(text);
+  checkName(text, "semaphore", MAX_NAME_LENGTH - semaphoreName("").length);
   if (typeof permits !== "number" || !Number.isInteger(permits) || permits < 1 || permits > MAX_PERMITS) {
-    throw new TypeError(`permits must be a whole number from 1 to ${MAX_PERMITS}, not ${String(permits)}`);
+    throw new TypeError(`permits must be a whole number from 1 to ${MAX_PERMITS}, not ${shownValue(permits)}`);
   }
-  const full = semaphoreName(text);
-  if (full.length > MAX_NAME_LENGTH) throw new ViewstampError("InvalidInput", "the name of the semaphore is too long");
-  return { name: full, permits };
+  return { name: semaphoreName(text), permits };
 }
 
 /** @throws {ViewstampError} `InvalidOptions` for an option that permits have not; and as `readTerms` */
@@ -178,7 +217,11 @@ export function readPermitTerms(
   options: unknown,
 ): Terms {
   if (options !== undefined && options !== null) {
-    refuseUnknown(options as object, ["ifAvailable", "signal", "timeoutMs", "maxHoldMs", "owner"], "a permit");
+    refuseUnknown(
+      options as object,
+      ["ifAvailable", "signal", "timeoutMs", "maxHoldMs", "owner"],
+      "a semaphore request",
+    );
   }
   const given = { ...readOptions(options), steal: false };
   const { ifAvailable, steal: _, ...wish } = given;
@@ -191,26 +234,31 @@ function textOf(name: unknown): string {
   return `${name as string}`;
 }
 
-function checkName(text: string): void {
-  if (text.length > MAX_NAME_LENGTH) {
-    throw new ViewstampError("InvalidInput", `a lock name has at most ${MAX_NAME_LENGTH} characters`);
+function checkName(text: string, kind = "lock", maxLength: number = MAX_NAME_LENGTH): void {
+  if (text.length > maxLength) {
+    throw new ViewstampError(
+      "InvalidInput",
+      `a ${kind} name can have at most ${maxLength} characters, not ${text.length}`,
+    );
   }
-  if (text.startsWith("-")) throw unsupported('a lock name that begins with "-" is reserved');
+  if (text.startsWith("-"))
+    throw unsupported(`${quoted(text)} cannot be a ${kind} name: names that begin with "-" are reserved`);
 }
 
 function checkTogether({ mode, signal, lockDelayMs, ifAvailable, steal }: Options): void {
-  if (steal && ifAvailable) throw unsupported("steal and ifAvailable exclude each other");
-  if (steal && mode !== "exclusive") throw unsupported("only an exclusive request can steal");
+  if (steal && ifAvailable) throw unsupported("steal and ifAvailable cannot be used together");
+  if (steal && mode !== "exclusive") throw unsupported('steal requires mode "exclusive"');
   if (signal !== undefined && (steal || ifAvailable)) {
-    throw unsupported("a request that does not wait (steal, ifAvailable) takes no signal");
+    throw unsupported("signal cannot be used with steal or ifAvailable; use timeoutMs instead");
   }
-  if (lockDelayMs > 0 && mode !== "exclusive") throw unsupported("lockDelayMs is for exclusive requests");
+  if (lockDelayMs > 0 && mode !== "exclusive") throw unsupported('lockDelayMs requires mode "exclusive"');
   if (signal?.aborted) throw signal.reason;
 }
 
 /** @throws {TypeError} */
 export function readCallback<Callback>(callback: Callback): Callback {
-  if (typeof callback !== "function") throw new TypeError("the callback of a lock request must be a function");
+  if (typeof callback !== "function")
+    throw new TypeError(`the callback of a lock request must be a function, not ${shownValue(callback)}`);
   return callback;
 }
 
@@ -240,7 +288,7 @@ const NO_OPTIONS: Readonly<Record<string, unknown>> = Object.freeze(Object.creat
 function readDictionary(options: unknown): Readonly<Record<string, unknown>> {
   if (options === undefined || options === null) return NO_OPTIONS;
   if (typeof options !== "object" && typeof options !== "function") {
-    throw new TypeError("the options of a lock request must be an object");
+    throw new TypeError(`the options of a lock request must be an object, not ${shownValue(options)}`);
   }
   return options as Readonly<Record<string, unknown>>;
 }
@@ -256,22 +304,20 @@ function readMode(mode: unknown): LockMode {
 
 function readOwner(owner: unknown): string | undefined {
   if (owner === undefined) return undefined;
-  if (typeof owner !== "string" || owner.length > MAX_OWNER_LENGTH) {
-    throw new TypeError(`owner must be a string of at most ${MAX_OWNER_LENGTH} characters`);
-  }
+  if (!isOwner(owner)) throw new TypeError(ownerRule(owner));
   return owner;
 }
 
 function readSignal(signal: unknown): AbortSignal | undefined {
   if (signal === undefined) return undefined;
-  if (!isSignal(signal)) throw new TypeError("signal must be an AbortSignal");
+  if (!isSignal(signal)) throw new TypeError(`signal must be an AbortSignal, not ${shownValue(signal)}`);
   return signal;
 }
 
 function readTime(option: string, ms: unknown): number | undefined {
   if (ms === undefined) return undefined;
   if (typeof ms !== "number" || !(ms > 0 && ms <= MAX_TIMEOUT_MS)) {
-    throw new TypeError(`${option} must be a number above 0 and at most ${MAX_TIMEOUT_MS}, not ${String(ms)}`);
+    throw new TypeError(`${option} must be a number above 0 and at most ${MAX_TIMEOUT_MS}, not ${shownValue(ms)}`);
   }
   return ms;
 }
@@ -279,7 +325,7 @@ function readTime(option: string, ms: unknown): number | undefined {
 function readDelay(ms: unknown): number {
   if (ms === undefined) return 0;
   if (typeof ms !== "number" || !(ms >= 0 && ms <= MAX_LOCK_DELAY_MS)) {
-    throw new TypeError(`lockDelayMs must be a number from 0 to ${MAX_LOCK_DELAY_MS}, not ${String(ms)}`);
+    throw new TypeError(`lockDelayMs must be a number from 0 to ${MAX_LOCK_DELAY_MS}, not ${shownValue(ms)}`);
   }
   return ms;
 }

@@ -129,11 +129,14 @@ export function isPassing(error: unknown): boolean {
   return error instanceof ViewstampError && passing.includes(error.code);
 }
 
-/** No node lets this client in, but its session lives on, and one may again. Such errors name a node; a machine's do not. */
+/**
+ * Whether the nodes refuse this client while its session may live on, as with a credential that is about to be renewed.
+ * A release must be retried then: if it were dropped, the lock would stay held for as long as the session lasts.
+ */
 function isRefusal(error: unknown): boolean {
-  return error instanceof ViewstampError && error.data["url"] !== undefined;
+  return error instanceof ViewstampError && (error.code === "Unauthorized" || error.data["url"] !== undefined);
 }
 
 function sessionOver(session: SessionId): ViewstampError {
-  return new ViewstampError("SessionExpired", `session ${session} is over, and what it held is released`);
+  return new ViewstampError("SessionExpired", `session ${session} has ended, and its locks were released`);
 }

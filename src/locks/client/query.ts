@@ -9,17 +9,19 @@ import { checkQueryOptions } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { NameSet } from "../machine/name-map.ts";
-import { shownName } from "../machine/names.ts";
+import { semaphoreName, shownName } from "../machine/names.ts";
 import {
   bytesOfTenure,
   type KeptTenure,
   type ListCursor,
   type Listed,
   type ListPage,
+  MAX_NAME_LENGTH,
   MAX_SURVEYED,
   pageSchema,
 } from "../machine/words.ts";
 import type { KeptLock } from "./claims.ts";
+import { withJson } from "./shown.ts";
 import type { LockInfo, LockQueryOptions, LockSnapshot } from "./types.ts";
 
 /** Clients that do not answer for so long are taken to use what they keep: the cluster cannot give it away either. */
@@ -30,10 +32,13 @@ const MAX_PAUSE_MS = 50;
 /** More requests than a page ever has. */
 const FULL_PAGE = 1024;
 
+/** The first page for a single name. The machine fills a page with the locks that follow, so it is kept small. */
+const SMALL_PAGE = 8;
+
 /** What the client that asks knows of its own. */
 export interface Own {
   /** Has the cluster know what is used of its kept locks; gives all of them as they are now. */
-  tellUses(): readonly KeptLock[];
+  tellUses(isMeant: (name: string) => boolean): readonly KeptLock[];
   /** Tells whether the cluster has still to hear of something that came before this moment. */
   backlog(): () => boolean;
 }
@@ -47,11 +52,12 @@ type Kept = ReadonlyMap<string, KeptLock>;
  */
 export async function querySnapshot(
   core: ClientCore,
-  { showsKept = false, ...options }: LockQueryOptions,
+  { showsKept = false, names, ...options }: LockQueryOptions,
   own: Own,
 ): Promise<LockSnapshot> {
   checkQueryOptions(options);
-  const survey = new Survey(core, options);
+  const stored = names === undefined ? undefined : new NameSet(names.flatMap((name) => [name, semaphoreName(name)]));
+  const survey = new Survey(core, options, stored);
   if (options.consistency === "local") return snapshotOf(await survey.list());
   const session = core.session?.id;
   const isBehind = own.backlog();
@@ -59,7 +65,7 @@ export async function querySnapshot(
     await survey.catchUp(isBehind);
     return snapshotOf(await survey.list());
   }
-  const mine = new Map(own.tellUses().map((lock) => [keyOf(lock), lock]));
+  const mine = new Map(own.tellUses((name) => stored?.has(name) ?? true).map((lock) => [keyOf(lock), lock]));
   const isUntold = own.backlog();
   await survey.catchUp(isBehind);
   const [listed] = await Promise.all([survey.list(), survey.catchUp(isUntold)]);
@@ -102,11 +108,14 @@ function lineOf({ session, name }: Listed): string {
 class Survey {
   readonly #core: ClientCore;
   readonly #options: QueryOptions;
+  /** The stored names to list; `undefined` lists all. */
+  readonly #names: readonly string[] | undefined;
   readonly #since: number;
   #answersUntil = 0;
   #limit: number = FULL_PAGE;
 
-  constructor(core: ClientCore, options: QueryOptions) {
+  constructor(core: ClientCore, options: QueryOptions, names: Iterable<string> | undefined) {
+    this.#names = names && [...names].filter(({ length }) => length <= MAX_NAME_LENGTH).sort();
     this.#core = core;
     this.#options = options;
     this.#since = core.environment.now();
@@ -149,11 +158,13 @@ class Survey {
 
   async #all(read: (from: ListCursor) => Promise<ListPage>): Promise<Listed[]> {
     const pages: (readonly Listed[])[] = [];
-    let from: ListPage["next"] = { name: "", index: 0 };
-    while (from !== undefined) {
-      const page: ListPage = await read(from);
-      pages.push(page.requests);
-      from = page.next;
+    for (const name of this.#names ?? [""]) {
+      let from: ListPage["next"] = { name, index: 0, limit: this.#names === undefined ? FULL_PAGE : SMALL_PAGE };
+      while (from !== undefined) {
+        const page: ListPage = await read(from);
+        pages.push(page.requests);
+        from = page.next;
+      }
     }
     return pages.flat();
   }
@@ -161,9 +172,11 @@ class Survey {
   /** Where `maxBodyBytes` is small a full page is no reply: then they get shorter. */
   async #page(from: ListCursor): Promise<ListPage> {
     for (;;) {
-      const part = { ...from, limit: this.#limit };
+      const part = { ...from, limit: Math.min(this.#limit, from.limit ?? FULL_PAGE) };
       try {
-        return v.parse(pageSchema, await this.#patiently(() => this.#core.ask("locks", "list", part, this.#inTime())));
+        const reply = await this.#patiently(() => this.#core.ask("locks", "list", part, this.#inTime()));
+        const page = v.parse(pageSchema, reply);
+        return this.#names === undefined ? page : onlyOf(from.name, page);
       } catch (error) {
         const isTooLong = error instanceof ViewstampError && error.code === "MachineFailed";
         if (!isTooLong || this.#limit === 1) throw error;
@@ -211,14 +224,19 @@ class Survey {
     if (timeoutMs === undefined) return this.#options;
     const left = this.#since + timeoutMs - this.#core.environment.now();
     if (left > 0) return { ...this.#options, timeoutMs: left };
-    const why = `the query was not done within ${timeoutMs} ms: clients that keep locks are asked for what they use`;
-    throw new ViewstampError("Timeout", why, { data: { timeoutMs } });
+    const why = `the query did not finish within ${timeoutMs} ms; raise timeoutMs, or set showsKept to avoid waiting for clients that have cached locks`;
+    const cause = this.#core.trouble;
+    throw new ViewstampError("Timeout", why, { data: { timeoutMs }, ...(cause !== undefined && { cause }) });
   }
 
   #callInTime(): CallOptions {
     const { consistency: _, ...options } = this.#inTime();
     return options;
   }
+}
+
+function onlyOf(name: string, { requests, next }: ListPage): ListPage {
+  return { requests: requests.filter((one) => one.name === name), next: next?.name === name ? next : undefined };
 }
 
 /** Each fits into one command. */
@@ -261,10 +279,5 @@ function addTo(snapshot: LockSnapshot, listed: Listed): void {
     ...(kept !== undefined && { isKept: true }),
   };
   if (token === undefined) snapshot.pending.push(info);
-  else snapshot.held.push(withJson({ ...info, token }, token));
-}
-
-/** Programs for `navigator.locks` log snapshots as JSON, which refuses a bigint: it gets a string. */
-function withJson(info: LockInfo, token: bigint): LockInfo {
-  return Object.defineProperty(info, "toJSON", { value: () => ({ ...info, token: String(token) }) });
+  else snapshot.held.push(withJson({ ...info, token }));
 }

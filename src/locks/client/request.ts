@@ -230,7 +230,7 @@ export abstract class LineRequest implements QueuedRequest {
       this.desk.line.hurry(this);
       if (this.#isOver) return;
     }
-    const cause = this.desk.line.trouble;
+    const cause = this.desk.line.troubleOf(this);
     const because = cause === undefined ? "" : `: ${cause.message}`;
     const why = `${titled(this.names)} was not granted within ${Math.round(timeoutMs)} ms${because}`;
     this.#giveUp(new ViewstampError("Timeout", why, cause === undefined ? {} : { cause }));

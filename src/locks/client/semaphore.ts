@@ -1,25 +1,24 @@
 /**
- * A semaphore: up to so many hold it at once, in the whole cluster.
+ * A cluster-wide counting semaphore.
  * @module
  */
 import type { AcquiredLock, Lock, LockCallback, PermitOptions } from "./types.ts";
 
-/** How permits are asked for. */
+/** The lock client's side of a semaphore. */
 export interface SemaphoreHost {
-  /** `null` if a permit was only wanted if available, and is not. */
+  /** Acquires a permit. With `ifAvailable`, resolves with `null` if none is free. */
   acquire(options: PermitOptions | undefined): Promise<AcquiredLock | null>;
-  /** Calls back with a permit, and gives it back afterwards. */
+  /** Runs the callback with a permit, then releases the permit. */
   request<T>(options: PermitOptions | undefined, callback: LockCallback<T, Lock | null>): Promise<Awaited<T>>;
 }
 
 /**
- * Up to `permits` holders at once, in the order of the line. Semaphores have names of their own: the lock and the semaphore
- * `"x"` have nothing to do with each other. A permit is a lock of mode `shared`: with a signal, an age, and a token greater than that
- * of everyone who got a permit of this name before, which fences off nobody, since several are in good standing at once. Permits are not kept after use: each is asked
- * for at the cluster.
+ * Allows up to `permits` concurrent holders, granted in queue order. A semaphore and a lock with the same name are
+ * independent. A permit is a `shared` lock with a signal, an age and an increasing token. The token cannot fence other
+ * holders, since several are valid at once. Permits are never cached.
  *
- * Those who use a semaphore at the same time must agree on its permits: as long as anybody holds one or waits, a request
- * with another number rejects with `InvalidOptions`; `data.permits` is the number that counts.
+ * All clients must use the same number of permits. While any permit is held or requested, a request with another number
+ * rejects with `InvalidOptions`, and `data.permits` is the number in use.
  *
  * @example
  * ```ts
@@ -30,13 +29,13 @@ export interface SemaphoreHost {
  * ```
  */
 export class Semaphore {
-  /** As it was asked for. */
+  /** The requested name. */
   readonly name: string;
-  /** How many may hold it at once. */
+  /** The maximum number of concurrent holders. */
   readonly permits: number;
   readonly #host: SemaphoreHost;
 
-  /** Lock clients make it. */
+  /** Use `locks.semaphore` instead of this constructor. */
   constructor(host: SemaphoreHost, name: string, permits: number) {
     this.#host = host;
     this.name = name;
@@ -44,37 +43,38 @@ export class Semaphore {
   }
 
   /**
-   * Waits for a permit and gives it; the caller releases it.
+   * Waits for a permit and resolves with it. The caller must release it.
    *
    * @example
    * ```ts
    * await using permit = await uploads.acquire();
    * ```
    *
-   * @throws as `LockClient.acquire` does, and {ViewstampError} `InvalidOptions` if others use it with another number of permits
+   * @throws the errors of `LockClient.acquire`, and {ViewstampError} `InvalidOptions` if the semaphore is in use with
+   * another number of permits
    */
   acquire(options?: PermitOptions & { readonly ifAvailable?: false }): Promise<AcquiredLock>;
-  /** The same; `null` if it was only wanted if available, and is not. */
+  /** With `ifAvailable`, resolves with `null` if no permit is free. */
   acquire(options: PermitOptions): Promise<AcquiredLock | null>;
   acquire(options?: PermitOptions): Promise<AcquiredLock | null> {
     return this.#host.acquire(options);
   }
 
   /**
-   * Waits for a permit, calls back with it, and releases it when what the callback returned has settled; the result is
-   * the callback's. As `LockClient.request`.
+   * Waits for a permit, runs the callback, and releases the permit when the callback's result settles. Resolves with
+   * that result, as `LockClient.request` does.
    *
    * @example
    * ```ts
    * await uploads.request({ timeoutMs: 5_000 }, (permit) => upload(file, permit.signal));
    * ```
    *
-   * @throws what the callback throws, and as `acquire` does
+   * @throws what the callback throws, and the errors of `acquire`
    */
   request<T>(callback: LockCallback<T>): Promise<Awaited<T>>;
   /** The same, with options. */
   request<T>(options: PermitOptions & { readonly ifAvailable?: false }, callback: LockCallback<T>): Promise<Awaited<T>>;
-  /** The same, with a permit that may be `null`. */
+  /** With `ifAvailable`, the callback receives `null` if no permit is free. */
   request<T>(options: PermitOptions, callback: LockCallback<T, Lock | null>): Promise<Awaited<T>>;
   request<T>(options: PermitOptions | LockCallback<T>, ...rest: readonly LockCallback<T>[]): Promise<Awaited<T>> {
     const [given, callback] = rest.length === 0 ? [undefined, options] : [options as PermitOptions, rest[0]];

@@ -19,3 +19,10 @@ export function showFacts<T extends object>(type: { readonly prototype: T }, fac
     return Object.fromEntries(facts.map(([fact, value]) => [fact, typeof value === "bigint" ? String(value) : value]));
   });
 }
+
+/** Gives plain data a hidden `toJSON` that writes each bigint as a decimal string, since JSON has no bigint. */
+export function withJson<T extends object>(data: T): T {
+  const toJSON = (): unknown =>
+    JSON.parse(JSON.stringify({ ...data }, (_, value) => (typeof value === "bigint" ? String(value) : value)));
+  return Object.defineProperty(data, "toJSON", { value: toJSON });
+}

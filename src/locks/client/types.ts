@@ -1,5 +1,5 @@
 /**
- * What users of the lock client see.
+ * Public types of the lock client.
  * @module
  */
 import type { QueryOptions } from "../../client/contract.ts";
@@ -7,165 +7,177 @@ import type { LockMode } from "../machine/words.ts";
 
 export type { LockMode } from "../machine/words.ts";
 
-/** How to ask for a lock: the options of the Web Locks API, and a time limit. */
+/** Options of a lock request: those of the Web Locks API, plus time limits and an owner label. */
 export interface LockOptions {
-  /** `shared` locks are held together by any number of clients, `exclusive` ones alone. Default `exclusive`. */
+  /** An `exclusive` lock has one holder. A `shared` lock may have many. Default `exclusive`. */
   readonly mode?: LockMode;
   /**
-   * Gives `null` instead of waiting if the lock is held or others wait for it. Whether a client that keeps the lock uses it
-   * only that client knows: it is asked, which takes a round trip, and if it is dead or cut off until its session ends;
-   * who cannot wait for that sets `timeoutMs`. Default `false`.
+   * Yields `null` instead of waiting if the lock is held or has waiters. Default `false`.
+   *
+   * If another client has cached the lock, the cluster asks that client whether it is using it. This takes a round
+   * trip, or lasts until that client's session expires if it is unreachable. Set `timeoutMs` to bound the wait.
    */
   readonly ifAvailable?: boolean;
   /**
-   * Takes the lock from whoever holds it, before those that wait. The robbed holder's `lock.signal` is aborted as soon as
-   * the news reaches it, which is after this request has the lock: only fencing tokens protect what it still does.
+   * Takes the lock from its holders, ahead of all waiters. On a secured cluster this needs the `admin` right. The
+   * previous holder's `lock.signal` aborts only after this request has the lock, so only fencing tokens protect against
+   * its late writes. Default `false`.
    *
-   * A client that may keep the lock without using it is asked first, which takes a round trip; what it does not use it
-   * gives back, and loses nothing. If it does not answer for a second (it is dead, cut off, or stands still) it is robbed
-   * all the same, and may take itself for the holder, also anew, until the news reaches it or its session is over.
-   * Default `false`.
+   * If another client has cached the lock, the cluster asks that client first. If it does not answer within a second,
+   * it loses the lock anyway, and may keep taking the lock from its cache until it is notified or its session expires.
    */
   readonly steal?: boolean;
-  /** Ends the wait; the promise rejects with the signal's reason. Without effect once the lock is held. */
+  /** Cancels the wait: the promise rejects with the signal's reason. Has no effect once the lock is held. */
   readonly signal?: AbortSignal;
-  /** The wait rejects with `Timeout` after this many milliseconds. Default: no limit. */
+  /**
+   * Rejects with `Timeout` if the lock is not granted within this many milliseconds. If the cluster was the reason, the
+   * error's `cause` says so. Default: no limit.
+   */
   readonly timeoutMs?: number;
   /**
-   * A lock that is held for this many milliseconds is lost to its holder, `data.reason` is `maxHoldMs`, and goes to the
-   * next one. Its own client sees to that, by its own monotonic clock, so the holder knows it first. A client that cannot
-   * (it stands still, or is dead) loses the lock with its session: others wait for `maxHoldMs` and the session's TTL at
-   * most. Default: no limit.
+   * Releases the lock after this many milliseconds. The holder is told first, by a `LockLost` error whose `data.reason`
+   * is `maxHoldMs`. The client enforces the limit with its monotonic clock. If the client is paused or dead, the lock
+   * ends with its session, so others wait at most `maxHoldMs` plus the session TTL. Default: no limit.
    */
   readonly maxHoldMs?: number;
   /**
-   * If this client's session is lost while it holds the lock (it is dead or cut off, and has not released it), nobody gets
-   * the lock for so many milliseconds after that, at most 60 000: time for what it has sent to arrive or fail. Only for
-   * exclusive requests; a steal does not wait for it. Such a lock is not kept after use. Default 0.
+   * If the session expires while it holds the lock, the lock stays unavailable for this many milliseconds (at most
+   * 60,000), so that writes in flight can finish or fail. Only for exclusive requests. A steal ignores the delay. A
+   * lock with a delay is never cached. Default 0.
    */
   readonly lockDelayMs?: number;
   /**
-   * Who wants it, shown to people by `query` and `viewstamp locks`: which job, where one client does many. At most 256 characters.
-   * Such a lock is not kept after use. Default: the `owner` of the client.
+   * A label for this request, such as a job name, shown by `query` and `viewstamp locks`. At most 256 characters. A
+   * lock with its own label is never cached. Default: the client's `owner`.
    */
   readonly owner?: string;
 }
 
-/** How to ask for several locks at once: as for one, but that nothing can be stolen so. */
+/** Options of a request for several locks. `steal` is not available. */
 export type GroupOptions = Omit<LockOptions, "steal">;
 
-/** How to ask for a permit of a semaphore. */
+/** Options of a request for a semaphore permit. */
 export type PermitOptions = Pick<LockOptions, "ifAvailable" | "signal" | "timeoutMs" | "maxHoldMs" | "owner">;
 
 /** A lock that is held. */
 export interface Lock {
-  /** As it was asked for. */
+  /** The requested name. */
   readonly name: string;
-  /** As it was asked for. */
+  /** The requested mode. */
   readonly mode: LockMode;
   /**
-   * The fencing token: greater than that of every earlier holder of this name. Send it along with each write to the protected
-   * resource, which refuses a token smaller than the greatest it has seen. Those who share a lock write beside each other, if they
-   * write: only exclusive holders' tokens count against them (`Fence` and `fenceSql` see to that).
+   * The fencing token, which is greater than that of every earlier holder of this name. Send it with each write, and
+   * have the resource refuse tokens below the highest it has seen. Shared holders run concurrently, so compare their
+   * tokens only with those of exclusive holders, as `Fence` and `fenceSql` do.
+   *
+   * Tokens exceed 2^53 after a restore, so never convert one to a `number`. `JSON.stringify(lock)` writes a string.
    */
   readonly token: bigint;
   /**
-   * Aborted with a `LockLost` error when the lock is lost before it was released: `data.reason` is `session`, `stolen`,
-   * `maxHoldMs` or `closed`. It comes before the cluster can give the lock to another (a steal apart); in a process that
-   * stands still, as soon as it wakes. `aborted` is right at any moment; what a runtime does itself with a signal (`fetch`, a child
-   * process) may go by its event only: hand it `lock.signal` anew, after a look at `aborted`.
+   * Aborts with a `LockLost` error if the lock is lost before it is released. `data.reason` is `session`, `stolen`,
+   * `maxHoldMs` or `closed`. Except for a steal, this happens before the cluster can grant the lock to another client;
+   * in a paused process it happens on resuming.
+   *
+   * Reading `aborted` checks the clock, so it is always current. APIs such as `fetch` may only listen for the abort
+   * event, so check `aborted` before passing the signal to them.
    */
   readonly signal: AbortSignal;
-  /** For how long it is held, in milliseconds since its client learned of the grant, by that client's monotonic clock. */
+  /** Milliseconds since the client learned of the grant, by its monotonic clock. */
   readonly age: number;
   /**
-   * Looks at the clock itself, so it is right even in a process that has just woken up.
-   * @throws {ViewstampError} `LockLost` unless the lock is surely held at this moment
+   * Checks that the lock is still held. Reads the clock, so it is correct even right after a pause.
+   * @throws {ViewstampError} `LockLost` if the lock was released or may have been lost
    */
   assertHeld(): void;
 }
 
-/** A lock that its holder gives back. */
+/** A lock that the caller must release. */
 export interface AcquiredLock extends Lock {
   /**
-   * Gives the lock back; the promise resolves once others can have it, if the client does not keep it for them: then they have it
-   * as soon as they ask, as long as this process runs. Before that ends, `close` the client. Releasing again, or releasing a lock
-   * that was lost, does nothing.
+   * Releases the lock, and resolves once other clients can acquire it. Does nothing if the lock is already released or
+   * lost.
+   *
+   * A lock that this client takes many times in quick succession stays cached for a moment (see `CacheOptions`). After
+   * such a loop, `close` the client before calling `process.exit`.
    */
   release(): Promise<void>;
-  /** Releases: for `await using`. */
+  /** Calls `release`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** What `request` calls back: gets the lock, or `null` where it was only wanted if available. */
+/** The callback of `request`. With `ifAvailable` it receives `null` if the lock is not free. */
 export type LockCallback<T, Given = Lock> = (lock: Given) => T;
 
 /** Several locks that are held together. */
 export interface LockGroup {
-  /** One for each name, in their order. */
+  /** One lock for each name, in the order requested. */
   readonly locks: readonly Lock[];
-  /** As they were asked for, each once. */
+  /** The requested names, without duplicates. */
   readonly names: readonly string[];
-  /** The lock of this name. */
+  /** Returns the lock with this name. */
   get(name: string): Lock | undefined;
-  /** Aborted with a `LockLost` error when the first of them is lost. */
+  /** Aborts with a `LockLost` error as soon as any of the locks is lost. */
   readonly signal: AbortSignal;
-  /** For how long all of them are held, in milliseconds. */
+  /** Milliseconds since all of the locks were granted. */
   readonly age: number;
   /**
-   * Says whether all of them are surely held at this moment.
-   *
-   * @throws {ViewstampError} `LockLost` if not
+   * Checks that all of the locks are still held.
+   * @throws {ViewstampError} `LockLost` if any was released or may have been lost
    */
   assertHeld(): void;
 }
 
-/** Several locks that their holder gives back. */
+/** Several locks that the caller must release. */
 export interface AcquiredLocks extends LockGroup {
-  /** Gives all of them back; the promise resolves once others can have them. */
+  /** Releases all of the locks, and resolves once other clients can acquire them. */
   release(): Promise<void>;
-  /** Releases: for `await using`. */
+  /** Calls `release`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** One holder or waiter, as `query` shows it. */
 export interface LockInfo {
-  /** Of the lock. */
+  /** The name of the lock or semaphore. */
   readonly name: string;
-  /** What it holds or waits for. */
+  /** The mode that is held or requested. */
   readonly mode: LockMode;
-  /** The session of the client that holds it or waits. */
+  /** The session id of the holder or waiter. */
   readonly clientId: string;
-  /** What the client said about itself, or `""`. */
+  /** The `owner` label of the request or its client, or `""`. */
   readonly owner: string;
-  /** For how long it has held or waited, in milliseconds. */
+  /** Milliseconds spent holding or waiting. */
   readonly ageMs: number;
-  /** The fencing token; only of holders. `JSON.stringify` writes it as a string. */
+  /** The fencing token. Absent for waiters. `JSON.stringify` writes it as a string. */
   readonly token?: bigint;
-  /** Only of semaphores: how many may hold it at a time. */
+  /** The number of permits. Present only for semaphores. */
   readonly permits?: number;
   /**
-   * It held the lock until its session was lost, and `lockDelayMs` is not over: nobody has the lock for so many
-   * milliseconds more.
+   * Present if the holder's session expired and its `lockDelayMs` is running: the milliseconds until the lock is free.
    */
   readonly availableInMs?: number;
   /**
-   * Its client keeps it after use, and was not asked whether it uses it now (`showsKept`, `consistency: "local"`), or did not answer.
+   * The lock is cached, and it is unknown whether it is in use: its client did not answer, or was not asked because of
+   * `showsKept` or `consistency: "local"`.
    */
   readonly isKept?: true;
 }
 
-/** How to look at the locks. */
+/** Options of `query`. */
 export interface LockQueryOptions extends QueryOptions {
   /**
-   * Clients that keep locks after use are not asked which of them they use, for they give back the others: such locks are shown as
-   * held, with `isKept` and the first of their tokens, and who waits for them at that client is not seen. For whoever looks again and
-   * again. Default `false`.
+   * Does not ask clients whether they are using their cached locks, since asking makes them give those locks up. Cached
+   * locks are then listed as held, with `isKept` and their first token, and requests waiting inside the caching client
+   * are not listed. Use this when polling. Default `false`.
    */
   readonly showsKept?: boolean;
+  /**
+   * Lists only the locks and semaphores with these names. The cost does not depend on how many other locks exist, and
+   * other cached locks stay cached. A name that the credential may not read causes `Forbidden`. Default: all names.
+   */
+  readonly names?: readonly string[];
 }
 
-/** Who holds and who waits, by name; waiters in the order of their line. */
+/** Holders and waiters, sorted by name. The waiters of a lock are in queue order. */
 export interface LockSnapshot {
   /** The holders. */
   readonly held: LockInfo[];

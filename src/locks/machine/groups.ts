@@ -17,26 +17,26 @@ export const groupSliceSchema: v.GenericSchema<{ readonly groups: GroupRow[] }> 
   groups: v.array(v.strictTuple([v.string(), v.number(), v.array(v.string())])),
 });
 
-/** The locks that each group of waiting requests is for. */
+/** The lock names of each waiting `acquireAll` group. */
 export class GroupTable {
   readonly #names: VersionedMap<Key, readonly string[]> = new VersionedMap<Key, readonly string[]>(bySession);
 
-  /** The locks of a group, as its requests are numbered. */
+  /** The lock names of a group, in the order of its request numbers. */
   names(session: SessionId, first: number): readonly string[] {
     return this.#names.get([session, first]) ?? [];
   }
 
-  /** A new group of waiting requests. */
+  /** Stores a waiting group. */
   put(session: SessionId, first: number, names: readonly string[]): void {
     this.#names.set([session, first], names);
   }
 
-  /** It waits no more. */
+  /** Removes a group that is no longer waiting. */
   delete(session: SessionId, first: number): void {
     this.#names.delete([session, first]);
   }
 
-  /** All groups of a session, first to last. */
+  /** The first request number of each of the session's groups, in ascending order. */
   of(session: SessionId): number[] {
     const all: number[] = [];
     for (const [[whose, first]] of this.#names.entries([session, 0])) {
@@ -46,7 +46,7 @@ export class GroupTable {
     return all;
   }
 
-  /** All groups as they are now, while the table changes. */
+  /** Snapshot slices of the groups as they are now, even while the table changes. */
   slices(): Generator<{ groups: GroupRow[] }, void> {
     return slicesOf(this.#names.snapshot());
   }

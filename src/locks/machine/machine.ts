@@ -39,31 +39,33 @@ import {
   tenureSchema,
 } from "./words.ts";
 
-/** The calls of the lock machine. No command waits: `acquire` grants, queues or declines at once. */
+/** The commands of the lock machine. No command blocks: `acquire` grants, queues or declines at once. */
 export type LockCommands = {
-  /** Asks for a lock; asked again with the same `xid` it says what has come of it. */
+  /** Requests a lock. Repeating it with the same `xid` returns the state of that request. */
   readonly acquire: Command<LockTable, Acquisition, AcquireReply>;
-  /** Asks for several locks that are granted in one step: each is a tenure of its own then. */
+  /** Requests several locks atomically. Once granted, each is a separate grant. */
   readonly acquireAll: Command<LockTable, GroupAcquisition, AcquireAllReply>;
-  /** Gives a tenure back. */
+  /** Releases a grant. */
   readonly release: Command<LockTable, TenureName, ReleaseReply>;
-  /** Gives a request up, waiting or granted. */
+  /** Cancels a request, whether it is waiting or granted. */
   readonly cancel: Command<LockTable, Request, CancelReply>;
-  /** Says what a kept tenure is used for and ends it: each use is a tenure now; `false` if it was stolen before. */
+  /** Replaces a cached grant with one grant for each current use. Returns `false` if it was stolen first. */
   readonly settle: Command<LockTable, Settlement, boolean>;
-  /** Gives a kept tenure more tokens; `null` if it has ended. */
+  /** Allocates more tokens to a cached grant. Returns `null` if the grant has ended. */
   readonly refill: Command<LockTable, TenureName, TokenBlock | null>;
-  /** Has the clients of kept tenures say whether they use them; gives how many are asked. */
+  /** Asks clients whether they are using these cached grants. Returns how many were asked. */
   readonly survey: Command<LockTable, readonly KeptTenure[], number>;
-  /** Has those who keep locks say whether they use what a request waits for; `true`: a notice says what came of it. */
+  /**
+   * Asks caching clients whether they are using what this request waits for. `true` means that a notification follows.
+   */
   readonly inquire: Command<LockTable, Request, boolean>;
-  /** Claims something that is to be done once; `false` if another has claimed it, and its time is not up. */
+  /** Claims a `runOnce` key. Returns `false` if another claim on it has not expired. */
   readonly once: Command<LockTable, OnceClaim, boolean>;
 };
 
 /** The queries of the lock machine. */
 export type LockQueries = {
-  /** Who holds and who waits, in pages. */
+  /** Lists the holders and waiters that the caller may read, one page at a time. */
   readonly list: Query<LockTable, ListCursor, ListPage>;
 };
 

@@ -39,13 +39,16 @@ export const onceSliceSchema: v.GenericSchema<{ readonly once: OnceRow[] }> = v.
 
 type Due = readonly [until: number, key: string];
 
-/** The claims of `runOnce`: which stand, and until when. */
+/** The `runOnce` claims and their expiry times. */
 export class OnceTable {
   readonly #claims: VersionedMap<string, Claimed> = new VersionedMap();
   /** Derived: what ends when. */
   readonly #due: VersionedMap<Due, true> = new VersionedMap<Due, true>(byTime);
 
-  /** Whether it is this claim that counts. @throws {MachineError} `TooManyClaims` */
+  /**
+   * Claims the key, and returns whether this claim holds it.
+   * @throws {MachineError} `TooManyClaims`
+   */
   claim({ key, id, ttlMs, instead }: OnceClaim, now: number): boolean {
     const standing = this.#claims.get(key);
     if (standing !== undefined && standing.until > now && standing.id !== instead) return standing.id === id;
@@ -56,7 +59,7 @@ export class OnceTable {
     return true;
   }
 
-  /** A claim that stands, as in a snapshot. */
+  /** Stores a claim given as a snapshot row. */
   put([key, id, until]: OnceRow): void {
     this.#forget(key);
     this.#claims.set(key, { id, until });
@@ -68,13 +71,13 @@ export class OnceTable {
     return this.#claims.size;
   }
 
-  /** When the first claim ends. */
+  /** When the earliest claim expires. */
   get deadline(): number | undefined {
     for (const [[until]] of this.#due.entries()) return until;
     return undefined;
   }
 
-  /** Forgets what has ended. */
+  /** Removes a batch of expired claims. */
   tick(now: number): void {
     const over: string[] = [];
     for (const [[until, key]] of this.#due.entries()) {
@@ -84,7 +87,7 @@ export class OnceTable {
     for (const key of over) this.#forget(key);
   }
 
-  /** All claims as they are now, while the table changes. */
+  /** Snapshot slices of the claims as they are now, even while the table changes. */
   slices(): Generator<{ once: OnceRow[] }, void> {
     return slicesOf(this.#claims.snapshot());
   }

@@ -6,34 +6,33 @@
 import type { SessionId } from "../../protocol/session.ts";
 import type { LockMode } from "./words.ts";
 
-/** A request that waits in line. Like everything in the state it is replaced, never changed in place. */
+/** A queued request. Like all lock state it is immutable. */
 export interface Waiter {
-  /** Whose it is. */
+  /** The session that made the request. */
   readonly session: SessionId;
-  /** Numbers the requests of a session, so that an answer or notice finds the one it is meant for. */
+  /** The request number within the session. */
   readonly xid: number;
-  /** What it asks for. */
+  /** The requested mode. */
   readonly mode: LockMode;
-  /** Replicated time at which it began to wait. */
+  /** The replicated time at which the wait began. */
   readonly since: number;
-  /** Who wants it, for people. */
+  /** A label for display. */
   readonly owner: string;
-  /** 0 for a lock; of a semaphore, how many may hold it at a time. */
+  /** The number of permits of a semaphore; 0 for a lock. */
   readonly permits: number;
-  /** If its session is lost while it holds the lock exclusively, nobody gets the lock for so long after that. */
+  /** The lock delay in milliseconds, which applies if the session expires while it holds the lock exclusively. */
   readonly delayMs: number;
-  /** Number of the first request of those that are granted together; 0: it is granted by itself. */
+  /** The first request number of its `acquireAll` group; 0 for a single request. */
   readonly group: number;
-  /** Its client would keep the lock after use. */
+  /** Whether the client wants to cache the lock. */
   readonly keeps: boolean;
-  /** It does not wait for anybody's use of the lock, only for the answer of those who may keep it unused. */
+  /** Whether this is an `ifAvailable` request, which waits only for caching clients to answer. */
   readonly probes: boolean;
   /**
-   * Not 0: it steals, and is in line only for the same answer. What is in use it robs as soon as it knows that, and what it
-   * has no answer about, at this moment of replicated time.
+   * For a `steal` request, the replicated time at which it stops waiting for caching clients to answer; otherwise 0.
    */
   readonly robsAt: number;
-  /** Its client is to be told when it is known that it waits for a use. */
+  /** Whether to notify the client once the lock is known to be in use. */
   readonly inquires: boolean;
 }
 
@@ -50,9 +49,9 @@ const NOBODY: Count = { probes: 0, thieves: 0, inquiries: 0, groups: 0 };
 /** Shorter lists are copied: that is as fast, and they take no more room than they need. */
 const SHORT = 32;
 
-/** Invariant: what lies in `#items` from `#from` to `#to` never changes; beyond the end of the longest queue it grows. */
+/** An immutable wait queue. The items from `#from` to `#to` never change; the shared array only grows at its end. */
 export class Queue implements Iterable<Waiter> {
-  /** Nobody waits. */
+  /** The empty queue. */
   static readonly EMPTY: Queue = new Queue([], 0, 0, NOBODY);
 
   readonly #count: Count;
@@ -68,86 +67,86 @@ export class Queue implements Iterable<Waiter> {
     this.#count = count;
   }
 
-  /** Of these, which become its own. */
+  /** Creates a queue that takes ownership of the array. */
   static of(waiters: Waiter[]): Queue {
     if (waiters.length === 0) return Queue.EMPTY;
     return new Queue(waiters, 0, waiters.length, countOf(waiters, 0, waiters.length));
   }
 
-  /** How many of them probe. Nobody has to look for some among thousands where there are none. */
+  /** The number of `ifAvailable` requests. */
   get probes(): number {
     return this.#count.probes;
   }
 
-  /** How many steal. */
+  /** The number of `steal` requests. */
   get thieves(): number {
     return this.#count.thieves;
   }
 
-  /** How many inquire. */
+  /** The number of requests that await the answer to `inquire`. */
   get inquiries(): number {
     return this.#count.inquiries;
   }
 
-  /** How many stand for other locks as well. */
+  /** The number of requests that belong to a group. */
   get groups(): number {
     return this.#count.groups;
   }
 
-  /** How many wait. */
+  /** The number of requests. */
   get length(): number {
     return this.#to - this.#from;
   }
 
-  /** The next one. */
+  /** The request at the head. */
   get first(): Waiter | undefined {
     return this.at(0);
   }
 
-  /** The one in this place, from 0; nobody in any other. */
+  /** The request at this index, or `undefined` if the index is out of range. */
   at(index: number): Waiter | undefined {
     return index >= 0 && index < this.length ? this.#items[this.#from + index] : undefined;
   }
 
-  /** From the first to the last. */
+  /** Iterates from head to tail. */
   *[Symbol.iterator](): Generator<Waiter, void, undefined> {
     for (let index = this.#from; index < this.#to; index++) yield this.#items[index]!;
   }
 
-  /** A list of those from one place to before another. */
+  /** Copies a range into an array. */
   slice(from = 0, to: number = this.length): Waiter[] {
     return this.#items.slice(this.#from + from, this.#from + Math.min(to, this.length));
   }
 
-  /** The place of the first that is so; -1: none is. */
+  /** The index of the first match, or -1. */
   findIndex(isIt: (waiter: Waiter, place: number) => boolean): number {
     for (let place = 0; place < this.length; place++) if (isIt(this.#items[this.#from + place]!, place)) return place;
     return -1;
   }
 
-  /** The same of the last. */
+  /** The index of the last match, or -1. */
   findLastIndex(isIt: (waiter: Waiter) => boolean): number {
     for (let index = this.#to - 1; index >= this.#from; index--)
       if (isIt(this.#items[index]!)) return index - this.#from;
     return -1;
   }
 
-  /** The first that is so. */
+  /** The first match. */
   find(isIt: (waiter: Waiter) => boolean): Waiter | undefined {
     return this.at(this.findIndex(isIt));
   }
 
-  /** Whether one is so. */
+  /** Whether any request matches. */
   some(isIt: (waiter: Waiter) => boolean): boolean {
     return this.findIndex(isIt) !== -1;
   }
 
-  /** Whether all are. */
+  /** Whether every request matches. */
   every(isIt: (waiter: Waiter) => boolean): boolean {
     return !this.some((waiter) => !isIt(waiter));
   }
 
-  /** With one more at the end. */
+  /** Returns a queue with the request appended. */
   plus(waiter: Waiter): Queue {
     const isLast = this.#items.length === this.#to;
     if (!isLast || this.length < SHORT) return Queue.of([...this.slice(), waiter]);
@@ -156,7 +155,7 @@ export class Queue implements Iterable<Waiter> {
     return new Queue(this.#items, this.#from, this.#to + 1, count);
   }
 
-  /** With one more in this place, before whoever has it now. */
+  /** Returns a queue with the request inserted at this index. */
   plusAt(place: number, waiter: Waiter): Queue {
     if (place === this.length) return this.plus(waiter);
     const items = this.slice();
@@ -164,7 +163,7 @@ export class Queue implements Iterable<Waiter> {
     return new Queue(items, 0, items.length, sum(this.#count, countOf([waiter], 0, 1), 1));
   }
 
-  /** Without the first so many. */
+  /** Returns a queue without the first `count` requests. */
   after(count: number): Queue {
     const from = this.#from + count;
     // Those that are gone are let go when they are as many as those that are left.
@@ -172,12 +171,12 @@ export class Queue implements Iterable<Waiter> {
     return new Queue(this.#items, from, this.#to, sum(this.#count, countOf(this.#items, this.#from, from), -1));
   }
 
-  /** With another instead of the one in this place. */
+  /** Returns a queue with the request at this index replaced. */
   with(place: number, waiter: Waiter): Queue {
     return Queue.of([...this.slice(0, place), waiter, ...this.slice(place + 1)]);
   }
 
-  /** Without the one in this place. */
+  /** Returns a queue without the request at this index. */
   withoutAt(place: number): Queue {
     const gone = this.at(place);
     if (gone === undefined) return this;
@@ -187,7 +186,7 @@ export class Queue implements Iterable<Waiter> {
     return new Queue(rest, 0, rest.length, sum(this.#count, countOf([gone], 0, 1), -1));
   }
 
-  /** Without those that are so; itself if none is. */
+  /** Returns a queue without the matching requests, or this queue if none matches. */
   without(isOut: (waiter: Waiter) => boolean): Queue {
     const first = this.findIndex(isOut);
     if (first === -1) return this;

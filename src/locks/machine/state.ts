@@ -20,62 +20,65 @@ export interface At {
   readonly notify: (session: SessionId, notice: LockNotice) => void;
 }
 
-/** A request that was granted; `since` is when. */
+/** A granted request. `since` is the time of the grant. */
 export interface Tenure extends Omit<Waiter, "keeps" | "probes" | "robsAt" | "inquires" | "group"> {
-  /** The fencing token; of a kept tenure the first of several. */
+  /** The fencing token. For a cached grant it is the first of a range. */
   readonly token: bigint;
-  /** Granted out of the queue: its client knows of it by a notice, not by the reply. */
+  /** Whether the grant came from the queue, so that the client learns of it by a notification. */
   readonly waited: boolean;
-  /**
-   * How many tokens its client has for taking the lock again by itself, and so whether it may have the lock without using
-   * it. 0: it uses the lock, and gives it back after that.
-   */
+  /** The number of tokens for taking the lock from the cache. 0 means that the lock is not cached, and so is in use. */
   readonly keep: number;
-  /** Its client was asked what it is used for, if it is. */
+  /** Whether the client was asked to report its uses of the cached lock. */
   readonly asked: boolean;
-  /** That was by somebody who only looked on. */
+  /** Whether that question came from a query rather than a request. */
   readonly watched: boolean;
 }
 
-/** A request in few words. */
+/** Identifies a request. */
 export interface Named {
-  /** Whose it is. */
+  /** The session that made the request. */
   readonly session: SessionId;
-  /** Its number. */
+  /** The request number. */
   readonly xid: number;
 }
 
-/** A lock that nobody may have for a while, because the session of its last holder was lost. */
+/** A lock delay: the lock is unavailable for a while because its holder's session expired. */
 export interface Bar {
-  /** The session that was lost. */
+  /** The expired session. */
   readonly session: SessionId;
-  /** Whose it was, for people. */
+  /** The last holder's label. */
   readonly owner: string;
-  /** Since when it held the lock. */
+  /** When the last holder was granted the lock. */
   readonly since: number;
-  /** Under which token. */
+  /** The last holder's token. */
   readonly token: bigint;
-  /** Until then, in replicated time; it ends with the first tick after that. */
+  /** The end of the delay in replicated time. The first tick after it frees the lock. */
   readonly until: number;
 }
 
 /**
- * One lock. Invariants: holders are either one exclusive or any number of shared ones, of a semaphore at most as many as it
- * has permits; whoever keeps the lock has it alone, so that tokens rise from one use to the next, whoever makes them; while it is barred nobody holds it; the queue is in the order in which all came, but that clients take turns
- * (`placeInTurn`) and thieves stand before those who had to wait in any case; its first cannot be granted (with all of its group, which is first in line everywhere);
- * while anybody in it probes or steals, that may be because somebody has a lock unused (`isUndecided`); whoever was granted
- * while others stayed in line does not keep the lock; something in it is not empty, for a lock that nobody wants is not stored.
+ * The state of one lock. Invariants:
+ *
+ * The holders are one exclusive grant or any number of shared ones, and never more than a semaphore's permits. A cached
+ * grant is the only holder, so that tokens increase from each use to the next. A request that is granted while others
+ * stay queued is not cached. There is no holder during a lock delay.
+ *
+ * The queue is in arrival order, except for round-robin between clients (`placeInTurn`) and for `steal` requests, which
+ * precede requests that must wait anyway. Its head cannot be granted; a group is granted once it heads all of its
+ * queues. `ifAvailable` and `steal` requests stay queued only while the lock may be cached and idle (`isUndecided`).
+ *
+ * A lock with no requests and no delay is not stored.
  */
 export interface Lock {
-  /** Who has it. */
+  /** The holders. */
   readonly holders: readonly Tenure[];
-  /** Who waits for it, the next one first. */
+  /** The wait queue. */
   readonly queue: Queue;
-  /** Tenures ended by a steal whose clients have not let go yet: they are told until they do. */
+  /** Stolen grants. Their clients are notified until they release them. */
   readonly stolen: readonly Tenure[];
-  /** Probes that ended at somebody's use; their clients are told until they let go. */
+  /** Declined `ifAvailable` requests. Their clients are notified until they cancel them. */
   readonly declined: readonly Named[];
-  /** Nobody may have it for now. */
+  /** The running lock delay, if any. */
   readonly barred: Bar | undefined;
 }
 
@@ -91,9 +94,9 @@ interface Part {
 
 /** All locks, with an index by session that is derived from them. */
 export class LockTable {
-  /** What was claimed to be done once; nothing to do with locks but the machine. */
+  /** The `runOnce` claims, which are independent of locks. */
   readonly once: OnceTable = new OnceTable();
-  /** Requests that are granted together, while they wait. */
+  /** The waiting `acquireAll` groups. */
   readonly groups: GroupTable = new GroupTable();
   /** Time from request to grant. Not replicated. */
   readonly waits: Durations = new Durations();
@@ -120,12 +123,12 @@ export class LockTable {
     return this.#waiters;
   }
 
-  /** The lock of this name; one that nobody wants has nobody in it. */
+  /** Returns the lock with this name, or an empty lock if none is stored. */
   get(name: string): Lock {
     return this.#locks.get(name) ?? UNWANTED;
   }
 
-  /** Stores the lock, or forgets it when nobody wants it any more. */
+  /** Stores the lock, or deletes it if it is empty. */
   put(name: string, lock: Lock): void {
     const old = this.get(name);
     this.#held += Math.sign(lock.holders.length) - Math.sign(old.holders.length);
@@ -142,28 +145,28 @@ export class LockTable {
     else this.#locks.delete(name);
   }
 
-  /** The locks that somebody wants, by name, from the first that is not before `name`. */
+  /** Iterates over the stored locks in name order, starting at `name`. */
   from(name: string): IterableIterator<[string, Lock]> {
     return this.#locks.entries(name);
   }
 
-  /** The same, all of them, as they are now: while the table changes. */
+  /** Iterates over all locks as they are now, even while the table changes. */
   snapshot(): IterableIterator<[string, Lock]> {
     return this.#locks.snapshot();
   }
 
-  /** Whether it depends on other locks anywhere what becomes of somebody who does not wait, or inquires. */
+  /** Whether any `ifAvailable`, `steal` or `inquire` is queued behind a group, and so depends on other locks. */
   get isHeldUp(): boolean {
     return this.#heldUp.size > 0;
   }
 
-  /** When a bar ends or a steal has waited for long enough, the first of all. */
+  /** The earliest time at which a lock delay ends or a `steal` request stops waiting. */
   get deadline(): number | undefined {
     for (const [[until]] of this.#due.entries()) return until;
     return undefined;
   }
 
-  /** The locks where that is so by now, so many of them at most. */
+  /** The names of up to `most` locks whose deadline has passed. */
   dueBy(now: number, most: number): string[] {
     const names: string[] = [];
     for (const [[until, key]] of this.#due.entries()) {
@@ -174,15 +177,15 @@ export class LockTable {
   }
 
   /**
-   * Whether the lock may have this request of the session. If not, nobody has to look through its line, which may be long:
-   * clients number their requests upwards, so that a new one is known by its number.
+   * Whether the lock might contain this request. Request numbers increase, so a new request is recognised without
+   * scanning the queue.
    */
   mayHave(session: SessionId, name: string, xid: number): boolean {
     const part = this.#parts.get(session);
     return part !== undefined && xid <= part.newest && part.names.has(name);
   }
 
-  /** Counts a request that came. */
+  /** Adds a request to the session index. */
   enter({ session, xid }: Named, name: string): void {
     let part = this.#parts.get(session);
     if (part === undefined) this.#parts.set(session, (part = { names: new SortedNames(), requests: 0, newest: xid }));
@@ -197,7 +200,7 @@ export class LockTable {
     part.newest = Math.max(part.newest, xid);
   }
 
-  /** Counts a request that is gone. */
+  /** Removes a request from the session index. */
   leave(session: SessionId, name: string): void {
     const part = this.#parts.get(session);
     const count = part?.names.get(name);
@@ -208,7 +211,7 @@ export class LockTable {
     if (--part.requests === 0) this.#parts.delete(session);
   }
 
-  /** Forgets a session in the index; its requests are the caller's business. */
+  /** Removes a session from the index. The caller removes its requests from the locks. */
   leaveAll(session: SessionId): void {
     for (const [name, count] of this.#parts.get(session)?.names ?? []) this.#thin(name, count, 0);
     this.#parts.delete(session);
@@ -221,22 +224,22 @@ export class LockTable {
     if (crowd.length === 0) this.#crowds.delete(name);
   }
 
-  /** How many clients have at least so many parts in the lock, two or more. */
+  /** The number of sessions with at least `parts` requests for the lock. `parts` must be 2 or more. */
   countWith(parts: number, name: string): number {
     return this.#crowds.get(name)?.[parts - 2] ?? 0;
   }
 
-  /** How many requests of the session have a part in the lock. */
+  /** The number of requests that the session has for the lock. */
   partsOf(session: SessionId, name: string): number {
     return this.#parts.get(session)?.names.get(name) ?? 0;
   }
 
-  /** How many requests of the session wait or hold. */
+  /** The number of requests that the session has in total. */
   requestsOf(session: SessionId): number {
     return this.#parts.get(session)?.requests ?? 0;
   }
 
-  /** The locks in which the session has a part, by name: so in the same order on every replica, however its index was filled. */
+  /** The names of the session's locks, sorted so that every replica sees the same order. */
   namesOf(session: SessionId): string[] {
     return [...this.eachNameOf(session)];
   }

@@ -1,5 +1,5 @@
 /**
- * What lock clients and the lock machine say to each other, with the schemas that are checked at either door.
+ * The messages between lock clients and the lock machine, with their schemas and limits.
  * @module
  */
 import * as v from "valibot";
@@ -11,183 +11,174 @@ export const LOCK_MACHINE: { readonly name: "locks"; readonly version: 1 } = { n
 /** An exclusive lock has one holder. A shared lock may have any number of shared holders. */
 export type LockMode = "exclusive" | "shared";
 
-/** A request of the session that sends it. Any JavaScript string that is not too long is a name. */
+/** Identifies a request of the calling session. */
 export interface Request {
-  /** Of the lock. */
+  /** The name of the lock: any string of up to 16,384 UTF-16 code units. */
   readonly name: string;
-  /** Chosen by the client, unique among its session's requests, and greater than all before. */
+  /** The request number. The client chooses it, and it increases within a session. */
   readonly xid: number;
 }
 
-/** A granted request, and under which token: a later tenure is another one. */
+/** Identifies a grant by its request and token. */
 export interface TenureName extends Request {
   /** The fencing token. */
   readonly token: bigint;
 }
 
-/** What `acquire` takes. */
+/** The input of `acquire`. */
 export interface Acquisition extends Request {
-  /** What is asked for. */
+  /** The requested mode. */
   readonly mode: LockMode;
-  /** Who wants it, for people; may be empty. */
+  /** A label for display. May be empty. */
   readonly owner: string;
   /**
-   * `steal` breaks the holders' tenures and goes before those in line; only for exclusive requests. Holders that may have the
-   * lock unused are asked before, and have a second to answer.
+   * What to do if the lock is not free. `steal` preempts the holders ahead of all waiters, and requires exclusive mode.
+   * A client that has cached the lock is asked first, and has a second to answer.
    */
   readonly how: "wait" | "ifAvailable" | "steal";
-  /** Whether the client would keep the lock after use: until then nobody else wants it, or it is told to give it back. */
+  /** Whether the client wants to cache the lock until it is revoked. */
   readonly keep: boolean;
-  /** For how long it has waited already, in milliseconds, at its client. */
+  /** Milliseconds that the request has already waited in the client. */
   readonly ageMs: number;
-  /**
-   * Of a semaphore, how many may hold it at a time; absent or 0 for a lock. Its requests are shared, cannot steal, and are
-   * never kept.
-   */
+  /** The number of permits of a semaphore; absent or 0 for a lock. Permits are shared, and never stolen or cached. */
   readonly permits?: number | undefined;
-  /** If the session is lost while it holds the lock exclusively, nobody gets the lock for so many milliseconds. */
+  /** The lock delay: milliseconds for which the lock stays unavailable if the exclusive holder's session expires. */
   readonly delayMs?: number | undefined;
 }
 
-/** What `acquireAll` takes: requests for several locks, granted in one step. The one for `names[i]` is `xid + i`. */
+/** The input of `acquireAll`. The request for `names[i]` has the number `xid + i`. */
 export interface GroupAcquisition extends Omit<Acquisition, "name" | "how" | "permits"> {
-  /** Each once. */
+  /** The lock names, without duplicates. */
   readonly names: readonly string[];
-  /** As of a single request. */
+  /** What to do if any of the locks is not free. */
   readonly how: "wait" | "ifAvailable";
 }
 
-/** Tokens that belong to a tenure. */
+/** A range of fencing tokens that belongs to one grant. */
 export interface TokenBlock {
-  /** The first one. */
+  /** The first token. */
   readonly token: bigint;
-  /**
-   * How many there are, for a client that keeps the lock and takes it again without a message; 0: it gives the lock back
-   * after this one use.
-   */
+  /** The number of tokens available for taking the lock from the cache. 0 means that the lock is not cached. */
   readonly keep: number;
 }
 
-/** What `acquire` answers, at once. */
+/** The reply to `acquire`. */
 export type AcquireReply =
   | ({ readonly status: "granted" } & TokenBlock)
   /**
-   * In line: a notice comes when the lock is its own, or was not to be had (`ifAvailable`). `isOpen`: perhaps nobody uses what
-   * it waits for; `inquire` finds that out.
+   * The request is queued, and a notification will report the outcome. `isOpen` means that the lock may only be cached
+   * and idle; `inquire` finds out.
    */
   | { readonly status: "queued"; readonly isOpen: boolean }
-  /** Only for `ifAvailable`: somebody uses it or waits for it, and the request is forgotten. */
+  /** An `ifAvailable` request found the lock in use or waited for. The request is not stored. */
   | { readonly status: "unavailable" };
 
-/** What `acquireAll` answers, at once. */
+/** The reply to `acquireAll`. */
 export type AcquireAllReply =
-  /** By name, as asked for. `null`: it was given back since. */
+  /** One block for each name, in order; `null` for a lock that has been released since. */
   | { readonly status: "granted"; readonly blocks: readonly (TokenBlock | null)[] }
-  /** As of a single request; notices come for each of them. */
+  /** As for `acquire`. Each lock gets its own notification. */
   | { readonly status: "queued"; readonly isOpen: boolean }
   | { readonly status: "unavailable" };
 
-/** What a released tenure was: `stolen`, if another request had ended it before. */
+/** The state of a grant when it was released: `stolen` if another request had preempted it. */
 export type ReleaseReply = "held" | "stolen" | "none";
 
-/** What a cancelled request was doing. */
+/** The state of a request when it was cancelled. */
 export type CancelReply = "waiting" | "held" | "none";
 
-/** One use of a lock that a client kept. */
+/** One use of a cached lock. */
 export interface Use {
-  /** A new one of the session. */
+  /** A new request number of the session. */
   readonly xid: number;
-  /** One of the tenure's tokens. */
+  /** One of the grant's tokens. */
   readonly token: bigint;
-  /** What it is used for; under an exclusive tenure there may be shared uses. */
+  /** The mode of this use. An exclusive grant can have shared uses. */
   readonly mode: LockMode;
-  /** For how long, in milliseconds. */
+  /** Milliseconds since the use began. */
   readonly ageMs: number;
 }
 
-/** What `settle` takes: a kept tenure, and the uses it consists of at this moment. */
+/** The input of `settle`: a cached grant and its current uses. */
 export interface Settlement extends TenureName {
-  /** At least one; a kept tenure that is not in use is released. */
+  /** At least one use. An idle cached grant is released instead. */
   readonly uses: readonly Use[];
 }
 
-/** Names a tenure of any session. */
+/** Identifies a cached grant of any session. */
 export interface KeptTenure extends Request {
-  /** Whose it is. */
+  /** The session that made the request. */
   readonly session: SessionId;
 }
 
 /**
- * Tells a session something about a request of its own. Safe to tell twice: `xid` and `token` say which tenure. All but the
- * first and the last are told until the client has done something about it.
+ * A notification about one of a session's requests. Duplicates are harmless, because `xid` and `token` identify the
+ * grant. `stolen`, `revoke` and `declined` are repeated until the client acts on them.
  */
 export type LockNotice =
-  /** A request that waited has the lock. */
+  /** A queued request was granted. */
   | ({ readonly type: "granted" } & TenureName & TokenBlock)
-  /** A steal ended this tenure. */
+  /** A steal ended this grant. */
   | ({ readonly type: "stolen" } & TenureName)
   /**
-   * Others want a lock that the client keeps: it goes back after the uses that it has now. With `answer` the client says
-   * at once what those are, by `release` or `settle`: somebody does not wait for their end, or (`isWanted` is false) only looks on.
+   * The client must return a cached lock after its current uses. With `answer` it must report those uses at once, by
+   * `release` or `settle`. `isWanted` is false if only a query caused the revocation.
    */
   | ({ readonly type: "revoke"; readonly answer: boolean; readonly isWanted: boolean } & TenureName)
-  /** An `ifAvailable` request was in line for the holder's answer, and that was that it uses the lock. */
+  /** An `ifAvailable` request failed, because the caching client reported that it is using the lock. */
   | ({ readonly type: "declined" } & Request)
-  /**
-   * The answer to `inquire`, once: the request waits for a use. It only sets right the order of what the client is given, so
-   * nobody waits for it for long.
-   */
+  /** The answer to `inquire`: the lock is in use. It is sent once and affects only the order of the client's grants. */
   | ({ readonly type: "waiting" } & Request);
 
-/** One request as a list shows it. */
+/** One holder or waiter in a listing. */
 export interface Listed {
-  /** Of the lock. */
+  /** The name of the lock: any string of up to 16,384 UTF-16 code units. */
   readonly name: string;
-  /** What it holds or waits for. */
+  /** The mode that is held or requested. */
   readonly mode: LockMode;
-  /** Whose it is. */
+  /** The session that made the request. */
   readonly session: SessionId;
-  /** Who that is, for people; may be empty. */
+  /** A label for display. May be empty. */
   readonly owner: string;
-  /** For how long it has held or waited, in milliseconds of replicated time. */
+  /** Milliseconds of replicated time spent holding or waiting. */
   readonly ageMs: number;
   /** The fencing token of a holder; absent while it waits. */
   readonly token?: bigint | undefined;
-  /** Of a holder: number of the request, if its client may keep the lock unused; only that client knows. */
+  /** The request number of a cached grant. Only its client knows whether the lock is in use. */
   readonly kept?: number | undefined;
-  /** Of a semaphore: how many may hold it at a time. */
+  /** The number of permits. Present only for semaphores. */
   readonly permits?: number | undefined;
-  /** It held the lock until its session was lost; nobody has it for so many milliseconds from now. */
+  /** Present during a lock delay: the milliseconds until the lock is free. */
   readonly availableInMs?: number | undefined;
 }
 
-/** Where a page begins: at the request number `index` (holders first) of the first name not before `name`. */
+/** Where a page starts: at request `index` of the first lock whose name is not before `name`. */
 export interface ListCursor {
-  /** Of a lock; `""` is before all others. */
+  /** A lock name that the caller may read, or `""` for the beginning. */
   readonly name: string;
-  /** Counts its requests from 0. */
+  /** The position among that lock's requests, from 0. Holders come first. */
   readonly index: number;
-  /** The page has no more requests than this. */
+  /** The maximum number of requests in the page. */
   readonly limit?: number | undefined;
 }
 
-/** What `list` answers. */
+/** The reply to `list`. */
 export interface ListPage {
-  /** By name; within a name the holders, then the line in its order. */
+  /** Sorted by name. For each name, the holders come first and then the queue in order. */
   readonly requests: readonly Listed[];
   /** Where the next page begins, unless this is the last. */
   readonly next?: ListCursor | undefined;
 }
 
-/** What `once` takes. */
+/** The input of `once`. */
 export interface OnceClaim {
-  /** What is to be done once. */
+  /** The `runOnce` key. */
   readonly key: string;
-  /** Chosen by the claimant and unique: asking twice is asking once. */
+  /** A unique id chosen by the client, which makes the command idempotent. */
   readonly id: string;
-  /** For how long nobody else may do it, in milliseconds of replicated time. */
+  /** How long the claim lasts, in milliseconds of replicated time. */
   readonly ttlMs: number;
-  /** A claim of the same claimant, who heard of it too late to use it: it does not count any more. */
+  /** The id of this client's earlier claim, whose reply came too late. This claim replaces it. */
   readonly instead?: string | undefined;
 }
 

@@ -9,48 +9,50 @@ import { type CheckedController, checkedController } from "../client/checked-sig
 import { releasedError } from "../client/errors.ts";
 import { showFacts } from "../client/shown.ts";
 import type { AcquiredLock } from "../client/types.ts";
-import { isForeign } from "./observer.ts";
+import { isFinal } from "./observer.ts";
 import { firstOf, pause } from "./pause.ts";
 
 /** Options of `elect`. */
 export interface ElectOptions {
-  /** Ends the candidacy, as `close` does. */
+  /** Closes the election when it aborts. */
   readonly signal?: AbortSignal;
   /**
-   * A term lasts for this many milliseconds at most: then it is lost, `data.reason` is `maxHoldMs`, and the candidate stands
-   * in line again, behind all others. Default: no limit.
+   * Ends each term after this many milliseconds, with `data.reason` set to `maxHoldMs`. The candidate then rejoins the
+   * end of the queue. Default: no limit.
    */
   readonly maxHoldMs?: number;
   /**
-   * If the leader's session is lost (it is dead or cut off, and has not resigned), nobody is elected for so many
-   * milliseconds after that, at most 60 000: time for what it has sent to arrive or fail. Default 0.
+   * If the leader's session expires, no leader is elected for this many milliseconds (at most 60,000), so that writes
+   * in flight can finish or fail. Default 0.
    */
   readonly lockDelayMs?: number;
-  /** Who stands for election, shown to people and to those who observe. At most 256 characters. Default: the `owner` of the client. */
+  /**
+   * A label for this candidate, shown by `query` and `observe`. At most 256 characters. Default: the client's `owner`.
+   */
   readonly owner?: string;
 }
 
-/** One term of office. */
+/** One term as leader. */
 export interface Leadership {
-  /** Of the election. */
+  /** The name of the election. */
   readonly name: string;
-  /** The fencing token of this term: greater than that of every earlier leader. Send it along with each write. */
+  /** The fencing token of this term, which is greater than that of every earlier leader. Send it with each write. */
   readonly term: bigint;
   /**
-   * Aborted when the term is over: lost (before another can be elected, a steal apart; in a process that stands still, as soon
-   * as it wakes), resigned or closed.
+   * Aborts when the term ends through loss, `resign` or `close`. Except for a steal, this happens before another leader
+   * can be elected; in a paused process it happens on resuming.
    */
   readonly signal: AbortSignal;
   /**
-   * Looks at the clock itself, so it is right even in a process that has just woken up.
-   * @throws {ViewstampError} `LockLost` unless this process surely leads at this moment
+   * Checks that this process still leads. Reads the clock, so it is correct even right after a pause.
+   * @throws {ViewstampError} `LockLost` if the term has ended or may have ended
    */
   assertLeading(): void;
-  /** Ends the term; resolves once another can be elected. The candidate stands in line again, behind all others. */
+  /** Ends the term, and resolves once another leader can be elected. The candidate rejoins the end of the queue. */
   resign(): Promise<void>;
 }
 
-/** What an election is held with. */
+/** What an election needs from its lock client. */
 export interface ElectionHost {
   readonly environment: Environment;
   /** Aborted when the client is closed. */
@@ -66,8 +68,8 @@ const MIN_PAUSE_MS = 50;
 const MAX_PAUSE_MS = 5000;
 
 /**
- * A candidacy: it stands for election from the moment it is made until it is closed, and again after each loss. Iterate
- * over it to be told of each term. Nothing in it rejects or throws because leadership was lost.
+ * Campaigns from its creation until it is closed, and again after each lost term. Iterate over it to receive each term.
+ * Losing leadership never causes a rejection or an exception.
  *
  * @example
  * ```ts
@@ -76,13 +78,13 @@ const MAX_PAUSE_MS = 5000;
  *   try {
  *     await schedule({ fence: term, signal });
  *   } catch (error) {
- *     if (!signal.aborted) throw error; // the term is over, and it stands for election again
+ *     if (!signal.aborted) throw error; // the term has ended; the election continues
  *   }
  * }
  * ```
  */
 export class Election implements AsyncIterable<Leadership> {
-  /** As it was asked for. */
+  /** The name of the election. */
   readonly name: string;
   readonly #host: ElectionHost;
   readonly #stop: ReturnType<typeof firstOf>;
@@ -96,7 +98,7 @@ export class Election implements AsyncIterable<Leadership> {
   #changed: () => void = () => {};
   #change: Promise<void> = Promise.resolve();
 
-  /** Begins to campaign; `elect` checks the name before. */
+  /** Starts to campaign. Use `locks.elect` instead of this constructor. */
   constructor(host: ElectionHost, name: string, { signal }: ElectOptions = {}) {
     this.name = name;
     this.#host = host;
@@ -111,36 +113,36 @@ export class Election implements AsyncIterable<Leadership> {
     this.#left = done.then(() => host.returned());
   }
 
-  /** The term that this process has now, if it leads. */
+  /** The current term, or `undefined` if this process is not the leader. */
   get leadership(): Leadership | undefined {
     return this.#term?.signal.aborted === false ? this.#term : undefined;
   }
 
   /**
-   * Why the last attempt to stand for election failed, or why the cluster cannot be reached now; `undefined` when all is well.
-   * It is tried again.
+   * Why the last attempt to campaign failed or the cluster is unreachable; `undefined` if there is no problem. The
+   * election keeps trying, unless the error is one that the iteration throws.
    */
   get trouble(): unknown {
     // In line one waits for as long as it takes, also for a cluster that is not there: no attempt fails by that.
     return this.#trouble ?? (this.#isOver ? undefined : this.#host.trouble());
   }
 
-  /** Resigns and stands no more; iterations end. Resolves once another can be elected. */
+  /** Resigns, stops campaigning and ends all iterations. Resolves once another leader can be elected. */
   async close(): Promise<void> {
     this.#stop.abort();
     await this.#left;
   }
 
-  /** Closes: for `await using`. */
+  /** Calls `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
   /**
-   * Each term of this process. The candidacy goes on while the loop is busy: the next term may have begun before it is asked for,
-   * and one that is over by then is left out. Ends when the candidacy is closed. Leaving the loop closes nothing.
-   * @throws {ViewstampError} `WrongCluster` (it was founded or restored anew) or `WrongProtocol`: this client can
-   * never lead again, and the candidacy has ended
+   * Yields each term of this process, until the election is closed. Campaigning continues while the loop body runs, and
+   * a term that ends before the loop asks for it is skipped. Leaving the loop does not close the election.
+   * @throws {ViewstampError} `WrongCluster` (the cluster was recreated or restored), `WrongProtocol`, `Unauthorized`,
+   * `Forbidden` or `QuotaExceeded`. The election has then ended.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Leadership, void, undefined> {
     let last: Leadership | undefined;
@@ -167,7 +169,7 @@ export class Election implements AsyncIterable<Leadership> {
       } catch (error) {
         if (signal.aborted) return;
         this.#trouble = error;
-        if (isForeign(error)) {
+        if (isFinal(error)) {
           this.#failure = error;
           return;
         }

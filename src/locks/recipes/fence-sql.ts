@@ -1,53 +1,54 @@
 /**
- * The guard at the door of a row: pieces of an SQL `UPDATE` that changes nothing for a holder with an old fencing token.
- * Values travel as parameters only.
+ * Builds the parts of an SQL `UPDATE` that changes nothing when the writer's fencing token is stale. Values are passed
+ * only as parameters.
  * @module
  */
-import { refuseUnknown } from "../../client/options.ts";
+import { refuseUnknown, shownValue } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { withJson } from "../client/shown.ts";
 import { type FenceHolder, readHolder } from "./fence.ts";
 
 /**
- * How a statement names its parameters: `$3` (PostgreSQL), `?3` (SQLite), `?` (MySQL, SQLite), `@fence` (SQL Server,
- * SQLite), `:fence` (Oracle, SQLite) or `$fence` (SQLite).
+ * The placeholder syntax: `$3` (PostgreSQL), `?3` (SQLite), `?` (MySQL, SQLite, and Knex on any database), `@fence`
+ * (SQL Server, SQLite), `:fence` (Oracle, SQLite) or `$fence` (SQLite).
  */
 export type PlaceholderStyle = "$1" | "?1" | "?" | "@name" | ":name" | "$name";
 
 /** Options of `fenceSql`. */
 export interface FenceSqlOptions {
-  /** How parameters are written. Default `$1`. */
+  /** The placeholder syntax. Default `$1`. */
   readonly style?: PlaceholderStyle;
-  /** `$1`, `?1`: the number that the token's parameter has; those before it are yours. Default 1. */
+  /** For `$1` and `?1`: the number of the token's parameter. Your own parameters come before it. Default 1. */
   readonly at?: number;
-  /** `@name`, `:name`, `$name`: what the token's parameter is called. Default `fence`. */
+  /** For `@name`, `:name` and `$name`: the name of the token's parameter. Default `fence`. */
   readonly parameter?: string;
-  /** The column with the greatest token of exclusive holders: 64 bits, NULL or 0 at first. Default `fence`. */
+  /** The 64-bit integer column that stores the highest exclusive token. It starts as NULL or 0. Default `fence`. */
   readonly column?: string;
-  /** Only where shared holders write too: the column with their greatest token. Default: none. */
+  /** The column that stores the highest shared token. Needed only if shared holders write. Default: none. */
   readonly sharedColumn?: string;
 }
 
-/** Pieces of one `UPDATE`. */
-export interface SqlFence {
-  /** For the SET clause: remembers the token. */
+/** The parts of one `UPDATE`. `Value` is the type of the parameter values, chosen by the option `bind`. */
+export interface SqlFence<Value extends bigint | string = bigint> {
+  /** For the SET clause: stores the token. */
   readonly set: string;
-  /** For the WHERE clause: false once a greater token has come. */
+  /** For the WHERE clause: false once a higher token has been stored. */
   readonly where: string;
-  /** The token, for those who lay their parameters out themselves. */
+  /** The token, for callers that arrange the parameters themselves. */
   readonly token: bigint;
-  /** The parameters that `set` needs, in their order; with numbers or names one is enough for both clauses. */
-  readonly setValues: readonly bigint[];
-  /** The parameters that `where` needs beside those of `set`, in their order. */
-  readonly whereValues: readonly bigint[];
-  /** The same by name, for drivers that take an object; empty for styles without names. */
-  readonly named: Readonly<Record<string, bigint>>;
-  /** As `named`, with the sign in the name (`$fence`), for drivers that want it there, such as sql.js. */
-  readonly prefixed: Readonly<Record<string, bigint>>;
+  /** The parameters of `set`, in order. With numbered or named placeholders, one value serves both clauses. */
+  readonly setValues: readonly Value[];
+  /** The additional parameters of `where`, in order. */
+  readonly whereValues: readonly Value[];
+  /** The parameters by name, for drivers that take an object. Empty unless the style has names. */
+  readonly named: Readonly<Record<string, Value>>;
+  /** Like `named`, with the prefix in the key (`$fence`), as `sqlite3` and sql.js require. */
+  readonly prefixed: Readonly<Record<string, Value>>;
   /**
-   * Give it the number of rows that were found, changed or not; `null`, which some drivers have for none, is none. On MySQL that is
-   * `affectedRows` with the flag `FOUND_ROWS`, which mysql2 sets unless told otherwise, and Sequelize and Bun do not.
-   * @throws {ViewstampError} `Fenced` if there were none: a greater token has come before (or the row does not exist);
-   * `InvalidInput` for what is no number of rows
+   * Checks the number of rows that the `UPDATE` matched; `null` counts as 0. On MySQL pass `affectedRows` and enable the
+   * `FOUND_ROWS` flag. mysql2 enables it by default; Sequelize and Bun do not.
+   * @throws {ViewstampError} `Fenced` if no row matched, because the token is stale or the row does not exist;
+   * `InvalidInput` if the argument is not a row count
    */
   check(changed: number | bigint | null): void;
 }
@@ -55,22 +56,25 @@ export interface SqlFence {
 const STYLES: readonly string[] = ["$1", "?1", "?", "@name", ":name", "$name"];
 
 /**
- * Some drivers send a bigint as text: to SQLite every text is greater than any number, and MySQL compares the two as doubles.
- * These are 64-bit integers in each database that has the style (`DECIMAL` in those that have no other name in common).
+ * A token that arrives as text must be cast: SQLite orders all text after all numbers, and MySQL would compare doubles.
+ * Each type holds 64-bit integers exactly in every database that is used with the style.
  */
 const INTEGERS: Readonly<Record<PlaceholderStyle, string>> = {
-  // Sequelize has it for all databases, also `$name`.
+  // Sequelize uses `$1` and `$name` for all databases.
   $1: "DECIMAL(19)",
   "?1": "INTEGER",
-  "?": "SIGNED",
+  // Knex uses it for all databases.
+  "?": "DECIMAL(19)",
   "@name": "BIGINT",
   ":name": "DECIMAL(19)",
   $name: "DECIMAL(19)",
 };
 
 /**
- * Guards a row in a database. The token has its column in the row; the same statement compares it, writes the data and
- * remembers it, so that nothing can come in between. No value is part of the text.
+ * Protects a database row with a fencing token. One statement compares the token, writes the data and stores the token,
+ * so the check is atomic. The SQL text contains no values.
+ *
+ * Tokens exceed 2^53 after a restore, so never convert one to a `number`.
  *
  * @example
  * ```ts
@@ -81,7 +85,7 @@ const INTEGERS: Readonly<Record<PlaceholderStyle, string>> = {
  * );
  * fenced.check(rowCount);
  *
- * // with "?", parameters stand in the order of the text
+ * // With "?", pass the parameters in the order of the text.
  * const plain = fenceSql(lock, { style: "?" });
  * const [{ affectedRows }] = await db.execute(
  *   `UPDATE invoice SET total = ?, ${plain.set} WHERE id = ? AND ${plain.where}`,
@@ -90,18 +94,38 @@ const INTEGERS: Readonly<Record<PlaceholderStyle, string>> = {
  * plain.check(affectedRows);
  * ```
  *
- * @throws {ViewstampError} `InvalidInput` for what is no token, `InvalidOptions` for a style, number or name that is none,
- * and for a shared holder without `sharedColumn`
+ * @throws {ViewstampError} `InvalidInput` for an invalid token; `InvalidOptions` for an invalid option, or for a shared
+ * holder without `sharedColumn`
  */
-export function fenceSql(holder: FenceHolder | bigint, options: FenceSqlOptions = {}): SqlFence {
+export function fenceSql(
+  holder: FenceHolder | bigint,
+  options: FenceSqlOptions & { readonly bind: "string" },
+): SqlFence<string>;
+/**
+ * The default, `bind: "bigint"`, gives the parameter values as bigints. Use `bind: "string"` for a driver that cannot
+ * bind a bigint: `sqlite3` binds it as NULL, so every write would be refused.
+ */
+export function fenceSql(
+  holder: FenceHolder | bigint,
+  options?: FenceSqlOptions & { readonly bind?: "bigint" },
+): SqlFence;
+export function fenceSql(
+  holder: FenceHolder | bigint,
+  options: FenceSqlOptions & { readonly bind?: "bigint" | "string" } = {},
+): SqlFence<bigint | string> {
   const { token, mode } = readHolder(holder);
-  refuseUnknown(options, ["style", "at", "parameter", "column", "sharedColumn"], "fenceSql");
-  const { style = "$1", at = 1, parameter = "fence", column = "fence", sharedColumn } = options;
+  refuseUnknown(options, ["style", "at", "parameter", "column", "sharedColumn", "bind"], "fenceSql");
+  const { style = "$1", at = 1, parameter = "fence", column = "fence", sharedColumn, bind = "bigint" } = options;
+  if (bind !== "bigint" && bind !== "string")
+    throw invalid(`bind must be "bigint" or "string", not ${shownValue(bind)}`);
+  const value = bind === "string" ? String(token) : token;
   const mark = placeholder(style, at, parameter);
   const own = readColumn(column, "column");
   const beside = sharedColumn === undefined ? undefined : readColumn(sharedColumn, "sharedColumn");
   if (mode === "shared" && beside === undefined) {
-    throw invalid("shared holders write beside each other: name the column of their tokens (sharedColumn)");
+    throw invalid(
+      "a shared lock needs the option sharedColumn, because tokens of shared holders are stored in a separate column",
+    );
   }
   const exact = `CAST(${mark} AS ${INTEGERS[style]})`;
   const not = (greatest: string): string => `COALESCE(${greatest}, 0) <= ${exact}`;
@@ -109,42 +133,43 @@ export function fenceSql(holder: FenceHolder | bigint, options: FenceSqlOptions 
   const set = mode === "shared" ? raised : `${assigned(own)} = ${mark}`;
   const where = mode === "shared" || beside === undefined ? not(own) : `(${not(own)} AND ${not(beside)})`;
   const isNamed = style.endsWith("name");
-  const times = (text: string): bigint[] => Array.from({ length: text.split(mark).length - 1 }, () => token);
-  return {
+  const times = (text: string): (bigint | string)[] => Array.from({ length: text.split(mark).length - 1 }, () => value);
+  return withJson({
     set,
     where,
     token,
-    setValues: style === "?" ? times(set) : [token],
+    setValues: style === "?" ? times(set) : [value],
     whereValues: style === "?" ? times(where) : [],
-    named: isNamed ? { [parameter]: token } : {},
-    prefixed: isNamed ? { [mark]: token } : {},
-    check: (changed) => {
+    named: isNamed ? { [parameter]: value } : {},
+    prefixed: isNamed ? { [mark]: value } : {},
+    check: (changed: number | bigint | null): void => {
       const count = Number(changed);
-      if (count === 0) throw unchangedError(token);
+      if (count === 0) throw unchangedError(token, bind === "bigint" && style !== "$1");
       // Whatever a driver gives where it does not know, it is no promise that the row was written.
       if (!(count > 0)) throw notCountedError(changed);
     },
-  };
+  });
 }
 
 function placeholder(style: string, at: number, parameter: string): string {
-  if (!STYLES.includes(style)) throw invalid(`style must be one of ${STYLES.join(" ")}, not ${JSON.stringify(style)}`);
+  if (!STYLES.includes(style)) throw invalid(`style must be one of ${STYLES.join(" ")}, not ${shownValue(style)}`);
   if (style === "?") return "?";
   const sign = style[0]!;
   if (style.endsWith("name")) {
     if (typeof parameter !== "string" || !/^[A-Za-z_]\w{0,62}$/.test(parameter)) {
-      throw invalid(`parameter must be a plain identifier, not ${JSON.stringify(parameter)}`);
+      throw invalid(`parameter must be a plain identifier, not ${shownValue(parameter)}`);
     }
     return `${sign}${parameter}`;
   }
-  if (!Number.isInteger(at) || at < 1 || at > 65_535) throw invalid(`at must be a whole number from 1 to 65535`);
+  if (!Number.isInteger(at) || at < 1 || at > 65_535)
+    throw invalid(`at must be a whole number from 1 to 65535, not ${shownValue(at)}`);
   return `${sign}${at}`;
 }
 
 /** A column becomes part of the text, so it is a plain identifier, perhaps with its table before it. */
 function readColumn(column: unknown, option: string): string {
   if (typeof column === "string" && /^[A-Za-z_]\w{0,62}(\.[A-Za-z_]\w{0,62})?$/.test(column)) return column;
-  throw invalid(`${option} must be a plain identifier such as fence or invoice.fence, not ${JSON.stringify(column)}`);
+  throw invalid(`${option} must be a plain identifier such as fence or invoice.fence, not ${shownValue(column)}`);
 }
 
 /** Only one table is written, so most databases refuse its name where a column is assigned to. */
@@ -152,13 +177,17 @@ function assigned(column: string): string {
   return column.slice(column.indexOf(".") + 1);
 }
 
-function unchangedError(token: bigint): ViewstampError {
-  const why = `no row was changed: a token greater than ${token} has come before, or there is no such row`;
-  return new ViewstampError("Fenced", why, { data: { token } });
+function unchangedError(token: bigint, mayBeSqlite3: boolean): ViewstampError {
+  const hint = mayBeSqlite3 ? ' (with the sqlite3 driver, pass bind: "string" to fenceSql)' : "";
+  const why = `no row was updated: the row has a token newer than ${token}, or does not exist${hint}`;
+  return new ViewstampError("Fenced", why, { data: withJson({ token }) });
 }
 
 function notCountedError(changed: unknown): ViewstampError {
-  return new ViewstampError("InvalidInput", `check takes the number of rows that were changed, not ${String(changed)}`);
+  return new ViewstampError(
+    "InvalidInput",
+    `check() needs the number of rows that the UPDATE matched, not ${shownValue(changed)}`,
+  );
 }
 
 function invalid(message: string): ViewstampError {

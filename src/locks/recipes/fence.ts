@@ -1,13 +1,15 @@
 /**
- * The guard at the door of a resource in process: it remembers the greatest fencing token it has seen and lets nobody in
- * who comes with a smaller one.
+ * In-process fencing: remembers the highest token for each resource and refuses lower ones.
  * @module
  */
+
+import { shownValue } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { quoted } from "../client/errors.ts";
+import { withJson } from "../client/shown.ts";
 import type { LockMode } from "../machine/words.ts";
 
-/** Under what somebody writes: a held lock is one, and so is what a message said about it. */
+/** The token and mode of a writer. A held lock can be passed directly. */
 export interface FenceHolder {
   /** The fencing token of the lock. */
   readonly token: bigint;
@@ -15,13 +17,13 @@ export interface FenceHolder {
   readonly mode?: LockMode;
 }
 
-/** The greatest tokens that were seen for one key. */
+/** The highest tokens seen for one key. `JSON.stringify` writes them as strings. */
 export interface FenceMark {
-  /** Of the resource. */
+  /** The key of the resource. */
   readonly key: string;
-  /** Of exclusive holders; 0 if there was none. */
+  /** The highest token of an exclusive holder, or 0. */
   readonly exclusive: bigint;
-  /** Of shared holders; 0 if there was none. */
+  /** The highest token of a shared holder, or 0. */
   readonly shared: bigint;
 }
 
@@ -30,17 +32,16 @@ const UNSEEN = { exclusive: 0n, shared: 0n };
 const TOKENS_END = 2n ** 63n;
 
 /**
- * Remembers the greatest token for each key. Made by `fence()`.
+ * Remembers the highest token for each key. Created by `fence()`.
  *
- * An exclusive holder is let in unless a greater token has come before. Shared holders stand beside each other, so the
- * smaller token of two may be the one of a holder in good standing: a shared holder is let in unless a greater *exclusive*
- * token has come before.
+ * An exclusive holder is refused once any higher token has been seen. Shared holders run concurrently, so a shared
+ * holder is refused only once a higher *exclusive* token has been seen.
  */
 export class Fence {
   readonly #seen: Map<string, { exclusive: bigint; shared: bigint }> = new Map();
 
   /**
-   * A fence that has seen `marks`.
+   * Starts from saved `marks`.
    * @throws {ViewstampError} `InvalidInput`
    */
   constructor(marks: Iterable<FenceMark> = []) {
@@ -51,8 +52,8 @@ export class Fence {
   }
 
   /**
-   * Lets a holder in and remembers its token. Call it in the same turn as the write, or under whatever makes the two one
-   * step.
+   * Refuses a stale token, and remembers a current one. The check and the write must be atomic, so do not `await`
+   * between them.
    *
    * @example
    * ```ts
@@ -60,8 +61,8 @@ export class Fence {
    * invoices.set("invoice/42", total);
    * ```
    *
-   * @throws {ViewstampError} `Fenced` if a greater token has come before, with `key`, `token` and `greatest` in its data;
-   * `InvalidInput` for what is no token
+   * @throws {ViewstampError} `Fenced` for a stale token, with `key`, `token` and `greatest` in `data`; `InvalidInput`
+   * for an invalid token
    */
   check(key: string, holder: FenceHolder | bigint): void {
     const given = readHolder(holder);
@@ -71,7 +72,7 @@ export class Fence {
   }
 
   /**
-   * Whether `check` would let this holder in; remembers nothing.
+   * Whether `check` would accept this holder. Changes nothing.
    * @throws {ViewstampError} `InvalidInput`
    */
   allows(key: string, holder: FenceHolder | bigint): boolean {
@@ -79,17 +80,17 @@ export class Fence {
     return token >= this.#blocking(key, mode);
   }
 
-  /** Forgets a key whose resource is gone for good. A late writer to it would be let in. */
+  /** Forgets a key whose resource was permanently deleted. Stale writers are no longer refused for that key. */
   forget(key: string): void {
     this.#seen.delete(key);
   }
 
   /**
-   * What has been seen, to be kept with the resource: `fence(marks)` goes on from there. JSON has no bigint: write the tokens as
-   * text, and read them with `BigInt`.
+   * The state to save with the resource and to pass to `fence(marks)` after a restart. In JSON the tokens are strings;
+   * convert them back with `BigInt`.
    */
   marks(): FenceMark[] {
-    return [...this.#seen].map(([key, marks]) => ({ key, ...marks }));
+    return [...this.#seen].map(([key, marks]) => withJson({ key, ...marks }));
   }
 
   /** The smallest token that is let in. */
@@ -106,19 +107,19 @@ export class Fence {
 }
 
 /**
- * A guard for a resource in this process. What is guarded has to outlive its writers in the same process: after a restart,
- * begin with the `marks()` that were kept, or guard the data where it lies (`fenceSql`).
+ * Creates a guard for a resource in this process. The guard lives in memory: after a restart pass it the saved
+ * `marks()`, or keep the token in the database with `fenceSql`.
  *
  * @example
  * ```ts
  * const guard = fence();
  * function write(key: string, value: string, lock: Lock): void {
- *   guard.check(key, lock); // throws `Fenced` for a holder that was overtaken
+ *   guard.check(key, lock); // throws `Fenced` if the token is stale
  *   table.set(key, value);
  * }
  * ```
  *
- * @throws {ViewstampError} `InvalidInput` for marks that are none
+ * @throws {ViewstampError} `InvalidInput` for invalid marks
  */
 export function fence(marks: Iterable<FenceMark> = []): Fence {
   return new Fence(marks);
@@ -130,16 +131,16 @@ export function readHolder(holder: FenceHolder | bigint): Required<FenceHolder> 
   if (typeof token !== "bigint" || token <= 0n || token >= TOKENS_END) {
     throw new ViewstampError(
       "InvalidInput",
-      `a fencing token is a bigint above 0 and below 2^63, not ${String(token)}`,
+      `a fencing token must be a bigint above 0 and below 2^63, not ${shownValue(token)}`,
     );
   }
   if (mode !== "exclusive" && mode !== "shared") {
-    throw new ViewstampError("InvalidInput", `a lock is "exclusive" or "shared", not ${JSON.stringify(mode)}`);
+    throw new ViewstampError("InvalidInput", `mode must be "exclusive" or "shared", not ${shownValue(mode)}`);
   }
   return { token, mode };
 }
 
 function fencedError(key: string, token: bigint, greatest: bigint): ViewstampError {
-  const why = `${quoted(key)} is fenced: token ${token} comes after ${greatest}, so its lock was lost`;
-  return new ViewstampError("Fenced", why, { data: { key, token, greatest } });
+  const why = `the write to ${quoted(key)} was refused: token ${token} is older than token ${greatest}, so the lock was lost; acquire it again`;
+  return new ViewstampError("Fenced", why, { data: withJson({ key, token, greatest }) });
 }

@@ -4,28 +4,30 @@
  */
 import * as v from "valibot";
 import type { ClientCore } from "../../client/contract.ts";
-import { isSignal, MAX_TIMEOUT_MS, refuseUnknown } from "../../client/options.ts";
+import { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { isDenied } from "../client/errors.ts";
+import { withJson } from "../client/shown.ts";
 import { type Listed, pageSchema } from "../machine/words.ts";
 import { firstOf, pause } from "./pause.ts";
 
 /** Options of `observe`. Times are milliseconds. */
 export interface ObserveOptions {
-  /** The cluster is asked so often who leads. A change is told at most this much later. Default 1000. */
+  /** The polling interval, and so the longest delay before a change is seen. Default 1000. */
   readonly intervalMs?: number;
-  /** Ends the observation: the iteration is done. */
+  /** Ends the iteration when it aborts. */
   readonly signal?: AbortSignal;
 }
 
-/** A leader, as others see it. */
+/** A leader, as reported by `observe`. */
 export interface Leader {
-  /** Of the election. */
+  /** The name of the election. */
   readonly name: string;
-  /** Its fencing token. */
+  /** The leader's fencing token. `JSON.stringify` writes it as a string. */
   readonly term: bigint;
-  /** The session of the client that leads. */
+  /** The session id of the leader. */
   readonly clientId: string;
-  /** What that client said about itself, or `""`. */
+  /** The leader's `owner` label, or `""`. */
   readonly owner: string;
 }
 
@@ -49,10 +51,11 @@ export function observeLeader(
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   refuseUnknown(options, ["intervalMs", "signal"], "observe");
   const { intervalMs = 1000, signal } = options;
-  if (signal !== undefined && !isSignal(signal)) throw new TypeError("signal must be an AbortSignal");
+  if (signal !== undefined && !isSignal(signal))
+    throw new TypeError(`signal must be an AbortSignal, not ${shownValue(signal)}`);
   if (typeof intervalMs !== "number" || !(intervalMs >= LEAST_INTERVAL_MS && intervalMs <= MAX_TIMEOUT_MS)) {
     const range = `a number from ${LEAST_INTERVAL_MS} to ${MAX_TIMEOUT_MS}`;
-    throw new ViewstampError("InvalidOptions", `intervalMs must be ${range}, not ${String(intervalMs)}`);
+    throw new ViewstampError("InvalidOptions", `intervalMs must be ${range}, not ${shownValue(intervalMs)}`);
   }
   return begun(() => new Observer(core, name, intervalMs, firstOf([ended, signal])));
 }
@@ -107,7 +110,7 @@ class Observer {
       else this.#asked.until = 0;
       if (holder === undefined) return undefined;
       const { name, session, owner, token = 0n } = holder;
-      return this.#isAsking ? "unknown" : { name, term: token, clientId: session, owner };
+      return this.#isAsking ? "unknown" : withJson({ name, term: token, clientId: session, owner });
     } catch (error) {
       if (isOver(error)) this.#end.abort();
       if (isLasting(error)) throw error;
@@ -137,12 +140,12 @@ class Observer {
 
 /** What asking again does not change; all else passes. */
 function isLasting(error: unknown): boolean {
-  return isForeign(error) || hasCode(error, ["InvalidInput", "UnknownCommand", "WrongMachine"]);
+  return isFinal(error) || hasCode(error, ["InvalidInput", "UnknownCommand", "WrongMachine"]);
 }
 
-/** The cluster is not the one that this client was made for, and will not be. */
-export function isForeign(error: unknown): boolean {
-  return hasCode(error, ["WrongCluster", "WrongProtocol"]);
+/** Whether the error ends an election or an observer: the cluster refuses this client, or is a different cluster. */
+export function isFinal(error: unknown): boolean {
+  return isDenied(error) || hasCode(error, ["WrongCluster", "WrongProtocol"]);
 }
 
 function isOver(error: unknown): boolean {

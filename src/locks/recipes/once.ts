@@ -3,30 +3,32 @@
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
-import { refuseUnknown } from "../../client/options.ts";
+import { refuseUnknown, shownValue } from "../../client/options.ts";
 import { Trust, WakefulClock } from "../../client/trust.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import { quoted } from "../client/errors.ts";
+import { lengthOrValue } from "../client/options.ts";
 import { MAX_NAME_LENGTH, MAX_ONCE_TTL_MS, type OnceClaim } from "../machine/words.ts";
 
 /** Options of `runOnce`. Times are milliseconds. */
 export interface RunOnceOptions {
   /**
-   * For how long nobody runs it again, counted from when it is claimed; at most 366 days. Less than the period of what is
-   * repeated, so that a call that comes a little early is not left out: 50 000 for once a minute.
+   * How long the key stays claimed, at most 366 days. For a periodic job choose less than the period, so that a
+   * slightly early call is not skipped: for example 50,000 for once a minute.
    */
   readonly ttlMs: number;
-  /** Ends the attempt to claim it; without effect on what runs. */
+  /** Cancels the attempt to claim the key. Has no effect once the callback runs. */
   readonly signal?: AbortSignal;
 }
 
 /** So often it is claimed, and heard of too late, before that is said. */
 const MOST_CLAIMS = 3;
 
-/** What has become of a call of `runOnce`. */
+/** The result of `runOnce`. */
 export type OnceResult<T> =
-  /** It ran here, and this came out. */
+  /** The callback ran in this process and returned `value`. */
   | { readonly ran: true; readonly value: T }
-  /** Another has claimed it within `ttlMs`. */
+  /** Another call claimed the key within `ttlMs`. */
   | { readonly ran: false };
 
 export async function runOnceWith<T>(
@@ -36,7 +38,8 @@ export async function runOnceWith<T>(
   callback: () => T,
 ): Promise<OnceResult<Awaited<T>>> {
   const { ttlMs, signal } = readOptions(key, options);
-  if (typeof callback !== "function") throw new TypeError("the callback of runOnce must be a function");
+  if (typeof callback !== "function")
+    throw new TypeError(`the callback of runOnce must be a function, not ${shownValue(callback)}`);
   let claim: OnceClaim = { key, id: core.environment.randomId(), ttlMs };
   for (let n = 0; n < MOST_CLAIMS; n++) {
     const trust = await claimed(core, claim, signal);
@@ -45,7 +48,10 @@ export async function runOnceWith<T>(
     if (!trust.isOver()) return { ran: true, value: await callback() };
     claim = { key, id: core.environment.randomId(), ttlMs, instead: claim.id };
   }
-  throw new ViewstampError("Timeout", `a claim for ${ttlMs} ms is over before it is heard of; use a longer time`);
+  throw new ViewstampError(
+    "Timeout",
+    `runOnce did not run ${quoted(key)}: its ttlMs of ${ttlMs} expired before the cluster's reply arrived, ${MOST_CLAIMS} times in a row; use a larger ttlMs`,
+  );
 }
 
 /**
@@ -66,9 +72,9 @@ async function claimed(
       return (await core.execute("locks", "once", claim, options)) === true ? trust : undefined;
     } catch (error) {
       if (error instanceof MachineError && error.code === "TooManyClaims") {
-        throw new ViewstampError("Overloaded", "too much is claimed to be done once; use shorter times", {
-          cause: error,
-        });
+        const { limit } = error.data as { readonly limit: number };
+        const text = `the cluster already stores its maximum of ${limit} runOnce keys; wait for some to expire, and use a smaller ttlMs`;
+        throw new ViewstampError("Overloaded", text, { cause: error });
       }
       if (!(error instanceof ViewstampError && error.code === "SessionExpired")) throw error;
     }
@@ -78,14 +84,17 @@ async function claimed(
 /** @throws {ViewstampError} */
 function readOptions(key: unknown, options: RunOnceOptions): RunOnceOptions {
   if (typeof key !== "string" || key.length > MAX_NAME_LENGTH) {
-    throw new ViewstampError("InvalidInput", `a key is a string of at most ${MAX_NAME_LENGTH} characters`);
+    throw new ViewstampError(
+      "InvalidInput",
+      `a runOnce key must be a string of at most ${MAX_NAME_LENGTH} characters, not ${lengthOrValue(key)}`,
+    );
   }
   refuseUnknown(options, ["ttlMs", "signal"], "runOnce");
   const { ttlMs } = options;
   if (typeof ttlMs !== "number" || !(ttlMs >= 1 && ttlMs <= MAX_ONCE_TTL_MS)) {
     throw new ViewstampError(
       "InvalidOptions",
-      `ttlMs must be a number from 1 to ${MAX_ONCE_TTL_MS}, not ${String(ttlMs)}`,
+      `ttlMs must be a number from 1 to ${MAX_ONCE_TTL_MS}, not ${shownValue(ttlMs)}`,
     );
   }
   return options;

@@ -1,8 +1,8 @@
 /**
- * The locks of a cluster in the shape of redlock 5: for programs that move over from Redis with as few changes as can be.
+ * An adapter with the API of redlock 4 and 5, for programs that migrate from Redis.
  * @module
  */
-import { MAX_TIMEOUT_MS, refuseUnknown } from "../../client/options.ts";
+import { MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../client/options.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { type CheckedController, checkedController } from "../client/checked-signal.ts";
@@ -14,44 +14,44 @@ import type { AcquiredLocks } from "../client/types.ts";
 import { ClusterLocks, environmentOf } from "../cluster-locks.ts";
 import { MAX_GROUP } from "../machine/words.ts";
 
-/** How long to wait for a lock, as redlock says it. Times are milliseconds. */
+/** Redlock's settings. Times are in milliseconds. */
 export interface RedlockSettings {
-  /** A lock is waited for `retryCount * retryDelay` milliseconds; -1 or `Infinity`: for ever. Default 10. */
+  /** A request waits for `retryCount * retryDelay` milliseconds. -1 or `Infinity` means no limit. Default 10. */
   readonly retryCount?: number;
-  /** Default 200. Nothing is polled: the lock comes as soon as it is free. */
+  /** Default 200. There is no polling: the lock is granted as soon as it is free. */
   readonly retryDelay?: number;
-  /** Without effect: there are no retries to spread. */
+  /** Ignored, because there are no retries. */
   readonly retryJitter?: number;
-  /** Without effect: the client reckons with drift by itself. */
+  /** Ignored, because the client allows for clock drift itself. */
   readonly driftFactor?: number;
-  /** Without effect: `using` holds the locks for as long as its routine runs. */
+  /** Ignored, because `using` holds the locks for as long as its routine runs. */
   readonly automaticExtensionThreshold?: number;
 }
 
-/** Told to the routine of `using`. */
+/** The signal passed to the routine of `using`. */
 export interface RedlockAbortSignal extends AbortSignal {
-  /** Why it is aborted. */
+  /** The reason for the abort. */
   error?: Error;
 }
 
-/** What came of an attempt, as redlock says it; the whole cluster is one member. */
+/** Redlock's statistics of one attempt. The whole cluster counts as one member. */
 export interface ExecutionStats {
-  /** 1. */
+  /** Always 1. */
   readonly membershipSize: number;
-  /** 1. */
+  /** Always 1. */
   readonly quorumSize: number;
-  /** Nobody: it failed. */
+  /** Always empty. */
   readonly votesFor: ReadonlySet<unknown>;
-  /** The cluster, and why. */
+  /** One entry: the cluster, and the reason for the failure. */
   readonly votesAgainst: ReadonlyMap<unknown, Error>;
 }
 
-/** A lock could not be had, or is not held any more. `code` and `cause` say why. */
+/** A lock could not be acquired, or is no longer held. `code` and `cause` give the reason. */
 export class ExecutionError extends ViewstampError {
   /** `"ExecutionError"`, also in minified code. */
   override readonly name: string = "ExecutionError";
 
-  /** For programs that look for a `ResourceLockedError` among the votes, as redlock has them: one attempt, or none if nobody was asked. */
+  /** For programs that search redlock's votes for a `ResourceLockedError`. Has one attempt if the error has a cause. */
   get attempts(): readonly Promise<ExecutionStats>[] {
     const { cause } = this;
     if (!(cause instanceof Error)) return [];
@@ -60,15 +60,22 @@ export class ExecutionError extends ViewstampError {
   }
 }
 
-/** The cause of an `ExecutionError`: others held the resource for as long as it was waited for. */
+/** The cause of an `ExecutionError` when another request held the resource for the whole wait. */
 export class ResourceLockedError extends ViewstampError {
   /** `"ResourceLockedError"`, also in minified code. */
   override readonly name: string = "ResourceLockedError";
 }
 
-/** What `using` runs. */
+/** The routine that `using` runs. */
 export type RedlockRoutine<T> = (signal: RedlockAbortSignal, lock: RedlockLock) => Promise<T> | T;
 
+/** A Node-style callback, which redlock 4 accepts as the last argument. The promise is returned as well. */
+export type RedlockCallback<T> = (error: Error | null, result?: T) => void;
+
+/** Redlock 5's message for contention. Packages compare it, so it must not change. */
+const CONTENTION_MESSAGE = "The operation was unable to achieve a quorum during its retry window.";
+/** Allowance for a slow reply, on top of twice the last round trip. */
+const REPLY_SLACK_MS = 50;
 /** So long the cluster may take to say whether a lock is free. */
 const TRY_MS = 3000;
 /** Who waits for so long is told in time also from far away, and stands in line at once. */
@@ -82,6 +89,7 @@ const SETTINGS: readonly string[] = [
 ];
 
 interface Listener {
+  readonly event: string;
   readonly listener: (error: Error) => void;
   readonly isOnce: boolean;
 }
@@ -95,7 +103,7 @@ interface RedlockHost {
   told(error: Error): void;
 }
 
-/** Locks on one or several resources. It is lost when its duration has passed, and when the client's session ends. */
+/** A lock on one or more resources. It is lost when its duration passes or the client's session ends. */
 export class RedlockLock {
   static {
     showFacts(RedlockLock, ({ resources, tokens }) => ({
@@ -104,10 +112,14 @@ export class RedlockLock {
     }));
   }
 
-  /** As they were asked for, each once. */
+  /** The requested resources, without duplicates. */
   readonly resources: readonly string[];
-  /** The fencing token of each resource: let it refuse smaller ones. */
+  /** The fencing token of each resource. The resource should refuse writes with lower tokens. */
   readonly tokens: ReadonlyMap<string, bigint>;
+  /** This lock, so that the second argument of a `using` routine also serves as the context of `@sesamecare-oss/redlock`. */
+  lock: RedlockLock = this;
+  /** Part of the same context. Always 0, because `using` needs no extensions. */
+  readonly extensions: number = 0;
   readonly #host: RedlockHost;
   readonly #held: AcquiredLocks;
   readonly #controller: CheckedController = checkedController(() => this.#lookAtClock());
@@ -115,7 +127,7 @@ export class RedlockLock {
   #timer: Timer | undefined;
   #end: Error | "released" | undefined;
 
-  /** Of locks that are held; made by `Redlock`. */
+  /** Use `Redlock.acquire` or `Redlock.using` instead of this constructor. */
   constructor(host: RedlockHost, held: AcquiredLocks, durationMs: number) {
     this.resources = held.names;
     this.tokens = new Map(held.locks.map(({ name, token }) => [name, token]));
@@ -130,8 +142,8 @@ export class RedlockLock {
   }
 
   /**
-   * When the lock ends unless it is extended, in milliseconds since 1970; 0 once it is lost or released. In `using` it is
-   * `Infinity`: there the lock lasts while the routine runs.
+   * When the lock expires, in milliseconds since the epoch. It is 0 once the lock is lost or released, and `Infinity`
+   * inside `using`.
    */
   get expiration(): number {
     this.#lookAtClock();
@@ -140,18 +152,33 @@ export class RedlockLock {
     return Math.floor(environment.wallNow() + this.#expiresAt - environment.now());
   }
 
-  /** Aborted when the lock is lost before it was released, its duration's end included. */
+  /** Aborts if the lock expires or is lost before it is released. */
   get signal(): AbortSignal {
     this.#lookAtClock();
     return this.#controller.signal;
   }
 
   /**
-   * Lets the lock last for `durationMs` from now; gives this lock. No message is sent. In `using` it lasts anyway.
-   * @throws {ExecutionError} if it is lost or released
+   * Makes the lock expire `durationMs` from now, and resolves with this lock. Sends no message, and has no effect
+   * inside `using`.
+   * @throws {ExecutionError} if the lock is lost or released
    * @throws {ViewstampError} `InvalidOptions`
    */
-  async extend(durationMs: number): Promise<RedlockLock> {
+  extend(durationMs: number, callback?: RedlockCallback<RedlockLock>): Promise<RedlockLock> {
+    return withCallback(this.#extend(durationMs), callback);
+  }
+
+  /** Redlock 4's name for `resources`. */
+  get resource(): readonly string[] {
+    return this.resources;
+  }
+
+  /** Redlock 4's name for `release`. */
+  unlock(callback?: RedlockCallback<void>): Promise<void> {
+    return withCallback(this.release(), callback);
+  }
+
+  async #extend(durationMs: number): Promise<RedlockLock> {
     checkDuration(durationMs);
     this.assertHeld();
     // In `using` it lasts for longer than that.
@@ -162,8 +189,8 @@ export class RedlockLock {
   }
 
   /**
-   * Looks at the clock itself.
-   * @throws {ExecutionError} unless all resources are surely held at this moment
+   * Checks that all resources are still held. Reads the clock, so it is correct even right after a pause.
+   * @throws {ExecutionError} if the lock was released or may have been lost
    */
   assertHeld(): void {
     this.#lookAtClock();
@@ -172,8 +199,9 @@ export class RedlockLock {
   }
 
   /**
-   * Gives all resources back; resolves once others can have them, also if this process ends then. Releasing again does nothing.
-   * @throws {ExecutionError} if it was lost before
+   * Releases all resources. Once it resolves, other clients can acquire them even if this process exits. A second call
+   * does nothing.
+   * @throws {ExecutionError} if the lock had been lost
    */
   async release(): Promise<void> {
     this.#lookAtClock();
@@ -210,7 +238,10 @@ export class RedlockLock {
 
   #expire(): void {
     this.#lose(
-      new ExecutionError("LockLost", "the lock's duration has passed; extend it in time, or have `using` do so"),
+      new ExecutionError(
+        "LockLost",
+        "the lock expired because its duration has passed; call extend() earlier, or use using()",
+      ),
     );
   }
 
@@ -236,13 +267,12 @@ export class RedlockLock {
 }
 
 /**
- * `using`, `acquire`, `extend` and `release` as redlock has them, over the locks of a cluster. Several resources (at most
- * 64) are granted in one step: whoever waits for them holds none of them meanwhile, so there is no deadlock, in whatever
- * order programs name them, as long as nobody asks for more while holding some.
+ * The API of redlock 4 and 5 on top of a cluster. Up to 64 resources are granted atomically and none is held during the
+ * wait, so their order cannot cause a deadlock. Requesting more while holding some still can.
  *
- * A duration is counted by this client: when it has passed the lock is given back. A client that dies or is cut off keeps
- * its locks until its session ends (`sessionTtlMs`), whatever their duration. `using` extends by itself: its locks are held
- * while the routine runs, and are lost only with the session or by a steal.
+ * This client measures the duration and releases the lock when it has passed. If the client dies or is disconnected,
+ * its locks last until its session expires (`sessionTtlMs`), whatever their duration. `using` holds its locks while the
+ * routine runs, and loses them only to session expiry or a steal.
  *
  * @example
  * ```ts
@@ -253,19 +283,22 @@ export class RedlockLock {
  * ```
  */
 export class Redlock {
+  /** Redlock 4's error class, for `instanceof` checks. The errors' `name` is `"ExecutionError"`. */
+  static readonly LockError: typeof ExecutionError = ExecutionError;
+
   readonly #locks: ClusterLocks;
   readonly #host: RedlockHost;
   readonly #settings: RedlockSettings;
   #listeners: readonly Listener[] = [];
 
   /**
-   * On a connected lock client, which stays the caller's to close.
+   * Wraps a connected lock client. Close that client, or call `quit`, when you are done.
    * @throws {ViewstampError} `InvalidOptions`
    */
   constructor(locks: ClusterLocks, settings: RedlockSettings = {}) {
     if (!(locks instanceof ClusterLocks))
       throw invalid(
-        "Redlock takes what connectLocks gave, in place of Redis clients: new Redlock(await connectLocks(…))",
+        "Redlock needs a client from connectLocks instead of Redis clients: new Redlock(await connectLocks(…))",
       );
     readWait(settings);
     this.#locks = locks;
@@ -274,35 +307,36 @@ export class Redlock {
       environment: environmentOf(locks),
       returned: (resource) => whenReturned(locks, resource),
       told: (error) => {
-        const told = this.#listeners;
-        this.#listeners = told.filter(({ isOnce }) => !isOnce);
+        const isLocked = error instanceof ResourceLockedError;
+        const told = this.#listeners.filter(({ event }) => event === "error" || (event === "clientError" && !isLocked));
+        this.#listeners = this.#listeners.filter((one) => !(one.isOnce && told.includes(one)));
         for (const { listener } of told) listener(error);
       },
     };
   }
 
   /**
-   * Tells of each lock that could not be had, with a `ResourceLockedError` if others held it, and of each that is lost before it was
-   * released. Without listeners nothing is thrown.
+   * Adds a listener. `error` reports each failed acquisition and each lost lock; contention is a `ResourceLockedError`.
+   * `clientError` reports the same without contention. Nothing is thrown if there is no listener.
    */
-  on(event: "error", listener: (error: Error) => void): this {
-    return this.#add(event, { listener, isOnce: false });
+  on(event: "error" | "clientError", listener: (error: Error) => void): this {
+    return this.#add({ event, listener, isOnce: false });
   }
 
-  /** The same, for the first of them. */
-  once(event: "error", listener: (error: Error) => void): this {
-    return this.#add(event, { listener, isOnce: true });
+  /** Adds a listener that is called once. */
+  once(event: "error" | "clientError", listener: (error: Error) => void): this {
+    return this.#add({ event, listener, isOnce: true });
   }
 
-  /** Takes a listener back. */
-  off(event: "error", listener: (error: Error) => void): this {
-    const last = event === "error" ? this.#listeners.findLastIndex((one) => one.listener === listener) : -1;
+  /** Removes a listener. */
+  off(event: "error" | "clientError", listener: (error: Error) => void): this {
+    const last = this.#listeners.findLastIndex((one) => one.event === event && one.listener === listener);
     this.#listeners = this.#listeners.filter((_, at) => at !== last);
     return this;
   }
 
   /**
-   * Takes all resources.
+   * Acquires one resource, or several atomically. The last argument may be settings or, as in redlock 4, a callback.
    *
    * @example
    * ```ts
@@ -310,47 +344,90 @@ export class Redlock {
    * await lock.release();
    * ```
    *
-   * @throws {ExecutionError} if they could not be had in time: its cause is a `ResourceLockedError` if others held one
+   * @throws {ExecutionError} if the resources were not acquired in time; for contention its cause is a
+   * `ResourceLockedError`
    * @throws {ViewstampError} `InvalidOptions`
-   * @throws {DOMException} `NotSupportedError` for names beginning with "-"
+   * @throws {DOMException} `NotSupportedError` for names that begin with "-"
    */
-  acquire(resources: readonly string[], durationMs: number, settings: RedlockSettings = {}): Promise<RedlockLock> {
-    return this.#acquire(resources, durationMs, settings, false);
+  acquire(
+    resources: string | readonly string[],
+    durationMs: number,
+    settings: RedlockSettings | RedlockCallback<RedlockLock> = {},
+  ): Promise<RedlockLock> {
+    return withCallback(
+      this.#acquire(resources, durationMs, typeof settings === "function" ? {} : settings, false),
+      settings,
+    );
   }
 
-  /** The same as `lock.release()`. Settings are without effect: they are about retries. @throws {ExecutionError} */
-  release(lock: RedlockLock, _settings?: RedlockSettings): Promise<void> {
-    return lock.release();
+  /** Redlock 4's name for `acquire`. */
+  lock(
+    resources: string | readonly string[],
+    durationMs: number,
+    callback?: RedlockCallback<RedlockLock>,
+  ): Promise<RedlockLock> {
+    return this.acquire(resources, durationMs, callback);
   }
 
-  /** The same as `lock.extend(durationMs)`. Settings are without effect: they are about retries. @throws {ExecutionError} */
-  extend(lock: RedlockLock, durationMs: number, _settings?: RedlockSettings): Promise<RedlockLock> {
-    return lock.extend(durationMs);
+  /** Redlock 4's form of `acquire` with settings. */
+  lockWithOptions(
+    resources: string | readonly string[],
+    durationMs: number,
+    settings: RedlockSettings,
+    callback?: RedlockCallback<RedlockLock>,
+  ): Promise<RedlockLock> {
+    return withCallback(this.acquire(resources, durationMs, settings), callback);
+  }
+
+  /** Redlock 4's name for `release`. */
+  unlock(lock: RedlockLock, callback?: RedlockCallback<void>): Promise<void> {
+    return lock.unlock(callback);
   }
 
   /**
-   * Runs the routine while it holds all resources; its result is the routine's. The signal aborts when they are lost. The
-   * routine is waited for all the same, so have it watch the signal.
-   *
-   * @throws what the routine throws, else as `acquire`
-   * @throws {ExecutionError} if the resources were lost before the routine was done
+   * Calls `lock.release()`. Settings are ignored.
+   * @throws {ExecutionError} if the lock had been lost
    */
-  async using<T>(resources: readonly string[], durationMs: number, routine: RedlockRoutine<T>): Promise<T>;
+  release(lock: RedlockLock, settings?: RedlockSettings | RedlockCallback<void>): Promise<void> {
+    return withCallback(lock.release(), settings);
+  }
+
+  /**
+   * Calls `lock.extend(durationMs)`. Settings are ignored.
+   * @throws {ExecutionError} if the lock is lost or released
+   */
+  extend(
+    lock: RedlockLock,
+    durationMs: number,
+    settings?: RedlockSettings | RedlockCallback<RedlockLock>,
+  ): Promise<RedlockLock> {
+    return withCallback(lock.extend(durationMs), settings);
+  }
+
+  /**
+   * Runs the routine while holding all resources, and resolves with its result. If they are lost, the signal aborts but
+   * the routine is still awaited, so it should watch the signal.
+   *
+   * @throws what the routine throws, and the errors of `acquire`
+   * @throws {ExecutionError} if the resources were lost before the routine finished
+   */
+  async using<T>(resources: string | readonly string[], durationMs: number, routine: RedlockRoutine<T>): Promise<T>;
   /** The same, with settings. */
   async using<T>(
-    resources: readonly string[],
+    resources: string | readonly string[],
     durationMs: number,
     settings: RedlockSettings,
     routine: RedlockRoutine<T>,
   ): Promise<T>;
   async using<T>(
-    resources: readonly string[],
+    resources: string | readonly string[],
     durationMs: number,
     ...[first, second]: readonly (RedlockSettings | RedlockRoutine<T> | undefined)[]
   ): Promise<T> {
     const routine = second ?? first;
     const settings = typeof first === "object" ? first : {};
-    if (typeof routine !== "function") throw new TypeError("the routine must be a function");
+    if (typeof routine !== "function")
+      throw new TypeError(`the routine must be a function, not ${shownValue(routine)}`);
     const lock = await this.#acquire(resources, durationMs, settings, true);
     const signal: RedlockAbortSignal = lock.signal;
     const explain = (): void => {
@@ -369,27 +446,28 @@ export class Redlock {
     return result;
   }
 
-  /** Closes the lock client: what is held is lost. */
-  quit(): Promise<void> {
-    return this.#locks.close();
+  /** Closes the lock client. Locks that are still held are lost. */
+  quit(callback?: RedlockCallback<void>): Promise<void> {
+    return withCallback(this.#locks.close(), callback);
   }
 
-  #add(event: string, listener: Listener): this {
-    if (event === "error") this.#listeners = [...this.#listeners, listener];
+  #add(listener: Listener): this {
+    this.#listeners = [...this.#listeners, listener];
     return this;
   }
 
   async #acquire(
-    resources: readonly string[],
+    given: string | readonly string[],
     durationMs: number,
     settings: RedlockSettings,
     lasts: boolean,
   ): Promise<RedlockLock> {
+    const resources = typeof given === "string" ? [given] : given;
     checkResources(resources);
     checkDuration(durationMs);
     const waitMs = readWait({ ...settings }, this.#settings);
     const held = await this.#takeAll(resources, waitMs).catch((error: unknown) => {
-      const failure = asExecutionError(error);
+      const failure = isContention(error) ? contentionError(error, resources) : asExecutionError(error);
       this.#host.told(failure.cause instanceof ResourceLockedError ? failure.cause : failure);
       throw failure;
     });
@@ -404,12 +482,18 @@ export class Redlock {
     if (waitMs >= LONG_MS) return this.#locks.acquireAll(names, { timeoutMs: Math.min(MAX_TIMEOUT_MS, waitMs) });
     // So little time may not do for an answer. With none at all it is still tried once, as redlock does.
     const { environment } = this.#host;
-    const end = environment.now() + waitMs;
+    const start = environment.now();
     const free = await this.#locks.acquireAll(names, { ifAvailable: true, timeoutMs: TRY_MS });
-    const timeoutMs = end - environment.now();
     if (free !== null) return free;
-    if (timeoutMs > 0) return this.#locks.acquireAll(names, { timeoutMs });
-    throw new ViewstampError("Timeout", `${titled(names)} is held by others`);
+    const roundTripMs = environment.now() - start;
+    const timeoutMs = waitMs - roundTripMs;
+    const held = new ViewstampError("Timeout", `${titled(names)} is held by another request`);
+    if (timeoutMs <= 0) throw held;
+    return this.#locks.acquireAll(names, { timeoutMs }).catch((error: unknown) => {
+      // The cluster has just said that the lock is held. Silence during a wait this short is no sign of an outage.
+      const isTooShort = timeoutMs < 2 * roundTripMs + REPLY_SLACK_MS;
+      throw isTooShort && error instanceof ViewstampError && error.code === "Timeout" ? held : error;
+    });
   }
 }
 
@@ -417,14 +501,15 @@ export class Redlock {
 function checkResources(resources: readonly string[]): void {
   const isList = Array.isArray(resources) && resources.length > 0;
   if (!isList || !resources.every((name) => typeof name === "string")) {
-    throw invalid("resources must be a list of at least one name");
+    throw invalid(`resources must be a string or a non-empty array of strings, not ${shownValue(resources)}`);
   }
-  if (new Set(resources).size > MAX_GROUP) throw invalid(`at most ${MAX_GROUP} resources can be held together`);
+  const { size } = new Set(resources);
+  if (size > MAX_GROUP) throw invalid(`at most ${MAX_GROUP} resources can be locked together, not ${size}`);
 }
 
 function checkDuration(durationMs: number): void {
   if (!(Number.isFinite(durationMs) && durationMs > 0)) {
-    throw invalid(`a duration must be a number above 0, not ${String(durationMs)}`);
+    throw invalid(`the duration must be a finite number above 0, not ${shownValue(durationMs)}`);
   }
 }
 
@@ -434,10 +519,12 @@ function readWait(settings: RedlockSettings, usual: RedlockSettings = {}): numbe
   const { retryCount = usual.retryCount ?? 10, retryDelay = usual.retryDelay ?? 200 } = settings;
   const isEndless = retryCount === -1 || retryCount === Number.POSITIVE_INFINITY;
   if (!isEndless && !(Number.isInteger(retryCount) && retryCount >= 0)) {
-    throw invalid(`retryCount must be a whole number of at least -1, not ${String(retryCount)}`);
+    throw invalid(
+      `retryCount must be a whole number of at least 0, or -1 or Infinity for no limit, not ${shownValue(retryCount)}`,
+    );
   }
   if (typeof retryDelay !== "number" || !(retryDelay >= 0 && retryDelay <= MAX_TIMEOUT_MS)) {
-    throw invalid(`retryDelay must be a number from 0 to ${MAX_TIMEOUT_MS}, not ${String(retryDelay)}`);
+    throw invalid(`retryDelay must be a number from 0 to ${MAX_TIMEOUT_MS}, not ${shownValue(retryDelay)}`);
   }
   return isEndless ? Number.POSITIVE_INFINITY : retryCount * retryDelay;
 }
@@ -448,9 +535,24 @@ function asExecutionError(error: unknown): Error {
     return new ExecutionError("LockLost", error.message, { cause: error });
   }
   if (!(error instanceof ViewstampError) || error instanceof ExecutionError) return error as Error;
-  const isLocked = error.code === "Timeout" && error.cause === undefined;
-  const cause = isLocked ? new ResourceLockedError("Timeout", error.message, { cause: error }) : error;
-  return new ExecutionError(error.code, error.message, { cause, data: error.data });
+  return new ExecutionError(error.code, error.message, { cause: error, data: error.data });
+}
+
+/** A timeout has a cause whenever the cluster was the reason. */
+function isContention(error: unknown): error is ViewstampError {
+  return error instanceof ViewstampError && error.code === "Timeout" && error.cause === undefined;
+}
+
+function contentionError(timeout: ViewstampError, resources: readonly string[]): ExecutionError {
+  const text = `The operation was applied to: 0 of the ${resources.length} requested resources.`;
+  const cause = new ResourceLockedError("Timeout", text, { cause: timeout });
+  return new ExecutionError("Timeout", CONTENTION_MESSAGE, { cause, data: timeout.data });
+}
+
+/** Also reports the outcome to `callback`, if it is a function. */
+function withCallback<T>(promise: Promise<T>, callback: RedlockSettings | RedlockCallback<T> | undefined): Promise<T> {
+  if (typeof callback === "function") promise.then((result) => callback(null, result), callback);
+  return promise;
 }
 
 function invalid(message: string): ViewstampError {

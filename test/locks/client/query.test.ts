@@ -3,6 +3,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { codeOf, inTime, seen, watch } from "../support.ts";
+import { World } from "../world.ts";
 import { keep, setUp, use } from "./cache-support.ts";
 
 test("query shows uses and local waiters, not what is merely kept", async () => {
@@ -108,6 +109,28 @@ test("a query with a time limit waits for no client beyond it", async () => {
     await world.clock.advance(1);
     assert.is(codeOf(refused.error), "InvalidOptions");
   }
+});
+
+test("a query for some names shows only those, and leaves other cached locks alone", async () => {
+  const world = new World({ cache: {} });
+  const [holder, asker] = [world.client(), world.client()];
+  for (const name of ["a", "job", "job2", "z"]) await inTime(world, holder.locks.acquire(name));
+  await inTime(world, holder.locks.semaphore("job", 2).acquire());
+  await inTime(world, asker.locks.acquire("own"));
+  for (let n = 0; n < 20; n++) void asker.locks.acquire("job");
+  const { held, pending } = await inTime(world, asker.locks.query({ names: ["job", "absent", "job"] }));
+  assert.equal(
+    held.map(({ name, permits }) => [name, permits]),
+    [
+      ["job", 2],
+      ["job", undefined],
+    ],
+  );
+  assert.is(pending.length, 20);
+  const settled = world.cores.flatMap(({ done }) => done).filter((command) => command.startsWith("settle"));
+  assert.equal(settled, ["settle job"]);
+  assert.equal(await inTime(world, asker.locks.query({ names: [] })), { held: [], pending: [] });
+  assert.is((await asker.locks.query({ names: "job" }).catch((error) => error)).code, "InvalidOptions");
 });
 
 test.run();

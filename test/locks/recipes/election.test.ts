@@ -67,7 +67,7 @@ eitherWay("one candidate leads; when it resigns the next one does, under a great
   leader!.assertLeading();
   const resigned = watch(leader!.resign());
   assert.ok(leader!.signal.aborted, "its work ends before others begin");
-  assert.throws(() => leader!.assertLeading());
+  assert.throws(() => leader!.assertLeading(), /was released/);
   await world.clock.advance(100);
   assert.ok(resigned.isSettled && resigned.error === undefined);
   assert.equal([ofA.list.length, ofB.list.length], [1, 1]);

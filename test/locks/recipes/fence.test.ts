@@ -132,7 +132,7 @@ test("the pieces of an UPDATE come in the style of each driver, with the token a
     [{}, ["fence = $1", "COALESCE(fence, 0) <= CAST($1 AS DECIMAL(19))", [5n], [], {}]],
     [{ at: 3, column: "t.f" }, ["f = $3", "COALESCE(t.f, 0) <= CAST($3 AS DECIMAL(19))", [5n], [], {}]],
     [{ style: "?1", at: 2 }, ["fence = ?2", "COALESCE(fence, 0) <= CAST(?2 AS INTEGER)", [5n], [], {}]],
-    [{ style: "?" }, ["fence = ?", "COALESCE(fence, 0) <= CAST(? AS SIGNED)", [5n], [5n], {}]],
+    [{ style: "?" }, ["fence = ?", "COALESCE(fence, 0) <= CAST(? AS DECIMAL(19))", [5n], [5n], {}]],
     [{ style: "@name" }, ["fence = @fence", "COALESCE(fence, 0) <= CAST(@fence AS BIGINT)", [5n], [], { fence: 5n }]],
     [
       { style: ":name", parameter: "t" },
@@ -156,14 +156,14 @@ test("shared writers have a column of their own", () => {
   const columns = { style: "?", sharedColumn: "readers" } as const;
   assert.equal(pieces(fenceSql(5n, columns)), [
     "fence = ?",
-    "(COALESCE(fence, 0) <= CAST(? AS SIGNED) AND COALESCE(readers, 0) <= CAST(? AS SIGNED))",
+    "(COALESCE(fence, 0) <= CAST(? AS DECIMAL(19)) AND COALESCE(readers, 0) <= CAST(? AS DECIMAL(19)))",
     [5n],
     [5n, 5n],
     {},
   ]);
   assert.equal(pieces(fenceSql({ token: 5n, mode: "shared" }, columns)), [
-    "readers = CASE WHEN COALESCE(readers, 0) > CAST(? AS SIGNED) THEN readers ELSE ? END",
-    "COALESCE(fence, 0) <= CAST(? AS SIGNED)",
+    "readers = CASE WHEN COALESCE(readers, 0) > CAST(? AS DECIMAL(19)) THEN readers ELSE ? END",
+    "COALESCE(fence, 0) <= CAST(? AS DECIMAL(19))",
     [5n, 5n],
     [5n],
     {},

@@ -70,7 +70,10 @@ test("claims are forgotten in replicated time, the earliest first, and their num
   assert.is(table.deadline, 50);
   const full = new OnceTable();
   for (let n = 0; n < MAX_CLAIMS; n++) full.put([`k${n}`, "a", 10]);
-  assert.throws(() => full.claim({ key: "more", id: "a", ttlMs: 1 }, 0));
+  assert.throws(
+    () => full.claim({ key: "more", id: "a", ttlMs: 1 }, 0),
+    (error) => error.code === "TooManyClaims",
+  );
   assert.not(full.claim({ key: "k0", id: "b", ttlMs: 1 }, 0));
 });
 

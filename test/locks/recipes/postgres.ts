@@ -21,6 +21,8 @@ export const hasPostgres: boolean = ["initdb", "postgres", "psql"].every(
 export interface Postgres {
   /** Gives the answers of these statements, line by line. */
   run(sql: string): string[];
+  /** The `host` for drivers. */
+  readonly socketFolder: string;
   stop(): Promise<void>;
 }
 
@@ -51,7 +53,7 @@ export async function startPostgres(): Promise<Postgres> {
   for (const end = performance.now() + PATIENCE_MS; ; await new Promise((resume) => setTimeout(resume, 50))) {
     try {
       run("SELECT 1");
-      return { run, stop };
+      return { run, stop, socketFolder: home };
     } catch (error) {
       if (performance.now() < end) continue;
       await stop();

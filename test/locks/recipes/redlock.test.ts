@@ -58,7 +58,7 @@ test("whoever gives it Redis clients is told what to give", () => {
       assert.unreachable();
     } catch (error) {
       assert.is(codeOf(error), "InvalidOptions");
-      assert.match((error as Error).message, "what connectLocks gave");
+      assert.match((error as Error).message, "a client from connectLocks");
     }
   }
 });
@@ -251,7 +251,7 @@ test("a process that wakes after the duration knows it before a timer says so", 
   const { redlock } = user(world);
   const lock = await inTime(world, redlock.acquire(["x"], 1000));
   world.clock.jump(2000);
-  assert.throws(() => lock.assertHeld());
+  assert.throws(() => lock.assertHeld(), /duration has passed/);
   assert.is(codeOf(await lock.extend(1000).catch((error: unknown) => error)), "LockLost");
   const late = await inTime(world, redlock.acquire(["x"], 1000));
   world.clock.jump(2000);
@@ -265,7 +265,7 @@ test("the signal of a lock is right in a process that wakes after the duration, 
   assert.not(signal.aborted);
   world.clock.jump(2000);
   assert.ok(signal.aborted);
-  assert.throws(() => signal.throwIfAborted());
+  assert.throws(() => signal.throwIfAborted(), /duration has passed/);
 });
 
 eitherWay("what was released is free though the process has ended right after it", async (cache) => {
@@ -456,10 +456,10 @@ test("a duration may be longer than a timer can wait", async () => {
 
 test("what is no list, duration or setting is refused", async () => {
   const world = newWorld();
-  const { redlock, core } = user(world);
+  const { redlock, core, locks } = user(world);
   const wrong: [unknown, unknown, unknown?][] = [
     [[], 1000],
-    ["x", 1000],
+    [5, 1000],
     [[5], 1000],
     [["x"], 0],
     [["x"], "1000"],
@@ -473,7 +473,61 @@ test("what is no list, duration or setting is refused", async () => {
     assert.is(codeOf(error), "InvalidOptions", JSON.stringify([names, duration, settings]));
   }
   assert.equal(core.done, []);
-  assert.throws(() => new Redlock({} as never, { retryDelay: -1 }));
+  assert.throws(() => new Redlock(locks, { retryDelay: -1 }), /retryDelay must be a number from 0 to \d+, not -1$/);
+});
+
+for (const [retryCount, retryDelay] of [
+  [0, 200],
+  [1, 3],
+  [3, 200],
+  [5, 200],
+  [10, 200],
+]) {
+  test(`with ${retryCount} retries of ${retryDelay} ms, contention has redlock 5's message and an outage does not`, async () => {
+    const world = newWorld();
+    const { redlock, core } = user(world, { retryCount, retryDelay });
+    const clientErrors = [];
+    redlock.on("clientError", (error) => clientErrors.push(error));
+    await inTime(world, redlock.acquire(["held"], 60_000));
+    const other = user(world, { retryCount, retryDelay }).redlock;
+    for (const one of [other, redlock]) {
+      const contention = await inTime(
+        world,
+        one.acquire(["held"], 1000).catch((error) => error),
+      );
+      assert.is(contention.message, "The operation was unable to achieve a quorum during its retry window.");
+      assert.instance(contention.cause, ResourceLockedError);
+    }
+    core.die();
+    const outage = await inTime(
+      world,
+      redlock.acquire(["free"], 1000).catch((error) => error),
+    );
+    assert.not.instance(outage.cause, ResourceLockedError);
+    assert.match(outage.message, "the cluster has not answered");
+    assert.equal(clientErrors, [outage]);
+  });
+}
+
+test("code for redlock 4 runs: lock, unlock, a single name and callbacks", async () => {
+  const world = newWorld();
+  const { redlock } = user(world, { retryCount: 0 });
+  const called = (start) => inTime(world, new Promise((resolve) => start((...given) => resolve(given))));
+  const lock = await inTime(world, redlock.lock("invoice", 5000));
+  assert.equal(lock.resource, ["invoice"]);
+  assert.instance((await called((done) => redlock.lock("invoice", 5000, done)))[0], Redlock.LockError);
+  assert.equal(await called((done) => lock.extend(5000, done)), [null, lock]);
+  await inTime(world, lock.unlock());
+  const [error, again] = await called((done) => redlock.acquire("invoice", 5000, done));
+  assert.is(error, null);
+  assert.equal(await called((done) => redlock.unlock(again, done)), [null, undefined]);
+  assert.equal(await held(world), []);
+});
+
+test("a routine of using gets the context of the sesamecare fork", async () => {
+  const world = newWorld();
+  const routine = (_, context) => [context.lock.resources, context.extensions];
+  assert.equal(await inTime(world, user(world).redlock.using(["a"], 5000, routine)), [["a"], 0]);
 });
 
 test.run();

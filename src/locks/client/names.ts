@@ -1,1 +1,0 @@
-export { semaphoreName } from "../machine/names.ts";

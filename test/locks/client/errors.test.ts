@@ -1,0 +1,171 @@
+/**
+ * Errors and warnings name their cause, and refusals leave the client usable.
+ */
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
+import { fence } from "../../../src/locks/recipes/fence.ts";
+import { fenceSql } from "../../../src/locks/recipes/fence-sql.ts";
+import { Redlock } from "../../../src/locks/recipes/redlock.ts";
+import { ViewstampError } from "../../../src/protocol/errors.ts";
+import { codeOf, held, inTime } from "../support.ts";
+import { FakeCore, World } from "../world.ts";
+
+function setUp(world = new World()) {
+  const core = new FakeCore(world, "1");
+  world.cores.push(core);
+  const failureOf = (call) =>
+    inTime(
+      world,
+      (async () => call())().then(
+        () => assert.unreachable("no error"),
+        (error) => error,
+      ),
+    );
+  return { world, core, locks: new ClusterLocks(core), failureOf };
+}
+
+for (const code of ["Unauthorized", "Forbidden", "QuotaExceeded"])
+  test(`${code} rejects at once, ends an election and an observer, and leaves the client usable`, async () => {
+    const { world, core, locks, failureOf } = setUp();
+    const mine = await inTime(world, locks.acquire("mine"));
+    const [execute, ask] = [core.execute.bind(core), core.ask.bind(core)];
+    let refused = 0;
+    const refuse = () => Promise.reject(new ViewstampError(code, `refusal ${++refused}`));
+    core.execute = (...call) => (call[1] === "cancel" ? execute(...call) : refuse());
+    core.ask = refuse;
+    const calls = [
+      () => locks.acquire("x"),
+      () => locks.request("x", () => {}),
+      () => locks.acquireAll(["x", "y"]),
+      () => locks.semaphore("x", 2).acquire(),
+      () => locks.runOnce("x", { ttlMs: 1000 }, () => {}),
+      () => locks.query(),
+      () => locks.elect("x")[Symbol.asyncIterator]().next(),
+      () => locks.observe("x").next(),
+      () => new Redlock(locks).acquire("x", 1000),
+    ];
+    for (const call of calls) assert.is(codeOf(await failureOf(call)), code, String(call));
+    await world.clock.advance(10_000);
+    assert.is(refused, calls.length, "nothing is retried");
+    Object.assign(core, { execute, ask });
+    mine.assertHeld();
+    await inTime(world, locks.acquire("x"));
+  });
+
+test("a release that meets an expired credential is sent again", async () => {
+  const { world, core, locks } = setUp();
+  const lock = await inTime(world, locks.acquire("x"));
+  core.failures.push({ code: "Unauthorized", isExecuted: false });
+  await inTime(world, lock.release());
+  assert.equal(await held(world), []);
+});
+
+test("a timeout names the cluster if it has not answered, and not if the lock is held", async () => {
+  const { world, core, locks, failureOf } = setUp();
+  await inTime(world, world.client().locks.acquire("held"));
+  const contention = await failureOf(() => locks.acquire("held", { timeoutMs: 500 }));
+  assert.equal([contention.code, contention.cause], ["Timeout", undefined]);
+  core.die();
+  const sessionless = setUp(world);
+  sessionless.core.die();
+  for (const call of [
+    () => locks.acquire("free", { timeoutMs: 500 }),
+    () => locks.acquireAll(["a", "b"], { timeoutMs: 5 }),
+    () => sessionless.locks.acquire("free", { timeoutMs: 500 }),
+  ]) {
+    const outage = await failureOf(call);
+    assert.equal([outage.code, codeOf(outage.cause)], ["Timeout", "NoQuorum"]);
+  }
+});
+
+test("request warns once about each near miss of an option, and is silent about other unknown options", async () => {
+  const { world, locks } = setUp();
+  const misses = {
+    timeout: "timeoutMs",
+    timeout_ms: "timeoutMs",
+    timoutMs: "timeoutMs",
+    ifavailable: "ifAvailable",
+    singal: "signal",
+    abortSignal: "signal",
+    maxHold: "maxHoldMs",
+    Mode: "mode",
+  };
+  const options = { ...misses, traceId: 1, priority: 2, timeoutMs: 1000 };
+  const [warn, warnings] = [console.warn, []];
+  console.warn = (text) => warnings.push(text);
+  try {
+    for (const n of [1, 2])
+      assert.is(
+        await inTime(
+          world,
+          locks.request("x", options, () => n),
+        ),
+        n,
+      );
+  } finally {
+    console.warn = warn;
+  }
+  assert.equal(
+    warnings,
+    Object.entries(misses).map(
+      ([given, meant]) => `viewstamp: request() ignores the unknown option "${given}". Did you mean "${meant}"?`,
+    ),
+  );
+});
+
+test("a range error shows the value as given and the range that applies", async () => {
+  const { core, locks, failureOf } = setUp();
+  for (const call of [
+    () => locks.acquire("x", { timeoutMs: "5000" }),
+    () => locks.acquire("x", { lockDelayMs: "5000" }),
+    () => locks.semaphore("x", "5000"),
+    () => locks.observe("x", { intervalMs: "5000" }),
+    () => locks.runOnce("x", { ttlMs: "5000" }, () => {}),
+    () => new ClusterLocks(core, { cache: { size: "5000" } }),
+    () => new ClusterLocks(core, { cache: { idleMs: "5000" } }),
+    () => new ClusterLocks(core, { cache: { minReuses: "5000" } }),
+    () => new Redlock(locks, { retryCount: "5000" }),
+    () => new Redlock(locks).acquire("x", "5000"),
+    () => fenceSql(1n, { at: "5000" }),
+    () => fence().check("x", "5000"),
+  ])
+    assert.match((await failureOf(call)).message, /\d.*, not "5000" \(a string\)/, String(call));
+  assert.match(
+    (await failureOf(() => locks.semaphore("x".repeat(20_000), 1))).message,
+    "at most 16373 characters, not 20000",
+  );
+  assert.is(locks.semaphore("x".repeat(16_373), 1).permits, 1);
+});
+
+test("JSON.stringify works on everything that is returned or thrown, and writes tokens as strings", async () => {
+  const { world, locks, failureOf } = setUp();
+  const election = locks.elect("leader");
+  const lock = await inTime(world, locks.acquire("x"));
+  const guard = fence();
+  guard.check("x", lock);
+  await inTime(world, lock.release());
+  const redlock = new Redlock(locks);
+  const expired = await inTime(world, redlock.acquire("short", 1000));
+  const withTokens = [
+    lock,
+    await inTime(world, locks.acquireAll(["a", "b"])),
+    await inTime(world, locks.semaphore("s", 2).acquire()),
+    await inTime(world, locks.query()),
+    election.leadership,
+    (await inTime(world, locks.observe("leader").next())).value,
+    expired,
+    guard.marks(),
+    fenceSql(lock, { style: ":name" }),
+    await failureOf(() => lock.assertHeld()),
+    await failureOf(() => guard.check("x", 1n)),
+    await failureOf(() => fenceSql(lock).check(0)),
+  ];
+  await inTime(world, locks.close());
+  withTokens.push(await failureOf(() => expired.assertHeld()));
+  for (const [at, value] of withTokens.entries()) assert.match(JSON.stringify(value), /:"\d+"/, `number ${at}`);
+  for (const value of [locks, election, redlock, guard, locks.semaphore("s", 2)])
+    assert.match(JSON.stringify(value), /^\{/);
+});
+
+test.run();
