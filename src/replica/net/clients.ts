@@ -37,23 +37,23 @@ export interface ClientsOptions {
   /** `undefined` on a node without a secret, where every client may do everything. */
   readonly guard?: GuardOptions | undefined;
   /** The peers that are connected without proof, for `status`. */
-  readonly anonymousPeers?: () => readonly string[];
+  readonly anonymousPeers: () => readonly string[];
   /** How many clients this node relays to the primary. */
   readonly relayed?: () => number;
   /** Counts a refusal that did not come from the core. */
   readonly refused?: ((code: RefusalCode) => void) | undefined;
 }
 
-/** Shorter answers always find room: whoever asks for many at once is bounded in how many. */
+/** Shorter answers are never refused for lack of room: the limits on outstanding calls bound their number. */
 const SHORT_BYTES = 4 * 1024;
 
-/** A status counts as so much, whatever it is: it has long lists of nodes at worst, and nobody needs many at once. */
+/** Every status is counted at this size, which covers long lists of nodes. */
 const STATUS_BYTES = 64 * 1024;
 
-/** What all clients may leave unread together, in equal parts; but for a first answer, which each may have. */
+/** What all clients together may leave unread, in equal shares. A client with nothing unread always gets its answer. */
 const SHARED_BYTES = 512 * 1024 * 1024;
 
-/** So many operators find room where clients find none: to see what is wrong, to add a node, to save a copy. */
+/** Connections beyond `maxClients` that are reserved for operators, so that `status` and `members` still work. */
 const VISITORS = 16;
 
 const TOO_MUCH_UNREAD: Refusal = { code: "OVERLOADED", text: "too many answers are unread on this connection" };
@@ -108,7 +108,7 @@ export class Clients {
     };
   }
 
-  admit(connection: Connection, seat: Seat, hello?: Hello, principal?: Principal): Guest {
+  admit(connection: Connection, seat: Seat, hello: Hello, principal: Principal | undefined): Guest {
     const client = new Client(++this.#numbered, { connection, seat, hello, principal }, this, this.#options);
     this.#sinks.set(client.number, client);
     this.#connected.add(client);
@@ -147,7 +147,7 @@ export class Clients {
     );
     const unlisted = clients.splice(MAX_ANONYMOUS_LISTED).length;
     if (unlisted > 0) clients.push(`clients at ${unlisted} more addresses`);
-    return [...(anonymousPeers?.() ?? []), ...clients];
+    return [...anonymousPeers(), ...clients];
   }
 }
 
@@ -155,7 +155,7 @@ export class Clients {
 interface Arrival {
   readonly connection: Connection;
   readonly seat: Seat;
-  readonly hello: Hello | undefined;
+  readonly hello: Hello;
   /** From the hello's credential; `undefined` without one, and on a node without a secret. */
   readonly principal: Principal | undefined;
 }
@@ -175,7 +175,7 @@ class Client implements Guest, Sink<ServerMessage> {
     this.name = `client ${number}`;
     this.number = number;
     this.address = connection.remoteAddress ?? "an unknown address";
-    this.#protocol = Math.min(PROTOCOL_NEWEST, hello?.protocol.newest ?? PROTOCOL_NEWEST);
+    this.#protocol = Math.min(PROTOCOL_NEWEST, hello.protocol.newest);
     this.#clients = clients;
     this.#options = options;
     this.#outbox = new Outbox({
@@ -187,7 +187,7 @@ class Client implements Guest, Sink<ServerMessage> {
     if (options.guard !== undefined) {
       const send = (message: ServerMessage): void => this.send(message);
       this.#guard = new ClientGuard(options.guard, { send, close: (reason) => seat.end(reason, false) }, principal);
-    } else if (hello?.authentication !== undefined) this.#ignoreCredential(0);
+    } else if (hello.authentication !== undefined) this.#ignoreCredential(0);
   }
 
   get isAnonymous(): boolean {

@@ -31,8 +31,6 @@ export interface LocalNode {
   clusterId(mustBeDurable: boolean): ClusterId | undefined;
 }
 
-export type Credentials = LocalNode;
-
 export function peerHello(own: LocalNode): Hello {
   return {
     protocol: { least: PROTOCOL_LEAST, newest: PROTOCOL_NEWEST },

@@ -129,8 +129,7 @@ export class Link implements Address {
     const armDeadline = (): void => {
       this.#timer?.cancel();
       this.#timer = environment.setTimer(helloMs, () => {
-        if ((this.#connection as { dialing?: string } | undefined)?.dialing === undefined)
-          return this.#cut(`no answer within ${helloMs} ms`);
+        if (this.#connection?.dialing === undefined) return this.#cut(`no answer within ${helloMs} ms`);
         wasSlow = true;
         armDeadline();
       });

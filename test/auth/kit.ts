@@ -1,0 +1,232 @@
+// A real node with kv and locks on an in-process network, and a client that speaks the wire protocol directly.
+import { issueCredential } from "../../src/auth/credentials.ts";
+import { loadHost } from "../../src/entry/host.ts";
+import { type ReplicaOptions, setupOf } from "../../src/entry/replica-setup.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { locks } from "../../src/locks/machine/machine.ts";
+import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
+import type { ClientMessage, ConnectionMessage, ServerMessage } from "../../src/protocol/client-messages.ts";
+import { decodeHelloReply, encodeHello } from "../../src/protocol/codec/hello-codec.ts";
+import { decodeServerFrame, encodeClientFrame } from "../../src/protocol/codec/wire.ts";
+import type { Hello, HelloReply } from "../../src/protocol/hello.ts";
+import type { Connection, Transport } from "../../src/protocol/transport.ts";
+import type { Viewstamp } from "../../src/protocol/view.ts";
+import { launch, type Replica } from "../../src/replica/replica.ts";
+import { memoryStorage } from "../../src/storage/memory.ts";
+import { memory, memoryNetwork } from "../../transports/memory.ts";
+import { HANG_MS, within } from "../harness/within.ts";
+
+export const SECRET = "the secret of the cluster under test";
+export const OTHER_SECRET = "a secret that the cluster does not have";
+export const URL_OF_NODE = "memory://a";
+export const HOUR_MS = 3_600_000;
+
+export function credential(subject: string, rights: string[], secret = SECRET, ttlMs = HOUR_MS): Promise<string> {
+  return issueCredential({ secret, subject, rights, ttlMs });
+}
+
+export function clientHello(presented: string | undefined, newest = 2): Hello {
+  return {
+    protocol: { least: 1, newest },
+    role: "client",
+    clusterId: undefined,
+    node: undefined,
+    machines: [],
+    options: undefined,
+    authentication: presented === undefined ? undefined : new TextEncoder().encode(presented),
+  };
+}
+
+/** A cluster of one node. Its data survives `restart`. */
+export class TestNode {
+  readonly network = memoryNetwork();
+  readonly #storage = memoryStorage();
+  /** Added to the node's wall clock. */
+  skewMs = 0;
+  replica!: Replica;
+
+  static async start(options: Partial<ReplicaOptions> = { secret: SECRET }): Promise<TestNode> {
+    const node = new TestNode();
+    await node.restart(options);
+    return node;
+  }
+
+  async restart(options: Partial<ReplicaOptions>): Promise<void> {
+    await this.replica?.kill();
+    const active = resolvers();
+    const all: ReplicaOptions = {
+      id: "a",
+      cluster: { a: URL_OF_NODE },
+      machines: [kv, locks],
+      storage: this.#storage,
+      transport: memory(this.network),
+      observer: ({ event }) => event === "active" && active.resolve(),
+      ...options,
+    };
+    const setup = setupOf(all, await loadHost(all));
+    const environment = { ...setup.environment, wallNow: () => Date.now() + this.skewMs };
+    this.replica = await launch({ ...setup, environment });
+    await within(HANG_MS, "the node becomes active", active.promise);
+  }
+
+  async connect(presented: string | undefined, newest = 2): Promise<WireClient> {
+    const client = new WireClient(memory(this.network));
+    await client.greet(encodeHello(clientHello(presented, newest)));
+    return client;
+  }
+
+  /** Connects as `subject` and opens a session. */
+  async login(subject: string, rights: string[], ttlMs = HOUR_MS): Promise<WireClient> {
+    const client = await this.connect(await credential(subject, rights, SECRET, ttlMs));
+    await client.open();
+    return client;
+  }
+
+  /** Changes with every entry of the log. */
+  async position(): Promise<unknown> {
+    const { viewstamp, hash, barred, invited } = await this.replica.status();
+    return { viewstamp, hash, barred, invited };
+  }
+}
+
+function resolvers(): { promise: Promise<void>; resolve: () => void } {
+  let resolve = (): void => {};
+  const promise = new Promise<void>((done) => {
+    resolve = done;
+  });
+  return { promise, resolve };
+}
+
+type Sent = ClientMessage | ConnectionMessage;
+
+export class WireClient {
+  readonly connection: Connection;
+  readonly received: ServerMessage[] = [];
+  reply: HelloReply | undefined;
+  session: Viewstamp = { vid: 0, seqno: 0 };
+  isOpen = false;
+  isClosed = false;
+  #number = 0;
+  #xid = 1000;
+  #changed = (): void => {};
+
+  constructor(transport: Transport) {
+    this.connection = transport.dial(URL_OF_NODE, {
+      opened: () => {
+        this.isOpen = true;
+        this.#changed();
+      },
+      received: (frame) => {
+        if (this.reply === undefined) this.reply = decodeHelloReply(frame);
+        else this.received.push(...decodeServerFrame(frame));
+        this.#changed();
+      },
+      closed: () => {
+        this.isClosed = true;
+        this.#changed();
+      },
+    });
+  }
+
+  /** The code of the handshake's rejection. */
+  get rejection(): string | undefined {
+    return this.reply?.accepted === false ? this.reply.code : undefined;
+  }
+
+  get ticket(): Extract<ServerMessage, { type: "sessionTicket" }> | undefined {
+    return this.received.findLast((message) => message.type === "sessionTicket");
+  }
+
+  async greet(hello: Uint8Array): Promise<void> {
+    await this.until(() => this.isOpen);
+    this.connection.send(hello);
+    await this.until(() => this.received.some(({ type }) => type === "news"));
+  }
+
+  /** Also ends when the connection does. */
+  async until(holds: () => boolean): Promise<void> {
+    while (!holds() && !this.isClosed) {
+      const changed = new Promise<void>((resolve) => {
+        this.#changed = resolve;
+      });
+      await within(HANG_MS, "the node answers", changed);
+    }
+  }
+
+  send(...messages: Sent[]): void {
+    this.connection.send(encodeClientFrame(messages));
+  }
+
+  /** Sends a message and gives its answer, or `undefined` if the connection ends first. */
+  async exchange(message: Sent): Promise<ServerMessage | undefined> {
+    const since = this.received.length;
+    const answers = (one: ServerMessage): boolean =>
+      "xid" in message ? "xid" in one && one.xid === message.xid : "number" in one;
+    const answer = (): ServerMessage | undefined => this.received.slice(since).find(answers);
+    this.send(message);
+    await this.until(() => answer() !== undefined);
+    return answer();
+  }
+
+  /** Like `exchange`, for a message with an `xid`, which is filled in. */
+  ask(message: object): Promise<ServerMessage | undefined> {
+    return this.exchange({ ...message, xid: ++this.#xid } as Sent);
+  }
+
+  async open(): Promise<void> {
+    const answer = await this.ask({ type: "open", ttlMs: 60_000 });
+    if (answer?.type !== "opened") throw new Error(`no session: ${JSON.stringify(answer ?? this.reply)}`);
+    this.session = answer.session;
+  }
+
+  /** Continues the session of `other` on this connection, with its ticket if it has one. */
+  resume(other: WireClient): this {
+    this.session = other.session;
+    this.#number = other.#number;
+    if (other.ticket !== undefined) this.send(other.ticket);
+    return this;
+  }
+
+  keepAlive(): Promise<ServerMessage | undefined> {
+    return this.ask({ type: "keepAlive", session: this.session });
+  }
+
+  /** `call` is `MACHINE.NAME`. A refused command does not use up its number. */
+  async command(call: string, input: unknown, skip = false): Promise<ServerMessage | undefined> {
+    const { session } = this;
+    const request = { session, number: this.#number + 1, acknowledgedThrough: 0, skip, body: bodyOf(call, input) };
+    const answer = await this.exchange({ type: "request", ...request });
+    if (answer?.type === "reply") this.#number++;
+    return answer;
+  }
+
+  query(call: string, input: unknown, consistency = "linearizable"): Promise<ServerMessage | undefined> {
+    return this.ask({ type: "query", consistency, body: bodyOf(call, input) });
+  }
+}
+
+export function bodyOf(call: string, input: unknown): Uint8Array {
+  const [machine, name] = call.split(".") as [string, string];
+  return encodeCall(machine, name, input);
+}
+
+/** The code of a refusal, or else the type of the message. */
+export function outcome(message: ServerMessage | undefined): string {
+  if (message === undefined) return "closed";
+  return "code" in message ? message.code : message.type;
+}
+
+/** What a call returned. Throws if it was refused or failed. */
+export function resultOf<Value>(message: ServerMessage | undefined): Value {
+  const reply = message?.type === "reply" || message?.type === "answer" ? decodeReply(message.body) : undefined;
+  if (reply?.type !== "ok") throw new Error(`the call failed: ${JSON.stringify(reply ?? message)}`);
+  return reply.value as Value;
+}
+
+export function textOf(message: ServerMessage | HelloReply | undefined): string {
+  return message !== undefined && "text" in message ? message.text : "";
+}
+
+export function acquisition(name: string, more: object = {}): object {
+  return { name, xid: 1, mode: "exclusive", owner: "test", keep: false, ageMs: 0, how: "wait", ...more };
+}
