@@ -1,49 +1,50 @@
 /**
- * The errors a user can meet: one class, a stable `code`, a cause where there is one, and what to do in the text.
+ * The errors that users see. Each has a stable `code` for programs and a message for people.
  * @module
  */
+import { brand } from "../util/brand.ts";
 
-/** What went wrong; stable over releases and runtimes. */
+/** What went wrong. Codes are the same in every release and on every runtime. */
 export type ErrorCode =
-  /** An option is unknown, missing or impossible. */
+  /** An option is unknown, missing or invalid. */
   | "InvalidOptions"
-  /** The listening address is taken. */
+  /** Another process listens at the address. */
   | "AddressInUse"
-  /** The data directory belongs to a running process. */
+  /** Another running replica uses the data directory. */
   | "DataInUse"
   /** Reading or writing the data failed; the replica has stopped. */
   | "StorageFailed"
-  /** The other side is of another cluster. */
+  /** The other side belongs to a different cluster. */
   | "WrongCluster"
-  /** The two sides speak no common protocol version. */
+  /** The two sides have no protocol version in common. */
   | "WrongProtocol"
-  /** The other side, or the data, is of other machines or of versions of them that cannot be run here. */
+  /** The other side or the stored data uses different state machines, or versions that this process cannot run. */
   | "WrongMachine"
-  /** Options that must agree within a cluster differ. */
+  /** An option that must be the same on all nodes differs. */
   | "OptionsDisagree"
-  /** Bytes that are no message. */
+  /** A message could not be decoded. */
   | "BadMessage"
   /** A command, query or reply does not match its schema. */
   | "InvalidInput"
   /** The machine has no such command or query. */
   | "UnknownCommand"
-  /** The machine threw something other than a MachineError: a bug in it, the same on every replica. */
+  /** The machine threw something other than a `MachineError`. This is a bug in the machine. */
   | "MachineFailed"
-  /** Replicas differ at the same place: a machine is not deterministic, or they run different programs. The replica has stopped. */
+  /** Replicas differ at the same log index: a machine is not deterministic, or they run different code. The replica has stopped. */
   | "Diverged"
-  /** The cluster cannot serve now: the `cause` of a client's `Timeout`. */
+  /** The cluster cannot serve requests at the moment. Clients see it as the `cause` of a `Timeout`. */
   | "Busy"
-  /** No majority can be reached: the `cause` of a client's `Timeout`; its `data.missing` has the addresses. */
+  /** No majority is reachable; `data.missing` lists the addresses. Clients see it as the `cause` of a `Timeout`. */
   | "NoQuorum"
-  /** A time limit passed; `outcomeUnknown` says whether it may still be done. */
+  /** A time limit passed. `outcomeUnknown` is true if the operation may still take effect. */
   | "Timeout"
-  /** The session is over; what it held is lost. */
+  /** The session has ended, and its locks are lost. */
   | "SessionExpired"
   /** The lock is lost. */
   | "LockLost"
-  /** A resource has seen a greater fencing token: who writes is no holder any more. */
+  /** The resource has seen a greater fencing token, so the writer no longer holds the lock. */
   | "Fenced"
-  /** A bound on outstanding work is reached. */
+  /** A limit on outstanding work has been reached. */
   | "Overloaded"
   /** The state has reached its quota, and the command could make it larger. */
   | "QuotaExceeded"
@@ -53,23 +54,24 @@ export type ErrorCode =
   | "Forbidden"
   /** The client or replica has been closed. */
   | "Closed"
-  /** An operator's change of membership was refused. */
+  /** A membership change was refused. */
   | "ChangeRefused"
-  /** A broken invariant: a bug in this library. The replica has stopped. */
+  /** An invariant does not hold. This is a bug in viewstamp. The replica has stopped. */
   | "Internal";
 
-/** What an error carries beside its code and its text. */
+/** Optional properties of a `ViewstampError`. */
 export interface ErrorDetails {
-  /** The error behind it; becomes `error.cause`. */
+  /** The underlying error; becomes `error.cause`. */
   readonly cause?: unknown;
-  /** Whether the operation may have been or may still be done. Default: `false`. */
+  /** Whether the operation may have taken effect, or still may. Default: `false`. */
   readonly outcomeUnknown?: boolean;
-  /** Facts for programs, plain data. Default: `{}`. */
+  /** Details for programs, as plain data. Default: `{}`. */
   readonly data?: Readonly<Record<string, unknown>>;
 }
 
 /**
- * Every error this library throws on purpose, beside `MachineError` and the DOM errors of the lock API.
+ * The class of all errors that viewstamp throws, except `MachineError` and the standard errors of the Web Locks API.
+ * `instanceof` also recognises errors from another copy of the package, such as the `require` build.
  *
  * @example
  * ```ts
@@ -81,16 +83,20 @@ export interface ErrorDetails {
  * ```
  */
 export class ViewstampError extends Error {
+  static {
+    brand(ViewstampError, "ViewstampError");
+  }
+
   /** `"ViewstampError"`, also in minified code. */
   override readonly name: string = "ViewstampError";
   /** What went wrong, for programs. */
   readonly code: ErrorCode;
-  /** Whether the operation may have been or may still be done. */
+  /** Whether the operation may have taken effect, or still may. */
   readonly outcomeUnknown: boolean;
-  /** Facts for programs, as `missing` of `NoQuorum`; plain data. */
+  /** Details for programs, as plain data: for example `missing` for `NoQuorum`. */
   readonly data: Readonly<Record<string, unknown>>;
 
-  /** An error with this code; `message` says what to do. */
+  /** Creates an error. `message` should say what happened, why, and what to do. */
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
@@ -98,7 +104,7 @@ export class ViewstampError extends Error {
     this.data = details.data ?? {};
   }
 
-  /** For `JSON.stringify`, which refuses a bigint such as the token of a lost lock: it is a string there. */
+  /** The form for `JSON.stringify`. A bigint in `data`, such as a fencing token, becomes a string. */
   toJSON(): Readonly<Record<string, unknown>> {
     const { name, code, message, outcomeUnknown } = this;
     const facts = Object.entries(this.data).map(([fact, value]) => [
@@ -110,8 +116,8 @@ export class ViewstampError extends Error {
 }
 
 /**
- * A machine's refusal: thrown by a command or query, it becomes the reply, the same on every replica, and is thrown
- * again at the client.
+ * Throw this from a command or query to refuse the call. It becomes the reply on every replica, and the client throws
+ * it again.
  *
  * @example
  * ```ts
@@ -119,14 +125,18 @@ export class ViewstampError extends Error {
  * ```
  */
 export class MachineError extends Error {
+  static {
+    brand(MachineError, "MachineError");
+  }
+
   /** `"MachineError"`, also in minified code. */
   override readonly name: string = "MachineError";
-  /** Why the machine refused, in the machine's own words; the message too. */
+  /** The reason for the refusal, as chosen by the machine. It is also the message. */
   readonly code: string;
-  /** Anything that the value codec carries. */
+  /** Details for programs: any value that a reply may contain. */
   readonly data: unknown;
 
-  /** A refusal with this code and, for programs, these facts. */
+  /** Creates a refusal with a code and optional details. */
   constructor(code: string, data?: unknown) {
     super(code);
     this.code = code;
@@ -134,7 +144,7 @@ export class MachineError extends Error {
   }
 }
 
-/** Stops the replica when an invariant of its own does not hold: it neither votes nor replies any more. */
+/** Checks an invariant. A failure stops the replica, so that it no longer votes or replies. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new ViewstampError("Internal", `broken invariant: ${message}`);
 }

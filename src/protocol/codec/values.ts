@@ -3,7 +3,7 @@
  * gives the same bytes on every engine, so replicas may compare them.
  *
  * It carries null, undefined, booleans, numbers, bigints, any JavaScript string, Uint8Array, Date, arrays, plain
- * objects, Map and Set; keys and members keep their order.
+ * objects, Map and Set, from any realm; keys and members keep their order.
  * @module
  */
 
@@ -20,7 +20,7 @@ export const STATE_DEPTH: number = 2 * MAX_DEPTH;
 const MAX_BIGINT_BYTES = 8192;
 
 /** An array is as long as its greatest index says, which may be billions where a client has chosen it. */
-const MOST_HOLES = 65_536;
+const MAX_HOLES = 65_536;
 
 /** The largest time of a Date. */
 const MAX_TIME = 8.64e15;
@@ -177,6 +177,17 @@ class Encoder {
     else if (prototype === Map.prototype) this.#map(value as Map<unknown, unknown>);
     else if (prototype === Set.prototype) this.#set(value as Set<unknown>);
     else if (value instanceof Date && prototype === Date.prototype) this.#date(value);
+    else this.#foreign(value, prototype as object);
+  }
+
+  /** Another realm (a Jest sandbox, `node:vm`, an iframe) has its own prototypes for the same kinds of data. */
+  #foreign(value: object, prototype: object): void {
+    const kind = builtInName(prototype);
+    if (kind === "Object") this.#plain(value as Record<string, unknown>);
+    else if (kind === "Map") this.#map(value as Map<unknown, unknown>);
+    else if (kind === "Set") this.#set(value as Set<unknown>);
+    else if (kind === "Date") this.#date(value as Date);
+    else if (isBytes(value)) this.#bytes(value);
     else throw this.#refusal("an instance of a class");
   }
 
@@ -196,8 +207,8 @@ class Encoder {
     let holes = 0;
     for (let index = 0; index < items.length; index++) {
       this.#path[depth] = index;
-      if (items[index] === undefined && !(index in items) && ++holes > MOST_HOLES)
-        throw this.#refusal(`an array with more than ${MOST_HOLES} empty places`);
+      if (items[index] === undefined && !(index in items) && ++holes > MAX_HOLES)
+        throw this.#refusal(`an array with more than ${MAX_HOLES} empty slots`);
       this.any(items[index]);
     }
     this.#path.pop();
@@ -252,6 +263,17 @@ class Encoder {
     const place = `value${steps}${this.#path.length > 8 ? "…" : ""}`;
     return new ViewstampError("InvalidInput", `${place} cannot be encoded: ${what}`, { data: { path: place } });
   }
+}
+
+/** The name of the built-in class that has this prototype. A user's class that is called `Map` does not count. */
+function builtInName(prototype: object): string | undefined {
+  const type: unknown = Object.getOwnPropertyDescriptor(prototype, "constructor")?.value;
+  if (typeof type !== "function" || type.prototype !== prototype) return undefined;
+  return /^function (\w+)\(\) \{\s*\[native code\]\s*\}$/.exec(Function.prototype.toString.call(type))?.[1];
+}
+
+function isBytes(value: object): value is Uint8Array {
+  return ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === "Uint8Array";
 }
 
 function stepName(step: unknown): string {

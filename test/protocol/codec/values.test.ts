@@ -1,4 +1,5 @@
 // The value codec: what it carries, what it refuses, and that no bytes can hurt it.
+import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -171,7 +172,7 @@ test("what cannot be carried is refused by its place", () => {
 test("an array with billions of places and one value is refused soon", () => {
   const seats: string[] = [];
   seats[4_294_967_294] = "Ada";
-  assert.throws(() => encodeValue({ seats }), /seats.*more than 65536 empty places/);
+  assert.throws(() => encodeValue({ seats }), /seats.*more than 65536 empty slots/);
   const few: string[] = [];
   few[3] = "x";
   assert.equal(roundTrip(few), [undefined, undefined, undefined, "x"]);
@@ -260,6 +261,33 @@ test("few bytes do not take much memory, whatever their keys are", () => {
   assert.equal(value[29_999], { 999: 0 });
   const order = { b: 1, 7: 2, 100000: 3, 12: 4, a: 5 };
   assert.equal(Object.keys(roundTrip(order) as object), Object.keys(order));
+});
+
+test("data from another realm is encoded like data from this one", () => {
+  const source =
+    "({ list: [1, { a: 2 }], map: new Map([[1, {}]]), set: new Set([3]), at: new Date(5), bytes: Uint8Array.of(6) })";
+  const own = {
+    list: [1, { a: 2 }],
+    map: new Map([[1, {}]]),
+    set: new Set([3]),
+    at: new Date(5),
+    bytes: Uint8Array.of(6),
+  };
+  assert.is(hexOf(encodeValue(runInNewContext(source))), hexOf(encodeValue(own)));
+});
+
+test("class instances from another realm are refused, whatever their class is called", () => {
+  const sources = [
+    "new (class Object {})()",
+    "new (class Map {})()",
+    "new (class extends Set {})()",
+    "Object.create({ constructor: Object })",
+    "Object.create(Object.create(null))",
+    "new Uint16Array(1)",
+    "new DataView(new ArrayBuffer(1))",
+    "/a/",
+  ];
+  for (const source of sources) assert.match(refusal(runInNewContext(source)), "an instance of a class", source);
 });
 
 test.run();
