@@ -4,38 +4,74 @@
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
 
-/** Node finds its global anew each time it is named, which costs half as much as the time itself (57 and 83 ns, Node 20). */
-const clock: Performance = performance;
+type TimeGlobal = "setTimeout" | "clearTimeout" | "setImmediate" | "performance" | "Date";
 
 /**
- * Where there is `setImmediate` it runs after the I/O that is ready now. Measured over loopback TCP on Node 20, Bun 1.4
- * and Deno 2.9: requests written by 64 sockets together arrive in one turn of 64 on all three, and a lone request is
- * answered as fast as without waiting (36 to 54 us); with microtasks Node and Bun make 64 turns of one, a timer costs
- * 1 to 2 ms. A message channel does nearly as well, and is there in browsers and workers.
+ * A cluster runs on real time, whatever a test does to the clock of its own process. The globals are read once, which
+ * ignores fake timers that are installed later. If the fake timers of Jest, Vitest or Sinon are installed already, their
+ * `clock` holds the originals.
  */
-const later: (callback: () => void) => unknown =
-  typeof setImmediate === "function" ? (callback) => setImmediate(callback) : overChannel();
+function real<Name extends TimeGlobal>(name: Name): (typeof globalThis)[Name] {
+  const current = globalThis[name];
+  const fakes = (current as { readonly clock?: Readonly<Record<string, unknown>> } | undefined)?.clock;
+  return (fakes?.[`_${name}`] as typeof current | undefined) ?? current;
+}
 
-/** A message for each: what follows from one callback, as a program's own promises, is done before the next, as with `setImmediate`. */
-function overChannel(): (callback: () => void) => void {
+const startTimer = real("setTimeout");
+const stopTimer = real("clearTimeout");
+const immediate = real("setImmediate");
+const monotonicClock = real("performance");
+const wallClock = real("Date");
+
+type Scheduler = (callback: () => void) => unknown;
+
+/** Chosen at first use, so that importing creates nothing. */
+let scheduler: Scheduler | undefined;
+
+/**
+ * `setImmediate` runs after the I/O that is ready, so requests that arrive together are handled as one batch. Microtasks
+ * would handle them one by one, and a timer adds 1 to 2 ms. A message channel does nearly as well as `setImmediate`.
+ */
+function chooseScheduler(): Scheduler {
+  // A function of another name is a replacement, such as the mock of `node:test`, and may never call back.
+  if (typeof immediate === "function" && immediate.name === "setImmediate") return immediate;
+  // workerd does not let one request use a channel that another request created.
+  const isWorkerd = globalThis.navigator?.userAgent === "Cloudflare-Workers";
+  if (typeof MessageChannel === "function" && !isWorkerd) return overChannel();
+  return (callback) => startTimer(callback, 0);
+}
+
+/** On Node, Bun and Deno, timers and ports keep the process alive unless they are unreferenced. */
+interface Referenced {
+  ref?(): void;
+  unref?(): void;
+}
+
+/** One message per callback, so that the promises of one callback settle before the next runs, as with `setImmediate`. */
+function overChannel(): Scheduler {
   const { port1, port2 } = new MessageChannel();
+  const receiver = port1 as Referenced;
   const waiting: (() => void)[] = [];
-  port1.onmessage = () => waiting.shift()?.();
+  port1.onmessage = () => {
+    const callback = waiting.shift();
+    if (waiting.length === 0) receiver.unref?.();
+    callback?.();
+  };
   return (callback) => {
-    waiting.push(callback);
+    if (waiting.push(callback) === 1) receiver.ref?.();
     port2.postMessage(undefined);
   };
 }
 
-/** Some runtimes give timers that need not keep the process alive. */
-interface Unrefable {
-  unref?(): void;
+function endOfTurn(callback: () => void): void {
+  scheduler ??= chooseScheduler();
+  scheduler(callback);
 }
 
 function setTimer(ms: number, callback: () => void, background = false): Timer {
-  const timer = setTimeout(callback, ms);
-  if (background && typeof timer === "object") (timer as Unrefable).unref?.();
-  return { cancel: () => clearTimeout(timer) };
+  const timer = startTimer(callback, ms);
+  if (background && typeof timer === "object") (timer as Referenced).unref?.();
+  return { cancel: () => stopTimer(timer) };
 }
 
 function randomId(): string {
@@ -44,7 +80,7 @@ function randomId(): string {
 }
 
 /**
- * Clocks, timers and randomness of this process.
+ * The clocks, timers and randomness of this process. Fake timers do not affect it.
  *
  * @example
  * ```ts
@@ -53,10 +89,10 @@ function randomId(): string {
  * ```
  */
 export const systemEnvironment: Environment = {
-  now: () => clock.now(),
-  wallNow: () => Date.now(),
+  now: () => monotonicClock.now(),
+  wallNow: () => wallClock.now(),
   setTimer,
-  endOfTurn: later,
+  endOfTurn,
   random: () => Math.random(),
   randomId,
 };

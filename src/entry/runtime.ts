@@ -1,12 +1,41 @@
 /**
- * The name of the runtime, for people who read `status`.
+ * The runtime that this process runs on.
  * @module
  */
+import { ViewstampError } from "../protocol/errors.ts";
+
+type Versions = Readonly<Record<string, string | undefined>>;
+
+/** The WebSocket server of older versions forms no cluster (1.3.14) or repeats frames under back-pressure (1.4.2). */
+const MIN_BUN_VERSION = "1.4.4";
+
+function processVersions(): Versions {
+  return globalThis.process?.versions ?? {};
+}
 
 /** `"node 20.20.2"`, `"bun 1.4.5"` or `"deno 2.9.5"`. */
 export function runtimeName(): string {
-  const versions: Readonly<Record<string, string | undefined>> = globalThis.process?.versions ?? {};
-  // Bun and Deno give a version of Node too.
+  const versions = processVersions();
+  // Bun and Deno report a Node version too.
   const name = ["bun", "deno", "node"].find((one) => versions[one] !== undefined);
   return name === undefined ? "unknown" : `${name} ${versions[name]}`;
+}
+
+/**
+ * Checks that this runtime can run a node that listens at `url`.
+ * @throws {ViewstampError} `InvalidOptions`, with the version that is needed
+ */
+export function checkRuntimeForNode(url: string, { bun }: Versions = processVersions()): void {
+  if (bun === undefined || !/^wss?:/i.test(url) || !isOlder(bun, MIN_BUN_VERSION)) return;
+  throw new ViewstampError(
+    "InvalidOptions",
+    `Bun ${bun} cannot run a node because its WebSocket server is unreliable. Use Bun ${MIN_BUN_VERSION} or later (bun upgrade), Node or Deno`,
+    { data: { runtime: `bun ${bun}`, needed: MIN_BUN_VERSION } },
+  );
+}
+
+function isOlder(version: string, than: string): boolean {
+  const needed = than.split(".").map(Number);
+  const differences = version.split(".", 3).map((part, index) => Number.parseInt(part, 10) - needed[index]!);
+  return (differences.find((difference) => difference !== 0) ?? 0) < 0;
 }

@@ -1,24 +1,27 @@
 /**
- * The outside of a replica or client beside transport and storage: clocks, timers and randomness. The real one is in
- * `src/entry`; the simulator has its own.
+ * What a replica or client needs besides transport and storage: clocks, timers and randomness. The real implementation
+ * is in `src/entry`; the simulator has its own.
  * @module
  */
 
+/** A timer that has been started. */
 export interface Timer {
+  /** Prevents the callback, if it has not run yet. */
   cancel(): void;
 }
 
+/** Clocks, timers and randomness. */
 export interface Environment {
-  /** Monotonic time in milliseconds (fractions allowed) since any point. */
+  /** Monotonic time in milliseconds from an arbitrary origin. May have a fraction. */
   now(): number;
-  /** Wall-clock time in milliseconds since 1970; only ever used to notice that the machine was suspended. */
+  /** Wall-clock time in milliseconds since 1970. */
   wallNow(): number;
-  /** Calls back once after `ms` milliseconds. `background`: does not keep the process alive. */
+  /** Calls back once after `ms` milliseconds. A `background` timer does not keep the process alive. */
   setTimer(ms: number, callback: () => void, background?: boolean): Timer;
-  /** Calls back at the end of this turn, once everything that arrived in it has been handled. */
+  /** Calls back at the end of this event-loop iteration, after the I/O that is ready has been handled. */
   endOfTurn(callback: () => void): void;
   /** A random number in [0, 1). */
   random(): number;
-  /** A random id of 16 lower-case hex digits, unguessable in the real environment. */
+  /** A random id of 16 lower-case hex digits. The real environment makes it unguessable. */
   randomId(): string;
 }

@@ -42,22 +42,39 @@ test("the clock does not go back, and ids are 16 hex digits that differ", () => 
   assert.ok(fraction >= 0 && fraction < 1);
 });
 
-test("where there is no setImmediate, callbacks have turns of their own, and one that throws takes none along", async () => {
+/** Runs `setUp` in a new process, imports the environment, runs `use`, and returns the lines that were printed. */
+function printedBy(setUp: string, use: string): string[] {
   const url = new URL("../../src/entry/environment.ts", import.meta.url);
-  const script = `
-    delete globalThis.setImmediate;
+  const file = join(mkdtempSync(join(tmpdir(), "viewstamp-turn-")), "turn.mts");
+  const load = `const { systemEnvironment: { endOfTurn, setTimer } } = await import(${JSON.stringify(url.href)});`;
+  writeFileSync(file, [setUp, load, use].join("\n"));
+  const { command } = thisRuntime();
+  const { stdout, status } = spawnSync(command[0]!, [...command.slice(1), file], { encoding: "utf8", timeout: 60_000 });
+  rmSync(dirname(file), { recursive: true });
+  assert.is(status, 0, "the process ends by itself");
+  return stdout.trim().split("\n");
+}
+
+for (const [situation, setUp] of Object.entries({
+  "there is no setImmediate": "delete globalThis.setImmediate;",
+  "setImmediate is a mock": "globalThis.setImmediate = function mock() {};",
+  "there is no MessageChannel either": "delete globalThis.setImmediate; delete globalThis.MessageChannel;",
+})) {
+  test(`where ${situation}, callbacks run separately, and one that throws stops no other`, () => {
+    const use = `
     process.on("uncaughtException", (error) => console.log(error.message));
-    const { systemEnvironment: { endOfTurn } } = await import(${JSON.stringify(url.href)});
     endOfTurn(() => { throw new Error("thrown"); });
     endOfTurn(() => { console.log("second"); Promise.resolve().then(() => console.log("what follows")); });
     endOfTurn(() => console.log("third"));
-    setTimeout(() => endOfTurn(() => { console.log("later"); process.exit(); }), 20);`;
-  const file = join(mkdtempSync(join(tmpdir(), "viewstamp-turn-")), "turn.mts");
-  writeFileSync(file, script);
-  const { command } = thisRuntime();
-  const { stdout } = spawnSync(command[0]!, [...command.slice(1), file], { encoding: "utf8", timeout: 60_000 });
-  rmSync(dirname(file), { recursive: true });
-  assert.equal(stdout.trim().split("\n"), ["thrown", "second", "what follows", "third", "later"]);
+    setTimeout(() => endOfTurn(() => console.log("later")), 20);`;
+    assert.equal(printedBy(setUp, use), ["thrown", "second", "what follows", "third", "later"]);
+  });
+}
+
+test("fake timers that are installed after the import have no effect", () => {
+  const use = `globalThis.setTimeout = globalThis.setImmediate = () => {};
+    setTimer(1, () => endOfTurn(() => console.log("called")));`;
+  assert.equal(printedBy("", use), ["called"]);
 });
 
 test.run();
