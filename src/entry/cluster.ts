@@ -1,14 +1,14 @@
 /**
- * A whole cluster in one process: for tests, and to try things out.
+ * A whole cluster in one process, for tests and experiments.
  * @module
  */
 import { type MemoryNetwork, memory, memoryNetwork } from "../../transports/memory.ts";
 import type { MachineClient, MachinesClient } from "../client/connect.ts";
-import { type ClientTuning, refuseUnknown } from "../client/options.ts";
+import type { ClientTuning } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
+import type { Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import { CORE_DEFAULTS, type CoreOptions } from "../protocol/options.ts";
 import type { Storage } from "../protocol/storage.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
@@ -16,56 +16,65 @@ import type { ReplicaEvent } from "../replica/contract.ts";
 import { launch, type Replica } from "../replica/replica.ts";
 import { memoryStorage } from "../storage/memory.ts";
 import { type ConnectManyOptions, connect } from "./client.ts";
-import { setupOf } from "./replica-setup.ts";
+import { systemEnvironment } from "./environment.ts";
+import { type Host, loadHost } from "./host.ts";
+import { type ReplicaOptions, setupOf } from "./replica-setup.ts";
 
-/** Options of `startCluster`, beside those of every replica (`heartbeatMs`, `suspectMs` …). */
-export interface LocalClusterOptions extends Partial<CoreOptions> {
-  /** How many nodes, from 1 to 9; they are named `a`, `b`, `c` … Default 3. */
+/**
+ * Options of `startCluster`. Options of a replica, such as `suspectMs`, `secret` and the limits, apply to every node.
+ * Options of a client, such as `credential`, are passed to `cluster.connect`.
+ */
+export interface LocalClusterOptions
+  extends Omit<
+    ReplicaOptions,
+    "id" | "cluster" | "storage" | "transport" | "listen" | "advertise" | "machine" | "machines" | "observer"
+  > {
+  /** The number of nodes, from 1 to 9. They are named `a`, `b`, `c` … Default 3. */
   readonly nodes?: number;
-  /** Called for what happens to each node; what it throws is ignored. */
+  /** Called with the events of each node. Errors that it throws are ignored. */
   readonly observer?: (id: NodeId, event: ReplicaEvent) => void;
 }
 
 /** Options of a cluster of one machine. */
 export interface LocalMachineClusterOptions<Of extends AnyMachine> extends LocalClusterOptions {
-  /** Clients call its commands directly: `client.add(…)`. */
+  /** The state machine. Clients call its commands directly: `client.add(…)`. */
   readonly machine: Of;
 }
 
 /** Options of a cluster of several machines. */
 export interface LocalMachinesClusterOptions<Of extends readonly AnyMachine[]> extends LocalClusterOptions {
-  /** Clients call each by its name: `client.stock.add(…)`. */
+  /** The state machines. Clients address each by its name: `client.stock.add(…)`. */
   readonly machines: Of;
 }
 
-/** A running cluster, as `startCluster` gives it. */
+/** A running cluster, as returned by `startCluster`. */
 export interface LocalCluster<Client> extends AsyncDisposable {
-  /** `a`, `b`, `c` … */
+  /** The nodes' ids: `a`, `b`, `c` … */
   readonly ids: readonly NodeId[];
-  /** The nodes' addresses, for clients of any kind, together with `transport`. */
+  /** The nodes' addresses. Pass them with `transport` to connect any kind of client. */
   readonly urls: readonly string[];
-  /** The network inside this process that they are on. */
+  /** The in-process network that connects the nodes. */
   readonly transport: Transport;
   /**
-   * Connects a typed client; it is closed with the cluster at the latest.
+   * Connects a typed client. Closing the cluster also closes the client.
    * @throws {ViewstampError} `InvalidOptions`, `Timeout`, `Closed` once the cluster is closed
    */
   connect(tuning?: ClientTuning): Promise<Client>;
   /**
-   * What a node says of itself.
-   * @throws {ViewstampError} `Closed` if the node does not run
+   * Returns a node's status.
+   * @throws {ViewstampError} `Closed` if the node is not running
    */
   status(id: NodeId): Promise<NodeStatus>;
-  /** Ends a node as a crash would, without a word to anyone. Its data stays. */
+  /** Stops a node abruptly, as a crash would. Its data is kept. */
   kill(id: NodeId): Promise<void>;
-  /** Stops a node gracefully: it hands over first. */
+  /** Stops a node gracefully. A primary hands over to another node first. */
   stop(id: NodeId): Promise<void>;
   /**
    * Starts a node that was killed or stopped, with its data. Resolves when it listens.
    * @throws {ViewstampError} `Closed` once the cluster is closed
    */
   restart(id: NodeId): Promise<void>;
-  /** Ends all clients and nodes. */
+  /** Closes all clients and stops all nodes. */
   close(): Promise<void>;
 }
 
@@ -73,11 +82,11 @@ type ClientClose = { close(): Promise<void> };
 
 const MAX_NODES = 9;
 const START_MS = 10_000;
-const optionNames = ["nodes", "observer", "machine", "machines", ...Object.keys(CORE_DEFAULTS)];
+const SET_BY_CLUSTER = ["id", "cluster", "storage", "transport", "listen", "advertise"];
 
 /**
- * Starts a cluster in this process, over memory; resolves once it takes requests. The nodes are real replicas: kill one,
- * and the others go on.
+ * Starts a cluster in this process, with in-memory storage and transport, and resolves once it serves requests. The nodes
+ * are real replicas: if you kill one, the others continue.
  *
  * @example
  * ```ts
@@ -88,21 +97,23 @@ const optionNames = ["nodes", "observer", "machine", "machines", ...Object.keys(
  * await client.count("bolt"); // 3
  * ```
  *
- * @throws {ViewstampError} `InvalidOptions`; `NoQuorum` if it takes no requests within 10 seconds
+ * @throws {ViewstampError} `InvalidOptions`; `NoQuorum` if the cluster is not ready within 10 seconds
  */
 export function startCluster<Of extends AnyMachine>(
   options: LocalMachineClusterOptions<Of>,
 ): Promise<LocalCluster<MachineClient<Of>>>;
-/** The same for several machines. */
+/** Starts a cluster of several machines in this process. */
 export function startCluster<const Of extends readonly AnyMachine[]>(
   options: LocalMachinesClusterOptions<Of>,
 ): Promise<LocalCluster<MachinesClient<Of>>>;
 export async function startCluster(options: AnyClusterOptions): Promise<LocalCluster<ClientClose>> {
-  refuseUnknown(options, optionNames, "startCluster");
+  checkOptionNames(options);
   const { nodes = 3 } = options;
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_NODES)
     throw new ViewstampError("InvalidOptions", `nodes must be a whole number from 1 to ${MAX_NODES}, not ${nodes}`);
-  const cluster = new Cluster(options, nodes);
+  // Connections in memory use no file descriptors, so the limit on open files does not apply.
+  const { security } = await loadHost(options);
+  const cluster = new Cluster(options, nodes, { security });
   try {
     await cluster.start();
   } catch (error) {
@@ -110,6 +121,19 @@ export async function startCluster(options: AnyClusterOptions): Promise<LocalClu
     throw error;
   }
   return cluster;
+}
+
+/** The replicas check all other options. */
+function checkOptionNames(options: object): void {
+  if (typeof options !== "object" || options === null)
+    throw new ViewstampError("InvalidOptions", "startCluster needs an options object, such as { nodes: 3, machine }");
+  const option = [...SET_BY_CLUSTER, "credential"].find((name) => name in options);
+  if (option === undefined) return;
+  const advice =
+    option === "credential"
+      ? "Pass it to cluster.connect"
+      : "It sets this for each node; use startReplica to choose it";
+  throw new ViewstampError("InvalidOptions", `startCluster has no option "${option}". ${advice}`, { data: { option } });
 }
 
 interface AnyClusterOptions extends LocalClusterOptions {
@@ -120,7 +144,7 @@ interface AnyClusterOptions extends LocalClusterOptions {
 interface Node {
   readonly storage: Storage;
   replica: Replica | undefined;
-  /** It is being started: settles when `replica` is there, or will not be. */
+  /** Set while the node starts. Settles once `replica` is set or the start has failed. */
   starting: Promise<unknown> | undefined;
 }
 
@@ -129,6 +153,7 @@ class Cluster implements LocalCluster<ClientClose> {
   readonly urls: readonly string[];
   readonly transport: Transport;
   readonly #options: AnyClusterOptions;
+  readonly #host: Host;
   readonly #network: MemoryNetwork = memoryNetwork();
   readonly #cluster: Readonly<Record<NodeId, string>>;
   readonly #nodes: Map<NodeId, Node>;
@@ -136,7 +161,8 @@ class Cluster implements LocalCluster<ClientClose> {
   #becameActive: () => void = () => {};
   #closed = false;
 
-  constructor(options: AnyClusterOptions, nodes: number) {
+  constructor(options: AnyClusterOptions, nodes: number, host: Host) {
+    this.#host = host;
     this.#options = options;
     this.ids = Array.from({ length: nodes }, (_, index) => String.fromCharCode("a".charCodeAt(0) + index));
     this.#cluster = Object.fromEntries(this.ids.map((id) => [id, `memory://${id}`]));
@@ -152,12 +178,12 @@ class Cluster implements LocalCluster<ClientClose> {
       this.#becameActive = resolve;
     });
     await Promise.all(this.ids.map((id) => this.restart(id)));
-    let timer: ReturnType<typeof setTimeout> | undefined;
+    let timer: Timer | undefined;
     const late = new Promise<never>((_, reject) => {
-      const text = `the cluster took no requests within ${START_MS} ms: see what its observer is told`;
-      timer = setTimeout(() => reject(new ViewstampError("NoQuorum", text)), START_MS);
+      const text = `the cluster was not ready within ${START_MS} ms. Pass an observer to see the events of its nodes`;
+      timer = systemEnvironment.setTimer(START_MS, () => reject(new ViewstampError("NoQuorum", text)));
     });
-    await Promise.race([active, late]).finally(() => clearTimeout(timer));
+    await Promise.race([active, late]).finally(() => timer?.cancel());
   }
 
   async connect(tuning: ClientTuning = {}): Promise<ClientClose> {
@@ -168,7 +194,7 @@ class Cluster implements LocalCluster<ClientClose> {
     try {
       const client: ClientClose = await connect(options as ConnectManyOptions<readonly AnyMachine[]>);
       this.#clients.add(client);
-      // Nobody else closes it any more.
+      // `close` has already run, and did not know this client.
       if (this.#closed) await client.close();
       return client;
     } finally {
@@ -178,7 +204,8 @@ class Cluster implements LocalCluster<ClientClose> {
 
   async status(id: NodeId): Promise<NodeStatus> {
     const { replica } = this.#node(id);
-    if (replica === undefined) throw new ViewstampError("Closed", `node "${id}" does not run: restart it`);
+    if (replica === undefined)
+      throw new ViewstampError("Closed", `node "${id}" is not running. Call restart("${id}") first`);
     return replica.status();
   }
 
@@ -198,9 +225,9 @@ class Cluster implements LocalCluster<ClientClose> {
     const node = this.#node(id);
     this.#refuseClosed();
     if (node.replica !== undefined || node.starting !== undefined)
-      throw new ViewstampError("InvalidOptions", `node "${id}" runs: kill or stop it`);
+      throw new ViewstampError("InvalidOptions", `node "${id}" is already running. Kill or stop it first`);
     const { nodes, observer, ...rest } = this.#options;
-    const setup = setupOf({
+    const options: ReplicaOptions = {
       ...rest,
       id,
       cluster: this.#cluster,
@@ -210,8 +237,8 @@ class Cluster implements LocalCluster<ClientClose> {
         if (event.event === "active") this.#becameActive();
         return observer?.(id, event);
       },
-    });
-    const starting = launch(setup).then((replica) => {
+    };
+    const starting = launch(setupOf(options, this.#host)).then((replica) => {
       node.replica = replica;
       // It may also stop by itself.
       void replica.stopped.then(() => {
@@ -245,12 +272,12 @@ class Cluster implements LocalCluster<ClientClose> {
   }
 
   #refuseClosed(): void {
-    if (this.#closed) throw new ViewstampError("Closed", "the cluster is closed: start another one");
+    if (this.#closed) throw new ViewstampError("Closed", "the cluster is closed. Start a new one with startCluster");
   }
 
   #node(id: NodeId): Node {
     const node = this.#nodes.get(id);
     if (node !== undefined) return node;
-    throw new ViewstampError("InvalidOptions", `the cluster has no node "${id}"; there are: ${this.ids.join(", ")}`);
+    throw new ViewstampError("InvalidOptions", `the cluster has no node "${id}". Its nodes are ${this.ids.join(", ")}`);
   }
 }

@@ -3,7 +3,15 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import type { ReplicaEvent } from "../../mod.ts";
-import { command, defineMachine, MachineError, query, startCluster, ViewstampError } from "../../mod.ts";
+import {
+  command,
+  defineMachine,
+  issueCredential,
+  MachineError,
+  query,
+  startCluster,
+  ViewstampError,
+} from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 
 const stock = defineMachine({
@@ -148,6 +156,22 @@ test("a closed cluster stays closed, also for a node that was about to start", a
   assert.is(await codeOf(cluster.restart("a")), "Closed");
   assert.is(await codeOf(cluster.connect()), "Closed");
   assert.is(await codeOf(cluster.status("a")), "Closed");
+});
+
+test("options of a replica apply to every node, and options of a client go to connect", async () => {
+  const secret = "s".repeat(43);
+  const cluster = await startCluster({ nodes: 3, machine: kv, secret, maxClients: 10 });
+  try {
+    assert.is(await codeOf(cluster.connect()), "Unauthorized");
+    const credential = await issueCredential({ secret, subject: "test", rights: ["kv:write:a/*"], ttlMs: 60_000 });
+    const client = await cluster.connect({ credential });
+    await client.put({ key: "a/1", value: "v" });
+    assert.is(await codeOf(client.put({ key: "b/1", value: "v" })), "Forbidden");
+  } finally {
+    await cluster.close();
+  }
+  for (const misplaced of [{ credential: "c" }, { id: "a" }, { listen: "memory://a" }, { secret: "short" }])
+    assert.is(await codeOf(startCluster({ machine: kv, ...misplaced })), "InvalidOptions");
 });
 
 test.run();
