@@ -1,12 +1,12 @@
 /**
- * Ballots: the order in which proposals of one Paxos instance outrank each other.
+ * Ballots, which order the proposals of one Paxos instance.
  * @module
  */
 import { compareIds, type NodeId, type View } from "./view.ts";
 
 /** A proposer's ballot: ordered by round, then by node id. */
 export interface Ballot {
-  /** From 1; a proposer goes above every round it has seen. */
+  /** Starts at 1. A proposer picks a round above every round that it has seen. */
   readonly round: number;
   /** The proposer, which makes ballots of one round distinct. */
   readonly node: NodeId;
@@ -14,7 +14,7 @@ export interface Ballot {
 
 /** A value accepted under a ballot. */
 export interface AcceptedValue {
-  /** The ballot it was proposed under. */
+  /** The ballot under which the value was proposed. */
   readonly ballot: Ballot;
   /** The view proposed as the next one. */
   readonly value: View;

@@ -1,33 +1,35 @@
 /**
- * One place of the operation log.
+ * Entries of the replicated log.
  * @module
  */
 import type { Viewstamp } from "./view.ts";
 
 /**
+ * What a log entry does.
+ *
  * - `open`: opens a session whose id is this entry's viewstamp; the body is its TTL.
- * - `command`: a machine command of a session; the body is the client's bytes, untouched.
- * - `skip`: a number its client has given up, so that the numbers after it can go on.
- * - `end`: ends the session (closed by its client or silent beyond its TTL).
+ * - `command`: a machine command of a session; the body is the client's bytes, unchanged.
+ * - `skip`: stands for a request that its client abandoned, so that later requests of the session can run.
+ * - `end`: ends a session, because its client closed it or its TTL expired.
  * - `tick`: the machine's next deadline is due.
- * - `upgrade`: from here on newer versions of the machines run; the body says from which to which (`upgrade-body.ts`).
+ * - `upgrade`: switches to newer machine versions; the body lists the old and the new versions.
  */
 export type EntryKind = "open" | "command" | "skip" | "end" | "tick" | "upgrade";
 
-/** An entry of the log. `bytes` is its one encoding, shared by wire and disk; the other fields are read from it. */
+/** An entry of the log. `bytes` is its encoding, both on the wire and on disk. The other fields are decoded from it. */
 export interface Entry extends Viewstamp {
-  /** What it does. */
+  /** What the entry does. */
   readonly kind: EntryKind;
-  /** Replicated time in milliseconds, never going back along the log. */
+  /** Replicated time in milliseconds. It never decreases along the log. */
   readonly time: number;
-  /** The session it belongs to, as the viewstamp that opened it; `ORIGIN` for `open`, `tick` and `upgrade`. */
+  /** The viewstamp that opened the entry's session; `ORIGIN` for `open`, `tick` and `upgrade`. */
   readonly session: Viewstamp;
-  /** The request's number in its session, from 1; 0 where it has none. */
+  /** The request's number in its session, from 1; 0 if the entry is not a request. */
   readonly number: number;
-  /** The client has the replies of all numbers up to this one. */
+  /** The client has received the replies to all requests up to this number. */
   readonly acknowledgedThrough: number;
-  /** As the kind says; empty for `skip` and `tick`, and for an `end` that its client asked for. */
+  /** The payload, which depends on `kind`. Empty for `skip` and `tick`, and for an `end` that its client asked for. */
   readonly body: Uint8Array;
-  /** The whole entry, encoded once. */
+  /** The encoding of the whole entry. */
   readonly bytes: Uint8Array;
 }

@@ -4,14 +4,14 @@
  */
 import type { Viewstamp } from "./view.ts";
 
-/** The viewstamp of the command that opened the session, as `"vid.seqno"`. */
+/** Identifies a client session: the viewstamp of the log entry that opened it, as `"vid.seqno"`. */
 export type SessionId = string;
 
 export function sessionIdOf(opened: Viewstamp): SessionId {
   return `${opened.vid}.${opened.seqno}`;
 }
 
-/** The viewstamp of a session id, or `undefined` for a string that is none. */
+/** The viewstamp of a session id, or `undefined` if the string is not a session id. */
 export function parseSessionId(id: SessionId): Viewstamp | undefined {
   const match = /^([1-9]\d{0,15})\.([1-9]\d{0,15})$/.exec(id);
   if (match === null) return undefined;

@@ -1,10 +1,5 @@
 /**
- * The storage contract: what must be durable before what.
- *
- * A node writes one stream of records. A crash leaves a prefix of that stream, at least everything for which `done`
- * was called. Callbacks, not promises, so that a seeded simulator decides when each completes; none is ever called
- * from inside the call that it belongs to. After the first error a storage fails every later call: an fsync error
- * is never retried. Only a snapshot for which there is no room may fail by itself.
+ * The storage contract. It uses callbacks instead of promises so that the simulator can decide when each call completes.
  * @module
  */
 import type { AcceptedValue, Ballot } from "./ballot.ts";
@@ -12,73 +7,72 @@ import type { Entry } from "./entry.ts";
 import type { MachineVersion } from "./machine.ts";
 import type { ClusterId, Incarnation, View, Viewstamp } from "./view.ts";
 
-/** Called once, when what was asked is done (`undefined`) or has failed. */
+/** Called once: with `undefined` when the operation has succeeded, or with its error. */
 export type Done = (error: Error | undefined) => void;
 
-/** One thing a node must remember. */
+/** A record that a node must store durably. */
 export type StorageRecord =
-  /** Written once with new data, and again when the cluster id becomes known. */
+  /** Written when the data is created, and again when the cluster id becomes known. */
   | { readonly kind: "identity"; readonly incarnation: Incarnation; readonly clusterId: ClusterId | undefined }
   /**
-   * What this data has to do with the versions of machines; each replaces the one before. `origin`: in which the cluster's
-   * log begins. `promised`: the newest that its node has said it can run (`readied`), empty before. `outcomes`: what
-   * came of the upgrades that it has executed. A storage keeps all fields.
+   * The machine versions of this data. Each record replaces the previous one. A storage must keep all fields.
    */
   | ({ readonly kind: "machines" } & DurableMachines)
-  /** The newest decided view. In the same record: promised and accepted of instances up to `view.vid` are dropped. */
+  /** The newest decided view. It also drops `promised` and `accepted` of instances up to `view.vid`. */
   | { readonly kind: "view"; readonly view: View }
+  /** The highest ballot that this acceptor has promised in a Paxos instance. */
   | { readonly kind: "promised"; readonly instance: number; readonly ballot: Ballot }
-  /** Implies the promise of its ballot. */
+  /** A value that this acceptor has accepted. It implies a promise for the same ballot. */
   | { readonly kind: "accepted"; readonly instance: number; readonly accepted: AcceptedValue }
-  /** The learner's promise of `leveled`; void once a view above `vid` is recorded. */
+  /** A learner's promise that it has caught up to `through`. A view above `vid` cancels it. */
   | { readonly kind: "level"; readonly vid: number; readonly through: Viewstamp }
-  /** Consecutive entries that follow the log's end. */
+  /** Appends consecutive entries to the log. */
   | { readonly kind: "append"; readonly entries: readonly Entry[] }
-  /** Entries beyond `seqno` are dropped. */
+  /** Drops the entries after `seqno`. */
   | { readonly kind: "truncate"; readonly seqno: number }
   /**
-   * The log now begins after `at`, which a durable snapshot covers: entries through it are dropped; if the log does
-   * not contain `at`, all are.
+   * The log now begins after `at`, which a durable snapshot covers. Drops the entries up to and including `at`, or all
+   * entries if the log does not contain `at`.
    */
   | { readonly kind: "base"; readonly at: Viewstamp };
 
 /** The fields of a `machines` record. */
 export interface DurableMachines {
-  /** In which the cluster's log begins. */
+  /** The versions that the cluster's log starts with. */
   readonly origin: readonly MachineVersion[];
-  /** That every program which starts on this data can run. */
+  /** The versions that this node has promised to support; empty at first. Any build that opens the data must have them. */
   readonly promised: readonly MachineVersion[];
-  /** What came of the upgrades that this node has executed, by their places, if there were any: the log does not say. */
+  /** The result of each upgrade that this node has executed, by log index. The log itself does not record results. */
   readonly outcomes?: readonly { readonly seqno: number; readonly isMigrated: boolean }[];
 }
 
 /** A durable snapshot: the applied state at `at`, as `chunks` chunks. */
 export interface SnapshotInfo {
-  /** The last entry it covers. */
+  /** The last entry that the snapshot covers. */
   readonly at: Viewstamp;
-  /** How many chunks, read by index from 0. */
+  /** The number of chunks. Chunks are read by index, from 0. */
   readonly chunks: number;
 }
 
-/** What a storage remembers, after replaying its records. */
+/** The state that results from replaying all stored records. */
 export interface DurableState {
-  /** `undefined` for an empty directory: the node makes a new incarnation. */
+  /** `undefined` for an empty storage, in which case the node creates a new incarnation. */
   readonly identity: { readonly incarnation: Incarnation; readonly clusterId: ClusterId | undefined } | undefined;
-  /** The newest `machines` record; `undefined` before genesis. */
+  /** The newest `machines` record; `undefined` before the cluster is bootstrapped. */
   readonly machines: DurableMachines | undefined;
   /**
-   * Set when damaged data was set aside, now or at an earlier start, until the node holds entries or a snapshot again, or
-   * is a member of its newest view: it is never fresh, it may only join, as a new incarnation, the cluster of that id
-   * (`undefined`: unknown).
+   * Set if corrupt data was quarantined, at this start or an earlier one. It stays set until the node has entries or a
+   * snapshot again, or is a member of its newest view. Such a node never bootstraps a cluster. It may only join the
+   * cluster `clusterId` (`undefined` if unknown), as a new incarnation.
    */
   readonly setAside: { readonly clusterId: ClusterId | undefined; readonly reason: string } | undefined;
   /** The newest decided view. */
   readonly view: View | undefined;
-  /** Of instance `(view?.vid ?? 0) + 1` only. */
+  /** The ballot promised in Paxos instance `(view?.vid ?? 0) + 1`. */
   readonly promised: Ballot | undefined;
-  /** Of the same instance. */
+  /** The value accepted in the same instance. */
   readonly accepted: AcceptedValue | undefined;
-  /** The learner's newest promise of `leveled`, if no view above its `vid` followed. */
+  /** The newest `level` record, unless a view above its `vid` followed. */
   readonly level: { readonly vid: number; readonly through: Viewstamp } | undefined;
   /** The newest durable snapshot. If the log did not contain its `at`, the log has been dropped (see `base`). */
   readonly snapshot: SnapshotInfo | undefined;
@@ -88,43 +82,51 @@ export interface DurableState {
   readonly entries: readonly Entry[];
 }
 
-/** Writes one snapshot, chunk by chunk. The one before it stays until `commit` is done. */
+/** Writes one snapshot, chunk by chunk. The previous snapshot stays until `commit` has completed. */
 export interface SnapshotWriter {
-  /** One chunk at a time: the next after `done`. */
+  /** Appends a chunk. The caller waits for `done` before it writes the next one. */
   write(chunk: Uint8Array, done: Done): void;
-  /** Makes it durable and the newest, in one atomic step. */
+  /** Atomically makes this snapshot durable and the newest. */
   commit(done: Done): void;
-  /** Gives it up; the snapshot before it stays the newest. */
+  /** Discards this snapshot. The previous one stays the newest. */
   abort(): void;
 }
 
-/** Where a node remembers: `fileStorage(dir)`, `memoryStorage()`, or your own. The module comment has the rules. */
+/**
+ * Where a node stores its data: `fileStorage(dir)`, `memoryStorage()`, or your own implementation of these rules.
+ *
+ * - A node writes one stream of records. A crash must leave a prefix of the stream that includes every record for
+ *   which `done` was called.
+ * - A callback never runs before the call that it belongs to has returned.
+ * - After the first error, every later call fails. A failed fsync is never retried. The one exception is a snapshot
+ *   that fails for lack of space, which affects no other call.
+ */
 export interface Storage {
-  /** Where the data is, such as a directory: for people, in warnings. */
+  /** The location of the data, such as a directory. It is shown in warnings. */
   readonly place?: string;
   /**
-   * Takes the lock on the data, replays and checks it. Called once, first. `failed` is called if the data is lost later without
-   * anybody writing: another process has taken it over, and is now the node that this one was.
+   * Locks the data, then replays and checks it. Called once, before any other method. The storage calls `failed` if it
+   * later finds, outside of a write, that another process has taken over the data.
    */
   open(
     done: (error: Error | undefined, state: DurableState | undefined) => void,
     failed?: (error: Error) => void,
   ): void;
-  /** Appends records to the stream; `done` in order of the calls, once they and all before them are durable. */
+  /** Appends records. Calls `done` once they and all earlier records are durable, in the order of the calls. */
   write(records: readonly StorageRecord[], done: Done): void;
-  /** Starts a snapshot of the state at `at`; one at a time. */
+  /** Starts a snapshot of the state at `at`. Only one snapshot is written at a time. */
   writeSnapshot(at: Viewstamp): SnapshotWriter;
-  /** Reads one chunk of the newest snapshot; an error if that is no longer the one at `at`. */
+  /** Reads one chunk of the newest snapshot. Fails if the snapshot at `at` is no longer the newest. */
   readSnapshotChunk(
     at: Viewstamp,
     index: number,
     done: (error: Error | undefined, chunk: Uint8Array | undefined) => void,
   ): void;
   /**
-   * Moves the data aside as `open` does with damaged data: it proved to lack what it must hold. The storage is closed
-   * afterwards; the next `open` of the same data reports `setAside`.
+   * Quarantines the data, as `open` does with corrupt data, because the node found it incomplete. The storage is closed
+   * afterwards, and the next `open` of the same data reports `setAside`.
    */
   setAside(reason: string, clusterId: ClusterId | undefined, done: Done): void;
-  /** Waits for writes under way, releases the lock. */
+  /** Waits for pending writes, then releases the lock. */
   close(done: Done): void;
 }

@@ -3,38 +3,38 @@
  * @module
  */
 
-/** A node's name in its cluster: a short string; "smallest" is by string order (UTF-16 code units). */
+/** A node's name in its cluster. Names are ordered by UTF-16 code units. */
 export type NodeId = string;
 
-/** A random id made with a node's data: new data, new incarnation. */
+/** A random id of a node's data. A node that starts with empty storage gets a new incarnation. */
 export type Incarnation = string;
 
-/** A random id made at genesis; nodes of different clusters refuse each other. */
+/** A random id that a cluster gets when it is bootstrapped. Nodes of different clusters refuse each other. */
 export type ClusterId = string;
 
-/** Who a message comes from: two are the same node only if id and incarnation are. */
+/** Identifies a node. Two identities are the same only if both id and incarnation are equal. */
 export interface Identity {
-  /** Its name, which it keeps with new data. */
+  /** The node's name, which stays the same when its data is replaced. */
   readonly id: NodeId;
-  /** Which of its lives. */
+  /** The id of the node's current data. */
   readonly incarnation: Incarnation;
 }
 
 /** One incarnation of a node and the address it advertises. */
 export interface Member extends Identity {
-  /** Where the others and clients reach it. */
+  /** The address at which peers and clients reach the node. */
   readonly url: string;
 }
 
-/** A node an operator has added and that has not joined yet. */
+/** A node that an operator has added but that has not joined yet. */
 export interface Invitation {
-  /** The name it must join with. */
+  /** The name that the node must join with. */
   readonly id: NodeId;
-  /** The address the operator gave. */
+  /** The address that the operator gave. */
   readonly url: string;
 }
 
-/** What Paxos instance `vid` chose: who belongs, who is primary. Lists are sorted by id. */
+/** A configuration of the cluster, chosen by Paxos instance `vid`: its members and its primary. Lists are sorted by id. */
 export interface View {
   /** The view's number, from 1 without gaps: the Paxos instance that chose it. */
   readonly vid: number;
@@ -42,26 +42,26 @@ export interface View {
   readonly members: readonly Member[];
   /** The nodes whose majority chooses the next view. Members are always acceptors. */
   readonly acceptors: readonly Member[];
-  /** Ids an operator has removed; they may not join until lifted. */
+  /** Nodes that an operator has removed. They cannot join until they are added again. */
   readonly barred: readonly NodeId[];
-  /** Ids an operator has added beyond those named in every node's `cluster` option. */
+  /** Nodes that an operator has added, beyond those in the `cluster` option. */
   readonly invited: readonly Invitation[];
-  /** The member that stamps the requests of this view. */
+  /** The member that orders the requests of this view. */
   readonly primary: NodeId;
 }
 
 /**
- * A place in the history: `seqno` never restarts, so it is also the place in the log; `vid` is the view
- * whose primary stamped it. Logs that agree on one viewstamp agree on everything before it.
+ * Identifies a log entry by its view and its log index. Two logs that contain the same viewstamp are identical up to
+ * that entry.
  */
 export interface Viewstamp {
-  /** The view whose primary stamped the entry; 0 before the first. */
+  /** The view whose primary appended the entry; 0 before the first entry. */
   readonly vid: number;
-  /** The entry's place in the log, from 1 without gaps; 0 before the first. */
+  /** The log index, from 1 without gaps and across views; 0 before the first entry. */
   readonly seqno: number;
 }
 
-/** The place before the first entry. */
+/** The position before the first entry. */
 export const ORIGIN: Viewstamp = { vid: 0, seqno: 0 };
 
 export function sameViewstamp(a: Viewstamp, b: Viewstamp): boolean {
@@ -90,7 +90,7 @@ export function includesIdentity(list: readonly Identity[], who: Identity): bool
   return list.some((item) => sameIdentity(item, who));
 }
 
-/** How many of the acceptors choose the next view. */
+/** The number of acceptors needed to choose the next view. */
 export function quorumOf(view: View): number {
   return Math.floor(view.acceptors.length / 2) + 1;
 }
