@@ -146,7 +146,7 @@ export function readBackup(disk: DiskReader, name: string, bytes: number, done: 
           const end = parse(endSchema, decodeValue(last), "backup");
           if (end.chunks === offsets.length - 1) info = end.info;
         });
-        if (fault !== undefined || info === undefined) return failed(new Damage(`${name} is not complete`));
+        if (fault !== undefined || info === undefined) return failed(new Damage(`${name} is incomplete`));
         done(undefined, { info, name, id, offsets: offsets.slice(0, -1), bytes });
       }),
     ),
@@ -156,7 +156,7 @@ export function readBackup(disk: DiskReader, name: string, bytes: number, done: 
 export function readBackupChunk(disk: DiskReader, backup: Backup, index: number, done: Got<Uint8Array>): void {
   const { name, id, offsets, bytes } = backup;
   readBlock(disk, { name, id, from: offsets[index]!, limit: bytes }, (error, block) => {
-    const fault = error ?? (block === undefined ? new Damage(`chunk ${index} of ${name} is damaged`) : undefined);
+    const fault = error ?? (block === undefined ? new Damage(`chunk ${index} of ${name} is corrupt`) : undefined);
     done(fault, block?.content);
   });
 }

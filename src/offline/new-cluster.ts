@@ -167,9 +167,9 @@ function unknownBeginning(entries: readonly Entry[], machine: ReplicatedMachine 
   const own = oldestOf(machine?.able ?? []).map(({ name, version }) => `${name}=${version}`);
   return new ViewstampError(
     "InvalidInput",
-    "the data no longer says with which machines its log begins, and no other version may execute it: take another node's " +
-      `copy, or name all machines that the cluster was founded with in --machines (its clients have called ${called})` +
-      (own.length > 0 ? `; nodes of this program have ${own.join()}` : ""),
+    "the data does not record the machine versions that its log starts with, and only those versions can replay it. Use another node's " +
+      `data, or list all machines that the cluster was bootstrapped with in --machines (the log has calls to ${called})` +
+      (own.length > 0 ? `; this build has ${own.join()}` : ""),
   );
 }
 
@@ -283,10 +283,10 @@ function movedSnapshot(at: Viewstamp, { count, chunk }: ChunkList): NewSnapshot 
 /** Data without a snapshot begins with the empty state of its machines, which only their program can make. */
 function emptyState(machine: ReplicatedMachine | undefined, origin: readonly MachineVersion[] | undefined): ChunkList {
   if (machine === undefined || origin === undefined || !canRun(machine.able, origin)) {
-    const what = origin === undefined ? "machines" : versionsText(origin);
+    const what = origin === undefined ? "unknown machines" : versionsText(origin);
     throw new ViewstampError(
       "InvalidInput",
-      `the data has no snapshot, and begins with ${what}, which this program does not have: give --skip 0`,
+      `the data has no snapshot, and its log starts with ${what}, which this build does not include. Use --skip 0`,
     );
   }
   const state = new ReplicatedState(machine);

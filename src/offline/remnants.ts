@@ -83,16 +83,16 @@ export function beginningsOf(remnants: Remnants, facts: Facts): (StoredSnapshot 
 /** What whoever recovers has to be told, if this snapshot is taken. */
 export function doubtsOf(remnants: Remnants, taken: StoredSnapshot | undefined): string[] {
   const { clusters } = remnants.mentions;
-  const mixed = `the log has files of several clusters (${[...clusters].join(", ")}): take away those that are not this node's`;
+  const mixed = `the log has files of several clusters (${[...clusters].join(", ")}). Remove the files that do not belong to this node`;
   const snapshots = remnants.whole.flatMap((snapshot) => {
     const { number, at } = snapshot.note;
     const name = snapshotName(number);
     if (snapshot === taken)
-      return [`no record that can be read names ${name}: if it was copied here from elsewhere, take it away`];
+      return [`no readable log record refers to ${name}. If it was copied here from elsewhere, remove it`];
     if (!isSpokenOf(remnants, snapshot)) return [];
     return [
-      `not taken: ${name}, which is whole and of ${at.vid}.${at.seqno}, but not the file that the log names: if it is the log that ` +
-        "was copied here from elsewhere, take that away",
+      `${name} was not used: it is an intact snapshot at ${at.vid}.${at.seqno}, but not the one that the log refers to. ` +
+        "If the log was copied here from elsewhere, remove the log",
     ];
   });
   return clusters.size > 1 ? [mixed, ...snapshots] : snapshots;

@@ -137,7 +137,7 @@ function takeFurthest(sources: readonly Source[], done: Got<Salvaged>): void {
   });
   inTurn(steps, (error) => {
     if (error !== undefined || furthest === undefined) return done(error ?? fault, undefined);
-    const mixed = `here is data of several clusters (${[...clusters].join(", ")}): take away the files of those that are not wanted`;
+    const mixed = `the directory holds data of several clusters (${[...clusters].join(", ")}). Remove the files of the clusters that you do not want to recover`;
     const doubts = clusters.size > 1 ? [...furthest.doubts, mixed] : furthest.doubts;
     done(undefined, { ...furthest, doubts, others, highest });
   });

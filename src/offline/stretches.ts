@@ -69,7 +69,7 @@ export class Stretch {
 
   #append(entry: Entry): void {
     const last = this.#entries.at(-1) ?? this.#start;
-    assert(last === undefined || entry.seqno === last.seqno + 1, `entry ${entry.seqno} follows another`);
+    assert(last === undefined || entry.seqno === last.seqno + 1, `entry ${entry.seqno} is out of sequence`);
     if (last === undefined && entry.seqno === 1) this.#start = ORIGIN;
     this.#entries.push(entry);
   }

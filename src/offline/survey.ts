@@ -42,7 +42,7 @@ export function survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) =
       return done(undefined);
     }
     const bad = (bytes: number): void =>
-      visit({ offset: 0, bytes, content: { type: "bad", why: "the head of the file is damaged" } });
+      visit({ offset: 0, bytes, content: { type: "bad", why: "the file header is corrupt" } });
     idOfFirstBlock(disk, file, (failure, known) => {
       if (known !== undefined && !(error instanceof OtherKind)) {
         bad(HEAD_BYTES);
@@ -101,7 +101,7 @@ function walk(
     findBlock(disk, rangeFrom(from), (error, block) => {
       if (error !== undefined) return failed(error);
       const end = block?.offset ?? limit;
-      visit({ offset: from, bytes: end - from, content: { type: "bad", why: "no whole block" } });
+      visit({ offset: from, bytes: end - from, content: { type: "bad", why: "no intact block" } });
       if (block === undefined) done(undefined);
       else goOn(end);
     });

@@ -233,7 +233,7 @@ class Tally {
     // The next segment says how long this one was; of the last its mark does.
     const least = isLast ? marked : (limit ?? 0);
     if (least > bytes)
-      faults.push({ offset: bytes, bytes: least - bytes, what: "damaged", why: "the end of the file is gone" });
+      faults.push({ offset: bytes, bytes: least - bytes, what: "damaged", why: "the file is truncated" });
     const has = (what: Fault["what"]): boolean => faults.some((fault) => fault.what === what);
     const sound = has("torn") ? "torn" : "sound";
     const own = has("damaged") || (kind === "mark" && faults.length > 0) ? "damaged" : sound;
@@ -259,8 +259,8 @@ function judgementOf(finding: Finding, files: readonly FileReport[]): Pick<Verif
     // Sound data has no other file that is damaged, but for a note that is not needed any more.
     const isMarked = files.every(({ name, state }) => state !== "damaged" || name === NOTE_NAME);
     const reason = isMarked
-      ? "everything is as it was written"
-      : "a start makes the damaged mark anew, no data is lost";
+      ? "all data is intact"
+      : "the watermark file is corrupt and will be rebuilt at the next start; no data is lost";
     return { verdict: "sound", reason };
   }
   const isMarked = files.some(
@@ -268,8 +268,11 @@ function judgementOf(finding: Finding, files: readonly FileReport[]): Pick<Verif
   );
   const which = isMarked
     ? "that were never acknowledged"
-    : "that may have been acknowledged: the mark that would say so is missing or damaged";
-  return { verdict: "torn", reason: `${last.name} would be cut at byte ${end}, ${excess} bytes ${which}` };
+    : "that may have been acknowledged (the watermark file is missing or corrupt)";
+  return {
+    verdict: "torn",
+    reason: `the next start truncates ${last.name} at byte ${end}, dropping ${excess} bytes ${which}`,
+  };
 }
 
 function summaryOf({ verdict }: Finding): Summary | undefined {

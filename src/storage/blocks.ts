@@ -53,7 +53,7 @@ export function headOf(kind: FileKind, id: FileId): Uint8Array {
 /** The file's id, or `undefined` if this is no head of that kind. @throws {Newer} for a later format */
 export function readHead(bytes: Uint8Array, kind: FileKind): FileId | undefined {
   if (!isHead(bytes)) return undefined;
-  if (bytes[7]! > FORMAT) throw new Newer(`format ${bytes[7]}; this version reads ${FORMAT}`);
+  if (bytes[7]! > FORMAT) throw new Newer(`it has file format ${bytes[7]}, and this version reads format ${FORMAT}`);
   return bytes[6] === KINDS[kind] ? bytes.slice(8, 16) : undefined;
 }
 

@@ -55,7 +55,11 @@ export function examine(disk: DiskReader, { keepsEntries }: ExamineOptions, done
 
 function findNote(disk: DiskReader, files: Inventory, done: Got<Note>): void {
   if (files.hasNote) readNote(disk, files, done);
-  else done(files.lastAside > 0 ? new Damage("the note of data set aside is missing") : undefined, undefined);
+  else
+    done(
+      files.lastAside > 0 ? new Damage("the note that describes the quarantined data is missing") : undefined,
+      undefined,
+    );
 }
 
 /**
@@ -148,7 +152,7 @@ export function findSnapshot(
 export function whatLacks(remembered: Remembered, snapshot: StoredSnapshot | undefined): string | undefined {
   const { base } = remembered;
   if (base.seqno > (snapshot?.note.at.seqno ?? 0))
-    return `the log begins after ${base.seqno}, and no snapshot covers that`;
+    return `the log begins after entry ${base.seqno}, and no snapshot covers the earlier entries`;
   const isReplaced = snapshot !== undefined && remembered.isReplacedBy(snapshot.note.at);
   return remembered.isComplete || isReplaced ? undefined : "segments that the log needs are missing";
 }

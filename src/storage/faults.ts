@@ -27,12 +27,24 @@ export class Newer extends Error {
   override readonly name: string = "Newer";
 }
 
-/** Every error a storage ends with, as its user meets it. */
+/** The code of a system error, or "". Avoids `instanceof Error`: under Jest, errors of `node:fs` come from another realm. */
+export function codeIn(error: unknown): string {
+  return typeof error === "object" && error !== null && "code" in error ? String(error.code) : "";
+}
+
+export function messageOf(error: unknown): string {
+  return String(typeof error === "object" && error !== null && "message" in error ? error.message : error);
+}
+
+/** Converts any failure of a storage to the error that its user sees. */
 export function asStorageError(error: unknown, place: string): ViewstampError {
   if (error instanceof ViewstampError) return error;
-  const what = error instanceof Error ? error.message : String(error);
+  const what = messageOf(error);
   if (error instanceof Newer) {
-    return new ViewstampError("StorageFailed", `the data in ${place} was written by a newer version: ${what}`);
+    return new ViewstampError(
+      "StorageFailed",
+      `the data in ${place} was written by a newer version of viewstamp (${what}). Upgrade viewstamp to open it`,
+    );
   }
-  return new ViewstampError("StorageFailed", `the disk of ${place} failed: ${what}`, { cause: error });
+  return new ViewstampError("StorageFailed", `cannot read or write ${place}: ${what}`, { cause: error });
 }

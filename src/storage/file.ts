@@ -1,5 +1,5 @@
 /**
- * A storage in a directory of files.
+ * Durable storage in a directory.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
@@ -8,14 +8,15 @@ import { fileDisk } from "./file/disk.ts";
 import { logStorage } from "./log-storage.ts";
 
 /**
- * Data in a directory: what was acknowledged survives crashes and power loss. Nothing is created before the replica
- * starts; then the directory is, if it is missing. One process per directory.
+ * Stores a replica's data in a directory. Acknowledged writes survive crashes and power loss. The replica creates a
+ * missing directory when it starts, with mode 0700, and creates files with mode 0600. Existing modes are not changed.
  *
- * Starting fails with `DataInUse` if a running process has the directory, also one of another container (that such a one is
- * dead takes three seconds to know), and with `StorageFailed` if it cannot be written or was written by a newer version.
+ * Each replica needs its own directory. Starting fails with `DataInUse` if a running process uses the directory. If the
+ * last user ran in another container, it takes three seconds to find out that it has ended. Starting fails with
+ * `StorageFailed` if the directory is not writable or was written by a newer version of viewstamp.
  *
  * @param directory a path, relative to the working directory or absolute
- * @throws {ViewstampError} `InvalidOptions` for what is no path
+ * @throws {ViewstampError} `InvalidOptions` if `directory` is not a path
  *
  * @example
  * ```ts
@@ -26,7 +27,9 @@ import { logStorage } from "./log-storage.ts";
  */
 export function fileStorage(directory: string): Storage {
   if (typeof directory !== "string" || directory === "" || directory.includes("\0"))
-    throw new ViewstampError("InvalidOptions", "fileStorage takes the path of a directory", { data: { directory } });
+    throw new ViewstampError("InvalidOptions", 'fileStorage needs the path of a directory, such as "data/a"', {
+      data: { directory },
+    });
   return logStorage({
     disk: fileDisk(directory),
     randomId: () => {

@@ -226,7 +226,9 @@ class RefusedSnapshot implements SnapshotWriter {
 
 function whyNotChunk(stored: StoredSnapshot | undefined, at: Viewstamp, index: number): ViewstampError | undefined {
   if (stored === undefined || !sameViewstamp(stored.note.at, at)) return gone(at);
-  return index < stored.offsets.length ? undefined : new ViewstampError("StorageFailed", `there is no chunk ${index}`);
+  return index < stored.offsets.length
+    ? undefined
+    : new ViewstampError("StorageFailed", `the snapshot has no chunk ${index}`);
 }
 
 function gone(at: Viewstamp): ViewstampError {

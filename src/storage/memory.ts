@@ -1,5 +1,5 @@
 /**
- * A storage in memory: it outlives its replica, not its process.
+ * Storage in memory, which survives a restart of its replica but not of its process.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
@@ -8,10 +8,10 @@ import { type ClusterId, sameViewstamp, type Viewstamp } from "../protocol/view.
 import { Remembered } from "./remembered.ts";
 
 /**
- * Data that is gone when the process ends: for tests, and for clusters that may start empty.
+ * Stores a replica's data in memory. Use it for tests, and for clusters that may lose their state.
  *
- * A replica that is closed and started again with the same object finds its data; with a new one it comes back as a new
- * incarnation. A cluster on memory keeps what a majority of its nodes keeps.
+ * A replica that restarts with the same storage object finds its data. With a new object it rejoins as a new
+ * incarnation. The cluster keeps its state as long as a majority of its nodes keep theirs.
  *
  * @example
  * ```ts
@@ -20,6 +20,11 @@ import { Remembered } from "./remembered.ts";
  */
 export function memoryStorage(): Storage {
   return new MemoryStorage();
+}
+
+/** Not `queueMicrotask`, which Jest's fake timers replace. */
+function defer(callback: () => void): void {
+  void Promise.resolve().then(callback);
 }
 
 interface MemorySnapshot {
@@ -38,12 +43,12 @@ class MemoryStorage implements Storage {
     if (this.#isOpen) {
       const error = new ViewstampError(
         "DataInUse",
-        "this memory storage belongs to a replica that has not been closed",
+        "this memory storage is in use by another replica. Stop that replica first, or call memoryStorage() again",
       );
-      return queueMicrotask(() => done(error, undefined));
+      return defer(() => done(error, undefined));
     }
     this.#isOpen = true;
-    queueMicrotask(() => done(undefined, this.#load()));
+    defer(() => done(undefined, this.#load()));
   }
 
   write(records: readonly StorageRecord[], done: Done): void {
@@ -57,7 +62,7 @@ class MemoryStorage implements Storage {
     let isOver = false;
     const step = (done: Done, act: () => void): void =>
       this.#answer(done, () => {
-        if (isOver) throw new ViewstampError("Closed", "this snapshot is written no longer");
+        if (isOver) throw new ViewstampError("Closed", "this snapshot was already committed or aborted");
         act();
       });
     return {
@@ -85,7 +90,7 @@ class MemoryStorage implements Storage {
       "StorageFailed",
       `there is no chunk ${index} of a snapshot at ${at.vid}.${at.seqno}`,
     );
-    queueMicrotask(() => done(chunk === undefined ? gone : undefined, chunk));
+    defer(() => done(chunk === undefined ? gone : undefined, chunk));
   }
 
   setAside(reason: string, clusterId: ClusterId | undefined, done: Done): void {
@@ -100,7 +105,7 @@ class MemoryStorage implements Storage {
   close(done: Done): void {
     this.#isOpen = false;
     this.#failure = undefined;
-    queueMicrotask(() => done(undefined));
+    defer(() => done(undefined));
   }
 
   #load(): DurableState {
@@ -111,7 +116,7 @@ class MemoryStorage implements Storage {
     return { ...state, entries: [...state.entries] };
   }
 
-  /** Does it now, as nothing can be lost, and says so after the call. */
+  /** Acts at once, and calls `done` after the call has returned. */
   #answer(done: Done, act: () => void): void {
     let error = this.#isOpen ? this.#failure : new ViewstampError("Closed", "the storage is not open");
     if (error === undefined) {
@@ -122,6 +127,6 @@ class MemoryStorage implements Storage {
         if (!(fault instanceof ViewstampError && fault.code === "Closed")) this.#failure = error;
       }
     }
-    queueMicrotask(() => done(error));
+    defer(() => done(error));
   }
 }

@@ -154,7 +154,7 @@ function readRecord(reader: Reader): LogRecord {
     case CODES.snapshot:
       return { kind: "snapshot", ...parse(v.strictObject({ note: snapshotNote }), readValue(reader), "snapshot") };
     default:
-      throw badMessage(`${code} is no record`);
+      throw badMessage(`unknown record type ${code}`);
   }
 }
 

@@ -59,7 +59,7 @@ export class Replay {
 
   run(done: Got<Replayed>): void {
     const { segments, snapshots } = this.#inventory;
-    const lacksAll = snapshots.length === 0 ? "" : ", which says what the snapshot beside it is";
+    const lacksAll = snapshots.length === 0 ? "" : ", and the snapshot cannot be identified without it";
     if (segments.length === 0) return done(new Damage(`the log is missing${lacksAll}`), undefined);
     const reads = segments.map(
       (number): Step =>
@@ -106,7 +106,11 @@ export class Replay {
     const [first] = this.#heads;
     const [stray] = this.#inventory.strays;
     const isBeginning = stray !== undefined && first!.checkpoint.previousBytes === 0;
-    next(isBeginning ? new Damage(`${first!.name} begins a log, beside ${segmentName(stray)}`) : undefined);
+    next(
+      isBeginning
+        ? new Damage(`${first!.name} starts a new log, but ${segmentName(stray)} of another log is also present`)
+        : undefined,
+    );
   }
 
   #scan(index: number, next: Done): void {
@@ -157,7 +161,7 @@ function isOf({ number, id }: Mark, last: SegmentHead): boolean {
 function contradicts(mark: Mark, last: SegmentHead): Damage | undefined {
   if (mark.number > last.number) return new Damage(`${segmentName(mark.number)} is missing`);
   if (mark.number < last.number || isOf(mark, last)) return undefined;
-  return new Damage(`${last.name} is not the file that was written under this name`);
+  return new Damage(`${last.name} was replaced by a different file`);
 }
 
 /** The head of a segment says what the segments before it say. */
@@ -165,7 +169,7 @@ function continues({ name, checkpoint }: SegmentHead, remembered: Remembered): D
   const said = encodeCheckpoint(checkpoint);
   const expected = encodeCheckpoint(remembered.checkpoint(checkpoint.number, checkpoint.previousBytes));
   const isSame = said.length === expected.length && said.every((byte, at) => byte === expected[at]);
-  return isSame ? undefined : new Damage(`${name} does not continue the log before it`);
+  return isSame ? undefined : new Damage(`${name} does not continue the previous log segment`);
 }
 
 function asRead(entry: Entry): Entry {

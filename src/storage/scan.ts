@@ -57,14 +57,14 @@ export function readFileId(disk: DiskReader, name: string, kind: FileKind, done:
 
 function headFault(name: string, head: Uint8Array): Damage {
   const kind = kindIn(head);
-  return kind === undefined ? new Damage(`the head of ${name} is damaged`) : new OtherKind(name, kind);
+  return kind === undefined ? new Damage(`the header of ${name} is corrupt`) : new OtherKind(name, kind);
 }
 
 /** Every block in order; one that is bad, or does not end at the limit, is `Damage`. */
 export function scanWhole(disk: DiskReader, range: Range, take: (block: Block) => void, done: Done): void {
   scanBlocks(disk, range, take, (error, end) => {
     if (error !== undefined || end === range.limit) done(error);
-    else done(new Damage(`${range.name} is damaged at byte ${end}`));
+    else done(new Damage(`${range.name} is corrupt at byte ${end}`));
   });
 }
 
@@ -80,7 +80,11 @@ export function scanTorn(
     if (error !== undefined || end === undefined || end === range.limit) return done(error, end);
     highestMark(disk, { ...range, from: end }, marked, (failure, mark) => {
       const rotten = failure === undefined && mark! > end;
-      if (rotten) done(new Damage(`${range.name} is damaged at byte ${end}, durable through ${mark}`), undefined);
+      if (rotten)
+        done(
+          new Damage(`${range.name} is corrupt at byte ${end}, although it was flushed through byte ${mark}`),
+          undefined,
+        );
       else done(failure, end);
     });
   });

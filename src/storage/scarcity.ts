@@ -4,6 +4,7 @@
  * @module
  */
 import type { Got } from "./disk.ts";
+import { codeIn } from "./faults.ts";
 
 /** Between two attempts. */
 export const AGAIN_MS = 100;
@@ -11,12 +12,12 @@ export const AGAIN_MS = 100;
 export const PATIENCE = 100;
 
 export function isScarce(error: unknown): boolean {
-  return error instanceof Error && "code" in error && (error.code === "EMFILE" || error.code === "ENFILE");
+  return ["EMFILE", "ENFILE"].includes(codeIn(error));
 }
 
-/** No room on the disk, or of its owner's share. */
+/** The disk is full, or the user's quota is used up. */
 export function isFull(error: unknown): boolean {
-  return error instanceof Error && "code" in error && (error.code === "ENOSPC" || error.code === "EDQUOT");
+  return ["ENOSPC", "EDQUOT"].includes(codeIn(error));
 }
 
 /** Attempts it, and again while files are scarce, for ten seconds at most. */

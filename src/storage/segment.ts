@@ -108,7 +108,7 @@ export function readSegmentHead(disk: DiskReader, number: number, limit: number,
           });
           const wasWritten = checkpoint?.number;
           if (fault !== undefined || checkpoint === undefined)
-            done(new Damage(`the head of ${name} is damaged`), undefined);
+            done(new Damage(`the header of ${name} is corrupt`), undefined);
           else if (wasWritten !== undefined && wasWritten !== number)
             done(new Damage(`${name} was written as ${segmentName(wasWritten)}`), undefined);
           else done(undefined, { number, name, id, checkpoint, from: HEAD_BYTES + block!.bytes });

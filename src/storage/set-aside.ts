@@ -50,7 +50,7 @@ export function renameAside(disk: Disk, from: number, inventory: Inventory, done
   // What was set aside may be the last copy: it is not written over.
   const late = old.find((name) => inventory.bytesOf.has(asideName(name, from)));
   if (late !== undefined) {
-    const text = `${late} was put beside data that was set aside: a copy needs an empty directory of its own`;
+    const text = `${late} was copied into a directory that holds quarantined data of the same name. Copy the data into an empty directory instead`;
     return done(new ViewstampError("StorageFailed", text));
   }
   const renames = old.map((name) => (next: Done) => disk.rename(name, asideName(name, from), next));
@@ -84,7 +84,7 @@ export function readNote(disk: DiskReader, inventory: Inventory, done: Got<Note>
             if (block !== undefined) note = parse(noteSchema, decodeValue(block.content), "note");
           });
           const isRead = fault === undefined && note !== undefined;
-          done(isRead ? undefined : new Damage(`${NOTE_NAME} is damaged`), note);
+          done(isRead ? undefined : new Damage(`${NOTE_NAME} is corrupt`), note);
         }),
       ),
     ),

@@ -41,14 +41,17 @@ export function verifySnapshot(
     name,
     "snapshot",
     then(failed, (id) => {
-      if (hexOfId(id) !== note.id) return failed(new Damage(`${name} is another snapshot`));
+      if (hexOfId(id) !== note.id) return failed(new Damage(`${name} is not the snapshot that the log refers to`));
       const range = { name, id, from: HEAD_BYTES, limit: note.bytes };
       scanWhole(
         disk,
         range,
         ({ offset }) => offsets.push(offset),
         (error) => {
-          const fault = offsets.length === note.chunks ? undefined : new Damage(`${name} has ${offsets.length} chunks`);
+          const fault =
+            offsets.length === note.chunks
+              ? undefined
+              : new Damage(`${name} has ${offsets.length} chunks, not ${note.chunks}`);
           const problem = error ?? fault;
           done(problem, problem === undefined ? { note, offsets } : undefined);
         },
@@ -66,7 +69,7 @@ export function readChunk(
   const name = snapshotName(note.number);
   const range = { name, id: fileIdOf(note.id), from: offsets[index]!, limit: offsets[index + 1] ?? note.bytes };
   readBlock(disk, range, (error, block) => {
-    const fault = error ?? (block === undefined ? new Damage(`chunk ${index} of ${name} is damaged`) : undefined);
+    const fault = error ?? (block === undefined ? new Damage(`chunk ${index} of ${name} is corrupt`) : undefined);
     done(fault, block?.content);
   });
 }

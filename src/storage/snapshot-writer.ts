@@ -96,7 +96,10 @@ export class SnapshotFileWriter implements SnapshotWriter {
   /** One step at a time. An abort meanwhile ends it after the step, unless the log has been told already. */
   #run(done: Done, step: (ended: Done) => void): void {
     if (this.#stage !== "writing" || this.#isBusy) {
-      const error = new ViewstampError("Closed", "this snapshot is written no longer, or its last step is under way");
+      const error = new ViewstampError(
+        "Closed",
+        "this snapshot was already committed or aborted, or its previous write has not finished",
+      );
       return this.#options.defer(() => done(error));
     }
     this.#isBusy = true;
@@ -177,7 +180,7 @@ export function leaveRoom(disk: Disk, done: Done): void {
   disk.room((_, bytes) => {
     const isEnough = bytes === undefined || bytes >= LEFT_TO_LOG_BYTES;
     const error = new Error(
-      `a snapshot does not fit: ${bytes} bytes are left (what was set aside earlier, aside-*, may be moved to another disk)`,
+      `not enough disk space for a snapshot: ${bytes} bytes are free. Free some space; quarantined files (aside-*) can be moved to another disk`,
     );
     done(isEnough ? undefined : Object.assign(error, { code: "ENOSPC" }));
   });

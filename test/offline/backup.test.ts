@@ -58,7 +58,7 @@ backups("leaves room for the log of a node on the same disk", async () => {
   await step((done) => writer.begin(done));
   const chunk = new Uint8Array(8 << 20);
   const error = await step((done) => writer.chunk(chunk, done)).catch((fault: unknown) => fault);
-  assert.match(String(error), "1048576 bytes are left");
+  assert.match(String(error), "1048576 bytes are free");
   await step((done) => writer.abandon(done));
   assert.is(disk.contents.size, 0);
 });

@@ -116,7 +116,7 @@ test("a log is not left to whatever version a node has, if nobody knows in which
   for (const skip of [0, SKIP]) {
     const { made, error } = recovered([tester], skip, ENTRIES, {});
     assert.is(made, undefined);
-    assert.match(error?.message ?? "", "--machines (its clients have called kv=1)");
+    assert.match(error?.message ?? "", "--machines (the log has calls to kv=1)");
   }
 });
 

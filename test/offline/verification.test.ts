@@ -103,7 +103,7 @@ verification("tells what would be cut from what is damaged, and where", async ()
   assert.match(torn.reason, "may have been acknowledged", "there is no mark that says so");
   const marked = await verified(copyOf(files).set(name, Uint8Array.from([...bytes, 1, 2, 3])));
   assert.match(marked.reason, "3 bytes that were never acknowledged");
-  assert.equal(torn.files[0]?.faults, [{ offset: bytes.length, bytes: 3, what: "torn", why: "no whole block" }]);
+  assert.equal(torn.files[0]?.faults, [{ offset: bytes.length, bytes: 3, what: "torn", why: "no intact block" }]);
   const flipped = copyOf(files);
   flipped.get(name)![bytes.length - 300]! ^= 1;
   const rotten = await verified(flipped);
@@ -111,7 +111,7 @@ verification("tells what would be cut from what is damaged, and where", async ()
   const fault = rotten.files[0]!.faults[0]!;
   assert.is(fault.what, "damaged");
   assert.ok(fault.offset <= bytes.length - 300 && fault.offset + fault.bytes > bytes.length - 300);
-  assert.match(rotten.reason, `damaged at byte ${fault.offset}`);
+  assert.match(rotten.reason, `corrupt at byte ${fault.offset}`);
   assert.is(rotten.files[0]!.state, "damaged");
   assert.ok(rotten.files[0]!.blocks > 0, "what is whole behind the damage is still counted");
 });
@@ -121,10 +121,10 @@ verification("says that the end of a log is gone, from where on, and that only a
   const [name, bytes] = ["log-00000001", files.get("log-00000001")!];
   const cut = await compare(copyOf(files).set(name, bytes.slice(0, -9)), "cut");
   assert.is(cut.verdict, "damaged");
-  assert.match(cut.reason, `durable through ${bytes.length}`);
+  assert.match(cut.reason, `flushed through byte ${bytes.length}`);
   const [log, mark] = cut.files;
   assert.equal([log!.state, mark!.state], ["damaged", "sound"]);
-  const gone = { offset: bytes.length - 9, bytes: 9, what: "damaged", why: "the end of the file is gone" };
+  const gone = { offset: bytes.length - 9, bytes: 9, what: "damaged", why: "the file is truncated" };
   assert.equal(log!.faults.at(-1), gone);
   const markless = copyOf(files);
   markless.get("mark-00000001")![30]! ^= 1;

@@ -108,8 +108,8 @@ files("says what to do where it cannot write", async () => {
   const file = join(folder, "a-file");
   writeFileSync(file, "");
   for (const [directory, advice] of [
-    [file, "it is a file: name a directory"],
-    [join(file, "data"), "a part of this path is a file: name a directory"],
+    [file, "The path is a file. Choose a directory"],
+    [join(file, "data"), "A part of the path is a file. Choose a directory"],
   ] as const) {
     const error = await open(fileStorage(directory)).catch((fault: unknown) => fault);
     assert.ok(error instanceof ViewstampError && error.code === "StorageFailed", String(error));
@@ -154,8 +154,8 @@ async function syncedBy(run: () => Promise<void>): Promise<Set<string>> {
   const paths = new Map<number, string>();
   const synced = new Set<string>();
   const patched = {
-    open: (path: string, flags: string, done: (error: Error | null, descriptor: number) => void) =>
-      realOpen(path, flags, (error, descriptor) => {
+    open: (path: string, flags: string, mode, done: (error: Error | null, descriptor: number) => void) =>
+      realOpen(path, flags, mode, (error, descriptor) => {
         paths.set(descriptor, path);
         done(error, descriptor);
       }),

@@ -63,7 +63,7 @@ rot("names the cluster that the data belonged to", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
   const state = await openDamaged(files, "log-00000001", files.get("log-00000001")!.length - 200);
   assert.is(state.setAside?.clusterId, "c1");
-  assert.match(state.setAside?.reason ?? "", "log-00000001 is damaged at byte");
+  assert.match(state.setAside?.reason ?? "", "log-00000001 is corrupt at byte");
 });
 
 rot("that hits the file of a missing, swapped or foreign segment or snapshot sets aside", async () => {
@@ -105,7 +105,7 @@ rot("by blocks in the place of others is noticed, though each is whole", async (
     const changed = bytes.slice();
     changed.copyWithin(one.start, other.start, other.start + other.length);
     const state = await open(storageOn(new CrashDisk(new Map([[name, changed]]))));
-    assert.match(state.setAside?.reason ?? "", "damaged at byte");
+    assert.match(state.setAside?.reason ?? "", "corrupt at byte");
   }
 });
 
@@ -177,7 +177,7 @@ rot("of the note, or its loss, does nothing to data that has begun since", async
         (_, found) => resolve(found!),
       );
     });
-    assert.equal([verdict, reason], ["sound", "everything is as it was written"]);
+    assert.equal([verdict, reason], ["sound", "all data is intact"]);
     // What was set aside last has the highest number: a log under an old name belongs to that.
     const older = new Map([...left.contents].filter(([name]) => !name.startsWith("log-")));
     for (const [name, bytes] of await filesOf(life.slice(0, 5), 1 << 20)) older.set(name, bytes);
@@ -196,8 +196,8 @@ rot("of the note, or its loss, sets everything aside again where nothing has beg
   const bad = new Map([...disk.contents, ["set-aside", note]]);
   const lost = new Map([...disk.contents].filter(([name]) => name !== "set-aside"));
   for (const [files, reason] of [
-    [bad, "set-aside is damaged"],
-    [lost, "the note of data set aside is missing"],
+    [bad, "set-aside is corrupt"],
+    [lost, "the note that describes the quarantined data is missing"],
   ] as const) {
     const { setAside } = await open(storageOn(new CrashDisk(files)));
     assert.equal(setAside, { clusterId: "c9", reason }, "of which cluster it is the log still says");

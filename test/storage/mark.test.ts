@@ -52,7 +52,7 @@ test("that is an older copy of itself is missed, also after a kill", async () =>
   for (const [count, copy] of earlier.entries())
     assert.match(
       (await reasonFor(new Map(killed).set("log-00000001", copy))) ?? "nothing",
-      "durable through",
+      "flushed through byte",
       `${count}`,
     );
   await close(storage);
@@ -71,7 +71,7 @@ test("that is another file, or gone with all of its log, is missed", async () =>
   const other = new CrashDisk();
   await open(logStorage({ disk: other, randomId: () => "00000000000000ff", defer: queueMicrotask }));
   const another = new Map(files).set("mark-00000001", other.contents.get("mark-00000001")!);
-  assert.match((await reasonFor(another)) ?? "", "log-00000001 is not the file");
+  assert.match((await reasonFor(another)) ?? "", "log-00000001 was replaced by a different file");
 });
 
 test("is known beside a stranger's mark, which is gone after the next start", async () => {

@@ -109,7 +109,7 @@ strangers("that are a copy of data are not written over what was set aside", asy
   await close(storage);
   copyFileSync(join(copy, "log-00000001"), log);
   const error = await open(fileStorage(directory)).catch((fault: unknown) => fault);
-  assert.match((error as Error).message, "log-00000001 was put beside data that was set aside");
+  assert.match((error as Error).message, "log-00000001 was copied into a directory that holds quarantined data");
   assert.equal(readFileSync(join(directory, "aside-2-log-00000001")), rotten);
 });
 
@@ -221,7 +221,7 @@ misplaced("is found by its kind of fault", async () => {
   await close(await opened(anew));
   const beginning = anew.contents.get("log-00000009")!;
   const files = new Map(await filesOf(life.slice(0, 4), 1 << 20)).set("log-00000009", beginning);
-  assert.is(await reason(files), "log-00000009 begins a log, beside log-00000001");
+  assert.is(await reason(files), "log-00000009 starts a new log, but log-00000001 of another log is also present");
 });
 
 misplaced(

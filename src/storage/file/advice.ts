@@ -1,26 +1,29 @@
 /**
- * What is wrong where a directory cannot be used, in words that say what to do.
+ * Error messages for a data directory that cannot be used.
  * @module
  */
 import { existsSync, readdirSync, readlinkSync, realpathSync } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { codeIn, messageOf } from "../faults.ts";
 import { areUntouched, keptBeforeRecovery, newBeside } from "../names.ts";
 
 const ADVICE: Readonly<Record<string, string>> = {
-  ENOSPC: "the disk is full: make room on it (viewstamp log verify says what is left over there and may go)",
-  EDQUOT: "its owner's share of the disk is used up: make room, or raise the quota",
-  EMFILE: "this process has too many files open: raise its limit (ulimit -n)",
-  ENFILE: "the system has too many files open",
-  EROFS: "the file system is mounted read-only",
-  EEXIST: "it is a file: name a directory",
-  ENOTDIR: "a part of this path is a file: name a directory",
+  ENOSPC: "The disk is full. Free some space; viewstamp log verify lists leftover files that can be deleted",
+  EDQUOT: "The disk quota is used up. Free some space or raise the quota",
+  EMFILE: "This process has too many open files. Raise its limit (ulimit -n)",
+  ENFILE: "The system has too many open files. Raise its limit or stop other programs",
+  EROFS: "The file system is read-only. Choose a writable directory",
+  EEXIST: "The path is a file. Choose a directory",
+  ENOTDIR: "A part of the path is a file. Choose a directory",
 };
 
 export function unusable(directory: string, cause: unknown): ViewstampError {
-  const why = cause instanceof Error ? cause.message : String(cause);
-  const advice = ADVICE[codeIn(cause)] ?? "name a directory that this process may create and write";
-  return new ViewstampError("StorageFailed", `${directory} cannot be used for data (${why}): ${advice}`, { cause });
+  const why = messageOf(cause);
+  const advice = ADVICE[codeIn(cause)] ?? "Choose a directory that this process can create and write to";
+  return new ViewstampError("StorageFailed", `cannot use ${directory} as a data directory (${why}). ${advice}`, {
+    cause,
+  });
 }
 
 /**
@@ -31,13 +34,13 @@ export function leftByRecovery(directory: string): string | undefined {
   const place = linkedFrom(directory);
   const kept = keptBeforeRecovery(place);
   if (!existsSync(kept) || !mayHaveNewBeside(place)) return undefined;
-  const rest = `and remove ${newBeside(place)}*`;
+  const rest = `and delete ${newBeside(place)}*`;
   if (!existsSync(place))
-    return `there is no directory ${place}, but what an interrupted recovery has left: rename ${kept} to ${place}, ${rest}`;
+    return `${place} does not exist because a recovery was interrupted. Rename ${kept} to ${place}, ${rest}`;
   if (!isWithoutData(place)) return undefined;
   return (
-    `there is no data in ${place}, but in ${kept}, where an interrupted recovery has left it: remove ${place} and ` +
-    `rename ${kept} to it, ${rest}; or move ${kept} away, if this node is to begin with nothing`
+    `${place} holds no data because an interrupted recovery left the data in ${kept}. Delete ${place}, ` +
+    `rename ${kept} to ${place}, ${rest}. To start this node empty instead, move ${kept} elsewhere`
   );
 }
 
@@ -66,10 +69,6 @@ function isWithoutData(directory: string): boolean {
   } catch {
     return false;
   }
-}
-
-export function codeIn(error: unknown): string {
-  return error instanceof Error && "code" in error ? String(error.code) : "";
 }
 
 /** Who may not even look into a directory has made nothing in it. */

@@ -13,10 +13,16 @@ import { isGone } from "./lease.ts";
 /** To open a pipe must not wait for whoever writes it: it is no file of data, and that is seen at once. */
 export const READ: number = fs.constants.O_RDONLY | (fs.constants.O_NONBLOCK ?? 0);
 
+/** The data holds everything that clients stored, so only its owner may read it. Applied at creation only. */
+export const DIRECTORY_MODE = 0o700;
+export const FILE_MODE = 0o600;
+
 export function openFile(path: string, flags: number | "r+" | "wx", done: Got<number>): void {
   patiently(
     (opened) =>
-      fs.open(path, flags, (error, descriptor) => opened(error ?? undefined, error === null ? descriptor : undefined)),
+      fs.open(path, flags, FILE_MODE, (error, descriptor) =>
+        opened(error ?? undefined, error === null ? descriptor : undefined),
+      ),
     done,
   );
 }

@@ -8,11 +8,11 @@ import process from "node:process";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import type { Disk, DiskFile, FileInfo, Got } from "../disk.ts";
-import { Unreadable } from "../faults.ts";
+import { codeIn, Unreadable } from "../faults.ts";
 import { areUntouched } from "../names.ts";
 import { patiently } from "../scarcity.ts";
-import { codeIn, isForbidden, leftByRecovery, unusable } from "./advice.ts";
-import { openFile, READ, readFully, sizeOf, syncDirectory, syncUpwards } from "./calls.ts";
+import { isForbidden, leftByRecovery, unusable } from "./advice.ts";
+import { DIRECTORY_MODE, openFile, READ, readFully, sizeOf, syncDirectory, syncUpwards } from "./calls.ts";
 import type { LockTimes } from "./lease.ts";
 import { type DirectoryLock, isLockName, lockDirectory } from "./lock.ts";
 
@@ -40,7 +40,7 @@ class FileDisk implements Disk {
       setImmediate(() => done(new ViewstampError("StorageFailed", left)));
       return;
     }
-    fs.mkdir(this.name, { recursive: true }, (error, made) => {
+    fs.mkdir(this.name, { recursive: true, mode: DIRECTORY_MODE }, (error, made) => {
       if (error !== null) return done(unusable(this.name, error));
       const locked: Got<DirectoryLock> = (fault, lock) => {
         if (fault !== undefined) return done(fault instanceof ViewstampError ? fault : unusable(this.name, fault));
@@ -135,7 +135,7 @@ class FileDisk implements Disk {
   room(done: Got<number>): void {
     fs.statfs(this.name, (error, found) => {
       if (error !== null) return done(error, undefined);
-      if (found.blocks === 0) return done(new Error("this file system does not say how large it is"), undefined);
+      if (found.blocks === 0) return done(new Error("the file system does not report its size"), undefined);
       // Some of it is kept for root.
       const blocks = process.getuid?.() === 0 ? found.bfree : found.bavail;
       done(undefined, blocks * found.bsize);
@@ -251,7 +251,7 @@ class FileOnDisk implements DiskFile {
   #write(offset: number, bytes: Uint8Array, start: number, done: Done): void {
     fs.write(this.#descriptor, bytes, start, bytes.length - start, offset + start, (error, written) => {
       if (error !== null) return done(error);
-      if (written === 0) return done(new Error("the disk takes no more bytes"));
+      if (written === 0) return done(new Error("the disk accepted no more bytes"));
       if (start + written < bytes.length) this.#write(offset, bytes, start + written, done);
       else done(undefined);
     });

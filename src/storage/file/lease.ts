@@ -12,6 +12,7 @@ import { basename, dirname } from "node:path";
 import { clearInterval, setInterval } from "node:timers";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
+import { codeIn } from "../faults.ts";
 import { AGAIN_MS, isScarce, PATIENCE } from "../scarcity.ts";
 import type { Owner } from "./owner.ts";
 
@@ -116,13 +117,14 @@ export class Lease {
   #write(done: Done): void {
     readFile(this.#path, "utf8", (unreadable, text) => {
       if (unreadable !== null) return done(unreadable);
-      if (!text.includes(this.#id)) return done(new TakenOver("it is another's now"));
+      if (!text.includes(this.#id)) return done(new TakenOver("another process overwrote it"));
       const beat = lockText(this.#owner, this.#id, ++this.#beat);
       writeFile(this.#path, beat, { flag: "r+" }, (unwritable) => {
         if (unwritable !== null) return done(unwritable);
         readdir(dirname(this.#path), (unlisted, names) => {
           if (unlisted !== null) done(unlisted);
-          else done(names.some(this.#isHigher) ? new TakenOver("there is a later one") : undefined);
+          else
+            done(names.some(this.#isHigher) ? new TakenOver("another process created a newer lock file") : undefined);
         });
       });
     });
@@ -137,7 +139,7 @@ export class Lease {
   #lostBy(cause: Error): ViewstampError {
     return new ViewstampError(
       "DataInUse",
-      `${dirname(this.#path)} is no longer this replica's: its lock ${basename(this.#path)} is lost (${cause.message})`,
+      `this replica lost its lock ${basename(this.#path)} on ${dirname(this.#path)} (${cause.message}). Make sure that only one process uses the directory`,
       { cause, data: { directory: dirname(this.#path) } },
     );
   }
@@ -146,7 +148,7 @@ export class Lease {
 class TakenOver extends Error {}
 
 export function isGone(error: unknown): boolean {
-  return error instanceof Error && "code" in error && error.code === "ENOENT";
+  return codeIn(error) === "ENOENT";
 }
 
 type Moment = readonly [monotonic: number, wall: number];

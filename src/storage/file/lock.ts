@@ -22,6 +22,8 @@ import { join } from "node:path";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import type { Got } from "../disk.ts";
+import { codeIn } from "../faults.ts";
+import { FILE_MODE } from "./calls.ts";
 import { isGone, Lease, LOCK_TIMES, type LockTimes, lockText } from "./lease.ts";
 import { nameOf, type Owner, thisProcess, type Verdict, verdictOn } from "./owner.ts";
 
@@ -62,7 +64,7 @@ export function holderOf(directory: string, done: Got<string>, times: LockTimes 
 
 function attempt(directory: string, times: LockTimes, count: number, done: Got<DirectoryLock>): void {
   const failed = (who: string): void => done(inUse(directory, who), undefined);
-  if (count === ATTEMPTS) return failed("others that take it again and again");
+  if (count === ATTEMPTS) return failed("other processes that keep locking it");
   const real = failing(() => realpathSync(directory), done);
   if (real === undefined) return;
   if (held.has(real)) return failed("another replica in this process");
@@ -71,7 +73,7 @@ function attempt(directory: string, times: LockTimes, count: number, done: Got<D
   judge(found, times, (error, holder) => {
     if (error !== undefined) return done(error, undefined);
     const newest = found.at(-1)?.path;
-    if (holder !== undefined) return failed(`${holder} (if you are sure that it is not, delete ${newest})`);
+    if (holder !== undefined) return failed(`${holder} (if you are sure that it has ended, delete ${newest})`);
     const taken = failing(() => take(directory, real, found, times), done);
     if (taken === "lost a race") attempt(directory, times, count + 1, done);
     else if (taken !== undefined) done(undefined, taken);
@@ -188,9 +190,9 @@ function isGivenBack(text: string): boolean {
 function create(path: string, text: string): boolean {
   let descriptor: number;
   try {
-    descriptor = openSync(path, "wx");
+    descriptor = openSync(path, "wx", FILE_MODE);
   } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "EEXIST") return false;
+    if (codeIn(error) === "EEXIST") return false;
     throw error;
   }
   try {
@@ -220,7 +222,7 @@ function checkKind(path: string): void {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found?.isFile() === true) return;
   if (found === undefined && lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() !== true) return;
-  const what = `${path} has the name of a lock, but is no file: move it away`;
+  const what = `${path} is named like a lock file but is not a regular file. Move it out of the data directory`;
   throw new ViewstampError("StorageFailed", what);
 }
 
@@ -255,7 +257,7 @@ function failing<T>(work: () => T, done: Got<never>): T | undefined {
 function inUse(directory: string, owner: string): ViewstampError {
   return new ViewstampError(
     "DataInUse",
-    `${directory} is in use by ${owner}: stop that first, or give this replica a directory of its own`,
+    `${directory} is in use by ${owner}. Stop it first, or give this replica its own directory`,
     { data: { directory } },
   );
 }

@@ -9,6 +9,7 @@
 import { readFileSync, readlinkSync } from "node:fs";
 import { hostname } from "node:os";
 import process from "node:process";
+import { codeIn } from "../faults.ts";
 
 export interface Owner {
   readonly pid: number;
@@ -58,7 +59,7 @@ function exists(pid: number): boolean {
     process.kill(pid, 0);
     return true;
   } catch (error) {
-    return !(error instanceof Error && "code" in error && error.code === "ESRCH");
+    return codeIn(error) !== "ESRCH";
   }
 }
 

@@ -187,7 +187,7 @@ function locked(directory: string, watchMs: number): Promise<DirectoryLock> {
         const opened = open(quickStorage(directory)).catch((fault: unknown) => fault);
         const error = (await within(PROCESS_START_MS, "the start ends", opened)) as ViewstampError;
         assert.is(error.code, "StorageFailed", what);
-        assert.match(error.message, `${stranger} has the name of a lock, but is no file: move it away`);
+        assert.match(error.message, `${stranger} is named like a lock file but is not a regular file`);
         assert.ok(readdirSync(directory).includes(basename(stranger)), "it is nobody's to remove");
       }
     }
