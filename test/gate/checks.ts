@@ -12,13 +12,13 @@ export async function checkTypes(plan: Plan): Promise<void> {
     { name: "tsc", command: tool("typescript/bin/tsc", "--noEmit"), limitMs },
     { name: "biome check", command: tool("@biomejs/biome/bin/biome", "check", "--error-on-warnings"), limitMs },
   ];
-  if (sources.length > 0) jobs.push({ name: "deno check", command: deno("check", ...sources), limitMs });
+  if (plan.full) jobs.push({ name: "deno check", command: deno("check", ...sources), limitMs });
   await runJobs(plan, jobs);
 }
 
-/** Builds and packs, then lets the package tools judge the tarball and the sources that go to JSR. */
+/** Builds and packs, then checks the tarball. The full run also checks the sources that go to JSR. */
 export async function checkPackage(plan: Plan, folder: string): Promise<void> {
-  await Promise.all([checkTarball(plan, folder), checkJsr(plan)]);
+  await Promise.all([checkTarball(plan, folder), plan.full && checkJsr(plan)]);
 }
 
 /** One at a time, beside the build. */
@@ -36,7 +36,7 @@ async function checkTarball(plan: Plan, folder: string): Promise<void> {
   if (tarball === undefined) return;
   await runJobs(plan, [
     { name: "publint", command: tool("publint/src/cli.js", tarball, "--strict"), limitMs },
-    { name: "attw", command: tool("@arethetypeswrong/cli/dist/index.js", tarball, "--profile", "esm-only"), limitMs },
+    { name: "attw", command: tool("@arethetypeswrong/cli/dist/index.js", tarball), limitMs },
   ]);
 }
 
@@ -45,7 +45,7 @@ let packed: string | undefined;
 /** The packed tarball, made once a run; undefined when it can't be built (which the report then says). */
 export async function buildTarball(plan: Plan, folder: string): Promise<string | undefined> {
   if (packed !== undefined) return packed;
-  const [build] = await runJobs(plan, [{ name: "tsup", command: tool("tsup/dist/cli-default.js"), limitMs }]);
+  const [build] = await runJobs(plan, [{ name: "build", command: [process.execPath, "scripts/build.mjs"], limitMs }]);
   if (build?.code !== 0) return undefined;
   const { status, stdout, stderr } = npm(["pack", "--json", "--ignore-scripts", "--pack-destination", folder], limitMs);
   const file = status === 0 ? join(folder, tarballName()) : "";

@@ -1,4 +1,4 @@
-// Stage `consumer`: the packed tarball, installed in an empty folder, as a stranger would use it.
+// Stage `consumer`: the packed tarball, installed in an empty folder, as a user would install it.
 import { spawnSync } from "node:child_process";
 import { copyFileSync, cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,19 +13,24 @@ export async function checkConsumer(plan: Plan, folder: string): Promise<void> {
   if (tarball === undefined) return plan.report.skip("consumer", "there is no tarball");
   const home = join(folder, "consumer");
   install(tarball, home);
-  for (const file of ["consumer.mjs", "program.mjs"]) copyFileSync(join(root, "test/package", file), join(home, file));
-  writeFileSync(join(home, "types.ts"), importAll(home));
-  writeFileSync(
-    join(home, "tsconfig.json"),
-    JSON.stringify({ compilerOptions: strangersOptions, files: ["types.ts"] }),
-  );
+  for (const file of ["consumer.mjs", "program.mjs", "two-builds.mjs", "import-only.mjs"])
+    copyFileSync(join(root, "test/package", file), join(home, file));
+  const files = ["types.mts", "types.cts"];
+  for (const file of files) writeFileSync(join(home, file), importAll(home));
+  writeFileSync(join(home, "tsconfig.json"), JSON.stringify({ compilerOptions: usersOptions, files }));
   const types: Job = {
     name: "consumer types",
     command: tool("typescript/bin/tsc", "-p", home),
     limitMs,
     cwd: home,
   };
-  await runJobs(plan, [types, ...plan.runtimes.flatMap((runtime) => jobsOn(runtime, home))]);
+  const onNode = (name: string, file: string): Job => ({ name, command: [process.execPath, file], limitMs, cwd: home });
+  const loading = [
+    onNode("consumer import and require", "two-builds.mjs"),
+    onNode("consumer import has no effect", "import-only.mjs"),
+    onNode("consumer bundles", join(root, "test/package/bundles.mjs")),
+  ];
+  await runJobs(plan, [types, ...loading, ...plan.runtimes.flatMap((runtime) => jobsOn(runtime, home))]);
 }
 
 function jobsOn(runtime: Runtime, home: string): Job[] {
@@ -52,9 +57,9 @@ function install(tarball: string, home: string): void {
     encoding: "utf8",
   });
   if (status !== 0) throw new Error(`tar could not unpack ${tarball}: ${stderr}`);
-  for (const name of Object.keys(packageJson().dependencies)) {
-    cpSync(join(root, "node_modules", name), join(modules, name), { recursive: true });
-  }
+  const { packages } = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8"));
+  for (const path of Object.keys(packages).filter((path) => path !== "" && packages[path].dev !== true))
+    cpSync(join(root, path), join(home, path), { recursive: true });
 }
 
 function importAll(home: string): string {
@@ -65,10 +70,9 @@ function importAll(home: string): string {
 }
 
 /** No Node types and no skipLibCheck: our declarations must stand alone. */
-const strangersOptions = {
+const usersOptions = {
   target: "ES2022",
-  lib: ["ES2022", "ESNext.Disposable", "DOM"],
-  module: "NodeNext",
+  module: "Node16",
   types: [],
   strict: true,
   exactOptionalPropertyTypes: true,

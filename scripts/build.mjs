@@ -1,0 +1,99 @@
+// Builds `dist`: ES modules, CommonJS, and type declarations for both.
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { build, transform } from "esbuild";
+import { bundledWs, licenceOf } from "./bundled-ws.mjs";
+import { outputOf, readJson } from "./entries.mjs";
+
+const root = fileURLToPath(new URL("..", import.meta.url));
+process.chdir(root);
+
+const { bin, dependencies } = readJson("package.json");
+const entriesOf = (sources) => Object.fromEntries(sources.map((source) => [outputOf(source), source]));
+const publicEntries = entriesOf(Object.values(readJson("deno.json").exports));
+const listener = entriesOf(["./transports/websocket-listener.ts"]);
+const browserShims = {
+  "vendor/web-socket": "./scripts/shims/web-socket.js",
+  "vendor/no-listener": "./scripts/shims/no-listener.js",
+};
+
+/** Dependencies that `require` cannot load, with their licence files. The CommonJS build contains them. */
+const ESM_ONLY = { jose: "LICENSE.md" };
+
+/** Leaves the choice of these modules to `imports` in package.json, which selects them by runtime. */
+const byRuntime = {
+  name: "by runtime",
+  setup({ onResolve }) {
+    onResolve({ filter: /^isomorphic-ws$/ }, () => ({ path: "#ws-client", external: true }));
+    onResolve({ filter: /^ws$/ }, () => ({ path: "#ws-server", external: true }));
+    onResolve({ filter: /\/websocket-listener\.ts$/ }, ({ kind }) =>
+      kind === "dynamic-import" ? { path: "#listener", external: true } : undefined,
+    );
+  },
+};
+
+const modules = { absWorkingDir: root, outdir: "dist", bundle: true, splitting: true, format: "esm", target: "es2022" };
+
+function ownCode(entryPoints, bundled = []) {
+  return {
+    entryPoints,
+    platform: "neutral",
+    external: ["node:*", ...Object.keys(dependencies).filter((name) => !bundled.includes(name))],
+    inject: ["./scripts/shims/async-dispose.js"],
+    plugins: [byRuntime],
+  };
+}
+
+/** esbuild splits only ES modules. Entry points must share their classes, so each split file is converted afterwards. */
+async function buildCommonJs(options) {
+  const { outputFiles } = await build({ ...modules, ...options, outExtension: { ".js": ".cjs" }, write: false });
+  for (const { path, text } of outputFiles) {
+    const licences = Object.entries(ESM_ONLY).filter(([name]) => text.includes(`node_modules/${name}/`));
+    const { code } = await transform(text, {
+      format: "cjs",
+      platform: "node",
+      // Jest refuses `import()` unless it is configured for ES modules.
+      supported: { "dynamic-import": false },
+      banner: ['"use strict";', ...licences.map(([name, file]) => licenceOf(name, file))].join("\n"),
+    });
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, code);
+  }
+}
+
+/** The declarations are generated once, and copied for `require`. */
+async function buildTypes() {
+  const tsup = await import("tsup");
+  await tsup.build({
+    config: false,
+    entry: publicEntries,
+    format: "esm",
+    dts: { only: true, compilerOptions: { ignoreDeprecations: "6.0", noCheck: true } },
+    silent: true,
+  });
+  for (const file of filesIn("dist").filter((name) => name.endsWith(".d.ts"))) {
+    let text = readFileSync(file, "utf8");
+    // Otherwise users would have to add this library to their own compiler options.
+    if (/asyncDispose|AsyncDisposable/.test(text)) text = `/// <reference lib="esnext.disposable" />\n${text}`;
+    writeFileSync(file, text);
+    writeFileSync(file.replace(/\.ts$/, ".cts"), text.replace(/(['"]\.\.?\/[^'"]+)\.js(['"])/g, "$1.cjs$2"));
+  }
+}
+
+function filesIn(folder) {
+  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) =>
+    entry.isDirectory() ? filesIn(join(folder, entry.name)) : [join(folder, entry.name)],
+  );
+}
+
+rmSync("dist", { recursive: true, force: true });
+const esmEntries = { ...publicEntries, ...listener, ...browserShims, "entry/cli": "./src/cli/main.ts" };
+await Promise.all([
+  build({ ...modules, ...ownCode(esmEntries), sourcemap: true }),
+  build({ ...modules, ...bundledWs() }),
+  buildCommonJs(ownCode({ ...publicEntries, ...listener }, Object.keys(ESM_ONLY))),
+  buildCommonJs(bundledWs()),
+]);
+chmodSync(bin.viewstamp, 0o755);
+await buildTypes();

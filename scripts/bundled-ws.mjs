@@ -1,0 +1,46 @@
+// A copy of `ws` as ES modules, for Node and Deno. The published `ws` breaks applications that are bundled: its
+// `require("events")` fails in an ES module bundle, and Next.js replaces its optional `bufferutil` with an empty module.
+// `imports` in package.json selects this copy, Bun's built-in `ws`, or the global WebSocket.
+//
+// package.json pins `ws` exactly, so that `npm audit` reports on the version that is copied here.
+import { readFileSync } from "node:fs";
+import { isBuiltin } from "node:module";
+
+/** The text of a dependency's licence, as a comment that bundlers keep. */
+export function licenceOf(name, file) {
+  return `/*! ${name}\n${readFileSync(`node_modules/${name}/${file}`, "utf8")}*/`;
+}
+
+const sources = {
+  "ws-client": 'export { default } from "./node_modules/ws/lib/websocket.js";',
+  "ws-server": 'export * from "ws"; export { default } from "ws";',
+};
+
+/** Turns each `require` of a built-in module into an import. */
+const virtualModules = {
+  name: "virtual modules",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^[\w:-]+$/ }, ({ path, kind }) => {
+      if (kind === "entry-point" || (kind === "require-call" && isBuiltin(path))) return { path, namespace: "virtual" };
+      return isBuiltin(path) ? { path, external: true } : undefined;
+    });
+    onLoad({ filter: /./, namespace: "virtual" }, ({ path }) => ({
+      contents: sources[path] ?? `import builtin from "node:${path.replace(/^node:/, "")}"; module.exports = builtin;`,
+      resolveDir: ".",
+    }));
+  },
+};
+
+/** Options for esbuild. */
+export function bundledWs() {
+  return {
+    entryPoints: Object.keys(sources).map((name) => ({ in: name, out: `vendor/${name}` })),
+    chunkNames: "vendor/ws-[hash]",
+    platform: "node",
+    define: { "process.env.WS_NO_BUFFER_UTIL": "true", "process.env.WS_NO_UTF_8_VALIDATE": "true" },
+    // Removes the branches that the two definitions disable.
+    minifySyntax: true,
+    banner: { js: licenceOf("ws", "LICENSE") },
+    plugins: [virtualModules],
+  };
+}

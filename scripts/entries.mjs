@@ -1,0 +1,58 @@
+// The entry points. `exports` in deno.json is the one list that is edited by hand. To add an entry point, add it there
+// and run `npm run entries`, which rewrites the maps that follow from it in package.json, tsconfig.json and deno.json.
+import { readFileSync, writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+
+const pathOf = (file) => new URL(`../${file}`, import.meta.url);
+export const readJson = (file) => JSON.parse(readFileSync(pathOf(file), "utf8"));
+
+/** The name of a source file's output in `dist`, without an extension. */
+export const outputOf = (source) => source.replace(/^\.\/(src\/)?/, "").replace(/\.ts$/, "");
+
+/** The manifests, by file name, with their maps derived from the list of entry points. */
+export function withEntries(manifests) {
+  const { "package.json": npm, "deno.json": jsr, "tsconfig.json": compiler } = manifests;
+  const entries = Object.entries(jsr.exports).map(([path, source]) => ({
+    path,
+    source,
+    specifier: npm.name + path.slice(1),
+    dist: `./dist/${outputOf(source)}`,
+  }));
+  const mapOf = (pair, from = entries) => Object.fromEntries(from.map(pair));
+  const subpaths = entries.filter(({ path }) => path !== ".");
+  const foreign = Object.entries(jsr.imports).filter(([name]) => name.split("/")[0] !== npm.name);
+  return {
+    "package.json": {
+      ...npm,
+      exports: { ...mapOf(({ path, dist }) => [path, conditionsOf(dist)]), "./package.json": "./package.json" },
+      // TypeScript's `node10` resolution, the default of `module: commonjs` before version 6, ignores `exports`.
+      typesVersions: { "*": mapOf(({ path, dist }) => [path.slice(2), [`${dist}.d.cts`]], subpaths) },
+    },
+    "deno.json": {
+      ...jsr,
+      imports: { ...Object.fromEntries(foreign), ...mapOf(({ specifier, source }) => [specifier, source]) },
+    },
+    "tsconfig.json": {
+      ...compiler,
+      compilerOptions: { ...compiler.compilerOptions, paths: mapOf(({ specifier, source }) => [specifier, [source]]) },
+    },
+  };
+}
+
+/** Bundlers match `module` for `require` too, so a bundle holds one copy of the package and can drop unused code. */
+function conditionsOf(dist) {
+  return {
+    module: `${dist}.js`,
+    import: { types: `${dist}.d.ts`, default: `${dist}.js` },
+    require: { types: `${dist}.d.cts`, default: `${dist}.cjs` },
+  };
+}
+
+export function readManifests() {
+  return Object.fromEntries(["package.json", "deno.json", "tsconfig.json"].map((file) => [file, readJson(file)]));
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  for (const [file, manifest] of Object.entries(withEntries(readManifests())))
+    writeFileSync(pathOf(file), `${JSON.stringify(manifest, undefined, 2)}\n`);
+}

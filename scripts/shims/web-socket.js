@@ -1,0 +1,2 @@
+// Takes the place of `ws` in browsers and edge runtimes.
+export default globalThis.WebSocket;
