@@ -20,6 +20,7 @@ import type { NodeId } from "../protocol/view.ts";
 import { launch } from "../replica/replica.ts";
 import { loadHost } from "./host.ts";
 import { type ReplicaOptions, setupOf } from "./replica-setup.ts";
+import { checkRuntimeForNode } from "./runtime.ts";
 
 /** A running node, as `startReplica` gives it. */
 export interface Replica extends AsyncDisposable {
@@ -53,6 +54,7 @@ export interface Replica extends AsyncDisposable {
  */
 export async function startReplica(options: ReplicaOptions): Promise<Replica> {
   const setup = setupOf(options, await loadHost(options));
+  checkRuntimeForNode(setup.listen);
   const replica = await launch(setup);
   const exposure = exposureWarning(replica.url, setup.security);
   if (exposure !== undefined) replica.tell({ event: "warning", text: exposure });
