@@ -181,7 +181,7 @@ recovery(
     }
     const status = await viewstamp("status", "--cluster", nodes.list);
     assert.match(status.out, "no node that answers has healthy data");
-    assert.match(status.out, /a: its data was set aside.*is damaged/);
+    assert.match(status.out, /a: its data was set aside.*is corrupt/);
     const busy = await viewstamp("recover", nodes.directoryOf("a"), "--force");
     assert.is(busy.code, 1);
     assert.match(busy.err, "in use");
@@ -191,7 +191,7 @@ recovery(
     const look = readdirSync(nodes.directoryOf("a")).sort();
     const asked = await viewstamp("recover", nodes.directoryOf("a"));
     assert.is(asked.code, 1);
-    assert.match(asked.err, /damaged: log-\d+ is damaged at byte.*lost/);
+    assert.match(asked.err, /damaged: log-\d+ is corrupt at byte.*lost/);
     assert.match(asked.err, "may be lost");
     assert.equal(readdirSync(nodes.directoryOf("a")).sort(), look, "nothing is changed without --force");
 
