@@ -1,0 +1,32 @@
+/**
+ * The HTTP routes on a node's port. Only nodes load this module.
+ * @module
+ */
+import { Hono } from "hono";
+import type { HttpNode } from "../replica/monitor.ts";
+import { errorResponse } from "./errors.ts";
+import { monitoringRoutes } from "./monitoring.ts";
+
+/** The routes answer under the path of the node's address, and also at the root, where probes look by default. */
+export function httpRoutes(node: HttpNode): (request: Request) => Response | Promise<Response> {
+  const base = new URL(node.url).pathname.replace(/\/$/, "");
+  const routes = new Hono().route("/", monitoringRoutes(node)).all("/", upgradeRequired);
+  const app = new Hono();
+  app.use(async (context, next) => {
+    await next();
+    context.header("Cache-Control", "no-store");
+    context.header("X-Content-Type-Options", "nosniff");
+  });
+  if (base !== "") app.route(base, routes).all(`${base}/`, upgradeRequired);
+  app.route("/", routes);
+  app.notFound((context) => context.json({ code: "NotFound", message: `there is no such route. ${ROUTES}` }, 404));
+  app.onError(errorResponse);
+  return (request) => app.fetch(request);
+}
+
+const ROUTES = "A node answers GET /livez, /readyz, /health, /status and /metrics.";
+
+function upgradeRequired(): Response {
+  const headers = { Connection: "close", Upgrade: "websocket", "Content-Type": "text/plain" };
+  return new Response(`This is a viewstamp node. Clients connect with a WebSocket. ${ROUTES}\n`, { status: 426, headers });
+}

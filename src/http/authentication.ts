@@ -1,0 +1,28 @@
+/**
+ * The credential of an HTTP request. It is read from the `Authorization` header only, because URLs end up in logs.
+ * @module
+ */
+import type { Principal } from "../auth/credentials.ts";
+import { ViewstampError } from "../protocol/errors.ts";
+import type { HttpNode } from "../replica/monitor.ts";
+
+const NO_CREDENTIAL =
+  'this route requires a credential: issue one with "viewstamp credential" and send it as "Authorization: Bearer CREDENTIAL"';
+
+/**
+ * Resolves to the caller, or to `undefined` if the node admits the request without a credential.
+ * @throws {ViewstampError} `Unauthorized`
+ */
+export async function authenticate(node: HttpNode, request: Request): Promise<Principal | undefined> {
+  const { security, environment } = node;
+  const header = request.headers.get("Authorization");
+  if (security === undefined || (header === null && security.allowAnonymous)) return undefined;
+  try {
+    const [, credential] = /^Bearer +(\S+)$/i.exec(header ?? "") ?? [];
+    if (credential === undefined) throw new ViewstampError("Unauthorized", NO_CREDENTIAL);
+    return await security.verify(credential, environment.wallNow());
+  } catch (error) {
+    node.metrics?.refused("UNAUTHORIZED");
+    throw error;
+  }
+}
