@@ -4,10 +4,10 @@
  */
 
 interface Builtins {
+  readonly crypto: typeof import("node:crypto");
   readonly dns: typeof import("node:dns");
   readonly http: typeof import("node:http");
   readonly net: typeof import("node:net");
-  readonly stream: typeof import("node:stream");
   readonly tls: typeof import("node:tls");
 }
 

@@ -18,6 +18,7 @@ export async function tlsWrapper(
   warn: (text: string) => void,
 ): Promise<(socket: Socket) => Socket> {
   const tls = await builtin("tls");
+  const { X509Certificate, createPrivateKey } = await builtin("crypto");
   const contextOf = ({ cert, key }: TlsOptions): SecureContext => {
     if (cert === undefined || key === undefined)
       throw invalid(
@@ -25,6 +26,8 @@ export async function tlsWrapper(
           "or, behind a proxy that terminates TLS, listen at a ws:// address (listen, --listen)",
       );
     try {
+      // Deno accepts a context with the wrong key, and then fails every handshake.
+      if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) throw new Error("the key does not match");
       return tls.createSecureContext({ cert, key });
     } catch (error) {
       throw invalid(

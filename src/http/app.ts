@@ -10,15 +10,18 @@ import { monitoringRoutes } from "./monitoring.ts";
 /** The routes answer under the path of the node's address, and also at the root, where probes look by default. */
 export function httpRoutes(node: HttpNode): (request: Request) => Response | Promise<Response> {
   const base = new URL(node.url).pathname.replace(/\/$/, "");
-  const routes = new Hono().route("/", monitoringRoutes(node)).all("/", upgradeRequired);
-  const app = new Hono();
+  const getPath = (request: Request): string => {
+    const { pathname } = new URL(request.url);
+    return `${pathname}/`.startsWith(`${base}/`) ? pathname.slice(base.length) || "/" : pathname;
+  };
+  const app = new Hono({ getPath });
   app.use(async (context, next) => {
     await next();
     context.header("Cache-Control", "no-store");
     context.header("X-Content-Type-Options", "nosniff");
   });
-  if (base !== "") app.route(base, routes).all(`${base}/`, upgradeRequired);
-  app.route("/", routes);
+  app.route("/", monitoringRoutes(node));
+  app.all("/", upgradeRequired);
   app.notFound((context) => context.json({ code: "NotFound", message: `there is no such route. ${ROUTES}` }, 404));
   app.onError(errorResponse);
   return (request) => app.fetch(request);
@@ -28,5 +31,8 @@ const ROUTES = "A node answers GET /livez, /readyz, /health, /status and /metric
 
 function upgradeRequired(): Response {
   const headers = { Connection: "close", Upgrade: "websocket", "Content-Type": "text/plain" };
-  return new Response(`This is a viewstamp node. Clients connect with a WebSocket. ${ROUTES}\n`, { status: 426, headers });
+  return new Response(`This is a viewstamp node. Clients connect with a WebSocket. ${ROUTES}\n`, {
+    status: 426,
+    headers,
+  });
 }

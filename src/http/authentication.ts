@@ -22,7 +22,7 @@ export async function authenticate(node: HttpNode, request: Request): Promise<Pr
     if (credential === undefined) throw new ViewstampError("Unauthorized", NO_CREDENTIAL);
     return await security.verify(credential, environment.wallNow());
   } catch (error) {
-    node.metrics?.refused("UNAUTHORIZED");
+    node.refused("UNAUTHORIZED");
     throw error;
   }
 }

@@ -48,7 +48,11 @@ function measuredFamilies(metrics: Metrics): Family[] {
   return [
     counter("view_changes_total", "The views that this node has entered after its first.", metrics.viewChanges),
     counter("refusals_total", "Refused requests and handshakes, by code.", refusals),
-    histogram("commit_duration_seconds", "On the primary: from appending an entry to its commit.", metrics.commitLatency),
+    histogram(
+      "commit_duration_seconds",
+      "On the primary: from appending an entry to its commit.",
+      metrics.commitLatency,
+    ),
     histogram("fsync_duration_seconds", "The time to make a batch of log writes durable.", metrics.fsyncLatency),
     histogram("event_loop_delay_seconds", "How late the periodic timer of the node fired.", metrics.eventLoopDelay),
   ];
@@ -59,7 +63,10 @@ const NAMED: ReadonlyMap<string, readonly [name: string, help: string, limit?: s
   ["sessions", ["sessions", "Open sessions.", "sessions_limit"]],
   ["clients", ["clients", "Client connections to this node.", "clients_limit"]],
   ["state_bytes", ["state_bytes", "The estimated memory of the replicated state.", "state_quota_bytes"]],
-  ["retained_reply_bytes", ["retained_reply_bytes", "Replies that clients have not acknowledged.", "retained_reply_limit_bytes"]],
+  [
+    "retained_reply_bytes",
+    ["retained_reply_bytes", "Replies that clients have not acknowledged.", "retained_reply_limit_bytes"],
+  ],
   ["locks.held", ["locks_held", "Held locks, including cached ones."]],
   ["locks.waiters", ["lock_waiters", "Requests that wait for a lock."]],
   ["locks.once_claims", ["run_once_claims", "Claims in the runOnce table.", "run_once_claims_limit"]],
@@ -82,8 +89,16 @@ function usageFamilies(reported: readonly Gauge[]): Family[] {
     ...gauges.flatMap(namedFamilies),
     histogram("lock_wait_duration_seconds", "From a lock request to its grant.", distribution(gauges, "locks.wait_ms")),
     histogram("lock_hold_duration_seconds", "From a grant to its release.", distribution(gauges, "locks.hold_ms")),
-    gauge("usage", "The other figures that the node and its state machines report.", samples(others, (one) => one.value)),
-    gauge("usage_limit", "The limits of viewstamp_usage.", samples(others, (one) => one.limit)),
+    gauge(
+      "usage",
+      "The other figures that the node and its state machines report.",
+      samples(others, (one) => one.value),
+    ),
+    gauge(
+      "usage_limit",
+      "The limits of viewstamp_usage.",
+      samples(others, (one) => one.limit),
+    ),
     gauge("usage_ratio", "Each limited resource divided by its limit. At 1, work is refused.", samples(gauges, ratio)),
   ];
 }

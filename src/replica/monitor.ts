@@ -26,8 +26,8 @@ export interface HttpNode {
   /** `undefined` on a node without a secret. */
   readonly security: Security | undefined;
   readonly environment: Environment;
-  /** `undefined` while the node starts or stops. */
-  readonly metrics: Metrics | undefined;
+  /** Counts a refused request. */
+  readonly refused: Metrics["refused"];
   /** Resolves to `undefined` while the node starts or stops. */
   inspect(): Promise<Inspection | undefined>;
 }

@@ -54,7 +54,8 @@ export class Readiness {
   }
 
   #obstacleOfRole({ id, role, active, primary, acceptors }: NodeStatus, now: number): string | undefined {
-    if (role === "none") return "this node has not joined a cluster yet; a new cluster starts once all of its nodes are up";
+    if (role === "none")
+      return "this node has not joined a cluster yet; a new cluster starts once all of its nodes are up";
     if (role === "learner") return "this node is not a member of the current view; it is catching up or was removed";
     if (role === "primary") {
       const heard = acceptors.filter((one) => one.id === id || this.#hears(one.id, now));
