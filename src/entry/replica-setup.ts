@@ -63,6 +63,11 @@ export interface ReplicaOptions extends Partial<CoreOptions> {
   readonly allowAnonymous?: boolean | undefined;
   /** Receives the node's events, for logging. Exceptions are ignored. Default: the node is silent. */
   readonly observer?: (event: ReplicaEvent) => void;
+  /**
+   * Cancels the start, which then rejects with `Closed`. A start can take minutes, because a node waits for its own host
+   * name to resolve. The signal has no effect on a node that has started.
+   */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The options once `cluster` is parsed. */
@@ -113,6 +118,7 @@ const schema = v.strictObject({
   secret: v.optional(v.unknown()),
   allowAnonymous: v.optional(v.boolean("must be true or false")),
   observer: v.optional(v.function("must be a function")),
+  signal: v.optional(v.custom<AbortSignal>((value) => hasMethods(value, "addEventListener"), "must be an AbortSignal")),
   heartbeatMs: v.optional(whole(5, 60_000)),
   suspectMs: v.optional(whole(15, 600_000)),
   minCopies: v.optional(whole(1, 100)),

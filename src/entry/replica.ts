@@ -50,12 +50,13 @@ export interface Replica extends AsyncDisposable {
  * });
  * ```
  *
- * @throws {ViewstampError} `InvalidOptions`, `AddressInUse`, `DataInUse`, `StorageFailed`, `WrongMachine`
+ * @throws {ViewstampError} `InvalidOptions`, `AddressInUse`, `DataInUse`, `StorageFailed`, `WrongMachine`, `Closed`
  */
 export async function startReplica(options: ReplicaOptions): Promise<Replica> {
   const setup = setupOf(options, await loadHost(options));
   checkRuntimeForNode(setup.listen);
-  const replica = await launch(setup);
+  const { httpRoutes } = await import("../http/app.ts");
+  const replica = await launch({ ...setup, http: httpRoutes }, options.signal);
   const exposure = exposureWarning(replica.url, setup.security);
   if (exposure !== undefined) replica.tell({ event: "warning", text: exposure });
   if (setup.cluster.length === 2)

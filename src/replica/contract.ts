@@ -14,6 +14,8 @@ import type { Transport } from "../protocol/transport.ts";
 import type { ClusterId, NodeId, Viewstamp } from "../protocol/view.ts";
 import type { CoreSetup } from "../rsm/core.ts";
 import type { CoreEvent, Effect, Happening } from "../rsm/events.ts";
+import type { CoreProgress } from "./metrics.ts";
+import type { HttpRoutes } from "./monitor.ts";
 
 /** A node's name and the address the others reach it at. */
 export interface Address {
@@ -22,7 +24,7 @@ export interface Address {
 }
 
 /** What the hands need of a core. */
-export interface CoreLike {
+export interface CoreLike extends CoreProgress {
   step(event: CoreEvent, now: number): readonly Effect[];
   /** `tick` is said this often. */
   readonly tickMs: number;
@@ -104,6 +106,8 @@ export interface ReplicaSetup {
   readonly limits: HandLimits;
   /** `undefined` on a node without a secret. */
   readonly security?: Security | undefined;
+  /** Without routes, the transport answers HTTP requests itself. */
+  readonly http?: HttpRoutes | undefined;
   readonly environment: Environment;
   /** Named in `status`: `"node 20.20.2"`. */
   readonly runtime: string;

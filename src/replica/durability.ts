@@ -1,8 +1,9 @@
 /**
- * Order is part of the contract: the writes of a turn go to the storage as one, and what a message promises is durable
- * before the message leaves.
+ * Orders writes and messages. The writes of one event-loop iteration go to the storage as one batch, and a message leaves
+ * only after the writes that it depends on are durable.
  * @module
  */
+import type { Environment } from "../protocol/environment.ts";
 import type { Storage, StorageRecord } from "../protocol/storage.ts";
 import type { Sink } from "./net/outbox.ts";
 
@@ -14,12 +15,15 @@ interface Held {
 
 export interface DurabilityOptions {
   readonly storage: Storage;
+  readonly environment: Environment;
+  /** A batch has become durable after this many milliseconds. */
+  readonly synced: (ms: number) => void;
   /** All writes through this number are durable, and what waited for them is in its outbox. */
   readonly durable: (write: number) => void;
   readonly failed: (error: Error) => void;
 }
 
-/** Far more than wait for a disk that works; a node whose disk hangs is still asked and told things, for as long as it hangs. */
+/** Far more than a working disk ever holds up. It bounds memory while a disk hangs and messages keep arriving. */
 const MAX_HELD = 100_000;
 
 export class Durability {
@@ -46,7 +50,10 @@ export class Durability {
     const records = this.#records;
     const through = this.#written;
     this.#records = [];
-    this.#options.storage.write(records, (error) => {
+    const { storage, environment, synced } = this.#options;
+    const began = environment.now();
+    storage.write(records, (error) => {
+      if (error === undefined) synced(environment.now() - began);
       if (error === undefined) this.#completed(through);
       else this.#options.failed(error);
     });
@@ -59,7 +66,7 @@ export class Durability {
   }
 
   #dropHeld(): void {
-    const reason = `the disk does not finish a write, and ${this.#held.length} messages wait for it`;
+    const reason = `the disk does not finish a write, and ${this.#held.length} messages wait for it: check the disk`;
     for (const sink of new Set(this.#held.map((one) => one.sink))) sink.cutOff?.(reason);
     this.#held = this.#held.filter(({ sink }) => sink.isClosed !== true);
   }

@@ -7,12 +7,13 @@ import type { Timer } from "../protocol/environment.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { ReplicatedMachine } from "../protocol/machine.ts";
 import type { Done } from "../protocol/storage.ts";
-import type { Connection, ConnectionHandler, Listener } from "../protocol/transport.ts";
+import type { Connection, ConnectionHandler, Listener, ListenOptions } from "../protocol/transport.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import { type Booted, boot } from "./boot.ts";
 import { closeDown } from "./closing.ts";
 import type { Brain, CoreLike, ReplicaEvent, ReplicaSetup } from "./contract.ts";
 import { brokenInvariant, haltReason, listenFailure, storageFailure } from "./failures.ts";
+import { Monitor } from "./monitor.ts";
 import { OWN_CLIENT } from "./net/clients.ts";
 import { handshakeLimits } from "./net/connection-limits.ts";
 import type { LastEffect } from "./performer.ts";
@@ -31,15 +32,19 @@ export interface LifeOwner {
   /** Everything is closed. */
   ended(ending: Ending): void;
   tell(event: ReplicaEvent): void;
+  readonly fetch: ListenOptions["fetch"];
 }
 
 export class Life {
+  readonly monitor: Monitor;
   readonly #setup: ReplicaSetup;
   readonly #listenAt: string;
   readonly #owner: LifeOwner;
   readonly #machine: ReplicatedMachine;
   readonly #brain: Brain;
   readonly #asked: Map<number, (status: NodeStatus | undefined) => void> = new Map();
+  /** Aborted at the end, because the listener may still be waiting for its name to resolve. */
+  readonly #ending = new AbortController();
   #lastAsked = 0;
   #listener: Listener | undefined;
   #rooms: Rooms | undefined;
@@ -58,6 +63,7 @@ export class Life {
     this.#setup = setup;
     this.#listenAt = listenAt;
     this.#owner = owner;
+    this.monitor = new Monitor(setup.options);
     this.#machine = setup.machine();
     this.#brain = setup.makeBrain(this.#machine);
     this.#open();
@@ -110,7 +116,13 @@ export class Life {
 
   #listen(booted: Booted): void {
     const accept = (connection: Connection): ConnectionHandler => this.#accept(connection);
-    this.#setup.transport.listen(this.#listenAt, accept, { handshake: handshakeLimits(this.#setup.limits) }).then(
+    const options: ListenOptions = {
+      handshake: handshakeLimits(this.#setup.limits),
+      fetch: this.#owner.fetch,
+      warn: (text) => this.#owner.tell({ event: "warning", text }),
+      signal: this.#ending.signal,
+    };
+    this.#setup.transport.listen(this.#listenAt, accept, options).then(
       (listener) => this.#wake(booted, listener),
       (error) => this.#fail(listenFailure(error)),
     );
@@ -158,6 +170,7 @@ export class Life {
       last: (effect) => this.#last(effect),
       failed: (error) => this.#fail(brokenInvariant(error)),
       own: { push: (message) => this.#answered(message) },
+      monitor: this.monitor,
     });
   }
 
@@ -205,6 +218,7 @@ export class Life {
   #end(ending: Ending, abrupt: boolean): void {
     if (this.#over) return;
     this.#over = true;
+    this.#ending.abort(ending);
     this.#tickTimer?.cancel();
     this.#stopTimer?.cancel();
     this.#vigil?.cancel();

@@ -1,30 +1,42 @@
 /**
- * A replica: one node of a cluster in this process, over the lives that it may have.
+ * One node of a cluster in this process. It outlives a `Life`, because a node whose data is quarantined starts again.
  * @module
  */
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import { ViewstampError } from "../protocol/errors.ts";
+import type { ListenOptions } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import { type ReplicaEvent, type ReplicaSetup, tellObserver } from "./contract.ts";
 import { type Ending, Life, type LifeOwner } from "./lifecycle.ts";
+import type { HttpNode, Inspection } from "./monitor.ts";
 
 /**
- * Starts a replica; resolves when it listens.
- * @throws {ViewstampError} `DataInUse`, `StorageFailed`, `WrongMachine`, `AddressInUse`, `InvalidOptions`
+ * Starts a replica, and resolves when it listens. Until then, aborting `signal` stops it.
+ * @throws {ViewstampError} `DataInUse`, `StorageFailed`, `WrongMachine`, `AddressInUse`, `InvalidOptions`, `Closed`
  */
-export function launch(setup: ReplicaSetup): Promise<Replica> {
+export function launch(setup: ReplicaSetup, signal?: AbortSignal): Promise<Replica> {
   return new Promise((resolve, reject) => {
+    if (signal?.aborted) return reject(stoppedEarly(setup.id));
+    const abort = (): void => void replica.stop();
     const replica: Replica = new Replica(setup, (error) => {
+      signal?.removeEventListener("abort", abort);
       if (error === undefined) resolve(replica);
       else reject(error);
     });
+    signal?.addEventListener("abort", abort);
   });
+}
+
+function stoppedEarly(id: NodeId): ViewstampError {
+  return new ViewstampError("Closed", `replica "${id}" was stopped before it had started`);
 }
 
 export class Replica implements LifeOwner {
   readonly id: NodeId;
   /** Resolves once it has stopped: with the error that stopped it, or `undefined`. Never rejects. */
   readonly stopped: Promise<ViewstampError | undefined>;
+  /** Answers HTTP requests, if the setup has routes. */
+  readonly fetch: ListenOptions["fetch"];
   readonly #setup: ReplicaSetup;
   #started: ((error: ViewstampError | undefined) => void) | undefined;
   #resolveStopped: (error: ViewstampError | undefined) => void = () => {};
@@ -32,7 +44,7 @@ export class Replica implements LifeOwner {
   #url: string;
   #stopping = false;
 
-  /** `started`: it listens, or why it cannot; called once, not from inside this call. */
+  /** `started` is called once, after the constructor has returned: when the node listens, or with the reason why it cannot. */
   constructor(setup: ReplicaSetup, started: (error: ViewstampError | undefined) => void) {
     this.id = setup.id;
     this.#setup = setup;
@@ -41,22 +53,23 @@ export class Replica implements LifeOwner {
     this.stopped = new Promise((resolve) => {
       this.#resolveStopped = resolve;
     });
+    this.fetch = setup.http?.(this.#httpNode());
     this.#life = new Life(setup, setup.listen, this);
   }
 
-  /** Where it listens, with the real port. */
+  /** The address that the node listens at, with the real port. */
   get url(): string {
     return this.#url;
   }
 
-  /** Hands over, says goodbye and closes everything. */
+  /** Leaves the view, then closes everything. */
   stop(): Promise<void> {
     this.#stopping = true;
     this.#life.stop();
     return this.stopped.then(() => {});
   }
 
-  /** Closes everything without a word to anyone, as a crash would. */
+  /** Closes everything without notifying anyone, as a crash would. */
   kill(): Promise<void> {
     this.#stopping = true;
     this.#life.kill();
@@ -68,7 +81,7 @@ export class Replica implements LifeOwner {
     return new Promise((resolve, reject) => {
       this.#life.askStatus((status) => {
         if (status !== undefined) resolve(status);
-        else reject(new ViewstampError("Closed", `replica "${this.id}" does not run: start it again`));
+        else reject(new ViewstampError("Closed", `replica "${this.id}" is not running: start it again`));
       });
     });
   }
@@ -90,6 +103,17 @@ export class Replica implements LifeOwner {
     tellObserver(this.#setup.observer, event);
   }
 
+  #httpNode(): HttpNode {
+    const { listen, security, environment } = this.#setup;
+    const refused: HttpNode["refused"] = (code) => this.#life.monitor.metrics.refused(code);
+    const inspect = (): Promise<Inspection | undefined> =>
+      new Promise((resolve) => {
+        const life = this.#life;
+        life.askStatus((status) => resolve(status && life.monitor.inspect(status, environment.now())));
+      });
+    return { url: listen, security, environment, refused, inspect };
+  }
+
   #start(error: ViewstampError | undefined): void {
     const started = this.#started;
     this.#started = undefined;
@@ -98,7 +122,7 @@ export class Replica implements LifeOwner {
 
   #stop(error: ViewstampError | undefined): void {
     this.tell({ event: "stopped", error: error && { code: error.code, text: error.message } });
-    this.#start(error ?? new ViewstampError("Closed", `replica "${this.id}" was stopped before it had started`));
+    this.#start(error ?? stoppedEarly(this.id));
     this.#resolveStopped(error);
   }
 }

@@ -6,6 +6,7 @@
 import type { Environment } from "../protocol/environment.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
 import type { CoreLike, Tap } from "./contract.ts";
+import type { Monitor } from "./monitor.ts";
 
 export interface StepperOptions {
   readonly core: CoreLike;
@@ -13,6 +14,7 @@ export interface StepperOptions {
   /** A turn in which the core has more to do than it likes to do at once goes on for about this long. */
   readonly sliceMs: number;
   readonly tap: Tap | undefined;
+  readonly monitor: Monitor;
   /** `steppedAt`: when the step that gave the effect began. */
   readonly perform: (effect: Effect, steppedAt: number) => void;
   /** The batch of the turn leaves. */
@@ -103,11 +105,12 @@ export class Stepper {
 
   /** Gives how many effects it had. */
   #step(event: CoreEvent): number {
-    const { core, environment, perform, tap } = this.#options;
+    const { core, environment, perform, tap, monitor } = this.#options;
     const now = environment.now();
     this.#turnBegan ??= now;
     const effects = core.step(event, now);
     tap?.stepped(core, event, effects);
+    monitor.stepped(core, event, effects, now);
     for (const effect of effects) {
       if (this.#over) break;
       perform(effect, now);

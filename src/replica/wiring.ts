@@ -11,6 +11,7 @@ import type { CoreEvent } from "../rsm/events.ts";
 import type { CoreLike, ReplicaEvent, ReplicaSetup, Tap } from "./contract.ts";
 import { Durability } from "./durability.ts";
 import { brokenInvariant, storageFailure } from "./failures.ts";
+import type { Monitor } from "./monitor.ts";
 import { Clients } from "./net/clients.ts";
 import type { LocalNode } from "./net/handshake.ts";
 import { Door } from "./net/inbound.ts";
@@ -29,6 +30,7 @@ export interface RoomsOwner {
   failed(error: unknown): void;
   /** Takes the answers to what this process itself has asked. */
   readonly own: Sink<ServerMessage>;
+  readonly monitor: Monitor;
 }
 
 export class Rooms {
@@ -48,10 +50,13 @@ export class Rooms {
     const accept = (event: CoreEvent): void => this.#stepper.accept(event);
     const failed = (error: unknown): void => owner.failed(brokenInvariant(error));
     const diskFailed = (error: unknown): void => owner.failed(storageFailure(error));
+    const { monitor } = owner;
     this.core = core;
     this.#outgoing = new Outgoing(limits.maxQueuedBytes, () => this.#stepper.plan());
     this.#durability = new Durability({
       storage,
+      environment,
+      synced: (ms) => monitor.metrics.fsyncLatency.observe(ms),
       durable: (write) => accept({ type: "durable", write }),
       failed: diskFailed,
     });
@@ -59,8 +64,8 @@ export class Rooms {
     this.#snapshots = new Snapshots({ storage, environment, sliceMs, accept, failed: diskFailed });
     this.mesh = makeMesh(setup, credentials, this.#outgoing, accept, tell);
     this.#relay = makeRelay(setup, core);
-    const clients = makeClients(setup, core, machine, this.mesh, this.#relay, this.#outgoing, accept, owner.own);
-    this.door = makeDoor(setup, credentials, this.mesh, clients, this.#relay, tell);
+    const clients = makeClients(setup, core, machine, this.mesh, this.#relay, this.#outgoing, accept, owner);
+    this.door = makeDoor(setup, credentials, this.mesh, clients, this.#relay, tell, monitor);
     const perform = performWith({
       environment,
       mesh: this.mesh,
@@ -73,7 +78,16 @@ export class Rooms {
       end: (effect) => owner.last(effect),
     });
     const { tap } = setup;
-    this.#stepper = new Stepper({ core, environment, sliceMs, tap, perform, flush: () => this.#flush(), failed });
+    this.#stepper = new Stepper({
+      core,
+      environment,
+      sliceMs,
+      tap,
+      monitor,
+      perform,
+      flush: () => this.#flush(),
+      failed,
+    });
   }
 
   accept(event: CoreEvent): void {
@@ -141,7 +155,7 @@ function makeClients(
   relay: Relay,
   outgoing: Outgoing,
   accept: Accept,
-  own: Sink<ServerMessage>,
+  { own, monitor }: RoomsOwner,
 ): Clients {
   const { maxClients, maxOpenFiles, maxFrameMessages, maxQueuedBytes } = limits;
   const { maxBodyBytes } = options;
@@ -149,7 +163,16 @@ function makeClients(
   const guard = security && { security, environment, machine, clusterId: () => core.clusterId(false) };
   const anonymousPeers = (): string[] => mesh.anonymous();
   return new Clients(
-    { outgoing, ...bounds, guard, anonymousPeers, relayed: () => relay.count, news: core.news(), accept },
+    {
+      outgoing,
+      ...bounds,
+      guard,
+      anonymousPeers,
+      relayed: () => relay.count,
+      news: core.news(),
+      refused: monitor.metrics.refused,
+      accept,
+    },
     own,
   );
 }
@@ -161,6 +184,7 @@ function makeDoor(
   clients: Clients,
   relay: Relay,
   tell: Tell,
+  monitor: Monitor,
 ): Door {
   const { environment, limits } = setup;
   return new Door({
@@ -173,6 +197,7 @@ function makeDoor(
     relay: (hello, connection, seat, serveHere) => relay.admit(hello, connection, seat, serveHere),
     roomForClient: ({ machines }) => clients.full(machines.length === 0),
     rejected: (who, { code, text }) => tell({ event: "rejected", by: "us", who, code, text }),
+    refused: monitor.metrics.refused,
     cutOff: (who, reason) => tell({ event: "cutOff", who, reason }),
   });
 }
