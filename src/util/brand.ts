@@ -8,6 +8,8 @@
 export function brand(type: { readonly prototype: object }, name: string): void {
   const mark = Symbol.for(`viewstamp.${name}`);
   Object.defineProperty(type.prototype, mark, { value: true });
+  // Bundlers rename classes, and stack traces show the class name.
+  Object.defineProperty(type, "name", { value: name });
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
       if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
