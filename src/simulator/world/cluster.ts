@@ -220,7 +220,9 @@ export class SimCluster {
   /** Every node has a connection to each of the others. */
   get isMeshed(): boolean {
     const { length } = this.nodes;
-    return this.network.connections().filter(({ isOpen }) => isOpen).length >= length * (length - 1);
+    return (
+      this.network.connections().filter(({ isOpen, isRelay }) => isOpen && !isRelay).length >= length * (length - 1)
+    );
   }
 
   get hasNoSessions(): boolean {

@@ -3,6 +3,7 @@
  * learn of the other's end each in its own time, so one may be open while the other is long closed.
  * @module
  */
+import { decodeHello } from "../../protocol/codec/hello-codec.ts";
 import type { Closed, Connection, ConnectionHandler } from "../../protocol/transport.ts";
 import type { Harshness, Link } from "./link.ts";
 import type { Host, Life } from "./process.ts";
@@ -26,6 +27,7 @@ export interface Carrier {
   readonly lessen: ((from: Host, to: Host, frame: Uint8Array) => Uint8Array | undefined) | undefined;
   readonly watch: ((from: Host, to: Host, frame: Uint8Array) => void) | undefined;
   hostAt(url: string): Host | undefined;
+  isNode(host: Host): boolean;
   listeningAt(url: string): Listening | undefined;
   link(from: Host, to: Host): Link;
   delay(link: Link): number;
@@ -139,6 +141,7 @@ export class SimConnection {
   #knocks = 0;
   #answered = false;
   #damaged = false;
+  #isRelay = false;
 
   constructor(network: Carrier, life: Life, url: string, handler: ConnectionHandler) {
     this.network = network;
@@ -174,6 +177,11 @@ export class SimConnection {
     return this.#damaged;
   }
 
+  /** Whether a node dialed it to relay a client. It then carries client messages, which need TCP's order. */
+  get isRelay(): boolean {
+    return this.#isRelay;
+  }
+
   /** At both ends: one whose process lost its power has told nobody. */
   get isOpen(): boolean {
     return this.dialer.state === "open" && this.#listener?.state === "open";
@@ -204,6 +212,12 @@ export class SimConnection {
   carry(from: End, whole: Uint8Array): void {
     const { network } = this;
     const { pipe } = from;
+    if (from === this.dialer && pipe.frames === 0 && network.isNode(pipe.from)) this.#isRelay = isClientHello(whole);
+    if (this.#isRelay) {
+      if (++pipe.frames === 2 && from === this.dialer) network.world.story.count("client relayed");
+      network.world.story.foldBytes(whole);
+      return this.#inOrder(from, whole);
+    }
     if (network.mayLeave?.(pipe.from, pipe.to, whole) === false || !from.life.alive) return;
     const frame = network.lessen === undefined ? whole : network.lessen(pipe.from, pipe.to, whole);
     if (frame === undefined) return;
@@ -339,6 +353,14 @@ export class SimConnection {
 
   #forget(): void {
     this.network.track(this, false);
+  }
+}
+
+function isClientHello(frame: Uint8Array): boolean {
+  try {
+    return decodeHello(frame).role === "client";
+  } catch {
+    return false;
   }
 }
 

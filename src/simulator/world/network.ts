@@ -65,6 +65,11 @@ export class Network implements Carrier {
     return this.#hosts.get(url);
   }
 
+  /** Whether the host has an address, as only nodes do. */
+  isNode(host: Host): boolean {
+    return [...this.#hosts.values()].includes(host);
+  }
+
   link(from: Host, to: Host): Link {
     const key = `${from.name}>${to.name}`;
     let link = this.#links.get(key);
