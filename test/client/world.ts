@@ -322,7 +322,7 @@ class ClientEnd implements Connection {
 export const SESSION = { vid: 1, seqno: 7 };
 
 /** Does what it is asked at once; a command's reply is its input. */
-export const obey: Answer = (message) => {
+export const obey: Answer = (message, end) => {
   switch (message.type) {
     case "open":
       return [{ type: "opened", xid: message.xid, session: SESSION, ttlMs: message.ttlMs }];
