@@ -2,11 +2,13 @@
  * This node as a proposer: what it has to propose, and one campaign at a time to have it decided.
  * @module
  */
+
 import { Proposer } from "../paxos/proposer.ts";
 import { assert } from "../protocol/errors.ts";
 import type { Accepted, Promised, Refused } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import { type Identity, type Member, type NodeId, primaryOf, sameIdentity, type View } from "../protocol/view.ts";
+import { backoffMs } from "../util/backoff.ts";
 import type { SeededRandom } from "../util/random.ts";
 import type { AddressBook } from "./address-book.ts";
 import type { Campaign } from "./campaign.ts";
@@ -190,7 +192,7 @@ export class Campaigns {
     this.#campaign = undefined;
     if (now - this.#nextAttemptAt > FORGIVEN_AFTER * this.#options.suspectMs) this.#failures = 0;
     this.#failures = Math.min(this.#failures + 1, MAX_DOUBLINGS);
-    const backOff = (this.#options.heartbeatMs / 4) * 2 ** this.#failures;
+    const backOff = backoffMs(this.#options.heartbeatMs / 4, this.#failures);
     this.#nextAttemptAt = now + backOff * (0.5 + this.#random.next());
     this.#output.path("campaignAbandoned");
   }

@@ -3,8 +3,10 @@
  * their vote, long before they are caught up: else the next that fails could leave no majority, though all of them run.
  * @module
  */
+
 import type { CoreOptions } from "../protocol/options.ts";
 import type { Identity, Incarnation, NodeId } from "../protocol/view.ts";
+import { backoffMs } from "../util/backoff.ts";
 import type { NewestView } from "./newest-view.ts";
 import type { Suspicions } from "./suspicions.ts";
 
@@ -36,8 +38,10 @@ export class Renewals {
   areDue(now: number): boolean {
     this.#look(now);
     return [...this.#present.values()].some(({ id, since }) => {
-      const doublings = Math.min(this.#times.get(id) ?? 0, MAX_DOUBLINGS);
-      return now - since > STEADY_AFTER * this.#options.suspectMs * 2 ** doublings;
+      const doublings = this.#times.get(id) ?? 0;
+      return (
+        now - since > backoffMs(STEADY_AFTER * this.#options.suspectMs, doublings, { maxDoublings: MAX_DOUBLINGS })
+      );
     });
   }
 

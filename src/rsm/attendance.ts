@@ -3,9 +3,11 @@
  * stop it sees to it that the others go on without it.
  * @module
  */
+
 import { cannotRun, canRun, versionsText } from "../protocol/machine-versions.ts";
 import type { JoinRefused } from "../protocol/messages.ts";
 import type { Identity } from "../protocol/view.ts";
+import { backoffMs } from "../util/backoff.ts";
 import type { ReplicatedLog } from "./replicated-log.ts";
 
 export class Attendance {
@@ -28,9 +30,9 @@ export class Attendance {
 
   /** An operator must act first: ask rarely. */
   joinRefused(by: Identity, { reason, running }: JoinRefused, now: number): void {
-    const { config, output, able, options, hasFailedToMigrate } = this.#replica;
+    const { config, output, able, options, readiness } = this.#replica;
     // While it tries whether its state can become the newer one, it says that it cannot run that. By now it may have found out.
-    const isTrying = reason === "version" && canRun(able, running) && !hasFailedToMigrate;
+    const isTrying = reason === "version" && canRun(able, running) && !readiness.hasFailed;
     this.#joinAt = now + (isTrying ? 1 : 10) * options.suspectMs;
     if (config.isMember() || isTrying) return;
     if (reason !== "version") return this.#sayWhy(by, reason);
@@ -70,7 +72,7 @@ export class Attendance {
     const { view } = config;
     if (view === undefined || config.isMember() || this.#stoppingSince !== undefined || now < this.#joinAt) return;
     if (!config.liveness.isLinked(view.primary)) return;
-    this.#joinAt = now + options.suspectMs * 2 ** Math.min(this.#joinsInVain, 3);
+    this.#joinAt = now + backoffMs(options.suspectMs, this.#joinsInVain, { maxDoublings: 3 });
     this.#joinsInVain++;
     output.happened({ event: "joining", vid: view.vid });
     output.send(view.primary, { type: "join", vid: view.vid, url: config.self.url }, config.viewWrite);

@@ -7,8 +7,8 @@ import type { Config } from "../config/config.ts";
 import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { assert, ViewstampError } from "../protocol/errors.ts";
-import type { MachineAbility, MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
-import { canRun, sameVersions } from "../protocol/machine-versions.ts";
+import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
+import { sameVersions } from "../protocol/machine-versions.ts";
 import type { Heartbeat } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { DurableState, SnapshotInfo } from "../protocol/storage.ts";
@@ -21,10 +21,12 @@ import { MachinesRecord } from "./machines-record.ts";
 import type { Output } from "./output.ts";
 import { AdmissionPace } from "./primary/admission-pace.ts";
 import { Slice } from "./slice.ts";
+import { SnapshotPolicy } from "./snapshot-policy.ts";
 import { HashTrail } from "./state/hash-trail.ts";
 import { ReplicatedTime } from "./state/replicated-time.ts";
 import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
 import { Switches } from "./switches.ts";
+import { UpgradeReadiness } from "./upgrade-readiness.ts";
 
 /** How it begins, and goes on in slices. */
 export interface LogStart {
@@ -54,15 +56,6 @@ export interface ReplicatedLogSetup extends LogStart {
 /** How it went with a snapshot, or with work on the state that was to be measured. */
 type StateEvent = Extract<CoreEvent, { type: "snapshotSaved" | "snapshotFailed" | "measured" }>;
 
-/** About what a record that is no entry takes on the disk: a view of three members with their addresses. */
-const BESIDES_BYTES = 256;
-
-/** So often a learner may begin to load the state anew before people are to know of it. */
-const MANY_LOADS = 3;
-
-/** In `suspectMs`: between attempts at a snapshot that a learner waits for. */
-const BETWEEN_ATTEMPTS = 10;
-
 export class ReplicatedLog {
   readonly options: CoreOptions;
   readonly config: Config;
@@ -80,18 +73,9 @@ export class ReplicatedLog {
   #commit: number;
   /** `continue` has been asked for and not come yet. */
   #continues = false;
-  /** Encoded size of what has been executed since the newest snapshot, or a later attempt that failed. */
-  #sinceSnapshot = 0;
-  /** `output.besides` when the log was last compacted, or an attempt at it was begun. */
-  #besidesBefore = 0;
-  /** What that was when the snapshot that is being taken was begun. */
-  #sinceSaving = 0;
-  #grownWhileSaved = 0;
-  #isSaving = false;
-  #whyUnsaved = "";
+  readonly snapshots: SnapshotPolicy;
+  readonly readiness: UpgradeReadiness;
   readonly admissionPace: AdmissionPace;
-  /** The log is kept for a learner until then. */
-  keptUntil: number = Number.NEGATIVE_INFINITY;
   /** Why the state that others have sent could not be restored; empty once it could, or is not needed. */
   whyUnrestored = "";
   /** How many snapshots of others have been begun since one was here. */
@@ -102,18 +86,6 @@ export class ReplicatedLog {
   #handedThrough: number;
   /** The empty state is that of the versions in which the cluster began. */
   #hasBegun = false;
-  /** A snapshot of this place is due, however short the log: that after an upgrade lets newer programs do without older versions. */
-  #dueThrough = 0;
-  /** No learner has a failed snapshot tried again before. */
-  #nextAttemptAt = Number.NEGATIVE_INFINITY;
-  #hasFailedToMigrate = false;
-  #hasRehearsed = false;
-  /** A migration that is being tried. */
-  #rehearsal: ReturnType<ReplicatedMachine["rehearse"]> | undefined;
-  /** Once so much is executed the state that is there then is tried. */
-  #rehearsesAt: number | undefined;
-  /** Where the log ended at the start: if the state of the snapshot cannot be migrated, that one may be. */
-  readonly #endBefore: number;
 
   constructor(setup: ReplicatedLogSetup) {
     const { options, config, output, durable, upgrades, state, restorePauseMs = 0 } = setup;
@@ -135,53 +107,14 @@ export class ReplicatedLog {
     this.#commit = Math.max(state.applied.seqno, this.machinesRecord.lastExecuted(this.log.end));
     this.#handedThrough = this.log.end;
     this.#hasBegun = durable.snapshot !== undefined;
-    this.#endBefore = this.log.end;
+    this.snapshots = new SnapshotPolicy(options, output);
+    this.readiness = new UpgradeReadiness({ state, output, newSlice: () => this.newSlice(), endAtStart: this.log.end });
     if (durable.view !== undefined) this.begin();
-    if (durable.snapshot !== undefined) {
+    if (durable.snapshot === undefined) this.readiness.replaying();
+    else {
       this.#hashes.note(state.applied.seqno, state.hash);
-      this.#beginRehearsal();
-      this.#rehearse();
+      this.readiness.restored();
     }
-    // The program may be another than the one that executed the log before: the state has to be there first.
-    else if (this.log.end > 0) this.#rehearsesAt = this.log.end;
-  }
-
-  /**
-   * A state that others have made may be one that this program cannot migrate, as may its own, from a life before: whoever finds that out
-   * with the upgrade's entry differs from those that can. A snapshot follows each failure, so the state is one that tells.
-   */
-  #beginRehearsal(): void {
-    this.#endRehearsal();
-    this.#hasRehearsed = true;
-    this.#rehearsesAt = undefined;
-    this.#rehearsal = this.state.machine.rehearse();
-  }
-
-  /** The next slice of it. */
-  #rehearse(): void {
-    if (this.#rehearsal === undefined) return;
-    for (const slice = this.newSlice(); !slice.isFull; ) {
-      const step = this.#rehearsal.next();
-      if (step.done === true) {
-        this.#rehearsal = undefined;
-        this.#hasFailedToMigrate = !step.value;
-        if (this.#hasFailedToMigrate && this.applied < this.#endBefore) this.#rehearsesAt = this.#endBefore;
-        return;
-      }
-      slice.add(step.value);
-    }
-  }
-
-  /** The same in a step that is not measured anyhow: a state in one piece is saved and loaded in one go. */
-  #rehearseMeasured(): void {
-    if (this.#rehearsal === undefined) return;
-    this.output.push({ type: "measure", work: "restore" });
-    this.#rehearse();
-  }
-
-  #endRehearsal(): void {
-    this.#rehearsal?.return?.();
-    this.#rehearsal = undefined;
   }
 
   /** A view is known: if it is the first, genesis has said in which versions the cluster's log begins. */
@@ -192,40 +125,14 @@ export class ReplicatedLog {
     this.state.begin(origin);
   }
 
-  /** Whether this program has failed to make a newer version's state of the one that is here. */
-  get hasFailedToMigrate(): boolean {
-    return this.#hasFailedToMigrate;
-  }
-
-  /** Whether it has failed, or is still being tried. */
-  get isUnwilling(): boolean {
-    return this.#hasFailedToMigrate || this.#rehearsal !== undefined;
-  }
-
   /** What this program can run. */
   get able(): readonly MachineAbility[] {
     return this.state.machine.able;
   }
 
-  /**
-   * What this node is to run: nothing newer while a migration is being tried, or once one has failed with this program. It would fail again, and where
-   * others have a mended program already it must not be tried with them: these would differ.
-   */
-  get willing(): readonly MachineAbility[] {
-    if (!this.isUnwilling) return this.able;
-    const { versions: running } = this.state;
-    return this.able.map(({ name, versions }) => {
-      const newest = running.find((one) => one.name === name)?.version ?? 0;
-      return { name, versions: versions.filter((version) => version <= newest) };
-    });
-  }
-
-  /** Whether this node may say that it is ready for these: not before a migration has been tried. */
+  /** Whether this node may promise to run these versions. */
   canPromise(versions: readonly MachineVersion[]): boolean {
-    if (this.#rehearsesAt !== undefined || (!this.#hasRehearsed && this.applied < this.#commit)) return false;
-    if (!this.#hasRehearsed) this.#beginRehearsal();
-    this.#rehearseMeasured();
-    return this.#rehearsal === undefined && canRun(this.willing, versions);
+    return this.readiness.canPromise(versions, this.#commit);
   }
 
   /** The versions that the log has after this place. */
@@ -253,19 +160,6 @@ export class ReplicatedLog {
     return this.#snapshot;
   }
 
-  /** What a machine cannot do with its state, for people; empty if there is nothing. */
-  get trouble(): string {
-    if (this.#whyUnsaved !== "")
-      return `no snapshot can be taken, so its log grows, on disk and in memory: ${this.#whyUnsaved}`;
-    if (this.whyUnrestored !== "")
-      return `the state that others have sent cannot be restored here: ${this.whyUnrestored}`;
-    if (this.loadsBegun >= MANY_LOADS)
-      return `it has begun ${this.loadsBegun} times to load the state from others: more is written than it takes, or its connections break`;
-    return this.#hasFailedToMigrate
-      ? "it cannot run a newer version of its machines: migrate fails, and its messages say why"
-      : "";
-  }
-
   /** The longest pause that taking a snapshot has cost, for this node or as an operator's copy. */
   get snapshotPauseMs(): number {
     return this.#snapshotPauseMs;
@@ -278,7 +172,7 @@ export class ReplicatedLog {
 
   toldOfState(event: StateEvent): void {
     if (event.type === "snapshotSaved") this.#saved(event.snapshot, event.pauseMs);
-    else if (event.type === "snapshotFailed") this.#notSaved(event.reason);
+    else if (event.type === "snapshotFailed") this.snapshots.failed(event.reason);
     else if (event.work === "restore") this.#restorePauseMs = Math.max(this.#restorePauseMs, event.ms);
     else this.#snapshotPauseMs = Math.max(this.#snapshotPauseMs, event.ms);
   }
@@ -319,7 +213,7 @@ export class ReplicatedLog {
     this.log.truncate(seqno);
     this.switches.truncate(seqno);
     this.#handedThrough = Math.min(this.#handedThrough, seqno);
-    if (this.#rehearsesAt !== undefined) this.#rehearsesAt = Math.min(this.#rehearsesAt, seqno);
+    this.readiness.truncated(seqno);
     this.durability.truncated(this.output.persist({ kind: "truncate", seqno }), seqno);
   }
 
@@ -335,14 +229,13 @@ export class ReplicatedLog {
       const entry = this.log.entry(this.applied + 1);
       const applied = this.state.apply(entry, this.machinesRecord.outcomes);
       slice.add(entry.bytes.length);
-      this.#sinceSnapshot += entry.bytes.length;
+      this.snapshots.executed(entry);
       this.#hashes.note(entry.seqno, this.state.hash);
       if (entry.kind === "upgrade") this.#upgraded(entry);
       each?.(entry, applied);
     }
-    if (this.#rehearsesAt !== undefined && this.applied >= this.#rehearsesAt) this.#beginRehearsal();
-    if (mayGoOn) this.#rehearseMeasured();
-    if (this.applied < this.#commit || this.#rehearsal !== undefined) this.goOn();
+    this.readiness.executed(mayGoOn);
+    if (this.applied < this.#commit || this.readiness.isRunning) this.goOn();
   }
 
   /** What one step may do. */
@@ -367,19 +260,16 @@ export class ReplicatedLog {
   }
 
   #upgraded({ seqno, body }: Entry): void {
-    this.#dueThrough = seqno;
-    this.#endRehearsal();
-    this.#hasFailedToMigrate = !sameVersions(decodeUpgrade(body).to, this.state.versions);
-    const isNew = this.machinesRecord.note(seqno, !this.#hasFailedToMigrate);
-    // What failed may have been another program: this one has not tried.
-    if (!isNew && this.#hasFailedToMigrate) this.#beginRehearsal();
+    const isMigrated = sameVersions(decodeUpgrade(body).to, this.state.versions);
+    const isNew = this.machinesRecord.note(seqno, isMigrated);
+    this.readiness.upgraded(isMigrated, !isNew);
     this.output.happened({ event: "upgraded", machines: this.state.versions });
     this.output.path("machineUpgraded");
   }
 
   /** Receiving a snapshot ends any of its own that is being taken. */
   beginReception(at: Viewstamp): void {
-    this.#isSaving = false;
+    this.snapshots.abandoned();
     this.output.push({ type: "receiveSnapshot", at });
   }
 
@@ -387,16 +277,13 @@ export class ReplicatedLog {
   installed(snapshot: SnapshotInfo): void {
     const { at } = snapshot;
     this.#snapshot = snapshot;
-    this.#whyUnsaved = "";
-    this.#beginRehearsal();
-    this.#rehearse();
+    this.snapshots.installed();
+    this.readiness.restored();
     this.durability.restarted(at.seqno, this.log.contains(at));
     this.log.startAfter(at);
     this.#commit = Math.max(this.#commit, at.seqno);
     this.switches.startAfter(at.seqno);
     this.switches.truncate(this.log.end);
-    this.#sinceSnapshot = 0;
-    this.#grownWhileSaved = 0;
     this.#handedThrough = this.log.end;
     this.#hashes.note(at.seqno, this.state.hash);
     this.output.persist({ kind: "base", at });
@@ -409,61 +296,29 @@ export class ReplicatedLog {
     throw new ViewstampError("Diverged", text);
   }
 
-  /** By so many bytes has the log grown since the newest snapshot, or since it was last compacted. */
-  get grown(): number {
-    return Math.max(this.#sinceSnapshot, (this.output.besides - this.#besidesBefore) * BESIDES_BYTES);
-  }
-
-  /** So much of that was there already when the newest snapshot could first be sent. */
-  get grownWhileSaved(): number {
-    return this.#grownWhileSaved;
-  }
-
-  /** A learner can do nothing with the newest snapshot, and without that learner the log may never grow. */
-  needsNewerSnapshot(now: number): void {
-    if (this.#whyUnsaved === "" || now < this.#nextAttemptAt) return;
-    this.#nextAttemptAt = now + BETWEEN_ATTEMPTS * this.options.suspectMs;
-    this.#dueThrough = this.applied;
-  }
-
   maybeSaveSnapshot(): void {
-    if (this.#isSaving) return;
     const { at } = this.#snapshot ?? { at: ORIGIN };
-    if (this.grown < this.options.snapshotEveryBytes && this.#dueThrough <= at.seqno) return;
-    this.#besidesBefore = this.output.besides;
-    // Nothing to save: then it is views that the log is full of, and they are among the entries that it keeps.
+    if (!this.snapshots.isDue(at.seqno)) return;
+    this.snapshots.compacting();
+    // Nothing was executed since the snapshot, so the log is full of view records.
     if (this.applied === at.seqno) return this.#compact(at);
-    this.#isSaving = true;
-    this.#sinceSaving = this.#sinceSnapshot;
+    this.snapshots.saving();
     try {
       this.output.push({ type: "saveSnapshot", at: this.state.applied, chunks: this.state.snapshot() });
     } catch (error) {
       if (!(error instanceof ViewstampError) || error.code !== "MachineFailed") throw error;
-      this.#notSaved(error.message);
+      this.snapshots.failed(error.message);
     }
   }
 
-  /**
-   * The other replicas meet the same, at the same place: to stop for it would be to stop the cluster. The log has all that the
-   * snapshot would have had; once it has grown as much again there is another attempt.
-   */
-  #notSaved(reason: string): void {
-    this.#isSaving = false;
-    this.#whyUnsaved = reason;
-    this.#sinceSnapshot -= this.#sinceSaving;
-    this.#dueThrough = 0;
-  }
-
-  /** The log keeps what came since the snapshot before: a node that was away shortly needs no snapshot. */
+  /** The log retains the entries since the previous snapshot, so a node that was briefly away needs no snapshot. */
   #saved(snapshot: SnapshotInfo, pauseMs: number): void {
-    this.#isSaving = false;
-    this.#whyUnsaved = "";
     this.#snapshotPauseMs = Math.max(this.#snapshotPauseMs, pauseMs);
     const before: Viewstamp = this.#snapshot?.at ?? ORIGIN;
-    if (snapshot.at.seqno <= before.seqno) return;
+    const isNewest = snapshot.at.seqno > before.seqno;
+    this.snapshots.saved(isNewest);
+    if (!isNewest) return;
     this.#snapshot = snapshot;
-    this.#sinceSnapshot -= this.#sinceSaving;
-    this.#grownWhileSaved = this.#sinceSnapshot;
     this.#compact(before);
   }
 

@@ -47,7 +47,7 @@ export function statusOf(
     sessions: state.sessions.size,
     snapshotPauseMs: replica.snapshotPauseMs,
     restorePauseMs: replica.restorePauseMs,
-    trouble: replica.trouble || hangText(writingMs, replica.options.suspectMs) || lossOf(replica, durable),
+    trouble: stateProblem(replica) || hangText(writingMs, replica.options.suspectMs) || lossOf(replica, durable),
     machines: state.versions.map((running, at) => ({ ...running, able: replica.able[at]?.versions ?? [] })),
     gauges: gaugesOf(replica),
   };
@@ -55,6 +55,20 @@ export function statusOf(
 
 function gaugesOf({ state, options }: ReplicatedLog): readonly Gauge[] {
   return [{ name: "sessions", value: state.sessions.size, limit: options.maxSessions }, ...state.machine.gauges()];
+}
+
+/** A learner that has begun this many snapshot transfers without finishing one is reported. */
+const MANY_LOADS = 3;
+
+function stateProblem({ snapshots, whyUnrestored, loadsBegun, readiness }: ReplicatedLog): string {
+  if (snapshots.failure !== "")
+    return `no snapshot can be taken, so its log grows, on disk and in memory: ${snapshots.failure}`;
+  if (whyUnrestored !== "") return `the state that others have sent cannot be restored here: ${whyUnrestored}`;
+  if (loadsBegun >= MANY_LOADS)
+    return `it has begun ${loadsBegun} times to load the state from others: more is written than it takes, or its connections break`;
+  return readiness.hasFailed
+    ? "it cannot run a newer version of its machines: migrate fails, and its messages say why"
+    : "";
 }
 
 function hangText(writingMs: number, suspectMs: number): string {

@@ -54,15 +54,15 @@ export class Following {
 
   /** Tells the primary where this log is: asked, or unasked when the view begins. */
   sendLocated(): void {
-    const { log, isUnwilling } = this.#replica;
-    this.#isUnwilling = isUnwilling;
+    const { log, readiness } = this.#replica;
+    this.#isUnwilling = readiness.isUnwilling;
     const located: Located = {
       type: "located",
       vid: this.view.vid,
       base: log.base,
       runs: log.runs,
       snapshot: this.#reception.position,
-      able: this.#replica.willing,
+      able: this.#replica.readiness.willing,
     };
     this.#toPrimary(located);
   }
@@ -110,7 +110,7 @@ export class Following {
     const { config } = this.#replica;
     if (!config.isMember()) return;
     if (!this.#replica.canPromise(versions)) {
-      if (this.#replica.hasFailedToMigrate && !this.#isUnwilling) this.sendLocated();
+      if (this.#replica.readiness.hasFailed && !this.#isUnwilling) this.sendLocated();
       return;
     }
     const after = Math.max(this.#replica.machinesRecord.promise(versions), config.viewWrite);
@@ -149,7 +149,7 @@ export class Following {
 
   tick(now: number): void {
     this.#reception.tick(now);
-    if (this.#isUnwilling && !this.#replica.isUnwilling) this.sendLocated();
+    if (this.#isUnwilling && !this.#replica.readiness.isUnwilling) this.sendLocated();
   }
 
   /** After each event: a completed write may have made more of the log durable. */

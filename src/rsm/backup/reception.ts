@@ -3,11 +3,13 @@
  * (docs/internals/view-change.md); the old log stays until then.
  * @module
  */
+
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { CheckedRestoration } from "../../protocol/machine.ts";
 import type { SnapshotChunk, SnapshotOffer } from "../../protocol/messages.ts";
 import type { SnapshotInfo } from "../../protocol/storage.ts";
 import { type NodeId, sameViewstamp, type View, type Viewstamp } from "../../protocol/view.ts";
+import { backoffMs } from "../../util/backoff.ts";
 import type { ReplicatedLog } from "../replicated-log.ts";
 
 /** In `suspectMs`: it is asked again after this at the latest. */
@@ -144,7 +146,8 @@ export class Reception {
   }
 
   #postpone(now: number): void {
-    this.#notBefore = now + FIRST_WAIT * this.#replica.options.suspectMs * 2 ** Math.min(this.#failures, MAX_DOUBLINGS);
+    this.#notBefore =
+      now + backoffMs(FIRST_WAIT * this.#replica.options.suspectMs, this.#failures, { maxDoublings: MAX_DOUBLINGS });
     this.#failures++;
   }
 
@@ -186,7 +189,9 @@ export class Reception {
     // What it waits for is its own disk: more chunks would only fill the memory.
     if (receiving.stored < nextToCome(receiving) || receiving.installing) return;
     receiving.heardAt = now;
-    receiving.patienceMs = Math.min(2 * receiving.patienceMs, LONGEST_PATIENCE * this.#replica.options.suspectMs);
+    receiving.patienceMs = backoffMs(receiving.patienceMs, 1, {
+      maxMs: LONGEST_PATIENCE * this.#replica.options.suspectMs,
+    });
     this.#want(receiving);
   }
 

@@ -3,7 +3,9 @@
  * stalls now and then, or whose process dies again and again, would do both for ever. So each time it waits longer.
  * @module
  */
+
 import type { Identity } from "../../protocol/view.ts";
+import { backoffMs } from "../../util/backoff.ts";
 
 /** The wait doubles this often at most. */
 const MAX_DOUBLINGS = 6;
@@ -53,14 +55,14 @@ export class AdmissionPace {
   /** How long one may take. What was learned of that outlives the view: else each return would begin with an attempt in vain. */
   patienceMs({ incarnation }: Identity): number {
     const { inVain } = this.#byIncarnation.get(incarnation) ?? UNTRIED;
-    return this.#suspectMs * 2 ** Math.min(inVain, MAX_LONGER);
+    return backoffMs(this.#suspectMs, inVain, { maxDoublings: MAX_LONGER });
   }
 
   /** `isNeeded`: without it nothing goes on, or nothing may fail. */
   mayBegin({ incarnation }: Identity, now: number, isNeeded: boolean): boolean {
     const last = this.#byIncarnation.get(incarnation);
     if (last === undefined) return true;
-    const doublings = isNeeded ? 0 : Math.min(last.times, MAX_DOUBLINGS);
-    return now - last.at >= this.#suspectMs * 2 ** doublings;
+    const doublings = isNeeded ? 0 : last.times;
+    return now - last.at >= backoffMs(this.#suspectMs, doublings, { maxDoublings: MAX_DOUBLINGS });
   }
 }

@@ -83,7 +83,8 @@ export class Leadership {
    * be level, and the log grow without end.
    */
   keepsLog(now: number): boolean {
-    const { log, options, grown, grownWhileSaved } = this.#replica;
+    const { log, options, snapshots } = this.#replica;
+    const { grown, grownWhileSaved } = snapshots;
     const { suspectMs, snapshotEveryBytes } = options;
     for (const progress of this.#progress.values()) {
       if (!progress.isLearner || !progress.isBehind(log.end)) continue;
@@ -91,11 +92,11 @@ export class Leadership {
       if (now - progress.gotOnAt > keptFor * suspectMs) continue;
       const load = progress.loadedBytes + grownWhileSaved;
       if (grown - grownWhileSaved > KEPT_SNAPSHOTS * snapshotEveryBytes + KEPT_LOADS * load) continue;
-      this.#replica.keptUntil = now + suspectMs;
+      snapshots.keptUntil = now + suspectMs;
       return true;
     }
     // A new view of the same primary has still to be found by the learners of the one before.
-    return now < this.#replica.keptUntil;
+    return now < snapshots.keptUntil;
   }
 
   /** Whether its connection broke with a part of the newest snapshot there. */
@@ -179,7 +180,7 @@ export class Leadership {
     // Entries that its program may not execute as the members did are not for it: it waits for a snapshot that is beyond them.
     else if (!this.#canFollow(progress, this.#replica.snapshot?.at.seqno ?? 0)) {
       progress.needsNewer();
-      this.#replica.needsNewerSnapshot(now);
+      this.#replica.snapshots.needsNewer(this.#replica.applied, now);
     } else if (progress.isLearner && message.snapshot !== undefined)
       resumeTransfer(this.#replica, this.view, progress, message.snapshot, now);
     else startTransfer(this.#replica, this.view, progress, now);

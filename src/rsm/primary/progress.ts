@@ -2,8 +2,10 @@
  * How far one member or learner is, as its primary knows.
  * @module
  */
+
 import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
 import type { Identity, Viewstamp } from "../../protocol/view.ts";
+import { backoffMs } from "../../util/backoff.ts";
 
 /** The wait between two questions doubles this often at most. */
 const MAX_DOUBLINGS = 6;
@@ -112,7 +114,7 @@ export class Progress {
 
   /** It is asked where it is. Over a slow connection the answer takes long: then to ask often would be to send much twice. */
   asked(now: number, heartbeatMs: number): void {
-    this.askAgainAt = now + heartbeatMs * 2 ** Math.min(this.#asked, MAX_DOUBLINGS);
+    this.askAgainAt = now + backoffMs(heartbeatMs, this.#asked, { maxDoublings: MAX_DOUBLINGS });
     this.#asked++;
   }
 

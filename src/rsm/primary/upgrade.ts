@@ -70,7 +70,8 @@ export class Upgrade {
 
   /** Newer versions than those of the log that every member is to run, as it has said on this connection. */
   #wanted(): readonly MachineVersion[] | undefined {
-    const { willing, switches, applied, state } = this.#replica;
+    const { readiness, switches, applied, state } = this.#replica;
+    const { willing } = readiness;
     // Asked at every tick, and nearly always this program knows nothing newer.
     if (willing.every(({ versions }) => versions.length === 1)) return undefined;
     // One at a time: an entry that is stamped and not executed may still be lost.

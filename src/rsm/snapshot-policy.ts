@@ -1,0 +1,111 @@
+/**
+ * Decides when a node takes a snapshot, from how much its log has grown and how the last attempt went.
+ * @module
+ */
+import type { Entry } from "../protocol/entry.ts";
+import type { CoreOptions } from "../protocol/options.ts";
+import type { Output } from "./output.ts";
+
+/** The approximate size on disk of a record that is not an entry, such as a view with three members. */
+const OTHER_RECORD_BYTES = 256;
+
+/** In `suspectMs`: the wait between attempts at a failed snapshot that a learner needs. */
+const RETRY_AFTER = 10;
+
+export class SnapshotPolicy {
+  readonly #options: CoreOptions;
+  readonly #output: Output;
+  /** The size of the entries executed since the newest snapshot, or since a later attempt that failed. */
+  #sinceSnapshot = 0;
+  /** `#sinceSnapshot` when the snapshot in progress began. */
+  #beforeSaving = 0;
+  #grownWhileSaved = 0;
+  /** `output.besides` when the last snapshot or compaction began. */
+  #otherRecordsBefore = 0;
+  #isSaving = false;
+  #failure = "";
+  /** A snapshot that covers this seqno is due, however short the log is. */
+  #dueThrough = 0;
+  #nextRetryAt = Number.NEGATIVE_INFINITY;
+  /** The log is retained for a learner until this time. */
+  keptUntil: number = Number.NEGATIVE_INFINITY;
+
+  constructor(options: CoreOptions, output: Output) {
+    this.#options = options;
+    this.#output = output;
+  }
+
+  /** How many bytes the log has grown since the newest snapshot or the last compaction. */
+  get grown(): number {
+    return Math.max(this.#sinceSnapshot, (this.#output.besides - this.#otherRecordsBefore) * OTHER_RECORD_BYTES);
+  }
+
+  /** The part of `grown` that was written before the newest snapshot could first be sent. */
+  get grownWhileSaved(): number {
+    return this.#grownWhileSaved;
+  }
+
+  /** Why the last attempt failed; empty if it did not. */
+  get failure(): string {
+    return this.#failure;
+  }
+
+  executed(entry: Entry): void {
+    this.#sinceSnapshot += entry.bytes.length;
+    // A snapshot after an upgrade lets later builds drop the older machine versions.
+    if (entry.kind === "upgrade") this.#dueThrough = entry.seqno;
+  }
+
+  /** A learner cannot use the newest snapshot, and without that learner the log may never grow. */
+  needsNewer(applied: number, now: number): void {
+    if (this.#failure === "" || now < this.#nextRetryAt) return;
+    this.#nextRetryAt = now + RETRY_AFTER * this.#options.suspectMs;
+    this.#dueThrough = applied;
+  }
+
+  /** `newest` is the seqno of the newest snapshot. */
+  isDue(newest: number): boolean {
+    return !this.#isSaving && (this.grown >= this.#options.snapshotEveryBytes || this.#dueThrough > newest);
+  }
+
+  /** The log is being compacted, with or without a new snapshot. */
+  compacting(): void {
+    this.#otherRecordsBefore = this.#output.besides;
+  }
+
+  saving(): void {
+    this.#isSaving = true;
+    this.#beforeSaving = this.#sinceSnapshot;
+  }
+
+  /** `isNewest` is false if a snapshot from a peer has overtaken this one. */
+  saved(isNewest: boolean): void {
+    this.#isSaving = false;
+    this.#failure = "";
+    if (!isNewest) return;
+    this.#sinceSnapshot -= this.#beforeSaving;
+    this.#grownWhileSaved = this.#sinceSnapshot;
+  }
+
+  /**
+   * Every replica fails at the same seqno, so stopping would stop the cluster. The log still holds everything, and the
+   * next attempt comes once it has grown by another interval.
+   */
+  failed(reason: string): void {
+    this.#isSaving = false;
+    this.#failure = reason;
+    this.#sinceSnapshot -= this.#beforeSaving;
+    this.#dueThrough = 0;
+  }
+
+  abandoned(): void {
+    this.#isSaving = false;
+  }
+
+  /** A snapshot from a peer has replaced the state. */
+  installed(): void {
+    this.#failure = "";
+    this.#sinceSnapshot = 0;
+    this.#grownWhileSaved = 0;
+  }
+}

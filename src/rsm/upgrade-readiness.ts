@@ -1,0 +1,132 @@
+/**
+ * Whether this node may take part in a machine upgrade. A replica that cannot migrate would diverge from those that
+ * can, so each node first runs the migration on a copy of its state (a dry run).
+ * @module
+ */
+import type { MachineAbility, MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
+import { canRun } from "../protocol/machine-versions.ts";
+import type { Output } from "./output.ts";
+import type { Slice } from "./slice.ts";
+import type { ReplicatedState } from "./state/state.ts";
+
+export interface ReadinessSetup {
+  readonly state: ReplicatedState;
+  readonly output: Output;
+  readonly newSlice: () => Slice;
+  /** The end of the log when the process started. */
+  readonly endAtStart: number;
+}
+
+export class UpgradeReadiness {
+  readonly #setup: ReadinessSetup;
+  #hasFailed = false;
+  #hasBegun = false;
+  #dryRun: ReturnType<ReplicatedMachine["rehearse"]> | undefined;
+  /** A dry run begins once the log is executed through this seqno. */
+  #dueAt: number | undefined;
+
+  constructor(setup: ReadinessSetup) {
+    this.#setup = setup;
+  }
+
+  /** Whether this build has failed to migrate the state. */
+  get hasFailed(): boolean {
+    return this.#hasFailed;
+  }
+
+  get isRunning(): boolean {
+    return this.#dryRun !== undefined;
+  }
+
+  get isUnwilling(): boolean {
+    return this.#hasFailed || this.isRunning;
+  }
+
+  /**
+   * The versions that this node offers to run. It offers nothing newer during a dry run or after a failure: the
+   * migration would fail again here, while nodes with a fixed build succeed.
+   */
+  get willing(): readonly MachineAbility[] {
+    const { versions: running, machine } = this.#setup.state;
+    if (!this.isUnwilling) return machine.able;
+    return machine.able.map(({ name, versions }) => {
+      const newest = running.find((one) => one.name === name)?.version ?? 0;
+      return { name, versions: versions.filter((version) => version <= newest) };
+    });
+  }
+
+  /** Whether this node may promise to run these versions, which it never does before a dry run. */
+  canPromise(versions: readonly MachineVersion[], commit: number): boolean {
+    if (this.#dueAt !== undefined || (!this.#hasBegun && this.#applied < commit)) return false;
+    if (!this.#hasBegun) this.#begin();
+    this.#advanceMeasured();
+    return this.#dryRun === undefined && canRun(this.willing, versions);
+  }
+
+  /** The state was restored from a snapshot, which another build may have written. */
+  restored(): void {
+    this.#begin();
+    this.#advance();
+  }
+
+  /** The process starts without a snapshot, so the dry run must wait until the log is replayed. */
+  replaying(): void {
+    if (this.#setup.endAtStart > 0) this.#dueAt = this.#setup.endAtStart;
+  }
+
+  truncated(seqno: number): void {
+    if (this.#dueAt !== undefined) this.#dueAt = Math.min(this.#dueAt, seqno);
+  }
+
+  /** An upgrade entry was executed. A failure that is only replayed may be that of an earlier build. */
+  upgraded(isMigrated: boolean, isReplayed: boolean): void {
+    this.#end();
+    this.#hasFailed = !isMigrated;
+    if (isReplayed && !isMigrated) this.#begin();
+  }
+
+  /** Called after each slice of execution. */
+  executed(mayGoOn: boolean): void {
+    if (this.#dueAt !== undefined && this.#applied >= this.#dueAt) this.#begin();
+    if (mayGoOn) this.#advanceMeasured();
+  }
+
+  get #applied(): number {
+    return this.#setup.state.applied.seqno;
+  }
+
+  #begin(): void {
+    this.#end();
+    this.#hasBegun = true;
+    this.#dueAt = undefined;
+    this.#dryRun = this.#setup.state.machine.rehearse();
+  }
+
+  #advance(): void {
+    if (this.#dryRun === undefined) return;
+    const { newSlice, endAtStart } = this.#setup;
+    for (const slice = newSlice(); !slice.isFull; ) {
+      const step = this.#dryRun.next();
+      if (step.done === true) {
+        this.#dryRun = undefined;
+        this.#hasFailed = !step.value;
+        // The state at the end of the log may migrate although that of the snapshot does not.
+        if (this.#hasFailed && this.#applied < endAtStart) this.#dueAt = endAtStart;
+        return;
+      }
+      slice.add(step.value);
+    }
+  }
+
+  /** A state without its own `snapshot` is copied in one step, and `status` reports that pause. */
+  #advanceMeasured(): void {
+    if (this.#dryRun === undefined) return;
+    this.#setup.output.push({ type: "measure", work: "restore" });
+    this.#advance();
+  }
+
+  #end(): void {
+    this.#dryRun?.return?.();
+    this.#dryRun = undefined;
+  }
+}
