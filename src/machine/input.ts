@@ -3,6 +3,7 @@
  * @module
  */
 import { type GenericSchema, safeParse } from "valibot";
+import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { AnyMachine, Schema } from "./definition.ts";
 
@@ -49,12 +50,21 @@ export function checkInput(machine: AnyMachine, kind: "command" | "query", name:
     throw new ViewstampError("UnknownCommand", `machine "${machine.name}" has no ${kind} "${name}"`);
   }
   const parsed = parseInput(call.schema, input);
-  if (!("issue" in parsed)) return;
+  if (!("issue" in parsed) || isValidOnceSent(call.schema, input)) return;
   const { path, text, type } = parsed.issue;
   const place = path === "" ? "" : ` at ${path}`;
   throw new ViewstampError("InvalidInput", `input of ${machine.name}.${name}${place}: ${text}`, {
     data: { path, type },
   });
+}
+
+/** A Map, Date or byte array from another realm fails `instanceof` here, but the replicas see a decoded copy. */
+function isValidOnceSent(schema: Schema, input: unknown): boolean {
+  try {
+    return "value" in parseInput(schema, decodeValue(encodeValue(input)));
+  } catch {
+    return false;
+  }
 }
 
 /** Whether this is a valibot schema with no asynchronous part in sight (a lazy one is not looked into). */

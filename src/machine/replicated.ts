@@ -17,6 +17,7 @@ import type {
   Notice,
   ReplicatedMachine,
 } from "../protocol/machine.ts";
+import type { Measured } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { compareIds } from "../protocol/view.ts";
 import { type CallKind, wholeMachine } from "./access.ts";
@@ -123,6 +124,17 @@ class Combination implements ReplicatedMachine {
 
   gauges(): readonly Gauge[] {
     return this.#runners.flatMap((runner) => runner.gauges());
+  }
+
+  *measure(): Generator<Measured, undefined, undefined> {
+    for (const runner of this.#runners) {
+      try {
+        yield* runner.measure();
+      } catch {
+        // Such a state cannot be saved either, and the failed snapshot is reported.
+      }
+    }
+    return undefined;
   }
 
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {

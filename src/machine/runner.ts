@@ -6,6 +6,7 @@ import type { CallAccess, NamePattern } from "../protocol/access.ts";
 import { type Call, encodeNotice, encodeReply } from "../protocol/calls.ts";
 import { assert, MachineError, ViewstampError } from "../protocol/errors.ts";
 import type { Applied, EntryContext, Exception, Gauge, Notice } from "../protocol/machine.ts";
+import { type Measured, measureValue } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import { accessOf, type CallKind, queryContext } from "./access.ts";
@@ -94,6 +95,13 @@ export class MachineRunner {
         return { name: `${this.name}.${name}`, value, ...(limit !== undefined && { limit }) };
       });
     return this.#guard("gauges", undefined, named) ?? [];
+  }
+
+  /** Measures the values that a snapshot would hold. @throws whatever the machine's `snapshot` throws */
+  *measure(): Generator<Measured, undefined, undefined> {
+    const values = this.#parts.snapshot?.(this.#state) ?? [this.#state].values();
+    for (const value of { [Symbol.iterator]: () => values }) yield* measureValue(value);
+    return undefined;
   }
 
   /** The empty state of this version. */

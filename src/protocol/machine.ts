@@ -4,6 +4,7 @@
  * @module
  */
 import type { CallAccess, ReadScope } from "./access.ts";
+import type { Measured } from "./machine-memory.ts";
 import type { SessionId } from "./session.ts";
 import type { Viewstamp } from "./view.ts";
 
@@ -101,6 +102,11 @@ export interface ReplicatedMachine {
   access(kind: "command" | "query", body: Uint8Array): CallAccess;
   /** The machines' figures, each named `MACHINE.NAME`. Never throws, changes nothing. */
   gauges(): readonly Gauge[];
+  /**
+   * Measures the memory of the state in steps; entries may be executed meanwhile. Never throws, changes nothing.
+   * Without it the state counts as empty.
+   */
+  measure?(): Iterator<Measured>;
   /** The session is over, `isLost`: by its silence; what it held is let go. */
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
   /** Replicated time has reached the machine's next deadline. */

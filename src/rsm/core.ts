@@ -177,6 +177,7 @@ export class Core {
       // A tick is a turn of its own: what it stamps waits for nothing.
       if (event.type === "turn" || event.type === "tick") this.#flush(now);
       this.#maybeSaveSnapshot(now);
+      if (mayGoOn) this.#measureState(at);
       this.#announce();
     } catch (error) {
       this.#isHalted = true;
@@ -198,6 +199,7 @@ export class Core {
         return this.config.linkDown(event.id, event.refused, now);
       case "heardUp":
         this.config.suspicions.heardUp(event.peer);
+        this.#replica.meter.setPeerQuota(event.peer.id, event.maxStateBytes);
         return this.#learnUrl(event.peer);
       case "heardDown":
         this.config.heardDown(event.id);
@@ -483,6 +485,12 @@ export class Core {
   #maybeSaveSnapshot(now: number): void {
     if (this.#reception.position !== undefined || this.#leadership?.keepsLog(now) === true) return;
     this.#replica.maybeSaveSnapshot();
+  }
+
+  #measureState(at: number): void {
+    const replica = this.#replica;
+    const enforced = this.#serving && replica.meter.quota(this.config.view);
+    if (replica.meter.advance(at, enforced, () => replica.newSlice())) replica.goOn();
   }
 
   #announce(): void {

@@ -25,6 +25,7 @@ import { SnapshotPolicy } from "./snapshot-policy.ts";
 import { HashTrail } from "./state/hash-trail.ts";
 import { ReplicatedTime } from "./state/replicated-time.ts";
 import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
+import { StateMeter } from "./state-meter.ts";
 import { Switches } from "./switches.ts";
 import { UpgradeReadiness } from "./upgrade-readiness.ts";
 
@@ -74,6 +75,7 @@ export class ReplicatedLog {
   /** `continue` has been asked for and not come yet. */
   #continues = false;
   readonly snapshots: SnapshotPolicy;
+  readonly meter: StateMeter;
   readonly readiness: UpgradeReadiness;
   readonly admissionPace: AdmissionPace;
   /** Why the state that others have sent could not be restored; empty once it could, or is not needed. */
@@ -107,6 +109,7 @@ export class ReplicatedLog {
     this.#commit = Math.max(state.applied.seqno, this.machinesRecord.lastExecuted(this.log.end));
     this.#handedThrough = this.log.end;
     this.#hasBegun = durable.snapshot !== undefined;
+    this.meter = new StateMeter(state, options);
     this.snapshots = new SnapshotPolicy(options, output);
     this.readiness = new UpgradeReadiness({ state, output, newSlice: () => this.newSlice(), endAtStart: this.log.end });
     if (durable.view !== undefined) this.begin();
@@ -123,6 +126,7 @@ export class ReplicatedLog {
     if (this.#hasBegun || origin === undefined) return;
     this.#hasBegun = true;
     this.state.begin(origin);
+    this.meter.stateReplaced();
   }
 
   /** What this program can run. */
@@ -230,6 +234,7 @@ export class ReplicatedLog {
       const applied = this.state.apply(entry, this.machinesRecord.outcomes);
       slice.add(entry.bytes.length);
       this.snapshots.executed(entry);
+      this.meter.executed(entry);
       this.#hashes.note(entry.seqno, this.state.hash);
       if (entry.kind === "upgrade") this.#upgraded(entry);
       each?.(entry, applied);
@@ -278,6 +283,7 @@ export class ReplicatedLog {
     const { at } = snapshot;
     this.#snapshot = snapshot;
     this.snapshots.installed();
+    this.meter.stateReplaced();
     this.readiness.restored();
     this.durability.restarted(at.seqno, this.log.contains(at));
     this.log.startAfter(at);

@@ -53,8 +53,16 @@ export function statusOf(
   };
 }
 
-function gaugesOf({ state, options }: ReplicatedLog): readonly Gauge[] {
-  return [{ name: "sessions", value: state.sessions.size, limit: options.maxSessions }, ...state.machine.gauges()];
+function gaugesOf({ state, options, meter, config }: ReplicatedLog): readonly Gauge[] {
+  const { sessions, machine } = state;
+  return [
+    { name: "sessions", value: sessions.size, limit: options.maxSessions },
+    ...(meter.bytes === undefined
+      ? []
+      : [{ name: "state_bytes", value: meter.bytes, limit: meter.quota(config.view) }]),
+    { name: "retained_reply_bytes", value: sessions.replyBytes, limit: options.maxRetainedReplyBytes },
+    ...machine.gauges(),
+  ];
 }
 
 /** A learner that has begun this many snapshot transfers without finishing one is reported. */

@@ -51,7 +51,9 @@ export class SnapshotPolicy {
   }
 
   executed(entry: Entry): void {
-    this.#sinceSnapshot += entry.bytes.length;
+    const { snapshotEveryBytes, snapshotEveryEntries = Number.POSITIVE_INFINITY } = this.#options;
+    // A small entry counts as more than its bytes, so every bound on the log's bytes also bounds its entries.
+    this.#sinceSnapshot += Math.max(entry.bytes.length, Math.ceil(snapshotEveryBytes / snapshotEveryEntries));
     // A snapshot after an upgrade lets later builds drop the older machine versions.
     if (entry.kind === "upgrade") this.#dueThrough = entry.seqno;
   }

@@ -112,9 +112,18 @@ test("a machine is frozen, and not changed by changes to its definition", () => 
   const machine = defineMachine({ ...good, commands });
   commands["other"] = put;
   assert.equal(Object.keys(machine.commands), ["put"]);
-  assert.throws(() => Object.assign(machine, { version: 2 }), TypeError);
-  assert.throws(() => Object.assign(machine.commands, commands), TypeError);
-  assert.throws(() => Object.assign(machine.commands["put"]!, { schema: v.number() }), TypeError);
+  assert.throws(
+    () => Object.assign(machine, { version: 2 }),
+    (error: unknown) => error instanceof TypeError,
+  );
+  assert.throws(
+    () => Object.assign(machine.commands, commands),
+    (error: unknown) => error instanceof TypeError,
+  );
+  assert.throws(
+    () => Object.assign(machine.commands["put"]!, { schema: v.number() }),
+    (error: unknown) => error instanceof TypeError,
+  );
 });
 
 test("a cluster runs at least one machine, each name once, each with a usable empty state", () => {

@@ -5,6 +5,7 @@
  * @module
  */
 import type { ClientMessage, ServerMessage } from "../../src/protocol/client-messages.ts";
+import type { ReplicatedMachine } from "../../src/protocol/machine.ts";
 import type { PeerMessage } from "../../src/protocol/messages.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../../src/protocol/options.ts";
 import type { StorageRecord } from "../../src/protocol/storage.ts";
@@ -100,9 +101,18 @@ export class World {
   readonly #queue: Event[] = [];
 
   readonly #seed: number;
+  /** Replaces the tally. */
+  readonly #machine: (() => ReplicatedMachine) | undefined;
 
-  constructor(ids: readonly string[], options: Partial<CoreOptions> = {}, seed = 7, programs: Programs = {}) {
+  constructor(
+    ids: readonly string[],
+    options: Partial<CoreOptions> = {},
+    seed = 7,
+    programs: Programs = {},
+    machine?: () => ReplicatedMachine,
+  ) {
     this.#seed = seed;
+    this.#machine = machine;
     for (const [id, versions] of Object.entries(programs)) this.programs.set(id, versions);
     this.#options = { ...CORE_DEFAULTS, minCopies: Math.min(2, ids.length), ...options };
     this.#cluster = ids.map((id) => ({ id, url: `memory://${id}` }));
@@ -185,13 +195,14 @@ export class World {
 
   #boot(member: Member, disk: Disk, mayFound: boolean): SimNode {
     const machine = tally(this.programs.get(member.id), this.broken, this.deceives, this.rehearsalSlices);
+    const running = this.#machine?.() ?? machine;
     const refusal = refuseData(
-      machine.able,
+      running.able,
       disk.state(),
       disk.state().entries.filter(({ kind }) => kind === "upgrade"),
     );
     if (refusal !== undefined) throw refusal;
-    const state = new ReplicatedState(machine);
+    const state = new ReplicatedState(running);
     if (disk.snapshot !== undefined) {
       const restoration = state.restore(disk.snapshot.at);
       for (const chunk of disk.snapshot.chunks) restoration.chunk(chunk);

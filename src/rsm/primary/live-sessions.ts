@@ -19,6 +19,10 @@ export class LiveSession {
   readonly inherited: number;
   /** Its end has been stamped: nothing more is confirmed for it. */
   ending = false;
+  /** The seqno of its last command in this view. */
+  lastCommandAt = 0;
+  /** The numbers that were refused with `QUOTA_EXCEEDED` and are not yet filled by a skip. */
+  overQuota: Set<number> | undefined;
 
   constructor(session: Session, now: number) {
     this.session = session;

@@ -21,6 +21,7 @@ import type { AppliedEntry } from "../state/state.ts";
 import { Confirmation, type KeptAlive, type Read, type Waiting } from "./confirmation.ts";
 import type { Leadership } from "./leadership.ts";
 import { type LiveSession, LiveSessions } from "./live-sessions.ts";
+import { MemoryLimits } from "./memory-limits.ts";
 
 const EMPTY = new Uint8Array(0);
 
@@ -47,6 +48,7 @@ export class Serving {
   readonly #leadership: Leadership;
   readonly #confirmation: Confirmation;
   readonly #copies: Copies;
+  readonly #limits: MemoryLimits;
   readonly #live: LiveSessions;
   readonly #askers: Map<number, Asker> = new Map();
   #pendingBytes = 0;
@@ -60,6 +62,7 @@ export class Serving {
     this.#replica = replica;
     this.#leadership = leadership;
     this.#copies = copies;
+    this.#limits = new MemoryLimits(replica);
     this.#live = new LiveSessions(replica.sliceSessions);
     this.#confirmation = new Confirmation(replica, leadership.view);
   }
@@ -127,6 +130,9 @@ export class Serving {
       return undefined;
     }
     if (!this.isTaking) return this.#refuse(client, message, "BUSY", "requests are not taken now");
+    // Checked before the order, so that a pipeline of commands fails in one round trip.
+    const refusal = this.#limits.refusal(live, message);
+    if (refusal !== undefined) return this.#refuse(client, message, refusal.code, refusal.text);
     if (message.number !== live.stamped + 1) {
       return this.#refuse(client, message, "BUSY", `number ${live.stamped + 1} comes first`);
     }
@@ -134,12 +140,15 @@ export class Serving {
     // The acknowledgement that makes room may come with this very request.
     const acknowledged = Math.min(message.acknowledgedThrough, session.lastNumber);
     const kept = live.stamped - Math.max(session.acknowledgedThrough, acknowledged);
-    if (this.#isFull(message.body.length) || kept >= options.maxSessionReplies) {
-      return this.#refuse(client, message, "OVERLOADED", "too much is outstanding");
+    if (this.#isFull(message.body.length)) return this.#refuse(client, message, "OVERLOADED", this.#fullText);
+    if (kept >= options.maxSessionReplies) {
+      const text = `the session has ${kept} unacknowledged requests (maxSessionReplies is ${options.maxSessionReplies})`;
+      return this.#refuse(client, message, "OVERLOADED", text);
     }
     live.stamped = message.number;
     const kind = message.skip ? "skip" : "command";
     this.#stamp(kind, message.session, message, message.skip ? EMPTY : message.body, now);
+    this.#limits.appended(live, this.#replica.log.entry(this.#replica.log.end));
     return undefined;
   }
 
@@ -150,9 +159,11 @@ export class Serving {
       const text = `a session's TTL is ${options.minSessionTtlMs} to ${options.maxSessionTtlMs} ms`;
       return this.#decline(client, message.xid, "INVALID", text);
     }
-    if (this.#isFull(0) || state.sessions.size + this.#pendingOpens >= options.maxSessions) {
-      return this.#decline(client, message.xid, "OVERLOADED", "too many sessions or requests");
+    if (state.sessions.size + this.#pendingOpens >= options.maxSessions) {
+      const text = `the cluster has reached its limit of ${options.maxSessions} sessions; close unused clients, or raise maxSessions (--max-sessions)`;
+      return this.#decline(client, message.xid, "QUOTA_EXCEEDED", text);
     }
+    if (this.#isFull(0)) return this.#decline(client, message.xid, "OVERLOADED", this.#fullText);
     const entry = this.#stamp("open", ORIGIN, undefined, encodeValue(message.ttlMs), now);
     this.#pendingOpens++;
     this.#askers.set(entry.seqno, { client, xid: message.xid });
@@ -258,6 +269,7 @@ export class Serving {
     switch (entry.kind) {
       case "command":
       case "skip":
+        this.#limits.executed(entry, applied.reply);
         this.#reply(entry, applied);
         break;
       case "open":
@@ -360,6 +372,11 @@ export class Serving {
   /** Opened in a view that this primary, deposed without knowing it, cannot know of. */
   #isFromLater(session: Viewstamp): boolean {
     return session.vid > this.#leadership.view.vid || session.seqno > this.#replica.applied;
+  }
+
+  get #fullText(): string {
+    const { maxPendingEntries, maxPendingBytes } = this.#replica.options;
+    return `too many requests are waiting to commit (maxPendingEntries is ${maxPendingEntries}, maxPendingBytes is ${maxPendingBytes})`;
   }
 
   #isFull(bytes: number): boolean {

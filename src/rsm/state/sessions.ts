@@ -8,6 +8,14 @@ import { VersionedMap } from "../../util/versioned-map.ts";
 
 const NO_REPLIES: Uint8Array[] = [];
 
+/** The memory of a byte array besides its contents. */
+const REPLY_OVERHEAD_BYTES = 128;
+
+/** The memory that these replies take. */
+export function retainedBytes(replies: readonly Uint8Array[]): number {
+  return replies.reduce((sum, reply) => sum + reply.length + REPLY_OVERHEAD_BYTES, 0);
+}
+
 /** Made of few objects: there may be hundreds of thousands, and for each that is new a garbage collector stops the process. */
 export class Session {
   readonly opened: Viewstamp;
@@ -17,6 +25,7 @@ export class Session {
   /** The client has the replies through this number. */
   #acknowledgedThrough = 0;
   #replies: Uint8Array[] = NO_REPLIES;
+  #replyBytes = 0;
   #id: SessionId | undefined;
 
   constructor(opened: Viewstamp, ttlMs: number) {
@@ -38,12 +47,18 @@ export class Session {
     return this.#replies;
   }
 
+  /** `retainedBytes` of its replies. */
+  get replyBytes(): number {
+    return this.#replyBytes;
+  }
+
   replyTo(number: number): Uint8Array | undefined {
     return this.#replies[number - this.#acknowledgedThrough - 1];
   }
 
   /** The reply of the next number. */
   keep(reply: Uint8Array): void {
+    this.#replyBytes += reply.length + REPLY_OVERHEAD_BYTES;
     if (this.#replies.length === 0) this.#replies = [reply];
     else this.#replies.push(reply);
   }
@@ -53,8 +68,10 @@ export class Session {
     const bound = Math.min(through, this.lastNumber);
     const count = bound - this.#acknowledgedThrough;
     if (count <= 0) return;
-    if (count >= this.#replies.length) this.#replies = NO_REPLIES;
-    else this.#replies.splice(0, count);
+    if (count >= this.#replies.length) {
+      this.#replies = NO_REPLIES;
+      this.#replyBytes = 0;
+    } else this.#replyBytes -= retainedBytes(this.#replies.splice(0, count));
     this.#acknowledgedThrough = bound;
   }
 }
@@ -129,6 +146,8 @@ export class SessionTable {
   /** Looked at now. */
   readonly #moments: Set<SessionMoment> = new Set();
   #last = 0;
+  /** The sum of `replyBytes` over all sessions. Code that changes a session's replies updates it. */
+  replyBytes = 0;
 
   get size(): number {
     return this.#bySeqno.size;
@@ -154,6 +173,7 @@ export class SessionTable {
     const session = this.get(opened);
     if (session === undefined) return undefined;
     this.changes(session);
+    this.replyBytes -= session.replyBytes;
     this.#bySeqno.delete(opened.seqno);
     return session;
   }

@@ -214,6 +214,7 @@ function restoreSessions(table: SessionTable, value: unknown): void {
     if (!Array.isArray(item) || !Array.isArray(item[0]) || !Array.isArray(item[1])) throw badSnapshot("no session");
     const [vid, seqno, ttlMs, lastNumber, acknowledgedThrough] = item[0].map(numberOf) as SessionRecord;
     const session = table.get({ vid, seqno }) ?? new Session({ vid, seqno }, ttlMs);
+    const retained = session.replyBytes;
     session.lastNumber = lastNumber;
     session.acknowledge(acknowledgedThrough);
     for (const reply of item[1] as unknown[]) {
@@ -222,6 +223,7 @@ function restoreSessions(table: SessionTable, value: unknown): void {
       if (reply[0] !== next) throw badSnapshot(`a reply to ${reply[0]} where ${next} should be`);
       session.keep(reply[1]);
     }
+    table.replyBytes += session.replyBytes - retained;
     table.restore(session);
   }
 }

@@ -173,10 +173,12 @@ export class ReplicatedState {
     }
     assert(entry.number === session.lastNumber + 1, "a session's numbers are stamped consecutively");
     this.#sessions.changes(session);
+    const retained = session.replyBytes;
     session.acknowledge(entry.acknowledgedThrough);
     session.lastNumber = entry.number;
     const { reply, notices, thrown } = this.#run(entry, session.id, context);
     session.keep(reply);
+    this.#sessions.replyBytes += session.replyBytes - retained;
     return { reply, duplicate: false, notices, thrown };
   }
 

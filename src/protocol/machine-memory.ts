@@ -1,0 +1,82 @@
+/**
+ * Estimates the memory that values take, on the heap and outside it. Encoded size is no guide: an empty object is one
+ * byte in a snapshot and about fifty in memory. The figures are rounded up from those of a 64-bit V8.
+ * @module
+ */
+import { STATE_DEPTH } from "./codec/values.ts";
+
+/** A reference, with the spare capacity of the array or table that holds it. */
+const SLOT_BYTES = 16;
+const STRING_BYTES = 16;
+const OBJECT_BYTES = 56;
+/** An empty Map or Set, or a byte array with its buffer. */
+const LARGE_OBJECT_BYTES = 200;
+
+/** The work of visiting one value, in the bytes that a slice counts. */
+export const VISIT_WORK: number = 32;
+const STEP_WORK = 32 * 1024;
+
+/** One step of a measurement. */
+export interface Measured {
+  /** The memory of the values that this step visited. */
+  readonly bytes: number;
+  /** What the step cost, comparable to the bytes of an executed entry. */
+  readonly work: number;
+}
+
+/**
+ * Walks a value in steps. The value may change between steps, which only makes the result less exact.
+ * @throws {RangeError} if the value is too deep for a snapshot, or contains itself
+ */
+export function* measureValue(root: unknown): Generator<Measured, undefined, undefined> {
+  const path: Iterator<unknown>[] = [[root].values()];
+  let bytes = 0;
+  let work = 0;
+  for (let parent = path.at(-1); parent !== undefined; parent = path.at(-1)) {
+    const { done, value } = parent.next();
+    if (done === true) {
+      path.pop();
+      continue;
+    }
+    const own = ownBytes(value);
+    bytes += SLOT_BYTES + own;
+    work += VISIT_WORK + (typeof value === "string" ? value.length : Math.floor(own / 256));
+    const children = childrenOf(value);
+    if (children !== undefined && path.push(children) > STATE_DEPTH + 1) throw new RangeError("the value is too deep");
+    if (work < STEP_WORK) continue;
+    yield { bytes, work };
+    bytes = 0;
+    work = 0;
+  }
+  yield { bytes, work };
+  return undefined;
+}
+
+function ownBytes(value: unknown): number {
+  if (typeof value === "string") return STRING_BYTES + value.length * (/[\u0080-\uffff]/.test(value) ? 2 : 1);
+  if (typeof value === "bigint") return STRING_BYTES + Math.ceil(value.toString(16).length / 2);
+  if (typeof value !== "object" || value === null) return 0;
+  if (ArrayBuffer.isView(value)) return LARGE_OBJECT_BYTES + value.byteLength;
+  return value instanceof Map || value instanceof Set ? LARGE_OBJECT_BYTES : OBJECT_BYTES;
+}
+
+function childrenOf(value: unknown): Iterator<unknown> | undefined {
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return undefined;
+  if (Array.isArray(value) || value instanceof Set) return value.values();
+  return value instanceof Map ? entriesOf(value) : fieldsOf(value as Record<string, unknown>);
+}
+
+function* entriesOf(map: ReadonlyMap<unknown, unknown>): Generator<unknown> {
+  for (const [key, value] of map) {
+    yield key;
+    yield value;
+  }
+}
+
+/** The keys count too, because an object may be a dictionary of a client's names. */
+function* fieldsOf(object: Readonly<Record<string, unknown>>): Generator<unknown> {
+  for (const key of Object.keys(object)) {
+    yield key;
+    yield object[key];
+  }
+}

@@ -1,0 +1,117 @@
+/**
+ * The primary's check of a command against the quota on state and the bound on retained replies, before the command
+ * is appended. Commands that declare `grows: false` pass both, so deletes and releases always go on.
+ * @module
+ */
+import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
+import { decodeValue } from "../../protocol/codec/values.ts";
+import type { Entry } from "../../protocol/entry.ts";
+import { measureValue } from "../../protocol/machine-memory.ts";
+import type { ReplicatedLog } from "../replicated-log.ts";
+import { retainedBytes } from "../state/sessions.ts";
+import type { Growth } from "../state-meter.ts";
+import type { LiveSession } from "./live-sessions.ts";
+
+/** The expected size of a reply rises at once and falls by this factor with each smaller one. */
+const REPLY_DECAY = 15 / 16;
+
+export interface Refusal {
+  readonly code: RefusalCode;
+  readonly text: string;
+}
+
+const MEASURING: Refusal = {
+  code: "OVERLOADED",
+  text: "the state may be near its quota (maxStateBytes), and the primary is measuring it",
+};
+
+export class MemoryLimits {
+  readonly #replica: ReplicatedLog;
+  /** The commands that are appended and not yet executed. */
+  readonly #pending: Growth = { commands: 0, bytes: 0 };
+  /** The memory that the input of each of them takes, by seqno. */
+  readonly #inputs: Map<number, number> = new Map();
+  #expectedReplyBytes = 0;
+
+  constructor(replica: ReplicatedLog) {
+    this.#replica = replica;
+  }
+
+  /** Why the request must not be appended now, if there is a reason. */
+  refusal(live: LiveSession, request: Request): Refusal | undefined {
+    if (request.skip) return undefined;
+    // The client was told that this command failed, so a duplicate that arrives later must fail too.
+    if (live.overQuota?.has(request.number) === true) return this.#quotaExceeded();
+    const refusal = this.#stateRefusal(live) ?? this.#replyRefusal(live, request);
+    if (refusal === undefined || !this.#replica.state.machine.access("command", request.body).grows) return undefined;
+    if (refusal.code !== "QUOTA_EXCEEDED") return refusal;
+    if (request.number - live.stamped > this.#replica.options.maxSessionReplies) return MEASURING;
+    (live.overQuota ??= new Set()).add(request.number);
+    return refusal;
+  }
+
+  appended(live: LiveSession, entry: Entry): void {
+    live.overQuota?.delete(entry.number);
+    if (entry.kind !== "command") return;
+    live.lastCommandAt = entry.seqno;
+    const bytes = this.#replica.options.maxStateBytes === undefined ? 0 : inputBytes(entry.body);
+    this.#inputs.set(entry.seqno, bytes);
+    this.#pending.commands++;
+    this.#pending.bytes += bytes;
+  }
+
+  executed(entry: Entry, reply: Uint8Array | undefined): void {
+    const bytes = this.#inputs.get(entry.seqno);
+    if (bytes === undefined) return;
+    this.#inputs.delete(entry.seqno);
+    this.#pending.commands--;
+    this.#pending.bytes -= bytes;
+    this.#replica.meter.correct(entry, bytes);
+    this.#expectedReplyBytes = Math.max(reply?.length ?? 0, this.#expectedReplyBytes * REPLY_DECAY);
+  }
+
+  /** Only a measurement gives a final refusal. An estimate may be too high, so it only makes the client wait. */
+  #stateRefusal(live: LiveSession): Refusal | undefined {
+    const { meter, config } = this.#replica;
+    const quota = meter.quota(config.view);
+    if (quota === undefined) return undefined;
+    if (meter.bytes === undefined) return MEASURING;
+    if (meter.bytes + meter.growth(this.#pending) < quota) return undefined;
+    // The session's own last command may have been a delete that made room.
+    return meter.bytes >= quota && meter.through >= live.lastCommandAt ? this.#quotaExceeded() : MEASURING;
+  }
+
+  #quotaExceeded(): Refusal {
+    const { meter, config } = this.#replica;
+    const text =
+      `the cluster's state has reached its quota of ${meter.quota(config.view)} bytes, and this command could make ` +
+      "it larger; delete data, or raise maxStateBytes (--max-state-bytes) and the heap limit on every node";
+    return { code: "QUOTA_EXCEEDED", text };
+  }
+
+  /**
+   * Refuses only a session that has more than its share, so one that never acknowledges cannot block the others. The
+   * request's own acknowledgement counts, because the client has no other way to make room.
+   */
+  #replyRefusal({ session, stamped }: LiveSession, { acknowledgedThrough }: Request): Refusal | undefined {
+    const { maxRetainedReplyBytes: limit } = this.#replica.options;
+    const { sessions } = this.#replica.state;
+    const expected = this.#expectedReplyBytes;
+    if (limit === undefined || sessions.replyBytes + this.#pending.commands * expected < limit) return undefined;
+    const unacknowledged = session.replies.slice(Math.max(0, acknowledgedThrough - session.acknowledgedThrough));
+    const own = retainedBytes(unacknowledged) + (stamped - session.lastNumber) * expected;
+    if (own < limit / sessions.size) return undefined;
+    const text = `unacknowledged replies have reached maxRetainedReplyBytes (${limit}); wait for earlier calls to finish`;
+    return { code: "OVERLOADED", text };
+  }
+}
+
+function inputBytes(body: Uint8Array): number {
+  let total = 0;
+  try {
+    for (const { bytes } of measureValue(decodeValue(body))) total += bytes;
+  } catch {
+    // A body that does not decode is never executed, and so adds nothing.
+  }
+  return total;
+}

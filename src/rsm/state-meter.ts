@@ -1,0 +1,165 @@
+/**
+ * Tracks how much memory the machines' state takes. Machines declare nothing about their size, so every node measures
+ * its state from time to time, in slices. Between measurements each command is assumed to keep its whole input.
+ * Execution never consults these figures.
+ * @module
+ */
+import type { Entry } from "../protocol/entry.ts";
+import { type Measured, VISIT_WORK } from "../protocol/machine-memory.ts";
+import type { CoreOptions } from "../protocol/options.ts";
+import type { NodeId, View } from "../protocol/view.ts";
+import type { Slice } from "./slice.ts";
+import type { ReplicatedState } from "./state/state.ts";
+
+/** A routine measurement waits this many times as long as the last one took, and at least `MIN_REST_MS`. */
+const REST_FACTOR = 50;
+const MIN_REST_MS = 1000;
+
+/** An urgent measurement need not wait after one that seemed to take at most this long. */
+const QUICK_MS = 25;
+
+/** A small state is measured again after this many commands, which reveals sudden growth early. */
+const MIN_COMMANDS = 32;
+
+/** What an entry is assumed to add besides its body, on a node that has not looked at its input. */
+const ENTRY_BYTES = 256;
+
+/** Each measurement that finds no unexplained growth divides the allowance for it by this. */
+const ALLOWANCE_DECAY = 8;
+
+/** Commands, and the memory that their inputs take. */
+export interface Growth {
+  commands: number;
+  bytes: number;
+}
+
+interface Measurement {
+  readonly steps: Iterator<Measured> | undefined;
+  readonly startedAt: number;
+  readonly through: number;
+  /** The part of `#unmeasured` that this measurement covers. */
+  readonly covers: Growth;
+  bytes: number;
+  work: number;
+}
+
+export class StateMeter {
+  readonly #state: ReplicatedState;
+  readonly #ownQuota: number | undefined;
+  readonly #peerQuotas: Map<NodeId, number> = new Map();
+  #last: Measurement | undefined;
+  #running: Measurement | undefined;
+  /** How long the last measurement took. A step cannot see its own duration, so the next step sets this. */
+  #tookMs: number | undefined;
+  readonly #unmeasured: Growth = { commands: 0, bytes: 0 };
+  /** The last executed entry that may have changed the state. */
+  #changedAt = 0;
+  /** How much a command is assumed to add beyond its input. It starts high and follows the measurements. */
+  #allowance: number;
+
+  constructor(state: ReplicatedState, options: CoreOptions) {
+    this.#state = state;
+    this.#ownQuota = options.maxStateBytes;
+    this.#allowance = options.maxBodyBytes;
+  }
+
+  /** The result of the last measurement; `undefined` before the first. */
+  get bytes(): number | undefined {
+    return this.#last?.bytes;
+  }
+
+  /** The last measurement reflects every entry through this seqno. */
+  get through(): number {
+    return this.#last?.through ?? 0;
+  }
+
+  /** The smallest quota among the nodes of the view, including those that are down for now. */
+  quota(view: View | undefined): number | undefined {
+    let quota = this.#ownQuota;
+    if (quota === undefined) return undefined;
+    for (const { id } of view?.acceptors ?? []) quota = Math.min(quota, this.#peerQuotas.get(id) ?? quota);
+    return quota;
+  }
+
+  setPeerQuota(id: NodeId, bytes: number | undefined): void {
+    if (bytes === undefined) this.#peerQuotas.delete(id);
+    else this.#peerQuotas.set(id, bytes);
+  }
+
+  /** How much the state may have grown since the last measurement, once `pending` is executed too. */
+  growth(pending: Growth): number {
+    const { commands, bytes } = this.#unmeasured;
+    return bytes + pending.bytes + (commands + pending.commands) * this.#allowance;
+  }
+
+  executed({ kind, seqno, body }: Entry): void {
+    if (kind === "open" || kind === "skip") return;
+    this.#changedAt = seqno;
+    this.#unmeasured.commands++;
+    this.#unmeasured.bytes += body.length + ENTRY_BYTES;
+    if (kind === "upgrade") this.stateReplaced();
+  }
+
+  /** The primary knows what the input of the command that was just executed really takes. */
+  correct({ body }: Entry, inputBytes: number): void {
+    this.#unmeasured.bytes += Math.max(0, inputBytes - body.length - ENTRY_BYTES);
+  }
+
+  stateReplaced(): void {
+    this.#running?.steps?.return?.();
+    this.#running = undefined;
+    this.#last = undefined;
+  }
+
+  /**
+   * Does one slice of a measurement if one is due, and returns whether more remains. `now` must include the process's
+   * own pauses. `enforced` is the quota if this node is the primary.
+   */
+  advance(now: number, enforced: number | undefined, newSlice: () => Slice): boolean {
+    if (this.#ownQuota === undefined) return false;
+    if (this.#running === undefined && !this.#isDue(now, enforced)) return false;
+    const running = (this.#running ??= this.#begin(now));
+    for (const slice = newSlice(); !slice.isFull; ) {
+      const step = running.steps?.next();
+      if (step === undefined || step.done === true) {
+        this.#finish(running);
+        return false;
+      }
+      running.bytes += step.value.bytes;
+      running.work += step.value.work;
+      slice.add(step.value.work);
+    }
+    return true;
+  }
+
+  #isDue(now: number, enforced: number | undefined): boolean {
+    const last = this.#last;
+    if (last === undefined) return true;
+    const tookMs = (this.#tookMs ??= now - last.startedAt);
+    if (this.#changedAt <= last.through) return false;
+    const restedMs = now - last.startedAt - tookMs;
+    if (restedMs >= Math.max(MIN_REST_MS, REST_FACTOR * tookMs)) return true;
+    if (enforced === undefined || restedMs < tookMs - QUICK_MS) return false;
+    const isNearQuota = last.bytes + 2 * this.growth({ commands: 0, bytes: 0 }) >= enforced;
+    return isNearQuota || this.#unmeasured.commands >= MIN_COMMANDS + last.work / VISIT_WORK;
+  }
+
+  #begin(startedAt: number): Measurement {
+    const { machine, applied } = this.#state;
+    const covers = { ...this.#unmeasured };
+    return { steps: machine.measure?.(), startedAt, through: applied.seqno, covers, bytes: 0, work: 0 };
+  }
+
+  #finish(done: Measurement): void {
+    const { commands, bytes } = done.covers;
+    if (this.#last !== undefined && commands > 0) {
+      const unexplained = (done.bytes - this.#last.bytes - bytes) / commands;
+      this.#allowance = Math.floor(Math.max(unexplained, this.#allowance / ALLOWANCE_DECAY));
+    }
+    this.#unmeasured.commands -= commands;
+    this.#unmeasured.bytes -= bytes;
+    this.#last = done;
+    this.#running = undefined;
+    this.#tookMs = undefined;
+  }
+}

@@ -1,0 +1,232 @@
+// The limits that keep one client from taking the cluster down, and what a node reports of them.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { kv } from "../../src/kv/machine.ts";
+import { command, defineMachine, query } from "../../src/machine/define.ts";
+import { replicated } from "../../src/machine/replicated.ts";
+import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
+import type { CoreOptions } from "../../src/protocol/options.ts";
+import { answer, answers, loseNode, open } from "./kit.ts";
+import { World } from "./world.ts";
+
+const QUOTA = 1_000_000;
+const fail = () => {
+  throw new RangeError("planted");
+};
+
+const own = defineMachine({
+  name: "own",
+  version: 1,
+  init: () => ({ items: [] as unknown[] }),
+  commands: {
+    allocate: command(v.number(), (state, size) => void state.items.push(new Uint8Array(size))),
+    keep: command(v.unknown(), (state, item) => void state.items.push(item)),
+    echo: command(v.number(), (_, size) => new Uint8Array(size)),
+    fail: command(v.undefined(), fail),
+  },
+  queries: { failing: query(v.undefined(), fail) },
+  gauges: (state) => [{ name: "items", value: state.items.length }],
+});
+
+function start(options: Partial<CoreOptions> = { maxStateBytes: QUOTA }) {
+  const world = new World(["a", "b", "c"], options, undefined, {}, () => replicated([kv, own]));
+  world.until("a is active", () => world.node("a").core.isTaking);
+  return world;
+}
+
+const gauge = (world: World, id: string, name: string) =>
+  world
+    .node(id)
+    .core.status()
+    .gauges?.find((one) => one.name === name);
+
+/** A session that retries what may be retried, and skips a number that was refused for good. */
+function sessionAt(world: World, id: string) {
+  const session = open(world, id, 600_000);
+  let last = 0;
+  const send = (number: number, call: string, input: unknown, acknowledgedThrough = number - 1) => {
+    const [machine = "", name = ""] = call.split(".");
+    const body = encodeCall(machine, name, input);
+    world.client(id, { type: "request", session, number, acknowledgedThrough, skip: call === "skip", body });
+  };
+  const once = (...args: Parameters<typeof send>) => {
+    world.node(id).answers.length = 0;
+    send(...args);
+    world.run(10);
+    return answers(world, id, "reply").length > 0 ? "ok" : answer(world, id, "requestRefused").code;
+  };
+  const call = (name: string, input: unknown) => {
+    let outcome = once(++last, name, input);
+    for (let tries = 0; outcome === "OVERLOADED" && tries < 20; tries++) outcome = once(last, name, input);
+    if (outcome === "QUOTA_EXCEEDED") assert.is(once(last, "skip", undefined), "ok");
+    return outcome;
+  };
+  /** Returns how many calls succeeded before the quota refused one. */
+  const fill = (name: string, input: (index: number) => unknown) => {
+    for (let done = 0; done < 500; done++) {
+      const outcome = call(name, input(done));
+      if (outcome === "ok") continue;
+      assert.is(outcome, "QUOTA_EXCEEDED");
+      return done;
+    }
+    throw new Error("the quota was never reached");
+  };
+  return { send, once, call, fill };
+}
+
+const put = (index: number) => ({ key: `k${index}`, value: new Uint8Array(100_000) });
+
+test("puts are refused at the quota, deletes go on, and a delete ends the refusal", () => {
+  const world = start();
+  const client = sessionAt(world, "a");
+  assert.is(client.fill("kv.put", put), 10);
+  assert.ok(gauge(world, "a", "state_bytes")!.value >= QUOTA);
+  assert.is(client.call("kv.delete", "k0"), "ok");
+  assert.is(client.call("kv.put", put(0)), "ok");
+  assert.is(client.call("kv.put", put(20)), "QUOTA_EXCEEDED");
+});
+
+test("overwrites that keep the state small are never refused", () => {
+  const client = sessionAt(start(), "a");
+  for (let round = 0; round < 50; round++) assert.is(client.call("kv.put", put(0)), "ok");
+});
+
+test("the quota holds for a machine that grows by much more than its input", () => {
+  assert.is(
+    sessionAt(start(), "a").fill("own.allocate", () => 100_000),
+    10,
+  );
+});
+
+test("the quota counts memory, not encoded bytes", () => {
+  const done = sessionAt(start(), "a").fill("own.keep", () => Array.from({ length: 2000 }, () => ({})));
+  assert.ok(done < 10, `${done}`);
+});
+
+test("requests in flight count against the quota", () => {
+  const world = start();
+  const client = sessionAt(world, "a");
+  for (let number = 1; number <= 100; number++) client.send(number, "kv.put", put(number), 0);
+  world.run(100);
+  const done = answers(world, "a", "reply").length;
+  assert.ok(done > 0 && done <= 10, `${done}`);
+});
+
+test("a duplicate of a refused command is refused after room was made", () => {
+  const world = start();
+  const [first, second] = [sessionAt(world, "a"), sessionAt(world, "a")];
+  first.fill("kv.put", put);
+  assert.is(second.once(1, "kv.put", put(30)), "QUOTA_EXCEEDED");
+  first.call("kv.delete", "k0");
+  world.run(100);
+  assert.is(second.once(1, "kv.put", put(30)), "QUOTA_EXCEEDED");
+});
+
+test("the quota holds on a new primary and after a restart from a snapshot", () => {
+  const world = start({ maxStateBytes: QUOTA, snapshotEveryBytes: 300_000 });
+  sessionAt(world, "a").fill("kv.put", put);
+  const primary = () => ["a", "b", "c"].find((id) => world.node(id).up && world.node(id).core.isTaking);
+  world.kill("a");
+  world.until("a new primary", () => primary() !== undefined, 5000);
+  assert.is(sessionAt(world, primary()!).call("kv.put", put(30)), "QUOTA_EXCEEDED");
+  for (const id of ["b", "c"]) world.kill(id);
+  for (const id of ["a", "b", "c"]) world.restart(id);
+  world.run(3000);
+  assert.is(sessionAt(world, primary()!).call("kv.put", put(30)), "QUOTA_EXCEEDED");
+});
+
+test("the smallest quota applies, also while its node is down", () => {
+  const world = start();
+  world.step("a", { type: "heardUp", peer: world.node("c").member, maxStateBytes: 300_000 });
+  loseNode(world, "c", "a", "ab");
+  assert.is(sessionAt(world, "a").fill("kv.put", put), 3);
+  assert.is(gauge(world, "a", "state_bytes")?.limit, 300_000);
+});
+
+test("retained replies delay only their own session, until it acknowledges them", () => {
+  const world = start({ maxRetainedReplyBytes: 300_000 });
+  const [greedy, other] = [sessionAt(world, "a"), sessionAt(world, "a")];
+  for (const number of [1, 2, 3]) assert.is(greedy.once(number, "own.echo", 100_000, 0), "ok");
+  assert.is(greedy.once(4, "own.echo", 100_000, 0), "OVERLOADED");
+  assert.is(greedy.once(1, "own.echo", 100_000, 0), "ok", "no reply is dropped");
+  assert.is(greedy.once(4, "kv.delete", "k", 0), "ok");
+  assert.is(other.call("own.echo", 1), "ok");
+  assert.is(greedy.once(5, "own.echo", 1, 4), "ok");
+  assert.ok(gauge(world, "a", "retained_reply_bytes")!.value < 1000);
+});
+
+test("a full session table refuses with the name of the limit", () => {
+  const world = start({ maxSessions: 1 });
+  open(world, "a");
+  world.client("a", { type: "open", xid: 2, ttlMs: 1000 });
+  assert.is(answer(world, "a", "declined").code, "QUOTA_EXCEEDED");
+  assert.match(answer(world, "a", "declined").text, "maxSessions");
+  assert.equal(gauge(world, "a", "sessions"), { name: "sessions", value: 1, limit: 1 });
+});
+
+test("many small entries cause a snapshot", () => {
+  const world = start({ snapshotEveryEntries: 16 });
+  const client = sessionAt(world, "a");
+  for (let round = 0; round < 50; round++) client.call("own.echo", 1);
+  const { log } = world.node("a").core;
+  assert.ok(log.end - log.base.seqno <= 34);
+});
+
+for (const consistency of ["linearizable", "local"] as const) {
+  test(`a ${consistency} read does not wait behind those of another client, even with the queue full`, () => {
+    const world = start({ maxPendingEntries: 100 });
+    const ask = (client: number, xid: number) =>
+      world.feed("a", {
+        type: "client",
+        client,
+        message: { type: "query", xid, consistency, body: encodeCall("kv", "get", "k") },
+      });
+    for (let xid = 1; xid <= 100; xid++) ask(1, xid);
+    ask(2, 1000);
+    world.run(100);
+    const order = answers(world, "a", "answer").map(({ xid }) => xid);
+    assert.equal([order.length, ...order.slice(0, 3)], [101, 1, 1000, 2]);
+  });
+
+  test(`a ${consistency} listing shows only the caller's scope`, () => {
+    const world = start();
+    const client = sessionAt(world, "a");
+    for (const key of ["mine", "theirs"]) client.call("kv.put", { key, value: "" });
+    const scope = () => [{ name: "m", isPrefix: true }];
+    world.client("a", { type: "query", xid: 1, consistency, body: encodeCall("kv", "list", { limit: 1 }), scope });
+    world.run(50);
+    const value = { entries: [{ key: "mine", value: "", version: 2 }] };
+    assert.equal(decodeReply(answer(world, "a", "answer").body), { type: "ok", value });
+  });
+}
+
+test("what a machine threw comes directly before its reply or answer, and is in neither", () => {
+  const world = start();
+  sessionAt(world, "a").call("own.fail", undefined);
+  world.client("a", { type: "query", xid: 1, consistency: "local", body: encodeCall("own", "failing", undefined) });
+  world.run(10);
+  assert.equal(
+    world.node("a").answers.map(({ type }) => type),
+    ["thrown", "reply", "thrown", "answer"],
+  );
+  assert.equal(answer(world, "a", "thrown"), { type: "thrown", name: "RangeError", message: "planted" });
+  assert.not.match(JSON.stringify(decodeReply(answer(world, "a", "reply").body)), "planted");
+});
+
+test("status has the machines' gauges, and on the primary each backup's lag", () => {
+  const world = start();
+  const client = sessionAt(world, "a");
+  client.call("own.keep", 1);
+  assert.equal(gauge(world, "a", "own.items"), { name: "own.items", value: 1 });
+  world.drop = (_from, to) => to === "c";
+  client.send(2, "own.keep", 2);
+  world.run(20);
+  assert.equal(world.node("a").core.status().lag, [
+    { id: "b", entries: 0 },
+    { id: "c", entries: 1 },
+  ]);
+  assert.is(world.node("b").core.status().lag, undefined);
+});
+
+test.run();
