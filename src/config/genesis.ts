@@ -90,7 +90,7 @@ export class Founding {
     const common = newestCommon([own, ...others]);
     if (common !== undefined) return common;
     const theirs = others.map(abilitiesText).join("; ");
-    const text = `no version is common to all nodes: this one can run ${abilitiesText(own)}, the others ${theirs}`;
+    const text = `the nodes have no machine version in common: this node can run ${abilitiesText(own)}, the others ${theirs}`;
     throw new ViewstampError("WrongMachine", `${text}: start all nodes with the same machines`);
   }
 

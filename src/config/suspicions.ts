@@ -102,8 +102,8 @@ export class Suspicions {
   /** Why a member is suspected now, if it is. */
   reason(member: Member, now: number): string | undefined {
     if (sameIdentity(member, this.#newest.self)) return undefined;
-    if (this.liveness.hasReturned(member)) return "another incarnation of it lives";
-    if (this.liveness.isGone(member)) return "nobody listens at its address";
+    if (this.liveness.hasReturned(member)) return "it has restarted with different data";
+    if (this.liveness.isGone(member)) return "its address refuses connections";
     const unfit = this.#unfit.get(member.id);
     if (unfit !== undefined) return unfit.reason;
     const silence = this.liveness.silence(member, now);

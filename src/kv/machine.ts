@@ -12,12 +12,11 @@ import { VersionedMap } from "../util/versioned-map.ts";
 import { readableEntries } from "./ranges.ts";
 
 /**
- * What a key stands for: text or bytes. For anything with a shape, encode it, or define a machine of your own, whose
- * commands can then work on it.
+ * A value: a string or bytes. Encode structured data yourself, or define your own machine whose commands work on it.
  */
 export type KvValue = string | Uint8Array;
 
-/** A value and its version: the place in the log of the write that made it, so no version ever comes again. */
+/** A value and its version. The version is the log index of the write, so it is never reused. */
 export interface KvVersioned {
   /** Text or bytes, as they were put. */
   readonly value: KvValue;
@@ -43,7 +42,7 @@ export interface KvPut {
 export interface KvCompareAndSet {
   /** Any string, up to `MAX_KEY_LENGTH`. */
   readonly key: string;
-  /** The version that the key must have; 0: it must not be there. */
+  /** The version that the key must have; 0 means that it must not exist. */
   readonly version: number;
   /** The new value; without one the key is deleted. */
   readonly value?: KvValue | undefined;
@@ -53,21 +52,21 @@ export interface KvCompareAndSet {
 export interface KvCompared {
   /** Whether the key had the version. */
   readonly done: boolean;
-  /** The version that the key has now, 0 if it is not there. */
+  /** The version that the key has now, or 0 if it does not exist. */
   readonly version: number;
 }
 
 /** Input of `list`. */
 export interface KvList {
   /**
-   * What the keys begin with.
+   * Lists only the keys that begin with this.
    * @default "", every key
    */
   readonly prefix?: string | undefined;
-  /** Only keys behind this one: the `next` of the page before. */
+  /** Lists only the keys after this one. Pass the `next` of the previous page. */
   readonly after?: string | undefined;
   /**
-   * The most entries of the page, 1 to 1000; a page also ends at about 64 KiB.
+   * The maximum number of entries, 1 to 1000. A page also ends at about 64 KiB.
    * @default 100
    */
   readonly limit?: number | undefined;
@@ -77,11 +76,13 @@ export interface KvList {
 export interface KvPage {
   /** At most `limit` of them. */
   readonly entries: readonly KvEntry[];
-  /** There may be more: ask again with `after: next`. */
+  /** Present if there are more entries. Pass it as `after` to get the next page. */
   readonly next?: string;
 }
 
-/** A long text as the state keeps it: a garbage collector moves strings about, and stops the process for it, but not bytes. */
+/**
+ * A long string as it is stored. Bytes are used because the garbage collector pauses to move strings, but not bytes.
+ */
 export interface KvLongText {
   /** The text, encoded. */
   readonly text: Uint8Array;
@@ -90,19 +91,19 @@ export interface KvLongText {
 }
 
 /**
- * A few short entries of a snapshot as the state keeps them, for the same reason: each of the keys stands for this one object until
- * it is written anew. So their memory is free when the last of them is written or deleted.
+ * Several short entries restored from a snapshot, packed to reduce garbage collection. Each of the keys refers to the
+ * pack until it is written again, so the memory is freed once all of them are overwritten or deleted.
  */
 export interface KvPack {
-  /** Whose entries they are. */
+  /** The keys of the entries. */
   readonly keys: readonly string[];
   /** For each of the keys, where its entry begins in `bytes`. */
   readonly starts: readonly number[];
-  /** Of each entry the version and the value, encoded. */
+  /** The encoded version and value of each entry. */
   readonly bytes: Uint8Array;
 }
 
-/** What the state has for a key. */
+/** The stored form of a value. */
 export type KvKept = KvVersioned | KvLongText | KvPack;
 
 /** The state of `kv`. */
@@ -110,9 +111,9 @@ export type KvState = VersionedMap<string, KvKept>;
 
 /** The commands of `kv`. */
 export type KvCommands = {
-  /** Sets a key. Gives its new version. */
+  /** Sets a key and returns its new version. */
   readonly put: Command<KvState, KvPut, { readonly version: number }>;
-  /** Deletes a key. Gives whether it was there. */
+  /** Deletes a key and returns whether it existed. */
   readonly delete: Command<KvState, string, boolean>;
   /** Sets or deletes a key if it has the version that the caller has seen. */
   readonly compareAndSet: Command<KvState, KvCompareAndSet, KvCompared>;
@@ -122,7 +123,7 @@ export type KvCommands = {
 export type KvQueries = {
   /** The value of a key and its version. */
   readonly get: Query<KvState, string, KvVersioned | undefined>;
-  /** The keys that begin with a prefix, page by page. */
+  /** The keys that begin with a prefix, page by page. Keys that the caller may not read are left out. */
   readonly list: Query<KvState, KvList, KvPage, KvWanted>;
 };
 
@@ -136,13 +137,13 @@ export interface KvWanted {
   readonly limit: number;
 }
 
-/** The most UTF-16 code units of a key. */
+/** The maximum length of a key, in UTF-16 code units. */
 export const MAX_KEY_LENGTH: number = 4096;
 
-/** The most bytes of a value; a string counts two for each UTF-16 code unit. */
+/** The maximum size of a value in bytes. A string counts two bytes for each UTF-16 code unit. */
 export const MAX_VALUE_BYTES: number = 128 * 1024;
 
-const TOO_LARGE = `a value has at most ${MAX_VALUE_BYTES} bytes, a text ${MAX_VALUE_BYTES / 2} characters`;
+const TOO_LARGE = `a value may have at most ${MAX_VALUE_BYTES} bytes, or ${MAX_VALUE_BYTES / 2} characters if it is a string`;
 const MAX_PAGE = 1000;
 const PAGE_BYTES = 64 * 1024;
 const SLICE_BYTES = 32 * 1024;
@@ -158,15 +159,16 @@ const ENTRY_BYTES = 16;
 
 const key = v.pipe(v.string(), v.maxLength(MAX_KEY_LENGTH));
 const value = v.pipe(
-  v.custom<KvValue>(isValue, "a value is a string or a Uint8Array"),
+  v.custom<KvValue>(isValue, "a value must be a string or a Uint8Array"),
   v.check((given) => weightOf(given) <= MAX_VALUE_BYTES, TOO_LARGE),
 );
 const version = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const limit = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(MAX_PAGE));
 
 /**
- * A key-value map as a machine. Keys are any JavaScript strings up to 4096 UTF-16 code units, lone surrogates included;
- * values are bytes up to 128 KiB or strings up to half as many UTF-16 code units. Large states are no trouble: snapshots are taken in slices.
+ * The built-in key-value machine. A key is any string of up to 4096 UTF-16 code units, including lone surrogates. A
+ * value is up to 128 KiB of bytes, or a string of up to 65,536 code units. Snapshots are taken in slices, so a large
+ * state causes no long pause.
  *
  * @example
  * ```ts
@@ -300,11 +302,11 @@ class KvRestoration implements StateRestoration<KvState> {
   readonly #writer = new Writer();
 
   chunk(slice: unknown): void {
-    if (!Array.isArray(slice)) throw badMessage("no slice of a kv snapshot");
+    if (!Array.isArray(slice)) throw badMessage("a slice of the kv snapshot is malformed");
     for (let index = 0; index < slice.length; index += 3) {
       const [key, value, version]: unknown[] = slice.slice(index, index + 3);
       if (typeof key !== "string" || !isValue(value) || typeof version !== "number") {
-        throw badMessage("no entry of a kv snapshot");
+        throw badMessage("an entry of the kv snapshot is malformed");
       }
       this.#add(key, value, version);
     }

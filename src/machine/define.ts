@@ -23,13 +23,16 @@ import { hasMemory, isSynchronousSchema } from "./input.ts";
 import { checkName } from "./names.ts";
 
 /**
- * A command: the schema of its input and what it does. The handler changes the state and gives the reply, which the
- * value codec must carry. Throwing `MachineError` refuses: that is the reply, and what was changed before stays
- * changed, so look first and change then. Any other throw, and a promise, becomes `MachineFailed` at the client.
+ * Defines a command from the schema of its input and its handler. The handler changes the state and returns the reply,
+ * which must be encodable. To refuse, throw `MachineError`. Changes made before a throw are not rolled back, so check
+ * first. Any other exception, or a returned promise, becomes `MachineFailed` at the client.
  *
- * Every replica runs it, so it must do the same everywhere: no clock, no `Math.random`, no locale, no I/O, nothing from
- * outside the state but `ctx`; no `Math.sin` and the like, whose last digits differ between engines, as do those of `**`
- * with fractions (`1.05 ** 10`; multiply instead); no decision by an error's text. Schemas run on every replica too, and stand under the same law.
+ * Every replica runs the handler and the schema, so both must be deterministic. Use nothing but the state, the input
+ * and `ctx`: no clock, `Math.random`, locale, I/O or text of an error. Avoid `Math.sin` and similar functions, and
+ * `**` with fractions (`1.05 ** 10`; multiply instead), because their last digits differ between engines.
+ *
+ * The optional third argument declares the `names` that the command touches, for access control, and whether it
+ * `grows` the state. Declare `grows: false` on commands that delete, so that they still work at the quota.
  *
  * @example
  * ```ts
@@ -56,8 +59,8 @@ export function command<State, Input, Parsed, Output>(
 }
 
 /**
- * A query: the schema of its input and what it answers. It changes nothing; it runs on one replica only, so a change
- * made here would make the replicas differ. Refusals and failures are as with `command`.
+ * Defines a query from the schema of its input and its handler. A query runs on one replica only, so it must not
+ * change the state, or the replicas diverge. Refusals, failures and `names` work as with `command`.
  *
  * @example
  * ```ts
@@ -159,13 +162,13 @@ function demand(condition: boolean, message: string): asserts condition {
 function checkCall(kind: "command" | "query", schema: unknown, handler: unknown): void {
   demand(
     isSynchronousSchema(schema),
-    `the first argument of ${kind} is a valibot schema without async parts (of valibot 1)`,
+    `the first argument of ${kind} must be a valibot schema without async parts (valibot 1)`,
   );
   demand(
     !hasMemory(schema),
-    `a pattern in the schema of a ${kind} has no flag g or y: it would remember earlier inputs`,
+    `a pattern in the schema of a ${kind} must have no flag g or y, because it would remember earlier inputs`,
   );
-  demand(typeof handler === "function", `the second argument of ${kind} is a function (state, input, ctx)`);
+  demand(typeof handler === "function", `the second argument of ${kind} must be a function (state, input, ctx)`);
 }
 
 function checkedDeclaration(kind: "command" | "query", declaration: unknown): object {
@@ -191,23 +194,23 @@ function checkDefinition(definition: unknown): void {
   const of = `machine "${definition["name"]}"`;
   const unknown = Reflect.ownKeys(definition).find((field) => !fields.has(field));
   demand(unknown === undefined, `${of} has an unknown field ${String(unknown)}; it may have ${list(fields)}`);
-  demand(isVersion(definition["version"]), `the version of ${of} is a whole number from 1`);
-  demand(typeof definition["init"] === "function", `init of ${of} is a function that makes the empty state`);
+  demand(isVersion(definition["version"]), `the version of ${of} must be a whole number from 1`);
+  demand(typeof definition["init"] === "function", `init of ${of} must be a function that returns the empty state`);
   for (const field of optionalFunctions) {
     const part = definition[field];
-    demand(part === undefined || typeof part === "function", `${field} of ${of} is a function`);
+    demand(part === undefined || typeof part === "function", `${field} of ${of} must be a function`);
   }
   for (const [one, other] of pairs) {
     const both = (definition[one] === undefined) === (definition[other] === undefined);
-    demand(both, `${of} has ${one} or ${other} alone; they need each other`);
+    demand(both, `${of} has only one of ${one} and ${other}; they need each other`);
   }
   checkCalls(of, definition["commands"], definition["queries"] ?? {});
   checkPrevious(of, definition);
 }
 
 function checkCalls(of: string, commands: unknown, queries: unknown): void {
-  demand(isRecord(commands), `commands of ${of} is an object of command(schema, handler)`);
-  demand(isRecord(queries), `queries of ${of} is an object of query(schema, handler)`);
+  demand(isRecord(commands), `commands of ${of} must be an object of command(schema, handler)`);
+  demand(isRecord(queries), `queries of ${of} must be an object of query(schema, handler)`);
   checkKind(of, "command", commands);
   checkKind(of, "query", queries);
   for (const name of Object.keys(queries)) {
@@ -220,13 +223,13 @@ function checkKind(of: string, kind: "command" | "query", calls: Unchecked): voi
     checkName(`a ${kind} of ${of}`, name);
     const call = calls[name];
     const made = typeof call === "function" && "kind" in call && call.kind === kind;
-    demand(made, `"${name}" of ${of} is no ${kind}: make it with ${kind}(schema, handler)`);
+    demand(made, `"${name}" of ${of} is not a ${kind}; create it with ${kind}(schema, handler)`);
   }
 }
 
 function checkPrevious(of: string, { name, version, previous }: Unchecked): void {
   if (previous === undefined) return;
-  demand(isMachine(previous), `previous of ${of} is the earlier machine, made by defineMachine`);
+  demand(isMachine(previous), `previous of ${of} must be the earlier machine, created with defineMachine`);
   demand(previous.name === name, `previous of ${of} is another machine, "${previous.name}"`);
   demand(previous.version < Number(version), `previous of ${of} is not older: version ${previous.version}`);
 }

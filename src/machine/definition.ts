@@ -1,6 +1,5 @@
 /**
- * What a replicated state machine is made of, as types: `defineMachine` makes one, `replicated` runs it, a client takes
- * the types of its calls from it.
+ * The types of a replicated state machine. `defineMachine` creates one, and a client derives its calls from it.
  * @module
  */
 import type { NamePattern } from "../protocol/access.ts";
@@ -11,29 +10,31 @@ import type { NameCheck, NamesCheck, Refused } from "./names.ts";
 
 export type { Gauge, NamePattern };
 
-/** A type that is no promise; for one that is, what the compiler says. */
+/** `Value`, or a compile-time error if it is a promise. */
 export type Synchronous<Value> =
   Value extends PromiseLike<unknown> ? Refused<"a machine is synchronous: no async function, no promise"> : Value;
 
-/** A synchronous valibot schema, as far as types go: what it takes, and what it makes of that. */
+/** A synchronous valibot schema, with the type that it accepts and the type that it produces. */
 export interface Schema<Input = unknown, Parsed = Input> {
   /** Valibot's mark of a schema. */
   readonly kind: "schema";
-  /** A machine waits for nothing. */
+  /** Asynchronous schemas are not allowed. */
   readonly async: false;
-  /** Only there for the compiler. */
+  /** Exists only at compile time. */
   readonly "~types"?: { readonly input: Input; readonly output: Parsed } | undefined;
 }
 
-/** What a machine may know and do when the log moves it on. Only valid until the handler returns. */
+/** The context of a handler that executes a log entry. It is valid only until the handler returns. */
 export interface StepContext {
   /**
-   * Replicated time in milliseconds: the same on every replica, never going back. It counts the time during which the
-   * cluster was active; it is not a wall clock. Where all nodes are stopped at once, or a primary is back before another
-   * has taken its place, what has passed since the last entry is lost, too: ten minutes at most while a machine has a `deadline`.
+   * Replicated time in milliseconds. It is the same on every replica and never decreases. It counts the time during
+   * which the cluster was active, so it is not a wall clock.
+   *
+   * If all nodes stop at once, or a primary restarts before another replaces it, the time since the last entry is not
+   * counted either. While a machine has a `deadline`, that is at most ten minutes.
    */
   readonly now: number;
-  /** The place in the log that is being executed: unique, increasing, the same on every replica. */
+  /** The position of this entry in the log. It is unique, increasing and the same on every replica. */
   readonly viewstamp: Viewstamp;
   /**
    * A number in [0, 1), the same on every replica: sfc32 (Chris Doty-Humphrey, PractRand), seeded from the viewstamp.
@@ -41,29 +42,29 @@ export interface StepContext {
    */
   random(): number;
   /**
-   * Sends a value to a session, once this entry is executed. A notice can be lost with a connection or a replica, so
-   * what must arrive belongs into `notices` of the definition too.
+   * Sends a notice to a session once this entry is executed. A notice can be lost when a connection or a replica
+   * fails. If it must arrive, also return it from `notices` in the definition.
    */
   notify(session: SessionId, value: unknown): void;
 }
 
-/** A step made by a client's command. */
+/** The context of a client's command. */
 export interface CommandContext extends StepContext {
-  /** Whose command it is. */
+  /** The session that sent the command. */
   readonly session: SessionId;
 }
 
-/** A step made by the end of a session. */
+/** The context of `sessionEnded`. */
 export interface SessionEndContext extends StepContext {
-  /** It was silent beyond its TTL. Otherwise its client has ended it, and does nothing more in its name. */
+  /** True if the session expired. False if its client closed it, and so no longer acts under it. */
   readonly isLost: boolean;
 }
 
-/** What a query may know. */
+/** The context of a query. */
 export interface QueryContext {
   /**
-   * Replicated time in milliseconds, as in `StepContext`, as the node that answers knows it. After a fail-over, or at another node, it
-   * may be less than what a query was told before: let no answer depend on its growing.
+   * Replicated time in milliseconds, as the answering node knows it. After a failover, or on another node, it can be
+   * lower than in an earlier query, so do not rely on it to increase.
    */
   readonly now: number;
   /**
@@ -108,9 +109,9 @@ export interface CommandDeclaration<Parsed> extends QueryDeclaration<Parsed> {
 export interface Command<State, Input, Output, Parsed = Input> {
   /** Its handler. */
   (state: State, input: Parsed, ctx: CommandContext): Output;
-  /** Tells commands from queries. */
+  /** Distinguishes commands from queries. */
   readonly kind: "command";
-  /** What its input must look like. */
+  /** The schema of its input. */
   readonly schema: Schema<Input, Parsed>;
 }
 
@@ -118,9 +119,9 @@ export interface Command<State, Input, Output, Parsed = Input> {
 export interface Query<State, Input, Output, Parsed = Input> {
   /** Its handler. */
   (state: State, input: Parsed, ctx: QueryContext): Output;
-  /** Tells commands from queries. */
+  /** Distinguishes commands from queries. */
   readonly kind: "query";
-  /** What its input must look like. */
+  /** The schema of its input. */
   readonly schema: Schema<Input, Parsed>;
 }
 
@@ -128,9 +129,9 @@ export interface Query<State, Input, Output, Parsed = Input> {
 export interface AnyCommand<State = never> {
   /** Its handler. */
   (state: State, input: never, ctx: CommandContext): unknown;
-  /** Tells commands from queries. */
+  /** Distinguishes commands from queries. */
   readonly kind: "command";
-  /** What its input must look like. */
+  /** The schema of its input. */
   readonly schema: Schema;
 }
 
@@ -138,16 +139,16 @@ export interface AnyCommand<State = never> {
 export interface AnyQuery<State = never> {
   /** Its handler. */
   (state: State, input: never, ctx: QueryContext): unknown;
-  /** Tells commands from queries. */
+  /** Distinguishes commands from queries. */
   readonly kind: "query";
-  /** What its input must look like. */
+  /** The schema of its input. */
   readonly schema: Schema;
 }
 
-/** What a client gives a command or query. */
+/** The input type of a command or query. */
 export type InputOf<Call extends AnyCommand | AnyQuery> = NonNullable<Call["schema"]["~types"]>["input"];
 
-/** What a command or query answers. */
+/** The result type of a command or query. */
 export type OutputOf<Call extends AnyCommand | AnyQuery> = ReturnType<Call>;
 
 /** No commands, or no queries. */
@@ -155,76 +156,80 @@ export type NoCalls = Readonly<Record<never, never>>;
 
 /** Builds a state from the chunks of a snapshot. */
 export interface StateRestoration<State> {
-  /** Takes the next value that the snapshot's iterator gave. @throws if it is none */
+  /** Receives the next value of the snapshot. @throws if the value is invalid */
   chunk(value: unknown): void;
-  /** Gives the state. @throws if something is missing */
+  /** Returns the state. @throws if the snapshot is incomplete */
   finish(): State;
 }
 
-/** The parts of a machine that are not its name, version and calls. */
+/** The parts of a machine other than its name, version and calls. */
 export interface MachineParts<State, Notice, Previous> {
-  /** Makes the empty state: an object, the same on every replica. */
+  /** Returns the empty state, which must be an object and the same on every replica. */
   readonly init: () => State;
   /**
-   * What is outstanding for a session: values that it has to learn and, as far as the state says, has not acted on. The
-   * primary sends them again after a fail-over and when the session's client reconnects, so a client may get one twice.
-   * All of a session's go out together then: let them be a few MiB at most. It must not change the state.
-   *
+   * Returns the notices that a session has not yet acted on, according to the state. The primary sends them again
+   * after a failover and when the client reconnects, so a client may receive one twice. They are sent together, so
+   * keep them to a few MiB per session. This function must not change the state.
    * @default none
    */
   readonly notices?: (state: State, session: SessionId) => readonly Notice[];
-  /** A session is over (closed, or silent beyond its TTL): let go of what it holds. */
+  /** Called when a session is closed or expires. Release what it holds here. */
   readonly sessionEnded?: (state: State, session: SessionId, ctx: SessionEndContext) => void;
-  /** The replicated time at which `tick` is wanted, or `undefined`. Asked after every step; must be quick. */
+  /**
+   * Returns the replicated time at which `tick` is due, or `undefined`. It is called after every step and must be
+   * fast.
+   */
   readonly deadline?: (state: State) => number | undefined;
-  /** The deadline has come. It must move the deadline on: one that has passed is due again at once. */
+  /** Called when the deadline is reached. It must advance or clear the deadline, or it is called again at once. */
   readonly tick?: (state: State, ctx: StepContext) => void;
   /** Figures for `status` and `/metrics`, such as the size of a table and its limit. Must be quick and change nothing. */
   readonly gauges?: (state: State) => readonly Gauge[];
   /**
-   * The state in slices: an iterator over values (whatever the codec carries), each best about 32 KiB. What it gives is
-   * the state at the moment of the call, while the state changes afterwards; see `VersionedMap`. Its first `next` is
-   * called at once, so a generator sees the state before it changes.
+   * Returns the state as an iterator of encodable values, ideally about 32 KiB each. The values must show the state at
+   * the time of the call, even though commands keep changing it; `VersionedMap` does this. The first `next` is called
+   * at once, so a generator sees the state before it changes. Nodes also call this function to measure the state
+   * against the quota, so several iterators may be open at once.
    *
-   * The default encodes the whole state in one go and stops the replica for that long: 20 to 50 ms per MB of small
-   * values were measured on a slow machine, twice that to restore it. Fine up to a MB or so.
+   * The default encodes the whole state in one step and blocks the replica meanwhile. On a slow machine that took 20
+   * to 50 ms per MB of small values, and twice as long to restore. It suits states up to about 1 MB.
    *
-   * The default restores a tree: what stands in two places of the state becomes two, an object without a prototype gets the
-   * usual one, holes of an array are filled, a `Buffer` becomes a Uint8Array. A machine that can tell the difference would differ from a replica restored
-   * from a snapshot.
+   * The default restores a tree: a shared object becomes two objects, an object without a prototype gets the usual
+   * one, holes in arrays are filled, and a `Buffer` becomes a Uint8Array. A machine that depends on these differences
+   * diverges on a replica that was restored from a snapshot.
    *
-   * If it throws, or gives what cannot be encoded, the replicas go on and keep their logs, which grow: `status` says so.
-   *
+   * If this function throws or yields a value that cannot be encoded, the replicas keep running and their logs keep
+   * growing. `status` reports that.
    * @default the state itself, which then consists of plain objects, arrays, Map, Set, Uint8Array, Date and primitives
    */
   readonly snapshot?: (state: State) => Iterator<unknown>;
-  /** Begins to build a state from such a snapshot; required with `snapshot`. */
+  /** Begins to rebuild a state from the values of `snapshot`. Required with `snapshot`. */
   readonly restore?: () => StateRestoration<State>;
   /**
-   * The version before this one. A cluster that runs it goes on running it until all of its members can run this one; then
-   * all switch at the same place in their logs. Keep the definition as it was, its own `previous` too as long as there
-   * may be data of that.
-   *
-   * @default none: the program starts only on new data, or on data of this very version
+   * The previous version of this machine. A cluster keeps running it until every member can run the new one, and then
+   * all members switch at the same log entry. Keep its definition unchanged, including its own `previous` for as long
+   * as data of that version may exist.
+   * @default none, so a node starts only on new data or on data of this version
    */
   readonly previous?: PreviousMachine<Previous>;
   /**
-   * Makes this version's state of the previous one's; required with `previous`. It runs on every replica, under the same
-   * law as commands, in one step: nothing else is done meanwhile. It may take parts of the old state over, or change
-   * them (but not values that a `snapshot` under way has still to give: it sets new ones, as commands do). If it throws the cluster stays at the previous version, with the state as it was, and each replica's observer is told why: mend it
-   * under the same version number, and restart all nodes with that program, one by one. Each replica also tries it on a copy of
-   * its state when it starts from a snapshot, and takes part in no switch if that fails.
+   * Converts the previous version's state into this version's. Required with `previous`. It runs on every replica in
+   * one blocking step and must be deterministic, like a command. It may reuse or change parts of the old state, but
+   * must replace rather than modify values that a `snapshot` in progress has yet to yield.
+   *
+   * If it throws, the cluster stays at the previous version with its state unchanged, and each replica's observer
+   * receives the error. Fix it under the same version number and restart the nodes one by one. A replica that starts
+   * from a snapshot also runs it on a copy of its state, and takes part in no upgrade if that fails.
    */
   readonly migrate?: (state: Previous) => State;
 }
 
-/** A machine of an earlier version, as far as `migrate` has to know it. */
+/** An earlier version of a machine, as `migrate` sees it. */
 export interface PreviousMachine<State> extends AnyMachine {
-  /** Tells the type of its state. */
+  /** Determines the type of its state. */
   readonly init: () => State & object;
 }
 
-/** A replicated state machine, as `defineMachine` gives it. Frozen. */
+/** A replicated state machine, as `defineMachine` returns it. It is frozen. */
 export interface Machine<
   Name extends string,
   State extends object,
@@ -256,15 +261,15 @@ export interface AnyMachine {
   readonly commands: Readonly<Record<string, AnyCommand>>;
   /** The queries by name. */
   readonly queries: Readonly<Record<string, AnyQuery>>;
-  /** Makes the empty state. */
+  /** Returns the empty state. */
   readonly init: () => object;
-  /** What is outstanding for a session. */
+  /** Returns the notices that a session has not yet acted on. */
   readonly notices?: (state: never, session: SessionId) => readonly unknown[];
-  /** Lets go of what a session holds. */
+  /** Releases what a session holds. */
   readonly sessionEnded?: (state: never, session: SessionId, ctx: SessionEndContext) => void;
-  /** When `tick` is wanted. */
+  /** Returns when `tick` is due. */
   readonly deadline?: (state: never) => number | undefined;
-  /** The deadline has come. */
+  /** Called when the deadline is reached. */
   readonly tick?: (state: never, ctx: StepContext) => void;
   /** Figures for monitoring. */
   readonly gauges?: (state: never) => readonly Gauge[];
@@ -274,7 +279,7 @@ export interface AnyMachine {
   readonly restore?: () => StateRestoration<object>;
   /** The version before this one. */
   readonly previous?: AnyMachine;
-  /** Makes this version's state of the previous one's. */
+  /** Converts the previous version's state into this version's. */
   readonly migrate?: (state: never) => object;
 }
 
@@ -304,12 +309,14 @@ export interface MachineDefinitionFields<Name extends string, State, Commands, Q
   extends Omit<MachineParts<NoInfer<State>, Notice, Previous>, "init"> {
   /** An identifier, unique in the cluster: with several machines it is a member of the client. */
   readonly name: Name;
-  /** Counts up from 1 with every change of what commands do or the state is; see `previous`. One version is one definition. */
+  /**
+   * Starts at 1. Increase it whenever the behaviour of a command or the shape of the state changes; see `previous`.
+   */
   readonly version: number;
-  /** Makes the empty state: an object, the same on every replica. */
+  /** Returns the empty state, which must be an object and the same on every replica. */
   readonly init: () => Synchronous<State>;
-  /** Change the state; each is executed once, in the same order on every replica. */
+  /** The calls that change the state. Each is executed once, in the same order on every replica. */
   readonly commands: Commands;
-  /** Read the state and change nothing. */
+  /** The calls that only read the state. */
   readonly queries?: Queries;
 }

@@ -68,7 +68,7 @@ export type NameCheck<Name> = Name extends string
       ? Refused<`"${Name}" would hide a member of the client`>
       : IsIdentifier<Name> extends true
         ? unknown
-        : Refused<`"${Name}" is no identifier (ASCII letters, digits, _ and $)`>
+        : Refused<`"${Name}" is not an identifier (ASCII letters, digits, _ and $)`>
   : Refused<"a name is a string">;
 
 /** The keys that are known when compiling. */
@@ -94,9 +94,9 @@ export function checkName(what: string, name: unknown): asserts name is string {
     throw new ViewstampError("InvalidOptions", `${what} cannot have the name ${quoted(name)}: ${why}`);
   };
   if (typeof name !== "string" || !identifier.test(name)) {
-    refuse("a name is an identifier of ASCII letters, digits, _ and $, not beginning with a digit");
+    refuse("a name must be an identifier of ASCII letters, digits, _ and $ that does not begin with a digit");
   } else if (name.length > longest) {
-    refuse(`a name has at most ${longest} characters`);
+    refuse(`a name may have at most ${longest} characters`);
   } else if (reserved.has(name)) {
     refuse("it would hide a member of the client");
   }

@@ -15,7 +15,7 @@ import type {
   StepContext,
 } from "./definition.ts";
 
-/** Something went wrong in a machine's code. Errors differ between engines, so they go here and not into replies. */
+/** An error in a machine's code. Errors differ between engines, so they are reported here and kept out of replies. */
 export interface MachineFault {
   /** The machine's name. */
   readonly machine: string;
@@ -30,8 +30,8 @@ export interface MachineFault {
 /** How a machine is run. */
 export interface MachineHooks {
   /**
-   * Learns of faults; what it throws is ignored.
-   * @default nobody does
+   * Called for each fault. Exceptions from it are ignored.
+   * @default none
    */
   readonly trace?: (fault: MachineFault) => void;
   /**

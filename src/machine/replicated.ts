@@ -49,11 +49,15 @@ export function replicated(machines: AnyMachine | readonly AnyMachine[], hooks: 
  */
 export function checkMachines(machines: AnyMachine | readonly AnyMachine[]): readonly AnyMachine[] {
   const list: readonly unknown[] = Array.isArray(machines) ? machines : [machines];
-  if (list.length === 0) throw new ViewstampError("InvalidOptions", "a cluster runs at least one machine");
+  if (list.length === 0) throw new ViewstampError("InvalidOptions", "a cluster needs at least one machine");
   const names = new Set<string>();
   const checked = list.map((machine) => {
-    if (!isMachine(machine)) throw new ViewstampError("InvalidOptions", "a machine is made by defineMachine");
-    if (names.has(machine.name)) throw new ViewstampError("InvalidOptions", `two machines named "${machine.name}"`);
+    if (!isMachine(machine)) throw new ViewstampError("InvalidOptions", "a machine must be created with defineMachine");
+    if (names.has(machine.name))
+      throw new ViewstampError(
+        "InvalidOptions",
+        `there are two machines named "${machine.name}"; names must be unique`,
+      );
     names.add(machine.name);
     return machine;
   });

@@ -173,7 +173,7 @@ export class MachineRunner {
       for (const { version: next, migrate } of this.#chain) {
         if (next <= this.version || next > version) continue;
         const migrated = migrate?.(state);
-        if (!isState(migrated)) throw new TypeError(`migrate of version ${next} gave no state`);
+        if (!isState(migrated)) throw new TypeError(`migrate of version ${next} did not return a state`);
         state = migrated;
       }
       return state;
@@ -260,7 +260,9 @@ export class MachineRunner {
       if ("issue" in parsed) return this.#invalid(name, parsed.issue, viewstamp);
       const value = call(this.#state, parsed.value, ctx);
       if (isThenable(value))
-        throw new TypeError("a handler gave a promise: machines are synchronous, let the client wait");
+        throw new TypeError(
+          "a handler returned a promise, but machines must be synchronous; do asynchronous work in the client",
+        );
       return this.#bounded(encodeReply({ type: "ok", value }));
     } catch (error) {
       return this.#refusal(name, error, viewstamp);
@@ -300,7 +302,7 @@ export class MachineRunner {
   /** No frame carries what is longer: its primary would end with it, and so would the next. */
   #isCarried({ length }: Uint8Array): boolean {
     if (length <= this.#maxReplyBytes) return true;
-    const text = `a notice has at most ${this.#maxReplyBytes} bytes, this one ${length}`;
+    const text = `a notice may have at most ${this.#maxReplyBytes} bytes, but this one has ${length}`;
     this.#report("notices", undefined, new RangeError(text));
     return false;
   }
@@ -309,7 +311,7 @@ export class MachineRunner {
   #guard<Result>(where: string, viewstamp: Viewstamp | undefined, part: () => Result): Result | undefined {
     try {
       const result = part();
-      if (isThenable(result)) throw new TypeError(`${where} gave a promise`);
+      if (isThenable(result)) throw new TypeError(`${where} returned a promise, but machines must be synchronous`);
       return result;
     } catch (error) {
       this.#report(where, viewstamp, error);

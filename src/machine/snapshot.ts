@@ -122,11 +122,12 @@ export class SnapshotRestoration implements CheckedRestoration {
     const reader = new Reader(bytes);
     const tag = reader.u8();
     const begun = this.#incoming.length > 0;
-    if (this.#counts !== undefined || begun === (tag === HEAD)) throw badMessage("a snapshot's chunks out of order");
+    if (this.#counts !== undefined || begun === (tag === HEAD))
+      throw badMessage("the snapshot's chunks are out of order");
     if (tag === HEAD) this.#head(decodeValue(reader.bytes(reader.left)));
     else if (tag === PART) this.#part(reader);
     else if (tag === END) this.#end(decodeValue(reader.bytes(reader.left)));
-    else throw badMessage(`${tag} begins no chunk of a snapshot`);
+    else throw badMessage(`the snapshot has a chunk of the unknown kind ${tag}`);
   }
 
   check(): void {
@@ -140,13 +141,13 @@ export class SnapshotRestoration implements CheckedRestoration {
 
   #made(): readonly object[] {
     const counts = this.#counts;
-    if (counts === undefined) throw badMessage("a snapshot without its end");
+    if (counts === undefined) throw badMessage("the snapshot has no end");
     return this.#incoming.map((incoming, index) => incoming.finish(counts[index]));
   }
 
   #head(head: unknown): void {
     if (!Array.isArray(head) || head[0] !== FORMAT || !Array.isArray(head[1]) || !head[1].every(isVersion)) {
-      throw badMessage("a snapshot of an unknown format");
+      throw badMessage("the snapshot has an unknown format");
     }
     const versions = (head[1] as [string, number][]).map(([name, version]) => ({ name, version }));
     if (!canRun(this.#machines, versions)) {
@@ -162,12 +163,13 @@ export class SnapshotRestoration implements CheckedRestoration {
 
   #part(reader: Reader): void {
     const incoming = this.#incoming[reader.varuint()];
-    if (incoming === undefined) throw badMessage("a snapshot's chunk of no machine");
+    if (incoming === undefined) throw badMessage("the snapshot has a chunk of an unknown machine");
     incoming.take(reader);
   }
 
   #end(counts: unknown): void {
-    if (!Array.isArray(counts) || counts.length !== this.#incoming.length) throw badMessage("no end of a snapshot");
+    if (!Array.isArray(counts) || counts.length !== this.#incoming.length)
+      throw badMessage("the end of the snapshot is malformed");
     this.#counts = counts;
   }
 }
@@ -203,9 +205,9 @@ class Incoming {
   }
 
   finish(count: number | undefined): object {
-    if (this.#pieces.length > 0 || this.#count !== count) throw badMessage("a snapshot with a gap");
+    if (this.#pieces.length > 0 || this.#count !== count) throw badMessage("the snapshot has a gap");
     const state = this.#restoration.finish();
-    if (typeof state !== "object" || state === null) throw badMessage("a snapshot without a state");
+    if (typeof state !== "object" || state === null) throw badMessage("the snapshot has no state");
     return state;
   }
 

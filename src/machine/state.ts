@@ -19,13 +19,13 @@ export function emptyState(parts: Parts): object {
   const of = `init of machine "${parts.name}"`;
   const state = attempt(parts.init, `${of} failed`);
   if (!isState(state)) {
-    const wanted = "gives the empty state: an object that commands can change, and no promise";
+    const wanted = "must return the empty state: an object that commands can change, not a promise";
     throw new ViewstampError("InvalidOptions", `${of} ${wanted}`);
   }
   if (parts.snapshot === undefined) {
     attempt(
       () => encodeValue(state, STATE_DEPTH),
-      `${of} gives a state that needs snapshot and restore in the definition`,
+      `${of} returned a state that cannot be encoded, so the definition needs snapshot and restore`,
     );
   }
   return state;
@@ -83,7 +83,7 @@ export function restorationOf(parts: Parts): StateRestoration<object> {
     chunk: (value) => restoration.chunk(value),
     finish: () => {
       const state: unknown = restoration.finish();
-      if (!isState(state)) throw new TypeError("finish gave no state");
+      if (!isState(state)) throw new TypeError("finish did not return a state");
       return state;
     },
   };
@@ -118,7 +118,10 @@ export function snapshotUnderWay(parts: Parts, state: object): () => void {
   const underWay = begin();
   return () => {
     const isSame = firstOf(underWay).every((bytes, at) => sameBytes(bytes, before[at]));
-    if (!isSame) throw new TypeError("values were changed in place, which a snapshot had still to give: set new ones");
+    if (!isSame)
+      throw new TypeError(
+        "values were changed in place while a snapshot was reading them; replace them with new values instead",
+      );
   };
 }
 
@@ -146,12 +149,12 @@ class WholeRestoration implements StateRestoration<object> {
   #state: unknown;
 
   chunk(value: unknown): void {
-    if (this.#state !== undefined) throw badMessage("a snapshot with more than one state");
+    if (this.#state !== undefined) throw badMessage("the snapshot has more than one state");
     this.#state = value;
   }
 
   finish(): object {
-    if (typeof this.#state !== "object" || this.#state === null) throw badMessage("a snapshot without a state");
+    if (typeof this.#state !== "object" || this.#state === null) throw badMessage("the snapshot has no state");
     return this.#state;
   }
 }

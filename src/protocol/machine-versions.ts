@@ -66,7 +66,7 @@ export function cannotRun(
     "WrongMachine",
     `${what} ${versionsText(versions)}, this program can run ${abilitiesText(able)}: ` +
       (isOfOthers
-        ? "a cluster keeps the machines that it was founded with, no more and no fewer"
-        : "start this node with a program that has that version, as the machine itself or as its previous"),
+        ? "machines cannot be added to or removed from a cluster after it is bootstrapped"
+        : "start this node with a build that has that version, either as the machine or as its `previous`"),
   );
 }

@@ -36,9 +36,9 @@ export interface Exception {
   readonly message: string;
 }
 
-/** A machine's name and version; in a combination there are several. */
+/** The name and version of one machine. */
 export interface MachineVersion {
-  /** Of the machine. */
+  /** The machine's name. */
   readonly name: string;
   /** From 1. */
   readonly version: number;

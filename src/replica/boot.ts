@@ -189,7 +189,7 @@ function unrestored({ seqno }: Viewstamp, able: readonly MachineAbility[], cause
   const why = cause instanceof ViewstampError && cause.code === "WrongMachine" ? ` (${cause.message})` : "";
   return new ViewstampError(
     "WrongMachine",
-    `the snapshot at ${seqno} in the data is not one of ${abilitiesText(able)}${why}: start the node with the machines ` +
+    `the snapshot at ${seqno} in the data directory was not written by ${abilitiesText(able)}${why}: start the node with the machines ` +
       "that wrote it",
     { cause },
   );

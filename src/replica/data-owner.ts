@@ -16,7 +16,7 @@ export function refuseForeign(id: NodeId, { identity, view }: DurableState): Vie
   if (owner === undefined || owner === id) return undefined;
   return new ViewstampError(
     "InvalidOptions",
-    `the data is that of node "${owner}", and this is node "${id}": start it with its own data, or as "${owner}"`,
+    `the data belongs to node "${owner}", but this is node "${id}": start it with its own data, or as "${owner}"`,
     { data: { option: "id", owner } },
   );
 }

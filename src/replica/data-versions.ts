@@ -28,11 +28,11 @@ export function refuseData(
   // A member counts as a copy of what is to come: it must be able to execute it, also while its log is empty.
   const isMember = view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
   const isReplayed = snapshot === undefined && machines !== undefined && (isMember || entries.length > 0);
-  if (isReplayed && !canRun(able, origin)) return cannotRun(able, origin, "the log in the data begins with");
+  if (isReplayed && !canRun(able, origin)) return cannotRun(able, origin, "the stored log begins with");
   for (const { seqno, body } of upgrades) {
     if (seqno <= restored) continue;
     const { to } = decodeUpgrade(body);
-    if (!canRun(able, to)) return cannotRun(able, to, "the log in the data goes on with");
+    if (!canRun(able, to)) return cannotRun(able, to, "the stored log upgrades to");
   }
   return undefined;
 }

@@ -23,8 +23,8 @@ export function haltReason(error: ViewstampError): ViewstampError {
 }
 
 const AFTER_DIVERGENCE =
-  "Or it does not run the program that its primary runs, or only one of them could migrate: then give all the right one. This " +
-  "replica's data stays different: start it with an empty data directory (keep the old one), and the others catch it up";
+  "It is also possible that this node and the primary run different builds, or that only one could migrate; if so, deploy the same build everywhere. This " +
+  "replica's data cannot be repaired: start it with an empty data directory (keep the old one), and it will catch up from the others";
 
 /** Whatever listening failed with. */
 export function listenFailure(error: unknown): ViewstampError {

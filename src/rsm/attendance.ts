@@ -52,7 +52,7 @@ export class Attendance {
     const why =
       reason === "barred"
         ? `an operator has removed this node; "viewstamp members lift ${id}" lets it join again`
-        : `it is not in the cluster list there, nor added: correct the list or the name, or "viewstamp members add ${id} ${url}"`;
+        : `this node is not in that node's cluster list and was not added; correct the list or the id, or run "viewstamp members add ${id} ${url}"`;
     output.happened({ event: "warning", text: `not admitted by node "${by.id}": ${why}` });
   }
 

@@ -15,7 +15,7 @@ const MOST_BARRED = 1000;
 
 /** On an empty directory such a node would begin a cluster of its own, beside that of the nodes which were added. */
 const ALONE =
-  "the primary was started with a list of itself alone: restart it with the whole list, and the new nodes on empty directories";
+  "the primary was started with only itself in its cluster list; restart it with the full list, and start the new nodes on empty directories";
 
 interface Pending {
   readonly client: number;
@@ -82,13 +82,13 @@ export class Changes {
   /** Why there may be a newer view, or soon, with or without the change that is asked for. */
   #doubt(now: number): string | undefined {
     const { config } = this.#replica;
-    if (this.#pending !== undefined) return "another change is under way";
+    if (this.#pending !== undefined) return "another membership change is in progress";
     if (config.acceptor.accepted !== undefined) {
       // Whoever has proposed it may have given up.
       config.runInstance();
-      return "a change of the view is under way";
+      return "a view change is in progress";
     }
-    return config.suspicions.hearsMajority(now) ? undefined : "it hears no majority of the others";
+    return config.suspicions.hearsMajority(now) ? undefined : "the primary cannot reach a majority of the nodes";
   }
 
   /** The view without the node could be decided with its vote, and be the last one: without it nobody could let it back. */
@@ -97,7 +97,7 @@ export class Changes {
     const rest = acceptors.filter((acceptor) => acceptor.id !== id);
     if (action !== "remove" || suspicions.hearsMajorityOf(rest, now)) return undefined;
     const silent = rest.filter((acceptor) => !suspicions.hears(acceptor, now)).map((acceptor) => acceptor.id);
-    return `without ${id} no majority of those left would be up: first start or remove ${silent.join(" ")}`;
+    return `without ${id} a majority of the remaining nodes would not be up; first start or remove ${silent.join(" ")}`;
   }
 
   #decline(client: number, xid: number, code: "BUSY" | "INVALID", text: string, outcomeUnknown: boolean): undefined {
@@ -124,14 +124,17 @@ function isDone(view: View, change: MembershipChange): boolean {
 function faultOf(view: View, change: MembershipChange, minCopies: number): string | undefined {
   const { invited, barred } = view;
   if (change.action === "add" && invited.length >= MOST_INVITED && findById(invited, change.id) === undefined)
-    return `${MOST_INVITED} nodes were added and have not joined: remove those that never will`;
+    return `${MOST_INVITED} nodes were added and have not joined; remove the ones that never will`;
   if (change.action === "remove" && barred.length >= MOST_BARRED)
-    return `${MOST_BARRED} nodes are kept out: lift those that never come back`;
-  if (change.action === "add" && view.barred.includes(change.id)) return `${change.id} was removed: lift it first`;
+    return `${MOST_BARRED} removed nodes are barred from joining; run "viewstamp members lift" for the ones that will never return`;
+  if (change.action === "add" && view.barred.includes(change.id))
+    return `${change.id} was removed; run "viewstamp members lift ${change.id}" first`;
   if (change.action === "add") return faultOfAddress(view, change);
   if (change.action !== "remove") return undefined;
   const left = view.members.filter((member) => member.id !== change.id).length;
-  return left < minCopies ? `without ${change.id} there would be fewer than ${minCopies} copies` : undefined;
+  return left < minCopies
+    ? `without ${change.id} there would be fewer than ${minCopies} replicas (minCopies)`
+    : undefined;
 }
 
 /** Two processes under one id, or two nodes at one address, are a mistake. */

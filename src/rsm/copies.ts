@@ -43,7 +43,12 @@ export class Copies {
     if (!this.#askers.has(client)) return;
     this.#forget(client);
     if (this.#byClient.size >= MOST_COPIES) {
-      return this.#decline(client, xid, "OVERLOADED", `${MOST_COPIES} copies are under way`);
+      return this.#decline(
+        client,
+        xid,
+        "OVERLOADED",
+        `${MOST_COPIES} backups are already in progress; try again later`,
+      );
     }
     const { state } = this.#replica;
     const chunks = attempt(() => state.snapshot());
@@ -57,7 +62,7 @@ export class Copies {
   next(client: number, { xid, next }: Extract<ClientMessage, { type: "copy" }>): void {
     const begun = this.#byClient.get(client);
     if (begun?.next === next) return this.#give(client, xid, begun);
-    return this.#decline(client, xid, "INVALID", `chunk ${next} is not the next one of a copy under way`);
+    return this.#decline(client, xid, "INVALID", `chunk ${next} is not the next chunk of a backup in progress`);
   }
 
   #forget(client: number): void {
@@ -80,7 +85,12 @@ export class Copies {
 
   #failed(client: number, xid: number): void {
     this.#forget(client);
-    this.#decline(client, xid, "INVALID", "a machine could not make its snapshot");
+    this.#decline(
+      client,
+      xid,
+      "INVALID",
+      "a machine could not take its snapshot; the primary's log output has the error",
+    );
   }
 
   #decline(client: number, xid: number, code: "OVERLOADED" | "INVALID", text: string): void {

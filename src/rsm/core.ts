@@ -368,7 +368,7 @@ export class Core {
   #redirect(client: number, message: ClientMessage): void {
     const busy = this.#following?.activeKnown !== true;
     const code = busy ? "BUSY" : "NOTPRIMARY";
-    const text = busy ? "a view change" : `the primary is ${this.config.view?.primary}`;
+    const text = busy ? "a view change is in progress" : `the primary is ${this.config.view?.primary}`;
     // The refusal comes with the primary's address, in the form that clients know it from.
     if (!busy) this.output.answer(client, this.news(), this.config.viewWrite);
     if (message.type === "request") {
@@ -504,5 +504,9 @@ export class Core {
 }
 
 function haltError(error: unknown): ViewstampError {
-  return error instanceof ViewstampError ? error : new ViewstampError("Internal", "the core failed", { cause: error });
+  return error instanceof ViewstampError
+    ? error
+    : new ViewstampError("Internal", "the replication core threw an unexpected error; please report this bug", {
+        cause: error,
+      });
 }

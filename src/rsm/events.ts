@@ -92,25 +92,25 @@ export type Effect =
   /** A graceful stop is complete. */
   | { readonly type: "stopped" };
 
-/** What happens to a node, for people: `serve --json` prints one line for each. */
+/** An event on a node, for operators. `serve --json` prints one line for each. */
 export type Happening =
   /** A newer view is known. */
   | { readonly event: "view"; readonly view: View }
-  /** This node is primary and takes requests in view `vid`. */
+  /** This node is the primary of view `vid` and accepts requests. */
   | { readonly event: "active"; readonly vid: number }
-  /** This node follows the primary of view `vid` and its log is level. */
+  /** This node is a backup in view `vid` and has caught up. */
   | { readonly event: "following"; readonly vid: number }
-  /** This node is no member and asks to be admitted. */
+  /** This node is not a member and is asking to be admitted. */
   | { readonly event: "joining"; readonly vid: number }
-  /** This node was a member and is no longer. */
+  /** This node is no longer a member. */
   | { readonly event: "removed"; readonly vid: number }
-  /** The cluster has switched: from here on its machines run in these versions (or, after a failed migration, in the old). */
+  /** An upgrade was executed. The machines now run these versions, which are the old ones if the migration failed. */
   | { readonly event: "upgraded"; readonly machines: readonly MachineVersion[] }
-  /** This node is not admitted: its program cannot run what the cluster runs. */
+  /** This node was refused because its build cannot run the machine versions of the cluster. */
   | { readonly event: "tooOld"; readonly running: readonly MachineVersion[]; readonly text: string }
-  /** Something that its operator should know. */
+  /** A problem that the operator should know about. */
   | { readonly event: "warning"; readonly text: string }
-  /** A node is suspected, and why. */
+  /** Another node is suspected to have failed. */
   | { readonly event: "suspected"; readonly id: NodeId; readonly reason: string }
-  /** Rare paths, for coverage counters and traces: `name` is stable. */
+  /** A rare code path was taken. For coverage counters and traces; `name` is stable. */
   | { readonly event: "path"; readonly name: string };

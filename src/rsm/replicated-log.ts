@@ -298,7 +298,7 @@ export class ReplicatedLog {
   /** @throws {ViewstampError} `Diverged` */
   compareHashes({ applied, hash }: Heartbeat): void {
     if (!this.#hashes.compare(applied, hash)) return;
-    const text = `this replica's state differs from its primary's at place ${applied}: a machine is not deterministic, or a query changes its state`;
+    const text = `this replica's state differs from its primary's at seqno ${applied}: a machine is not deterministic, or a query changes its state`;
     throw new ViewstampError("Diverged", text);
   }
 

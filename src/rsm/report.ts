@@ -70,12 +70,12 @@ const MANY_LOADS = 3;
 
 function stateProblem({ snapshots, whyUnrestored, loadsBegun, readiness }: ReplicatedLog): string {
   if (snapshots.failure !== "")
-    return `no snapshot can be taken, so its log grows, on disk and in memory: ${snapshots.failure}`;
-  if (whyUnrestored !== "") return `the state that others have sent cannot be restored here: ${whyUnrestored}`;
+    return `it cannot take a snapshot, so its log keeps growing on disk and in memory: ${snapshots.failure}`;
+  if (whyUnrestored !== "") return `it cannot restore the snapshot that the primary sent: ${whyUnrestored}`;
   if (loadsBegun >= MANY_LOADS)
-    return `it has begun ${loadsBegun} times to load the state from others: more is written than it takes, or its connections break`;
+    return `it has started ${loadsBegun} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
   return readiness.hasFailed
-    ? "it cannot run a newer version of its machines: migrate fails, and its messages say why"
+    ? "it cannot upgrade its machines because migrate fails; its log output has the error"
     : "";
 }
 
@@ -86,6 +86,6 @@ function hangText(writingMs: number, suspectMs: number): string {
 /** While it holds nothing. A view it may know, and then lose all who have a copy. */
 function lossOf({ config, log }: ReplicatedLog, { setAside }: DurableState): string {
   if (setAside === undefined || config.isMember() || log.last.seqno > 0) return "";
-  const missing = config.view === undefined ? "no node it reaches has a copy" : "it has not been caught up since";
+  const missing = config.view === undefined ? "no node it reaches has a copy" : "it has not caught up since";
   return `its data was set aside, and ${missing}: ${setAside.reason}`;
 }

@@ -95,7 +95,7 @@ test("a refused redial is a suspicion at once, a connection ends it", () => {
   assert.not(suspicions.isAny);
   suspicions.liveness.linkDown("b", true, 0);
   suspicions.watch(20);
-  assert.equal(told, ["b: nobody listens at its address"]);
+  assert.equal(told, ["b: its address refuses connections"]);
   suspicions.liveness.linkUp(member("b"));
   suspicions.watch(30);
   assert.not(suspicions.isAny);
@@ -119,7 +119,7 @@ test("another incarnation proves a member dead, and its life signs do not count 
   const { suspicions, told } = watcher("a", "a* b");
   suspicions.liveness.heard(member("b2"), 100);
   suspicions.watch(100);
-  assert.equal(told, ["b: another incarnation of it lives"]);
+  assert.equal(told, ["b: it has restarted with different data"]);
   assert.is(suspicions.liveness.silence(member("b"), 300), 300);
 });
 

@@ -264,7 +264,7 @@ test("bad input is refused and changes nothing", () => {
     assert.is(reply.type === "failed" && reply.code, "InvalidInput", name);
   }
   const long = { key: "a", value: "y".repeat(MAX_VALUE_BYTES / 2 + 1) };
-  assert.throws(() => checkInput(kv, "command", "put", long), /at most 131072 bytes, a text 65536 characters/);
+  assert.throws(() => checkInput(kv, "command", "put", long), /at most 131072 bytes, or 65536 characters/);
   for (const limit of [0, 1001, 1.5, "5"]) {
     const reply = store.query("kv", "list", { limit });
     assert.is(reply.type === "failed" && reply.code, "InvalidInput");

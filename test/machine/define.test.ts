@@ -29,10 +29,10 @@ test("a definition that is none is refused with what it should be", () => {
   }
   refused({ version: 0 }, /whole number from 1/);
   refused({ version: 1.5 }, /whole number from 1/);
-  refused({ init: new Map() }, /init .* is a function/);
-  refused({ commands: undefined }, /commands .* is an object/);
-  refused({ queries: [get] }, /queries .* is an object/);
-  refused({ tick: 5, deadline: () => 1 }, /tick .* is a function/);
+  refused({ init: new Map() }, /init .* must be a function/);
+  refused({ commands: undefined }, /commands .* must be an object/);
+  refused({ queries: [get] }, /queries .* must be an object/);
+  refused({ tick: 5, deadline: () => 1 }, /tick .* must be a function/);
 });
 
 test("an unknown field is named", () => {
@@ -60,21 +60,21 @@ test("a name is an identifier", () => {
 
 test("a name is a command or a query, made by its own function", () => {
   refused({ queries: { put: get } }, /both a command and a query/);
-  refused({ commands: { put: get } }, /"put" .* no command: make it with command\(/);
-  refused({ queries: { get: put } }, /"get" .* no query: make it with query\(/);
-  refused({ commands: { put: () => 1 } }, /no command/);
+  refused({ commands: { put: get } }, /"put" .* not a command; create it with command\(/);
+  refused({ queries: { get: put } }, /"get" .* not a query; create it with query\(/);
+  refused({ commands: { put: () => 1 } }, /not a command/);
 });
 
 test("parts that need each other come together", () => {
-  refused({ snapshot: () => [].values() }, /snapshot or restore alone/);
-  refused({ restore: () => undefined }, /snapshot or restore alone/);
-  refused({ deadline: () => undefined }, /deadline or tick alone/);
-  refused({ migrate: () => new Map() }, /previous or migrate alone/);
+  refused({ snapshot: () => [].values() }, /only one of snapshot and restore/);
+  refused({ restore: () => undefined }, /only one of snapshot and restore/);
+  refused({ deadline: () => undefined }, /only one of deadline and tick/);
+  refused({ migrate: () => new Map() }, /only one of previous and migrate/);
 });
 
 test("previous is an older version of the same machine", () => {
   const migrate = (): Map<string, number> => new Map();
-  refused({ version: 2, migrate, previous: good }, /made by defineMachine/);
+  refused({ version: 2, migrate, previous: good }, /created with defineMachine/);
   refused({ version: 2, migrate, previous: define({ name: "other" }) }, /another machine, "other"/);
   refused({ version: 2, migrate, previous: define({ version: 2 }) }, /not older: version 2/);
   assert.ok(isMachine(define({ version: 2, migrate, previous: define({}) })));
@@ -133,14 +133,14 @@ test("a cluster runs at least one machine, each name once, each with a usable em
   };
   throwsCode(() => replicated([]), "InvalidOptions", /at least one/);
   throwsCode(() => replicated([machine, machine]), "InvalidOptions", /two machines named "good"/);
-  throwsCode(() => replicated(good as never), "InvalidOptions", /made by defineMachine/);
-  throwsCode(() => replicated(undefined as never), "InvalidOptions", /made by defineMachine/);
+  throwsCode(() => replicated(good as never), "InvalidOptions", /created with defineMachine/);
+  throwsCode(() => replicated(undefined as never), "InvalidOptions", /created with defineMachine/);
   const thrown = (): never => {
     throw new Error("no way");
   };
   throwsCode(() => starting({ init: thrown }), "InvalidOptions", /init of machine "good" failed: no way/);
   throwsCode(() => starting({ init: () => 0 }), "InvalidOptions", /an object that commands can change/);
-  throwsCode(() => starting({ init: async () => new Map() }), "InvalidOptions", /no promise/);
+  throwsCode(() => starting({ init: async () => new Map() }), "InvalidOptions", /not a promise/);
   class Counter {
     count = 0;
   }

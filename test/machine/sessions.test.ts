@@ -95,7 +95,7 @@ test("an outstanding notice that is too long is left out, and said to be", () =>
   assert.equal(host.outstanding("1.1"), ["short"]);
   assert.equal(
     host.faults.map(({ where, error }) => `${where}: ${error}`),
-    ["notices: RangeError: a notice has at most 1000 bytes, this one 1011"],
+    ["notices: RangeError: a notice may have at most 1000 bytes, but this one has 1011"],
   );
 });
 

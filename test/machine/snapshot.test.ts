@@ -266,7 +266,11 @@ test("a machine whose restore gives a promise or nothing is named, and not run w
     const parts = { name: "r", version: 1, init: () => ({}), commands: {}, snapshot: () => [1].values(), restore };
     const host = new Host(defineMachine(parts));
     const chunks = drain(host.machine.snapshot());
-    throwsCode(() => host.restore(chunks), "MachineFailed", /restore of machine "r" failed: finish gave no state/);
+    throwsCode(
+      () => host.restore(chunks),
+      "MachineFailed",
+      /restore of machine "r" failed: finish did not return a state/,
+    );
   }
 });
 

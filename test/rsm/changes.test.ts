@@ -103,7 +103,7 @@ test("a node that was started alone adds nobody before it has the whole list", (
   const world = start(["a"]);
   world.client("a", { type: "change", xid: 1, action: "add", id: "b", url: "memory://b" });
   world.run(100);
-  assert.match(answer(world, "a", "declined").text, "restart it with the whole list");
+  assert.match(answer(world, "a", "declined").text, "restart it with the full list");
 });
 
 test.run();

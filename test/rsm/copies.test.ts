@@ -68,10 +68,10 @@ test("only the next chunk of a copy under way is given, and only to its client",
     world.run(1);
     return answer(world, "a", "declined").text;
   };
-  assert.match(refused(8, 1), "chunk 1 is not the next one");
-  assert.match(refused(7, 3), "chunk 3 is not the next one");
+  assert.match(refused(8, 1), "chunk 1 is not the next chunk");
+  assert.match(refused(7, 3), "chunk 3 is not the next chunk");
   world.step("a", { type: "clientGone", client: 7 });
-  assert.match(refused(7, 1), "chunk 1 is not the next one");
+  assert.match(refused(7, 1), "chunk 1 is not the next chunk");
 });
 
 test("there are only so many copies at once", () => {

@@ -89,7 +89,7 @@ test("the log does not grow without end for a learner that takes less than is wr
   assert.ok(most < 20 * SNAPSHOT_EVERY, `${most} bytes`);
   world.client("c", { type: "askStatus", xid: 9 });
   world.run(10);
-  assert.match(answer(world, "c", "status").status.trouble, /begun \d+ times to load the state/, "people are told why");
+  assert.match(answer(world, "c", "status").status.trouble, /started \d+ snapshot transfers/, "people are told why");
 });
 
 interface Paces {

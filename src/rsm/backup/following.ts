@@ -225,7 +225,7 @@ export class Following {
     for (const { kind, body } of entries) {
       if (kind !== "upgrade") continue;
       const { to } = decodeUpgrade(body);
-      if (!canRun(able, to)) throw cannotRun(able, to, "the cluster's log goes on with");
+      if (!canRun(able, to)) throw cannotRun(able, to, "the cluster's log upgrades to");
     }
   }
 

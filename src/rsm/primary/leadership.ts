@@ -159,7 +159,7 @@ export class Leadership {
   }
 
   onLeaving({ id }: Identity): void {
-    this.#replica.config.suspicions.markUnfit(id, "leaving", "it is leaving");
+    this.#replica.config.suspicions.markUnfit(id, "leaving", "it is shutting down");
   }
 
   onLocated(from: Identity, message: Located, now: number): void {
@@ -418,7 +418,9 @@ export class Leadership {
       const isStuck = progress.owesSince !== undefined && now - progress.owesSince > 2 * options.suspectMs;
       if (!isLate && !isStuck) continue;
       const [why, what] =
-        isLinked || isStuck ? (["idle", "does not log"] as const) : (["unreachable", "cannot be reached"] as const);
+        isLinked || isStuck
+          ? (["idle", "has acknowledged no log entries"] as const)
+          : (["unreachable", "has been unreachable"] as const);
       config.suspicions.markUnfit(progress.who.id, why, `${what} for ${options.suspectMs} ms`);
     }
   }

@@ -112,13 +112,13 @@ export class Serving {
   }
 
   onRequest(client: number, message: Request, now: number): void {
-    if (!this.#leadership.isActive) return this.#refuse(client, message, "BUSY", "a view change");
+    if (!this.#leadership.isActive) return this.#refuse(client, message, "BUSY", "a view change is in progress");
     const session = this.#replica.state.sessions.get(message.session);
     const live = this.#live.get(message.session.seqno);
     if (session === undefined || live === undefined) {
       return this.#isFromLater(message.session)
-        ? this.#refuse(client, message, "BUSY", "a later view is not known here yet")
-        : this.#refuse(client, message, "SESSION_EXPIRED", "the session is unknown or over");
+        ? this.#refuse(client, message, "BUSY", "the session belongs to a newer view than this node knows")
+        : this.#refuse(client, message, "SESSION_EXPIRED", "the session has expired or is unknown");
     }
     if (live.ending) return this.#refuse(client, message, "BUSY", "the session is ending");
     this.#live.heard(live, client, now);
@@ -129,12 +129,13 @@ export class Serving {
       if (!this.isTaking) this.#refuse(client, message, "BUSY", "not committed yet", true);
       return undefined;
     }
-    if (!this.isTaking) return this.#refuse(client, message, "BUSY", "requests are not taken now");
+    if (!this.isTaking)
+      return this.#refuse(client, message, "BUSY", "the primary is not accepting requests at the moment");
     // Checked before the order, so that a pipeline of commands fails in one round trip.
     const refusal = this.#limits.refusal(live, message);
     if (refusal !== undefined) return this.#refuse(client, message, refusal.code, refusal.text);
     if (message.number !== live.stamped + 1) {
-      return this.#refuse(client, message, "BUSY", `number ${live.stamped + 1} comes first`);
+      return this.#refuse(client, message, "BUSY", `request ${live.stamped + 1} of the session must arrive first`);
     }
     const { options } = this.#replica;
     // The acknowledgement that makes room may come with this very request.
@@ -154,9 +155,10 @@ export class Serving {
 
   onOpen(client: number, message: Open, now: number): void {
     const { options, state } = this.#replica;
-    if (!this.isTaking) return this.#decline(client, message.xid, "BUSY", "requests are not taken now");
+    if (!this.isTaking)
+      return this.#decline(client, message.xid, "BUSY", "the primary is not accepting requests at the moment");
     if (!(message.ttlMs >= options.minSessionTtlMs && message.ttlMs <= options.maxSessionTtlMs)) {
-      const text = `a session's TTL is ${options.minSessionTtlMs} to ${options.maxSessionTtlMs} ms`;
+      const text = `a session's TTL must be ${options.minSessionTtlMs} to ${options.maxSessionTtlMs} ms, not ${message.ttlMs}`;
       return this.#decline(client, message.xid, "INVALID", text);
     }
     if (state.sessions.size + this.#pendingOpens >= options.maxSessions) {
@@ -178,7 +180,7 @@ export class Serving {
       return undefined;
     }
     if (!this.isTaking || isUnknown || live === undefined || live.ending) {
-      return this.#decline(client, message.xid, "BUSY", "requests are not taken now");
+      return this.#decline(client, message.xid, "BUSY", "the primary is not accepting requests at the moment");
     }
     const entry = this.#stampEnd(live, EMPTY, now);
     this.#askers.set(entry.seqno, { client, xid: message.xid });
@@ -186,12 +188,13 @@ export class Serving {
   }
 
   onKeepAlive(client: number, message: KeepAlive, now: number): void {
-    if (!this.isTaking) return this.#decline(client, message.xid, "BUSY", "requests are not taken now");
+    if (!this.isTaking)
+      return this.#decline(client, message.xid, "BUSY", "the primary is not accepting requests at the moment");
     const live = this.#live.get(message.session.seqno);
     if (live === undefined || this.#replica.state.sessions.get(message.session) === undefined) {
       return this.#isFromLater(message.session)
-        ? this.#decline(client, message.xid, "BUSY", "a later view is not known here yet")
-        : this.#decline(client, message.xid, "SESSION_EXPIRED", "the session is unknown or over");
+        ? this.#decline(client, message.xid, "BUSY", "the session belongs to a newer view than this node knows")
+        : this.#decline(client, message.xid, "SESSION_EXPIRED", "the session has expired or is unknown");
     }
     if (live.ending) return this.#decline(client, message.xid, "BUSY", "the session is ending");
     // Also if the reads of others leave no room for an answer.
@@ -203,7 +206,8 @@ export class Serving {
   }
 
   onQuery(client: number, message: Query): void {
-    if (!this.isTaking) return this.#decline(client, message.xid, "BUSY", "requests are not taken now");
+    if (!this.isTaking)
+      return this.#decline(client, message.xid, "BUSY", "the primary is not accepting requests at the moment");
     const { backlog } = this.#confirmation;
     if (!backlog.hasRoom(client, message.body.length))
       return this.#decline(client, message.xid, "OVERLOADED", backlog.refusal);
@@ -213,7 +217,8 @@ export class Serving {
 
   /** A copy of the state begins where a query would be answered. */
   onCopy(client: number, { xid }: Copy): void {
-    if (!this.isTaking) return this.#decline(client, xid, "BUSY", "requests are not taken now");
+    if (!this.isTaking)
+      return this.#decline(client, xid, "BUSY", "the primary is not accepting requests at the moment");
     const { backlog } = this.#confirmation;
     if (!backlog.hasRoom(client, 0)) return this.#decline(client, xid, "OVERLOADED", backlog.refusal);
     this.#copies.asked(client);
@@ -294,7 +299,7 @@ export class Serving {
     if (thrown !== undefined) this.#replica.output.answer(client, { type: "thrown", ...thrown });
     if (reply !== undefined) this.#replica.output.answer(client, { type: "reply", session, number, body: reply });
     else if (this.#replica.state.sessions.get(session) === undefined) {
-      this.#refuse(client, { session, number }, "SESSION_EXPIRED", "the session is over");
+      this.#refuse(client, { session, number }, "SESSION_EXPIRED", "the session has ended");
     }
   }
 
@@ -343,7 +348,7 @@ export class Serving {
 
   #keptAlive(client: number, xid: number, seqno: number): undefined {
     const live = this.#live.get(seqno);
-    if (live === undefined) return this.#decline(client, xid, "SESSION_EXPIRED", "the session is over");
+    if (live === undefined) return this.#decline(client, xid, "SESSION_EXPIRED", "the session has ended");
     // Once the end is stamped, nothing more is confirmed for the session.
     if (live.ending) return this.#decline(client, xid, "BUSY", "the session is ending");
     this.#replica.output.answer(client, { type: "keptAlive", xid });
@@ -362,7 +367,13 @@ export class Serving {
 
   #replyAgain(client: number, message: Request, session: Session): void {
     const body = session.replyTo(message.number);
-    if (body === undefined) return this.#refuse(client, message, "INVALID", "its reply was acknowledged before");
+    if (body === undefined)
+      return this.#refuse(
+        client,
+        message,
+        "INVALID",
+        "the reply to this request was already acknowledged and is no longer retained",
+      );
     this.#replica.output.path("repliedAgain");
     const { number } = message;
     this.#replica.output.answer(client, { type: "reply", session: message.session, number, body });
@@ -429,7 +440,8 @@ export class Serving {
   }
 
   #refuseAll(waiting: readonly Waiting[]): void {
-    for (const { client, xid } of waiting) this.#decline(client, xid, "BUSY", "requests are not taken now");
+    for (const { client, xid } of waiting)
+      this.#decline(client, xid, "BUSY", "the primary is not accepting requests at the moment");
   }
 
   /** Requests stamped and not committed are answered too: their outcome is not known yet. */

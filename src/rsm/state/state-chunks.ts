@@ -145,7 +145,7 @@ export class StateRestoration {
   }
 
   chunk(bytes: Uint8Array): void {
-    if (bytes.length < TAG_BYTES || this.#ended) throw badSnapshot("bytes after its end, or no chunk");
+    if (bytes.length < TAG_BYTES || this.#ended) throw badSnapshot("a chunk is too short or follows the end");
     const number = new DataView(bytes.buffer, bytes.byteOffset, TAG_BYTES).getUint32(1);
     if (number !== this.#chunks) throw badSnapshot(`chunk ${number} comes where ${this.#chunks} should`);
     this.#chunks++;
@@ -166,14 +166,15 @@ export class StateRestoration {
         this.#end(body);
         return;
       default:
-        throw badSnapshot("a chunk of no known kind");
+        throw badSnapshot("a chunk is of an unknown kind");
     }
   }
 
   /** The end of a snapshot of the first days has nothing in it. */
   #end(body: Uint8Array): void {
     const expected = fourBytes(this.#digest);
-    if (body.length > 0 && !expected.every((byte, at) => body[at] === byte)) throw badSnapshot("parts of two");
+    if (body.length > 0 && !expected.every((byte, at) => body[at] === byte))
+      throw badSnapshot("its checksum does not match, so it may mix parts of two snapshots");
     this.#ended = true;
   }
 
@@ -209,16 +210,17 @@ function headerOf(value: unknown): StateHeader & { readonly sessions: number } {
 }
 
 function restoreSessions(table: SessionTable, value: unknown): void {
-  if (!Array.isArray(value)) throw badSnapshot("sessions are no list");
+  if (!Array.isArray(value)) throw badSnapshot("the sessions are not a list");
   for (const item of value as unknown[]) {
-    if (!Array.isArray(item) || !Array.isArray(item[0]) || !Array.isArray(item[1])) throw badSnapshot("no session");
+    if (!Array.isArray(item) || !Array.isArray(item[0]) || !Array.isArray(item[1]))
+      throw badSnapshot("a session is malformed");
     const [vid, seqno, ttlMs, lastNumber, acknowledgedThrough] = item[0].map(numberOf) as SessionRecord;
     const session = table.get({ vid, seqno }) ?? new Session({ vid, seqno }, ttlMs);
     const retained = session.replyBytes;
     session.lastNumber = lastNumber;
     session.acknowledge(acknowledgedThrough);
     for (const reply of item[1] as unknown[]) {
-      if (!Array.isArray(reply) || !(reply[1] instanceof Uint8Array)) throw badSnapshot("no reply");
+      if (!Array.isArray(reply) || !(reply[1] instanceof Uint8Array)) throw badSnapshot("a reply is malformed");
       const next = session.acknowledgedThrough + session.replies.length + 1;
       if (reply[0] !== next) throw badSnapshot(`a reply to ${reply[0]} where ${next} should be`);
       session.keep(reply[1]);
@@ -234,5 +236,5 @@ function numberOf(value: unknown): number {
 }
 
 function badSnapshot(what: string): ViewstampError {
-  return new ViewstampError("BadMessage", `bytes that are no snapshot of the state: ${what}`);
+  return new ViewstampError("BadMessage", `the snapshot is invalid: ${what}`);
 }

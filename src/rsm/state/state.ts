@@ -125,7 +125,7 @@ export class ReplicatedState {
     const whole = (): ReturnType<StateRestoration["finish"]> => {
       const parts = restoration.finish();
       if (sameViewstamp(parts.header.at, at)) return parts;
-      throw new ViewstampError("BadMessage", `snapshot of place ${parts.header.at.seqno}, not ${at.seqno}`);
+      throw new ViewstampError("BadMessage", `the snapshot is of seqno ${parts.header.at.seqno}, not ${at.seqno}`);
     };
     return {
       chunk: (bytes) => restoration.chunk(bytes),
@@ -186,10 +186,10 @@ export class ReplicatedState {
     const { from, to } = decodeUpgrade(entry.body);
     assert(sameVersions(from, this.machine.versions), "an upgrade begins with the versions that run");
     assert(!isOlder(to, from), "versions never fall: no machine has a way back");
-    if (!canRun(this.machine.able, to)) throw cannotRun(this.machine.able, to, "the log goes on with");
+    if (!canRun(this.machine.able, to)) throw cannotRun(this.machine.able, to, "the log upgrades to");
     const isMigrated = wasMigrated !== false && this.machine.upgrade(to);
     if (wasMigrated === true && !isMigrated) {
-      const text = `the log goes on with ${versionsText(to)} at place ${entry.seqno}, and this program's migrate fails there: start this node with one whose migrate does what it did then`;
+      const text = `the log upgrades to ${versionsText(to)} at seqno ${entry.seqno}, but this build's migrate fails there; start the node with a build whose migrate behaves as it did at the upgrade`;
       throw new ViewstampError("WrongMachine", text);
     }
     return { ...NOTHING, reply: isMigrated ? MIGRATED : NOT_MIGRATED };

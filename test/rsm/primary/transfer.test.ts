@@ -225,7 +225,7 @@ function cannotRestore(where: string): void {
   };
   Object.assign(machine, { restore: () => ({ ...restore(), [where]: fail }) });
   world.run(20_000);
-  assert.is(troubleOfC(world), "the state that others have sent cannot be restored here: no room");
+  assert.is(troubleOfC(world), "it cannot restore the snapshot that the primary sent: no room");
   const attempts = pathCount(world, "c", "badSnapshotChunk");
   assert.ok(attempts >= 3 && attempts < 7, `${attempts} attempts, each of which costs a transfer`);
   Object.assign(machine, { restore });
@@ -252,7 +252,7 @@ test("a learner whose disk has no room for the snapshot tries again ever more ra
     waits.every((ms, attempt) => ms > 1.5 * (waits[attempt - 1] ?? 0)),
     `waits of ${waits} ms`,
   );
-  assert.is(troubleOfC(world), "the state that others have sent cannot be restored here: no space left");
+  assert.is(troubleOfC(world), "it cannot restore the snapshot that the primary sent: no space left");
   world.kill("b");
   world.until("a goes on alone with c's vote", () => world.members("a") === "a", 5000);
   world.restart("b");
