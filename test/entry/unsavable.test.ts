@@ -55,7 +55,7 @@ test("a state that cannot be encoded stops no replica: the log is kept, status s
   await client.grow(200);
   await write();
   for (const id of cluster.ids) {
-    assert.match((await cluster.status(id)).trouble, /no snapshot can be taken.*log grows/, id);
+    assert.match((await cluster.status(id)).trouble, /cannot take a snapshot.*log keeps growing/, id);
     assert.ok(told.some((text) => text.startsWith(`${id}: machine "trees" failed in snapshot: value.tree`)));
   }
   await Promise.all(cluster.ids.map((id) => cluster.kill(id)));

@@ -21,7 +21,7 @@ test("bad options are refused", async () => {
     [{ ...options, seed: 1 }, 'no option "seed"'],
     [{ workload: () => {} }, "either machine or machines"],
     [{ ...options, machines: [kv] }, "either machine or machines"],
-    [{ ...options, machine: {} }, "made by defineMachine"],
+    [{ ...options, machine: {} }, "created with defineMachine"],
     [{ ...options, machine: [counter] }, "machine must be a single machine"],
     [{ machines: counter, workload: () => {} }, "machines must be an array"],
     [{ machines: [], workload: () => {} }, "at least one machine"],
