@@ -131,11 +131,14 @@ export class Authentication {
     return true;
   }
 
-  /** The cluster refuses the credential, for example after its secret has changed. The next use needs a new one. */
+  /** The nodes refuse the credential, so the next dial needs a new one. */
   invalidate(): void {
-    if (this.#source === undefined) return;
     this.#expiresAt = 0;
-    this.#hurry();
+  }
+
+  /** Renews ahead of schedule, because the node has refused a call for the credential. */
+  renew(): void {
+    if (this.#source !== undefined) this.#hurry();
   }
 
   close(): void {

@@ -53,26 +53,26 @@ export type SessionChange =
   /** The session has ended or may have ended, and its locks are lost. The next command opens a new session. */
   | { readonly type: "lost"; readonly id: SessionId; readonly reason: string };
 
-/** A client's core, without types for the machine. */
+/** The untyped client on which typed clients and the lock client are built. */
 export interface ClientCore {
   readonly environment: Environment;
   readonly session: LiveSession | undefined;
-  /** Why the cluster takes no calls now, as far as this client sees; `undefined` if it sees nothing wrong. */
+  /** Why calls are not being answered, or `undefined` if the client sees no problem. */
   readonly trouble: ViewstampError | undefined;
   /** The cause to report when a command has had no answer in time and `trouble` is `undefined`. */
   unanswered?(): ViewstampError;
   /** Opens a session if there is none, and returns it. */
   openSession(options?: CallOptions): Promise<LiveSession>;
   /**
-   * Runs a command exactly once and gives its reply. Calls are executed in the order they are made.
-   * @throws {MachineError} as the machine refused
+   * Runs a command exactly once and returns its reply. Calls are executed in the order they are made.
+   * @throws {MachineError} if the machine refuses the command
    * @throws {ViewstampError} `Timeout`, `SessionExpired`, `Overloaded`, `Closed`, `InvalidInput`, `MachineFailed` …
    */
   execute(machine: string, command: string, input: unknown, options?: CommandOptions): Promise<unknown>;
   ask(machine: string, query: string, input: unknown, options?: QueryOptions): Promise<unknown>;
-  /** Calls back for each notice of this machine to the current session; may repeat. Returns the undo. */
+  /** Calls `handler` for each notification from `machine`, possibly twice. Returns a function that removes the handler. */
   onNotice(machine: string, handler: (notice: unknown, session: SessionId) => void): () => void;
   onSession(handler: (change: SessionChange) => void): () => void;
-  /** Ends the session in good order (within a bounded time) and every connection. Calls under way reject `Closed`. */
+  /** Ends the session and closes all connections, within `closeMs`. Calls in progress reject with `Closed`. */
   close(): Promise<void>;
 }

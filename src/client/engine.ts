@@ -32,6 +32,7 @@ import type { Link } from "./link.ts";
 import type { ClientOptions, ClientSettings } from "./options.ts";
 import { PrimaryFinder, type PrimaryFinderOwner } from "./primary-finder.ts";
 import { type Asked, Questions } from "./questions.ts";
+import { ReplyWindow } from "./reply-window.ts";
 import { SessionKeeper } from "./session-keeper.ts";
 
 export interface EngineObserver {
@@ -70,6 +71,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   readonly #questions: Questions = new Questions();
   readonly #connecting: WaitingCalls = new WaitingCalls();
   readonly #opening: WaitingCalls = new WaitingCalls();
+  readonly #window: ReplyWindow = new ReplyWindow();
   readonly #answers: Answers;
   readonly #send: (message: ClientMessage) => void;
   readonly #nextXid: () => number;
@@ -231,7 +233,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   }
 
   unauthorized(): void {
-    this.#authentication.invalidate();
+    this.#authentication.renew();
   }
 
   arrived(): void {
@@ -262,7 +264,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
 
   refusedEverywhere(error: ViewstampError): void {
     this.#failAll(error);
-    if (error.code === "Unauthorized" && !this.#closed) this.#authentication.invalidate();
+    if (error.code === "Unauthorized") this.#authentication.invalidate();
   }
 
   #failAll(error: ViewstampError): void {
@@ -277,6 +279,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     if (!this.#inFrame) this.#keeper.check();
     this.#inFrame = true;
     if (this.#authentication.received(message)) return;
+    if (message.type === "reply" || message.type === "answer") this.#window.received(message.body.length);
     if (message.type === "sessionTicket") this.#ticketedLink = this.#finder.home;
     const ending = this.#ending;
     if (ending === undefined) this.#answers.received(message, this.#finder.home?.welcome);
@@ -343,13 +346,14 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     if (home === undefined || this.#finder.isMoving || !this.#authentication.prepareSend()) return;
     const isServed = !this.#hold.isHeld && this.#finder.isAtPrimary;
     if (isServed && home !== this.#ticketedLink) this.#presentTicket(home);
-    this.#questions.sendToAny(this.#send);
+    const maxInFlight = home.welcome?.relayedBy === undefined ? Number.POSITIVE_INFINITY : this.#window.size;
+    this.#questions.sendToAny(this.#send, maxInFlight);
     if (!isServed) return;
     const message = this.#keeper.ask();
     if (message !== undefined) home.send(message);
     const session = this.#keeper.current;
-    if (session?.at !== undefined) session.requests.sendUnsent(session.at, this.#send);
-    this.#questions.sendToPrimary(this.#send);
+    if (session?.at !== undefined) session.requests.sendUnsent(session.at, this.#send, maxInFlight);
+    this.#questions.sendToPrimary(this.#send, maxInFlight);
     const ending = this.#ending;
     if (ending === undefined || ending.xid !== undefined) return;
     ending.xid = this.#nextXid();

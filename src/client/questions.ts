@@ -50,12 +50,12 @@ export class Questions implements Holder {
     return question.message.type === "change" && (question.sent || question.inDoubt);
   }
 
-  sendToAny(send: (message: Asked) => void): void {
-    this.#send(this.#forAny, send);
+  sendToAny(send: (message: Asked) => void, maxInFlight: number): void {
+    this.#send(this.#forAny, send, maxInFlight);
   }
 
-  sendToPrimary(send: (message: Asked) => void): void {
-    this.#send(this.#forPrimary, send);
+  sendToPrimary(send: (message: Asked) => void, maxInFlight: number): void {
+    this.#send(this.#forPrimary, send, maxInFlight);
   }
 
   /** The answer has come. Gives the call that waits for it; nothing for an answer that came before. */
@@ -117,8 +117,9 @@ export class Questions implements Holder {
     for (const call of [...this.#byCall.keys()]) call.failed(reason(this.abandon(call)));
   }
 
-  #send(list: Set<Question>, send: (message: Asked) => void): void {
+  #send(list: Set<Question>, send: (message: Asked) => void, maxInFlight: number): void {
     for (const question of list) {
+      if (this.#inFlight >= maxInFlight) return;
       list.delete(question);
       question.sent = true;
       this.#inFlight++;

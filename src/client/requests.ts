@@ -130,9 +130,13 @@ export class Requests {
   }
 
   /** Hands over what is to be sent, in the order of the numbers; the rest when there are answers. */
-  sendUnsent(session: Viewstamp, send: (request: Request) => void): void {
+  sendUnsent(session: Viewstamp, send: (request: Request) => void, maxInFlight: number): void {
     let number = this.#firstUnsent;
-    for (; number < this.#next && this.#bytesInFlight < MOST_BYTES_IN_FLIGHT; number++) {
+    for (
+      ;
+      number < this.#next && this.#bytesInFlight < MOST_BYTES_IN_FLIGHT && this.#inFlight < maxInFlight;
+      number++
+    ) {
       const pending = this.find(number);
       if (pending?.state !== "unsent") continue;
       pending.state = "sent";

@@ -126,6 +126,24 @@ test("a client with several addresses asks for a relay only after the primary ha
   assert.equal([call.value, b.ends.map(({ hello }) => hello.relay)], [1, [undefined, true]]);
 });
 
+test("a relayed client has few calls in flight until it knows that their replies are small", async () => {
+  const { world, a, b } = relaying();
+  a.down = true;
+  b.answer = onlySessions;
+  const client = world.client({ cluster: [b.url] });
+  const calls = Array.from({ length: 500 }, (_, n) => watch(client.execute("m", "put", n)));
+  await world.settle();
+  const first = b.requests();
+  b.end.send(...first.flatMap((request) => obey(request, b.end)));
+  await world.settle();
+  const second = b.requests();
+  assert.equal([first.length, second.length], [32, 166]);
+  b.answer = obey;
+  b.end.send(...second.flatMap((request) => obey(request, b.end)));
+  await world.settle();
+  assert.ok(calls.every(({ value }, n) => value === n));
+});
+
 /** A relay on node `b`, and one client that asks it for a relay. */
 async function tunnel(prepare = () => {}, hello = clientHello({ credential: "mine", relay: true })) {
   const world = new World();

@@ -1,0 +1,25 @@
+/**
+ * Limits how many calls a relayed client has in flight. A primary holds back large replies from a client that reads slowly,
+ * but a relay reads at full speed and can only disconnect such a client. So the client asks for no more than a relay queues.
+ * @module
+ */
+
+/** The reply bytes that may be outstanding, for commands and for queries each. A relay queues up to 16 MiB. */
+const WINDOW_BYTES = 4 * 1024 * 1024;
+/** The assumed size of a reply before any has arrived. */
+const FIRST_REPLY_BYTES = 128 * 1024;
+/** The estimate rises at once with a large reply, and falls by this factor with each smaller one. */
+const DECAY = 0.95;
+
+export class ReplyWindow {
+  #replyBytes: number = FIRST_REPLY_BYTES;
+
+  /** The number of calls that may be in flight. */
+  get size(): number {
+    return Math.ceil(WINDOW_BYTES / this.#replyBytes);
+  }
+
+  received(bytes: number): void {
+    this.#replyBytes = Math.max(1, bytes, this.#replyBytes * DECAY);
+  }
+}
