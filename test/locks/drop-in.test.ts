@@ -98,7 +98,7 @@ const expected = [
 ];
 
 const kinds: readonly [string, CacheOptions | false][] = [
-  ["that keeps locks", {}],
+  ["that keeps locks", { minReuses: 0, idleMs: 10_000 }],
   ["that keeps none", false],
 ];
 for (const [kind, cache] of kinds) {
