@@ -1,5 +1,5 @@
 /**
- * The API of redlock 4 and 5, for programs that migrate from Redis. docs/guides/migrating.md lists the differences.
+ * The API of redlock 4 and 5, for programs that migrate from Redis. The migration guide lists the differences.
  *
  * @example
  * ```ts
