@@ -173,8 +173,8 @@ export class WireClient {
     return this.exchange({ ...message, xid: ++this.#xid } as Sent);
   }
 
-  async open(): Promise<void> {
-    const answer = await this.ask({ type: "open", ttlMs: 60_000 });
+  async open(ttlMs = 60_000): Promise<void> {
+    const answer = await this.ask({ type: "open", ttlMs });
     if (answer?.type !== "opened") throw new Error(`no session: ${JSON.stringify(answer ?? this.reply)}`);
     this.session = answer.session;
   }

@@ -1,0 +1,353 @@
+// Feeds corrupted input to our decoders and to running nodes. Bad input may only cause a typed refusal: no other error, no hang,
+// and no change of state.
+//
+//   node --import tsx test/fuzz/decoders.test.ts [--cases 1000000] [--seed 1] [--only TARGET]
+import { createHmac } from "node:crypto";
+import { connect } from "node:net";
+import { parseArgs } from "node:util";
+import fc from "fast-check";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { memoryStorage, startReplica } from "../../mod.ts";
+import { verifyCredential } from "../../src/auth/credentials.ts";
+import { kv } from "../../src/kv/machine.ts";
+import {
+  decodeCall,
+  decodeNotice,
+  decodeReply,
+  encodeCall,
+  encodeNotice,
+  encodeReply,
+} from "../../src/protocol/calls.ts";
+import * as hellos from "../../src/protocol/codec/hello-codec.ts";
+import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
+import * as wire from "../../src/protocol/codec/wire.ts";
+import { ViewstampError } from "../../src/protocol/errors.ts";
+import { memory } from "../../transports/memory.ts";
+import {
+  acquisition,
+  bodyOf,
+  clientHello,
+  OTHER_SECRET,
+  outcome,
+  resultOf,
+  SECRET,
+  TestNode,
+  URL_OF_NODE,
+  type WireClient,
+} from "../auth/kit.ts";
+import { HANG_MS, within } from "../harness/within.ts";
+import { carriedValue } from "../protocol/arbitraries.ts";
+import { anyClientMessage, anyHello, anyHelloReply, anyPeerMessage, anyServerMessage } from "../protocol/messages.ts";
+import { helloFrom } from "../replica/stories.ts";
+import { Mutator } from "./mutate.ts";
+
+const text = { type: "string" } as const;
+const { values } = parseArgs({ options: { cases: text, seed: text, only: text } });
+const CASES = Number(values.cases ?? 20_000);
+const SEED = Number(values.seed ?? 1);
+if (!(Number.isSafeInteger(CASES) && CASES > 0 && Number.isSafeInteger(SEED)))
+  throw new Error("--cases and --seed take whole numbers");
+
+/** One kind of input. `run` says whether the input got past the decoder. */
+interface Target {
+  input(mutator: Mutator): Uint8Array;
+  run(input: Uint8Array): boolean | Promise<boolean>;
+  /** Checks the state after all cases, and cleans up. */
+  finish?(): Promise<void>;
+}
+
+/** `share` is the target's percentage of all cases. */
+function fuzz(name: string, share: number, prepare: () => Target | Promise<Target>): void {
+  if (values.only !== undefined && values.only !== name) return;
+  test(name, async () => {
+    const target = await prepare();
+    const mutator = new Mutator(SEED);
+    const cases = Math.ceil((CASES * share) / 100);
+    let decoded = 0;
+    try {
+      for (let number = 1; number <= cases; number++) {
+        const input = target.input(mutator);
+        try {
+          if (await target.run(input)) decoded++;
+        } catch (cause) {
+          const replay = `--cases ${CASES} --seed ${SEED} --only "${name}"`;
+          const shown = Buffer.from(input).toString("hex");
+          throw new Error(`case ${number} (${replay}), input ${shown}: ${(cause as Error).stack}`);
+        }
+      }
+    } catch (error) {
+      // Only to clean up: the first failure is the one to report.
+      await target.finish?.().catch(() => {});
+      throw error;
+    }
+    await target.finish?.();
+    assert.ok(
+      decoded > 0 && decoded < cases,
+      `${decoded} of ${cases} inputs were decoded: the cases must reach both outcomes`,
+    );
+  });
+}
+
+function samples<Value>(arbitrary: fc.Arbitrary<Value>, encode: (value: Value) => Uint8Array): Uint8Array[] {
+  const encoded = fc.sample(arbitrary, { seed: SEED, numRuns: 150 }).map((value) => encode(value));
+  return encoded.filter(({ length }) => length < 8192);
+}
+
+function refusedWith(code: string, error: unknown): false {
+  if (error instanceof ViewstampError && error.code === code) return false;
+  throw error;
+}
+
+/** Each input goes to all the decoders. */
+function decoding(corpus: readonly Uint8Array[], ...decoders: ((bytes: Uint8Array) => unknown)[]): Target {
+  const accepts = (decode: (bytes: Uint8Array) => unknown, input: Uint8Array): boolean => {
+    try {
+      return decode(input) !== undefined;
+    } catch (error) {
+      return refusedWith("BadMessage", error);
+    }
+  };
+  return {
+    input: (mutator) => mutator.bytes(corpus),
+    run: (input) => decoders.filter((decode) => accepts(decode, input)).length > 0,
+    finish: async () => assert.equal(Object.keys(Object.prototype), []),
+  };
+}
+
+const few = <Value>(one: fc.Arbitrary<Value>): fc.Arbitrary<Value[]> => fc.array(one, { minLength: 1, maxLength: 3 });
+
+fuzz("peer frames", 18, () => decoding(samples(few(anyPeerMessage), wire.encodePeerFrame), wire.decodePeerFrame));
+fuzz("client frames", 14, () =>
+  decoding(samples(few(anyClientMessage), wire.encodeClientFrame), wire.decodeClientFrame),
+);
+fuzz("server frames", 12, () =>
+  decoding(samples(few(anyServerMessage), wire.encodeServerFrame), wire.decodeServerFrame),
+);
+
+fuzz("handshake frames", 10, () => {
+  const proof = fc.uint8Array({ maxLength: 64 });
+  const corpus = [
+    ...samples(anyHello, hellos.encodeHello),
+    ...samples(anyHelloReply, hellos.encodeHelloReply),
+    ...samples(proof, hellos.encodeChallenge),
+    ...samples(proof, hellos.encodeProof),
+  ];
+  return decoding(corpus, hellos.decodeHello, hellos.decodeHelloReply, hellos.decodeChallenge, hellos.decodeProof);
+});
+
+fuzz("values", 21, () => decoding(samples(carriedValue, encodeValue), decodeValue));
+
+fuzz("calls, replies and notifications", 6, () => {
+  const corpus = [
+    ...samples(carriedValue, (value) => encodeCall("kv", "put", value, 2)),
+    ...samples(carriedValue, (value) => encodeReply({ type: "ok", value })),
+    ...samples(carriedValue, (value) => encodeNotice("locks", value)),
+  ];
+  return decoding(corpus, decodeCall, decodeReply, decodeNotice);
+});
+
+const NOW = 1_800_000_000_000;
+
+function jwt(claims: Uint8Array | string, secret = SECRET): string {
+  const signed = ['{"alg":"HS256"}', claims].map((part) => Buffer.from(part).toString("base64url")).join(".");
+  return `${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`;
+}
+
+function claimsOf(sub: string, ...rights: string[]): string {
+  return JSON.stringify({ sub, rights, nbf: 1, exp: 99_999_999_999 });
+}
+
+fuzz("credentials", 5, async () => {
+  const claims = claimsOf("app", "kv:read:a/*", "locks:write:b");
+  const original = await verifyCredential([SECRET], jwt(claims), NOW);
+  const [, payload] = jwt(claims).split(".");
+  const signedByIssuer = new Set<Uint8Array>();
+  return {
+    input(mutator) {
+      if (mutator.below(2) === 0) return mutator.bytes([Buffer.from(jwt(claims))]);
+      const input = Buffer.from(jwt(mutator.bytes([Buffer.from(claims)])));
+      signedByIssuer.add(input);
+      return input;
+    },
+    async run(input) {
+      const isSigned = signedByIssuer.delete(input);
+      const credential = new TextDecoder().decode(input);
+      const principal = await verifyCredential([SECRET], credential, NOW).catch((error) =>
+        refusedWith("Unauthorized", error),
+      );
+      // Base64 has several spellings of one signature, so a changed credential may pass, but only with the same claims.
+      if (principal !== false && !isSigned) assert.equal([principal, credential.split(".")[1]], [original, payload]);
+      return principal !== false;
+    },
+  };
+});
+
+/** A node on which "billing" has stored a key and holds a lock. */
+async function populated(): Promise<{ node: TestNode; owner: WireClient; contents(): Promise<unknown> }> {
+  const node = await TestNode.start({ secret: SECRET, maxSessionTtlMs: 86_400_000 });
+  const owner = await node.connect(jwt(claimsOf("billing", "kv:write:billing/*", "locks:write:billing/*")));
+  await owner.open(86_400_000);
+  resultOf(await owner.command("kv.put", { key: "billing/a", value: "confidential" }));
+  resultOf(await owner.command("locks.acquire", acquisition("billing/a")));
+  const contents = async (): Promise<unknown> => {
+    const { requests } = resultOf<{ requests: object[] }>(await owner.query("locks.list", { name: "", index: 0 }));
+    return [resultOf(await owner.query("kv.list", {})), requests.map((one) => ({ ...one, ageMs: 0 }))];
+  };
+  return { node, owner, contents };
+}
+
+async function unchanged(node: TestNode, look: () => Promise<unknown>): Promise<() => Promise<void>> {
+  const before = await look();
+  return async () => {
+    const after = await look().finally(() => node.replica.kill());
+    assert.equal(after, before);
+    assert.is(await node.replica.stopped, undefined);
+  };
+}
+
+fuzz("the handshake of a node", 4, async () => {
+  const { node } = await populated();
+  const peer = helloFrom("b", "b1", { protocol: { least: 1, newest: 2 }, authentication: new Uint8Array(32) });
+  const forged = jwt(claimsOf("billing", "admin"), OTHER_SECRET);
+  const corpus = [peer, helloFrom("b", "b1"), clientHello(undefined), clientHello(forged)].map(hellos.encodeHello);
+  const proof = hellos.encodeProof(new Uint8Array(32));
+  return {
+    input: (mutator) => mutator.bytes(corpus),
+    async run(input) {
+      const frames: Uint8Array[] = [];
+      const closed = new Promise((resolve) => {
+        const connection = memory(node.network).dial(URL_OF_NODE, {
+          opened: () => connection.send(input),
+          received: (frame) => connection.send(frames.push(frame) === 1 ? proof : input),
+          closed: resolve,
+        });
+      });
+      await within(HANG_MS, "the node ends the connection", closed);
+      for (const frame of frames) assert.ok(hellos.decodeChallenge(frame) ?? !hellos.decodeHelloReply(frame).accepted);
+      return frames.length > 0;
+    },
+    finish: await unchanged(node, () => node.position()),
+  };
+});
+
+fuzz("a node's client with rights to another prefix", 8, async () => {
+  const { node, owner, contents } = await populated();
+  const credential = jwt(claimsOf("shipping", "kv:write:shipping/*", "locks:write:shipping/*"));
+  let client = await node.connect(credential);
+  await client.open(86_400_000);
+  const calls = ["billing/a", "shipping/a"].flatMap((name) => [
+    bodyOf("kv.put", { key: name, value: "x" }),
+    bodyOf("kv.delete", name),
+    bodyOf("kv.get", name),
+    bodyOf("kv.list", { prefix: name.slice(0, 4) }),
+    bodyOf("locks.acquire", acquisition(name, { how: "ifAvailable" })),
+    bodyOf("locks.release", { name, xid: 1, token: 1n }),
+    bodyOf("locks.list", { name, index: 0 }),
+  ]);
+  const { session } = owner;
+  const others = [
+    owner.ticket!,
+    { type: "keepAlive", xid: 1, session },
+    { type: "end", xid: 1, session },
+    { type: "copy", xid: 1, next: 0 },
+    { type: "change", xid: 1, action: "remove", id: "a", url: "" },
+    { type: "authenticate", xid: 1, credential },
+  ].map((message) => wire.encodeClientFrame([message as never]));
+  let executed = 0;
+  let replies = 0;
+  return {
+    input(mutator) {
+      const kind = mutator.below(4);
+      if (kind === 0) return mutator.bytes(others);
+      const body = mutator.bytes(calls);
+      if (kind === 1) return wire.encodeClientFrame([{ type: "query", xid: 1, consistency: "local", body }]);
+      const request = {
+        session: client.session,
+        number: executed + 1,
+        acknowledgedThrough: executed,
+        skip: false,
+        body,
+      };
+      return wire.encodeClientFrame([{ type: "request", ...request }]);
+    },
+    async run(input) {
+      client.connection.send(input);
+      // A confirmed read is answered after every request that came before it.
+      await client.query("kv.get", "shipping/a");
+      for (const message of client.received) {
+        if (message.type === "reply") [executed, replies] = [Math.max(executed, message.number), replies + 1];
+        assert.not(message.type === "copied" || message.type === "changed", message.type);
+        if ("body" in message) assert.not.match(Buffer.from(message.body).toString("latin1"), "confidential");
+      }
+      const hasEnded = client.received.some(
+        (message) => message.type === "ended" || outcome(message) === "SESSION_EXPIRED",
+      );
+      const wasDecoded = !client.isClosed;
+      client.received.splice(0, client.received.length, client.ticket!);
+      if (!wasDecoded) client = (await node.connect(credential)).resume(client);
+      // A corrupted message may name the client's own session.
+      if (hasEnded) {
+        await client.open(86_400_000);
+        executed = 0;
+      }
+      return wasDecoded;
+    },
+    finish: await unchanged(node, contents).then((check) => async () => {
+      await check();
+      assert.ok(replies > 0, "some corrupted commands were allowed and executed");
+    }),
+  };
+});
+
+fuzz("HTTP requests to a node", 2, async () => {
+  const cluster = { a: "ws://127.0.0.1:0" };
+  let onActive = (): void => {};
+  const active = new Promise<void>((resolve) => {
+    onActive = resolve;
+  });
+  const observer = ({ event }: { event: string }): unknown => event === "active" && onActive();
+  const replica = await startReplica({
+    id: "a",
+    cluster,
+    machine: kv,
+    storage: memoryStorage(),
+    secret: SECRET,
+    observer,
+  });
+  await within(HANG_MS, "the node becomes active", active);
+  const before = await replica.status();
+  const bearer = `Authorization: Bearer ${jwt(claimsOf("billing", "admin"), OTHER_SECRET)}`;
+  const upgrade =
+    "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==";
+  const request = (line: string, headers: string, body = ""): Uint8Array =>
+    Buffer.from(`${line} HTTP/1.1\r\nHost: localhost:7001\r\n${headers}\r\n\r\n${body}`, "latin1");
+  const corpus = [
+    ...["/livez", "/readyz", "/health?a=%41", "/status", "/metrics", "/a/../%73tatus"].map((path) =>
+      request(`GET ${path}`, bearer),
+    ),
+    request("HEAD http://localhost/status", "Accept: */*"),
+    request("POST /status", "Transfer-Encoding: chunked", "2\r\n{}\r\n0\r\n\r\n"),
+    request("GET /", `${upgrade}\r\nOrigin: https://app.example`),
+    // One masked binary frame.
+    request("GET /", upgrade, "\x82\x84\0\0\0\0vs\0\x01"),
+  ];
+  return {
+    input: (mutator) => mutator.bytes(corpus),
+    async run(input) {
+      let response = "";
+      const socket = connect(Number(new URL(replica.url).port), "127.0.0.1");
+      // The node may reset the connection. What matters is that it ends.
+      socket.on("error", () => {}).on("data", (chunk) => (response += chunk.toString("latin1")));
+      await within(HANG_MS, "the connection ends", new Promise((resolve) => socket.end(input).on("close", resolve)));
+      assert.not.match(response, new RegExp(`^HTTP/1.1 500|${before.clusterId}|viewstamp_view`));
+      return /^HTTP\/1.1 (200|401)/.test(response);
+    },
+    async finish() {
+      const after = await replica.status().finally(() => replica.stop());
+      assert.equal([after.viewstamp, after.hash], [before.viewstamp, before.hash]);
+    },
+  };
+});
+
+test.run();
