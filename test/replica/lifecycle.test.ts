@@ -99,7 +99,7 @@ test("a node does not start on the data of another, and writes nothing", async (
     };
     const error = await failureOf(stage.start());
     assert.is(error.code, "InvalidOptions");
-    assert.match(error.message, /the data is that of node "b", and this is node "a"/);
+    assert.match(error.message, /the data belongs to node "b", but this is node "a"/);
     assert.equal(stage.disk.writes, []);
     const own = new Stage();
     own.disk.state = { ...stage.disk.state, identity: { incarnation: "a1", clusterId: "c1" } };
@@ -137,7 +137,7 @@ test("a log that goes on with versions that a program has not is a clear error",
   stage.disk.state = { ...NOTHING_DURABLE, entries: [entry] };
   const error = await failureOf(stage.start());
   assert.is(error.code, "WrongMachine");
-  assert.match(error.message, /the log in the data goes on with "kv" version 2/);
+  assert.match(error.message, /the stored log upgrades to "kv" version 2/);
   const covered = new Stage();
   covered.disk.chunks = [new Uint8Array([1])];
   covered.disk.state = { ...stage.disk.state, snapshot: { at: { vid: 1, seqno: 1 }, chunks: 1 } };
