@@ -5,7 +5,12 @@ import { type ReplicaOptions, setupOf } from "../../src/entry/replica-setup.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
-import type { ClientMessage, ConnectionMessage, ServerMessage } from "../../src/protocol/client-messages.ts";
+import type {
+  ClientMessage,
+  ConnectionMessage,
+  ServerMessage,
+  SessionTicket,
+} from "../../src/protocol/client-messages.ts";
 import { decodeHelloReply, encodeHello } from "../../src/protocol/codec/hello-codec.ts";
 import { decodeServerFrame, encodeClientFrame } from "../../src/protocol/codec/wire.ts";
 import type { Hello, HelloReply } from "../../src/protocol/hello.ts";
@@ -106,6 +111,7 @@ export class WireClient {
   session: Viewstamp = { vid: 0, seqno: 0 };
   isOpen = false;
   isClosed = false;
+  #ticket: SessionTicket | undefined;
   #number = 0;
   #xid = 1000;
   #changed = (): void => {};
@@ -119,6 +125,7 @@ export class WireClient {
       received: (frame) => {
         if (this.reply === undefined) this.reply = decodeHelloReply(frame);
         else this.received.push(...decodeServerFrame(frame));
+        this.#ticket = this.received.findLast((message) => message.type === "sessionTicket") ?? this.#ticket;
         this.#changed();
       },
       closed: () => {
@@ -133,8 +140,8 @@ export class WireClient {
     return this.reply?.accepted === false ? this.reply.code : undefined;
   }
 
-  get ticket(): Extract<ServerMessage, { type: "sessionTicket" }> | undefined {
-    return this.received.findLast((message) => message.type === "sessionTicket");
+  get ticket(): SessionTicket | undefined {
+    return this.#ticket;
   }
 
   async greet(hello: Uint8Array): Promise<void> {
@@ -183,6 +190,7 @@ export class WireClient {
   resume(other: WireClient): this {
     this.session = other.session;
     this.#number = other.#number;
+    this.#ticket = other.ticket;
     if (other.ticket !== undefined) this.send(other.ticket);
     return this;
   }

@@ -284,7 +284,7 @@ fuzz("a node's client with rights to another prefix", 8, async () => {
         (message) => message.type === "ended" || outcome(message) === "SESSION_EXPIRED",
       );
       const wasDecoded = !client.isClosed;
-      client.received.splice(0, client.received.length, client.ticket!);
+      client.received.length = 0;
       if (!wasDecoded) client = (await node.connect(credential)).resume(client);
       // A corrupted message may name the client's own session.
       if (hasEnded) {
