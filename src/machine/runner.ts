@@ -90,8 +90,9 @@ export class MachineRunner {
   gauges(): readonly Gauge[] {
     const named = (): Gauge[] | undefined =>
       this.#parts.gauges?.(this.#state).map(({ name, value, limit }) => {
-        const isValid = /^\w{1,64}$/.test(name) && [value, limit ?? 0].every((n) => Number.isFinite(n) && n >= 0);
-        if (!isValid) throw new TypeError("a gauge needs a name of letters, digits and _, and finite figures from 0");
+        const isValid = /^[\w.]{1,64}$/.test(name) && [value, limit ?? 0].every((n) => Number.isFinite(n) && n >= 0);
+        if (!isValid)
+          throw new TypeError("a gauge needs a name of letters, digits, _ and ., and finite figures from 0");
         return { name: `${this.name}.${name}`, value, ...(limit !== undefined && { limit }) };
       });
     return this.#guard("gauges", undefined, named) ?? [];
