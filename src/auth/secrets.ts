@@ -27,13 +27,14 @@ export function generateSecret(): string {
 
 /**
  * Reads a list of secrets, or a string that separates them by line breaks or commas. White space around a secret is not
- * part of it. Errors name `source` and never contain a secret.
+ * part of it, and a line that begins with `#` is a comment: otherwise a long comment would be a valid secret.
+ * Errors name `source` and never contain a secret.
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function parseSecrets(given: unknown, source: string = "secret"): Secrets {
   const invalid = (problem: string): ViewstampError =>
     new ViewstampError("InvalidOptions", `${source} ${problem}`, { data: { option: "secret" } });
-  const list: unknown = typeof given === "string" ? given.split(/[\n,]/).filter((one) => one.trim() !== "") : given;
+  const list: unknown = typeof given === "string" ? split(given) : given;
   if (!Array.isArray(list) || !list.every((one) => typeof one === "string"))
     throw invalid("must be a string or a list of strings");
   const [first, ...others] = list.map((one) => one.trim());
@@ -50,4 +51,9 @@ export function parseSecrets(given: unknown, source: string = "secret"): Secrets
     );
   }
   return secrets;
+}
+
+function split(text: string): string[] {
+  const lines = text.split("\n").filter((line) => !line.trimStart().startsWith("#"));
+  return lines.flatMap((line) => line.split(",")).filter((one) => one.trim() !== "");
 }

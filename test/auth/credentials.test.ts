@@ -40,7 +40,12 @@ test("secrets are random, and are read from a list, from lines or between commas
   const [one, two] = [generateSecret(), generateSecret()];
   assert.match(one, /^[\da-f]{64}$/);
   assert.is.not(one, two);
-  for (const given of [[one, `${two}\n`], `${one}\r\n\r\n${two}\r\n`, `${one}, ${two}`])
+  for (const given of [
+    [one, `${two}\n`],
+    `${one}\r\n\r\n${two}\r\n`,
+    `${one}, ${two}`,
+    `# ${SECRET}, retired\n${one}\n${two}`,
+  ])
     assert.equal(parseSecrets(given), [one, two]);
 });
 
