@@ -43,7 +43,7 @@ export const QUICK = {
 } as const;
 
 /** Suites that mostly wait for processes, disks and sockets. Twice as many of them run at once. */
-export const MOSTLY_WAITING = ["cli/", "storage/file.", "storage/unreadable.", "transports/websocket."];
+export const MOSTLY_WAITING = ["cli/", "storage/file.", "storage/unreadable.", "transports/websocket", "http/routes."];
 
 /** Suites that read the sources. One runtime is enough, also in `test:full`. */
 export const ON_ONE_RUNTIME = ["house/", "gate/"];

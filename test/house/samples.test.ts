@@ -1,6 +1,7 @@
 // The code that the documentation shows compiles as it stands.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { markdownPages } from "./pages.ts";
 import { type Sample, samplesIn, troublesOf } from "./samples.ts";
 import { readFile } from "./source.ts";
 
@@ -53,7 +54,7 @@ const planted: readonly Sample[] = [
   { place: "bad syntax", code: "const = 1;" },
 ];
 
-const readme = ["README.md", "MIGRATION.md"].flatMap((path) => samplesIn(path, readFile(path)));
+const readme = markdownPages.flatMap((path) => samplesIn(path, readFile(path)));
 const heads = headSamples();
 // One program for all: most of its time goes into the library's own types.
 const troubles = troublesOf([...readme, ...heads, ...planted]);
@@ -62,7 +63,7 @@ function troubled(samples: readonly Sample[]): string[] {
   return troubles.filter((trouble) => samples.some(({ place }) => trouble.startsWith(`${place}: `)));
 }
 
-test("every sample of the README and of MIGRATION compiles by itself", () => {
+test("every sample of the documentation compiles by itself", () => {
   assert.ok(readme.length >= 3);
   assert.equal(troubled(readme), []);
 });
