@@ -51,7 +51,8 @@ test("the tarball installs beside the tools, and its program serves", async () =
   project.run("npm", ["pack", "--pack-destination", project.folder], root);
   project.write({ "package.json": { private: true } });
   project.install(`./viewstamp-${version}.tgz`, ...TOOLS);
-  const serve = ["serve", "--id", "a", "--cluster", "a=ws://127.0.0.1:0", "--data", "data", "--origins", "*", "--json"];
+  const address = `a=ws://127.0.0.1:${await freePort()}`;
+  const serve = ["serve", "--id", "a", "--cluster", address, "--data", "data", "--origins", "*", "--json"];
   const node = await project.start(["node_modules/viewstamp/dist/entry/cli.js", ...serve], /"(ws:[^"]+:[1-9]\d*)"/);
   cluster = JSON.stringify([node.match[1]]);
   stopNode = node.stop;

@@ -15,6 +15,8 @@ for (const path of paths) {
 }
 assert.notEqual(builds.import.ViewstampError, builds.require.ViewstampError, "the builds are separate copies");
 
+assert.equal(builds.import.ViewstampError.name, "ViewstampError");
+
 /** `user` defines the machine and the storage; `host` runs the node and the client. */
 async function mix(user, host) {
   const v = require("valibot");
