@@ -12,9 +12,10 @@ process.chdir(root);
 const { bin, dependencies } = readJson("package.json");
 const entriesOf = (sources) => Object.fromEntries(sources.map((source) => [outputOf(source), source]));
 const publicEntries = entriesOf(Object.values(readJson("deno.json").exports));
-const listener = entriesOf(["./transports/websocket-listener.ts"]);
+const serverOnly = entriesOf(["./transports/websocket-listener.ts", "./transports/builtin.ts"]);
 const browserShims = {
   "vendor/web-socket": "./scripts/shims/web-socket.js",
+  "vendor/no-builtin": "./scripts/shims/no-builtin.js",
   "vendor/no-listener": "./scripts/shims/no-listener.js",
 };
 
@@ -27,6 +28,9 @@ const byRuntime = {
   setup({ onResolve }) {
     onResolve({ filter: /^isomorphic-ws$/ }, () => ({ path: "#ws-client", external: true }));
     onResolve({ filter: /^ws$/ }, () => ({ path: "#ws-server", external: true }));
+    onResolve({ filter: /\/builtin\.ts$/ }, ({ kind }) =>
+      kind === "entry-point" ? undefined : { path: "#builtin", external: true },
+    );
     onResolve({ filter: /\/websocket-listener\.ts$/ }, ({ kind }) =>
       kind === "dynamic-import" ? { path: "#listener", external: true } : undefined,
     );
@@ -88,11 +92,11 @@ function filesIn(folder) {
 }
 
 rmSync("dist", { recursive: true, force: true });
-const esmEntries = { ...publicEntries, ...listener, ...browserShims, "entry/cli": "./src/cli/main.ts" };
+const esmEntries = { ...publicEntries, ...serverOnly, ...browserShims, "entry/cli": "./src/cli/main.ts" };
 await Promise.all([
   build({ ...modules, ...ownCode(esmEntries), sourcemap: true }),
   build({ ...modules, ...bundledWs() }),
-  buildCommonJs(ownCode({ ...publicEntries, ...listener }, Object.keys(ESM_ONLY))),
+  buildCommonJs(ownCode({ ...publicEntries, ...serverOnly }, Object.keys(ESM_ONLY))),
   buildCommonJs(bundledWs()),
 ]);
 chmodSync(bin.viewstamp, 0o755);

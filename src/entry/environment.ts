@@ -35,9 +35,9 @@ let scheduler: Scheduler | undefined;
 function chooseScheduler(): Scheduler {
   // A function of another name is a replacement, such as the mock of `node:test`, and may never call back.
   if (typeof immediate === "function" && immediate.name === "setImmediate") return immediate;
-  // workerd does not let one request use a channel that another request created.
-  const isWorkerd = globalThis.navigator?.userAgent === "Cloudflare-Workers";
-  if (typeof MessageChannel === "function" && !isWorkerd) return overChannel();
+  // workerd does not let requests share a channel, and the edge runtime of Next.js has a constructor that only throws.
+  const isEdge = globalThis.navigator?.userAgent === "Cloudflare-Workers" || "EdgeRuntime" in globalThis;
+  if (typeof MessageChannel === "function" && !isEdge) return overChannel();
   return (callback) => startTimer(callback, 0);
 }
 
