@@ -92,7 +92,15 @@ function filesIn(folder) {
 }
 
 rmSync("dist", { recursive: true, force: true });
-const esmEntries = { ...publicEntries, ...serverOnly, ...browserShims, "entry/cli": "./src/cli/main.ts" };
+// Listing these moves their code out of mod.js into files of their own, which a client's bundler can drop whole.
+const nodeEntries = entriesOf(["./src/entry/replica.ts", "./src/entry/cluster.ts"]);
+const esmEntries = {
+  ...publicEntries,
+  ...nodeEntries,
+  ...serverOnly,
+  ...browserShims,
+  "entry/cli": "./src/cli/main.ts",
+};
 await Promise.all([
   build({ ...modules, ...ownCode(esmEntries), sourcemap: true }),
   build({ ...modules, ...bundledWs() }),
