@@ -83,52 +83,65 @@ const CONTINUES: CommandDeclaration<Request> = { names: ({ name }) => [shownName
  * const replica = await startReplica({ id: "a", cluster, machine: locks, storage, transport });
  * ```
  */
-export const locks: Machine<"locks", LockTable, LockCommands, LockQueries, LockNotice> = defineMachine({
-  ...LOCK_MACHINE,
-  init: () => new LockTable(),
-  commands: {
-    acquire: command(acquisitionSchema, (table, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx)), {
-      names: ({ name, how }) => [how === "steal" ? { admin: true } : shownName(name)],
-    }),
-    acquireAll: command(groupAcquisitionSchema, (table, all, ctx) => acquireAll(table, ctx.session, all, at(ctx)), {
-      names: ({ names }) => names.map(shownName),
-    }),
-    release: command(tenureSchema, (table, tenure, ctx) => release(table, ctx.session, tenure, at(ctx)), GIVES_BACK),
-    cancel: command(requestSchema, (table, request, ctx) => cancel(table, ctx.session, request, at(ctx)), GIVES_BACK),
-    settle: command(settlementSchema, (table, tenure, ctx) => settle(table, ctx.session, tenure, at(ctx)), GIVES_BACK),
-    refill: command(tenureSchema, (table, tenure, ctx) => refill(table, ctx.session, tenure, at(ctx)), CONTINUES),
-    survey: command(surveySchema, (table, tenures, ctx) => survey(table, tenures, at(ctx)), {
-      // `query` and `observe` send this command, so the right to read is enough.
-      names: (tenures) => tenures.map(({ name }) => ({ name: shownName(name), mode: "read" as const })),
-      grows: false,
-    }),
-    inquire: command(requestSchema, (table, request, ctx) => inquire(table, ctx.session, request, at(ctx)), CONTINUES),
-    once: command(onceSchema, (table, claim, ctx) => table.once.claim(claim, ctx.now), { names: ({ key }) => [key] }),
-  },
-  queries: {
-    list: query(cursorSchema, listPage, {
-      // Cursors that the listing returns are always readable. A caller that starts at any other name is asking about
-      // that lock, as `observe` does, and an empty page would wrongly tell it that the lock is free.
-      names: ({ name }) => (name === "" ? [] : [shownName(name)]),
-    }),
-  },
-  gauges: (table) => [
-    { name: "held", value: table.held },
-    { name: "waiters", value: table.waiters },
-    { name: "once_claims", value: table.once.size, limit: MAX_CLAIMS },
-    ...table.waits.gauges("wait_ms"),
-    ...table.holds.gauges("hold_ms"),
-  ],
-  notices: outstandingNotices,
-  sessionEnded: (table, session, ctx) => endSession(table, session, ctx.isLost, at(ctx)),
-  deadline: (table) => earlier(table.once.deadline, table.deadline),
-  tick: (table, ctx) => {
-    table.once.tick(ctx.now);
-    timeIsUp(table, at(ctx));
-  },
-  snapshot: sliceTable,
-  restore: restoreTable,
-});
+export const locks: Machine<"locks", LockTable, LockCommands, LockQueries, LockNotice> = /* @__PURE__ */ defineLocks();
+
+/** A function, so that bundlers can drop the machine from programs that only use the client. */
+function defineLocks(): Machine<"locks", LockTable, LockCommands, LockQueries, LockNotice> {
+  return defineMachine({
+    ...LOCK_MACHINE,
+    init: () => new LockTable(),
+    commands: {
+      acquire: command(acquisitionSchema, (table, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx)), {
+        names: ({ name, how }) => [how === "steal" ? { admin: true } : shownName(name)],
+      }),
+      acquireAll: command(groupAcquisitionSchema, (table, all, ctx) => acquireAll(table, ctx.session, all, at(ctx)), {
+        names: ({ names }) => names.map(shownName),
+      }),
+      release: command(tenureSchema, (table, tenure, ctx) => release(table, ctx.session, tenure, at(ctx)), GIVES_BACK),
+      cancel: command(requestSchema, (table, request, ctx) => cancel(table, ctx.session, request, at(ctx)), GIVES_BACK),
+      settle: command(
+        settlementSchema,
+        (table, tenure, ctx) => settle(table, ctx.session, tenure, at(ctx)),
+        GIVES_BACK,
+      ),
+      refill: command(tenureSchema, (table, tenure, ctx) => refill(table, ctx.session, tenure, at(ctx)), CONTINUES),
+      survey: command(surveySchema, (table, tenures, ctx) => survey(table, tenures, at(ctx)), {
+        // `query` and `observe` send this command, so the right to read is enough.
+        names: (tenures) => tenures.map(({ name }) => ({ name: shownName(name), mode: "read" as const })),
+        grows: false,
+      }),
+      inquire: command(
+        requestSchema,
+        (table, request, ctx) => inquire(table, ctx.session, request, at(ctx)),
+        CONTINUES,
+      ),
+      once: command(onceSchema, (table, claim, ctx) => table.once.claim(claim, ctx.now), { names: ({ key }) => [key] }),
+    },
+    queries: {
+      list: query(cursorSchema, listPage, {
+        // Cursors that the listing returns are always readable. A caller that starts at any other name is asking about
+        // that lock, as `observe` does, and an empty page would wrongly tell it that the lock is free.
+        names: ({ name }) => (name === "" ? [] : [shownName(name)]),
+      }),
+    },
+    gauges: (table) => [
+      { name: "held", value: table.held },
+      { name: "waiters", value: table.waiters },
+      { name: "once_claims", value: table.once.size, limit: MAX_CLAIMS },
+      ...table.waits.gauges("wait_ms"),
+      ...table.holds.gauges("hold_ms"),
+    ],
+    notices: outstandingNotices,
+    sessionEnded: (table, session, ctx) => endSession(table, session, ctx.isLost, at(ctx)),
+    deadline: (table) => earlier(table.once.deadline, table.deadline),
+    tick: (table, ctx) => {
+      table.once.tick(ctx.now);
+      timeIsUp(table, at(ctx));
+    },
+    snapshot: sliceTable,
+    restore: restoreTable,
+  });
+}
 
 function earlier(one: number | undefined, other: number | undefined): number | undefined {
   if (one === undefined || other === undefined) return one ?? other;

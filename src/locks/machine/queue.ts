@@ -52,7 +52,7 @@ const SHORT = 32;
 /** An immutable wait queue. The items from `#from` to `#to` never change; the shared array only grows at its end. */
 export class Queue implements Iterable<Waiter> {
   /** The empty queue. */
-  static readonly EMPTY: Queue = new Queue([], 0, 0, NOBODY);
+  static readonly EMPTY: Queue = /* @__PURE__ */ new Queue([], 0, 0, NOBODY);
 
   readonly #count: Count;
   /** Shared with the queues that this one came from, and those that come from it. */
