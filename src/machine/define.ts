@@ -145,6 +145,7 @@ const fields: ReadonlySet<PropertyKey> = new Set([
   "commands",
   "queries",
   "previous",
+  "client",
   ...optionalFunctions,
 ]);
 
@@ -206,6 +207,16 @@ function checkDefinition(definition: unknown): void {
   }
   checkCalls(of, definition["commands"], definition["queries"] ?? {});
   checkPrevious(of, definition);
+  checkClientParts(of, definition["client"] ?? {});
+}
+
+function checkClientParts(of: string, parts: unknown): void {
+  const isKnown = ([field, part]: [string, unknown]): boolean =>
+    ["lowestVersion", "errorOf"].includes(field) && (part === undefined || typeof part === "function");
+  demand(
+    isRecord(parts) && Object.entries(parts).every(isKnown),
+    `client of ${of} must be an object with the functions lowestVersion or errorOf`,
+  );
 }
 
 function checkCalls(of: string, commands: unknown, queries: unknown): void {

@@ -3,6 +3,7 @@
  * @module
  */
 import type { NamePattern } from "../protocol/access.ts";
+import type { MachineError } from "../protocol/errors.ts";
 import type { Gauge } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
@@ -162,6 +163,26 @@ export interface StateRestoration<State> {
   finish(): State;
 }
 
+/** The input of a call, and the machine version in which the call is sent. */
+export interface VersionedInput {
+  /** The cluster must run this version or a later one. */
+  readonly version: number;
+  /** The input in a form that this version and every later one accept. */
+  readonly input: unknown;
+}
+
+/** The parts of a machine that run in its clients. They may change without a new machine version. */
+export interface ClientParts {
+  /**
+   * The lowest machine version that has a call. A new client can then use a cluster that has not upgraded yet, for the
+   * calls that the cluster's version has.
+   * @default every call needs the client's version of the machine
+   */
+  readonly lowestVersion?: (name: string, input: unknown) => VersionedInput;
+  /** The error with which a refused call rejects, or `undefined` for the `MachineError` itself. */
+  readonly errorOf?: (refusal: MachineError) => Error | undefined;
+}
+
 /** The parts of a machine other than its name, version and calls. */
 export interface MachineParts<State, Notice, Previous> {
   /** Returns the empty state, which must be an object and the same on every replica. */
@@ -221,6 +242,8 @@ export interface MachineParts<State, Notice, Previous> {
    * from a snapshot also runs it on a copy of its state, and takes part in no upgrade if that fails.
    */
   readonly migrate?: (state: Previous) => State;
+  /** How clients send calls and report refusals. */
+  readonly client?: ClientParts;
 }
 
 /** An earlier version of a machine, as `migrate` sees it. */
@@ -281,6 +304,8 @@ export interface AnyMachine {
   readonly previous?: AnyMachine;
   /** Converts the previous version's state into this version's. */
   readonly migrate?: (state: never) => object;
+  /** How clients send calls and report refusals. */
+  readonly client?: ClientParts;
 }
 
 /** The notices of a machine. */
