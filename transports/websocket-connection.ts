@@ -177,7 +177,8 @@ export class WebSocketConnection implements Connection {
 
   /** The socket closes itself after an error; if it opened once, it first tells the peer why. */
   #fail(error: unknown, message: string | undefined): void {
-    this.#reason ||= explained(error, message || "connection failed");
+    const text = message || "connection failed";
+    this.#reason ||= this.#phase === "opening" ? explained(error, text) : text;
     if (this.#phase === "opening") this.#refused = isRefusal(error);
     if (this.#phase === "open") this.#wait();
   }
@@ -231,10 +232,10 @@ function discard(socket: WebSocket): void {
 function explained(error: unknown, message: string): string {
   const code = String((error as { code?: unknown } | undefined)?.code);
   if (/SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY)/.test(code))
-    return `the TLS certificate is not trusted (${message}); pass its authority as tls.ca or --tls-ca`;
+    return `the TLS certificate is not trusted (${message}); pass its authority as tls.ca or --tls-ca, and check that it has not expired`;
   if (/WRONG_VERSION_NUMBER|EPROTO/.test(code)) return "the TLS handshake failed; if the node has no TLS, use ws://";
-  return code === "ECONNRESET"
-    ? `${message} (connection reset; check that both ends agree on ws:// or wss://)`
+  return code === "ECONNRESET" || code.startsWith("HPE_")
+    ? `${message} (check that both ends agree on ws:// or wss://)`
     : message;
 }
 

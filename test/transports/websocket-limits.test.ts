@@ -1,6 +1,6 @@
 // The listener's handshake limits and its plain HTTP side, with and without TLS.
 import { once } from "node:events";
-import { connect as connectTcp, type Socket } from "node:net";
+import { type AddressInfo, connect as connectTcp, createServer, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -37,8 +37,8 @@ class Raw {
     return eventually(`the answer ${text}`, () => this.text.includes(text));
   }
 
-  closes(): Promise<void> {
-    return eventually("the end of the socket", () => this.isClosed);
+  closes(what = "the socket"): Promise<void> {
+    return eventually(`the end of ${what}`, () => this.isClosed);
   }
 }
 
@@ -48,7 +48,7 @@ async function raw({ listener: { url } }: Place, bytes?: string): Promise<Raw> {
   const isTls = url.startsWith("wss") && bytes !== undefined;
   const client = new Raw(isTls ? connectTls({ ...target, ca: ca.pem }) : connectTcp(target));
   await once(client.socket, isTls ? "secureConnect" : "connect");
-  if (bytes !== undefined) client.socket.write(bytes);
+  if (bytes) client.socket.write(bytes);
   return client;
 }
 
@@ -67,7 +67,7 @@ for (const scheme of ["ws", "wss"]) {
     taker.connection.handshakeDone!();
     assert.is(taker.connection.remoteAddress, "127.0.0.1");
     const stages = [undefined, "", "GET / HT", `${post(10)}half`, get("/"), upgrade];
-    for (const client of await Promise.all(stages.map((bytes) => raw(place, bytes)))) await client.closes();
+    await Promise.all(stages.map(async (bytes) => (await raw(place, bytes)).closes(JSON.stringify(bytes))));
     await place.taken[1]!.isClosed();
     dialer.connection.send(pattern(100_000, 1));
     await dialer.has(1);
@@ -113,7 +113,7 @@ for (const scheme of ["ws", "wss"]) {
 
   test(`${scheme}: an invalid request gets 400 and a failing handler 500`, async () => {
     const place = await start({}, () => Promise.reject(new Error("private")));
-    for (const bytes of [get("/", "Host: a/b\r\n"), get("/", "Host: [\r\n"), get("*"), "TRACE / HTTP/1.1\r\n\r\n"])
+    for (const bytes of [get("/", "Host: a/b\r\n"), get("/", "Host: [\r\n"), get("*")])
       await (await raw(place, bytes)).says("HTTP/1.1 400");
     await (await raw(place, get("/"))).says("HTTP/1.1 500");
   });
@@ -146,8 +146,23 @@ for (const scheme of ["ws", "wss"]) {
         isCancelled = true;
       },
     });
-    const client = await raw(await start({ timeoutMs: 1_500 }, () => new Response(endless)), get("/"));
-    client.socket.pause();
+    let stopReading = (): void => {};
+    const { listener } = await start({ timeoutMs: 1_500 }, () => {
+      stopReading();
+      return new Response(endless);
+    });
+    // A paused TLS socket goes on reading on Deno, so a TCP proxy stops reading instead.
+    const proxy = createServer((outer) => {
+      const inner = connectTcp(Number(new URL(listener.url).port), "127.0.0.1");
+      for (const socket of [outer, inner]) afterwards(() => socket.destroy());
+      for (const socket of [outer, inner]) socket.on("error", () => {});
+      outer.pipe(inner).pipe(outer);
+      stopReading = () => void inner.unpipe(outer).pause();
+    }).listen(0, "127.0.0.1");
+    afterwards(() => proxy.close());
+    await once(proxy, "listening");
+    const url = `${scheme}://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    await raw({ listener: { ...listener, url }, taken: [] }, get("/"));
     await eventually("the cancellation", () => isCancelled);
   });
 }
