@@ -1,0 +1,61 @@
+# Input for "promtool test rules".
+rule_files:
+  - ../../examples/deploy/monitoring/alerts.yml
+
+tests:
+  - name: a healthy cluster raises nothing
+    interval: 1m
+    input_series:
+      - { series: 'up{job="viewstamp", instance="a"}', values: 1x30 }
+      - { series: 'up{job="other", instance="x"}', values: 0x30 }
+      - { series: 'viewstamp_ready{job="viewstamp", instance="a"}', values: 1x30 }
+      - { series: 'viewstamp_usage_ratio{job="viewstamp", instance="a", resource="sessions"}', values: 0.5x30 }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 20m, exp_samples: [] }
+
+  - name: a cluster whose nodes are all gone is unavailable
+    interval: 1m
+    input_series:
+      - { series: 'up{job="viewstamp", instance="a"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="ViewstampUnavailable"}', value: 1 }
+          - { labels: '{alertname="ViewstampNodeDown"}', value: 1 }
+
+  - name: a cluster that still serves raises every other alert
+    interval: 1m
+    input_series:
+      - { series: 'up{job="viewstamp", instance="a"}', values: 1x30 }
+      - { series: 'viewstamp_ready{job="viewstamp", instance="a"}', values: 1x30 }
+      - { series: 'viewstamp_ready{job="viewstamp", instance="b"}', values: 0x30 }
+      - { series: 'viewstamp_problem{job="viewstamp", instance="b"}', values: 1x30 }
+      - { series: 'viewstamp_role{job="viewstamp", instance="a", role="primary"}', values: 1x30 }
+      - { series: 'viewstamp_members{job="viewstamp", instance="a"}', values: 2x30 }
+      - { series: 'viewstamp_acceptors{job="viewstamp", instance="a"}', values: 3x30 }
+      - { series: 'viewstamp_view_changes_total{job="viewstamp", instance="a"}', values: 0+2x30 }
+      - { series: 'viewstamp_backup_lag_entries{job="viewstamp", instance="a", backup="b"}', values: 20000x30 }
+      - { series: 'viewstamp_usage_ratio{job="viewstamp", instance="a", resource="state_bytes"}', values: 1x30 }
+      - { series: 'viewstamp_refusals_total{job="viewstamp", instance="a", code="QUOTA_EXCEEDED"}', values: 0+600x30 }
+      - { series: 'viewstamp_commit_duration_seconds_bucket{job="viewstamp", instance="a", le="1"}', values: 0+60x30 }
+      - { series: 'viewstamp_commit_duration_seconds_bucket{job="viewstamp", instance="a", le="+Inf"}', values: 0+60x30 }
+      - { series: 'viewstamp_fsync_duration_seconds_bucket{job="viewstamp", instance="a", le="1"}', values: 0+60x30 }
+      - { series: 'viewstamp_fsync_duration_seconds_bucket{job="viewstamp", instance="a", le="+Inf"}', values: 0+60x30 }
+      - { series: 'viewstamp_event_loop_delay_seconds_bucket{job="viewstamp", instance="a", le="1"}', values: 0+60x30 }
+      - { series: 'viewstamp_event_loop_delay_seconds_bucket{job="viewstamp", instance="a", le="+Inf"}', values: 0+60x30 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="ViewstampNodeNotReady"}', value: 1 }
+          - { labels: '{alertname="ViewstampReplicaMissing"}', value: 1 }
+          - { labels: '{alertname="ViewstampNodeProblem"}', value: 1 }
+          - { labels: '{alertname="ViewstampFrequentViewChanges"}', value: 1 }
+          - { labels: '{alertname="ViewstampBackupLagging"}', value: 1 }
+          - { labels: '{alertname="ViewstampSlowCommits"}', value: 1 }
+          - { labels: '{alertname="ViewstampSlowDisk"}', value: 1 }
+          - { labels: '{alertname="ViewstampEventLoopBlocked"}', value: 1 }
+          - { labels: '{alertname="ViewstampLimitNear"}', value: 1 }
+          - { labels: '{alertname="ViewstampLimitReached"}', value: 1 }
+          - { labels: '{alertname="ViewstampRefusingRequests"}', value: 1 }

@@ -1,0 +1,96 @@
+// Real nodes in this process, on loopback ports, with links that a test can cut.
+import { type Replica, type ReplicaOptions, startReplica } from "../../src/entry/replica.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { locks } from "../../src/locks/machine/machine.ts";
+import { defineMachine } from "../../src/machine/define.ts";
+import type { Transport } from "../../src/protocol/transport.ts";
+import { memoryStorage } from "../../src/storage/memory.ts";
+import { webSocket } from "../../transports/websocket.ts";
+import { freePorts } from "../harness/ports.ts";
+import { afterwards } from "../transports/recorder.ts";
+
+export class Cluster {
+  readonly addresses: Record<string, string>;
+  readonly replicas = new Map<string, Replica>();
+  /** These nodes neither send nor receive frames between nodes. Their sockets stay open, as in a real partition. */
+  readonly isolated = new Set<string>();
+  readonly #options: Partial<ReplicaOptions>;
+
+  constructor(addresses: Record<string, string>, options: Partial<ReplicaOptions>) {
+    this.addresses = addresses;
+    this.#options = options;
+  }
+
+  static async plan(ids: string[], options: Partial<ReplicaOptions> = {}, path = ""): Promise<Cluster> {
+    const ports = await freePorts(ids.length);
+    return new Cluster(Object.fromEntries(ids.map((id, at) => [id, `ws://127.0.0.1:${ports[at]}${path}`])), options);
+  }
+
+  static async ready(ids: string[], options: Partial<ReplicaOptions> = {}, path = ""): Promise<Cluster> {
+    const cluster = await Cluster.plan(ids, options, path);
+    for (const id of ids) await cluster.start(id);
+    for (const id of ids) await cluster.until(id, "/readyz", /"ready":true/);
+    return cluster;
+  }
+
+  get urls(): string[] {
+    return Object.values(this.addresses);
+  }
+
+  async start(id: string): Promise<void> {
+    const own = { id, cluster: this.addresses, storage: memoryStorage(), transport: this.#transport(id) };
+    const replica = await startReplica({ ...own, machines: [kv, locks], ...this.#options });
+    afterwards(() => replica.stop());
+    this.replicas.set(id, replica);
+  }
+
+  async primary(): Promise<string> {
+    return (await [...this.replicas.values()][0]!.status()).primary;
+  }
+
+  async get(id: string, path: string, authorization?: string) {
+    const headers = authorization === undefined ? {} : { authorization };
+    const response = await fetch(this.addresses[id]!.replace("ws:", "http:") + path, { headers });
+    return { status: response.status, headers: response.headers, text: await response.text() };
+  }
+
+  /** Polls until the body matches. */
+  async until(id: string, path: string, pattern: RegExp) {
+    for (const end = Date.now() + 20_000; ; await new Promise((resolve) => setTimeout(resolve, 20))) {
+      const answer = await this.get(id, path);
+      if (pattern.test(answer.text)) return answer;
+      if (Date.now() > end) throw new Error(`${path} of ${id} never matched ${pattern}: ${answer.text}`);
+    }
+  }
+
+  #transport(id: string): Transport {
+    const real = webSocket();
+    return {
+      listen: (url, accept, options) => real.listen(url, accept, options),
+      dial: (url, handler) => {
+        const connection = real.dial(url, handler);
+        const send = connection.send.bind(connection);
+        connection.send = (frame) => {
+          if (![...this.isolated].some((one) => one === id || this.addresses[one] === url)) send(frame);
+        };
+        return connection;
+      },
+    };
+  }
+}
+
+/** The series of a metrics page, by name with labels. */
+export function seriesOf(text: string): Record<string, number> {
+  const samples = text.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
+  return Object.fromEntries(
+    samples.map((line) => [line.slice(0, line.lastIndexOf(" ")), Number(line.slice(line.lastIndexOf(" ")))]),
+  );
+}
+
+/** The metrics of a primary with backups and a machine of the user's own: every metric that there is. */
+export async function fullMetrics(): Promise<string> {
+  const gauges = () => [{ name: "itemCount", value: 1, limit: 10 }];
+  const own = defineMachine({ name: "stock", version: 1, init: () => ({}), commands: {}, queries: {}, gauges });
+  const cluster = await Cluster.ready(["a", "b", "c"], { machines: [kv, locks, own], suspectMs: 5_000 });
+  return (await cluster.get(await cluster.primary(), "/metrics")).text;
+}
