@@ -1,0 +1,120 @@
+# The rules assume one scrape job for each cluster, with a name that begins with "viewstamp".
+groups:
+  - name: viewstamp
+    rules:
+      - alert: ViewstampUnavailable
+        expr: max by (job) (viewstamp_ready or up{job=~"viewstamp.*"} * 0) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'No node of {{ $labels.job }} serves requests.'
+          description: 'Run "viewstamp status" to see which nodes are missing.'
+
+      - alert: ViewstampNodeDown
+        expr: up{job=~"viewstamp.*"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} cannot be scraped.'
+          description: 'Check the process, and that the credential of Prometheus is still valid.'
+
+      - alert: ViewstampNodeNotReady
+        expr: viewstamp_ready == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} does not serve requests.'
+          description: 'GET /readyz on the node gives the reason.'
+
+      - alert: ViewstampReplicaMissing
+        expr: (viewstamp_members < viewstamp_acceptors) and on (job, instance) viewstamp_role{role="primary"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }} runs with only {{ $value }} replicas.'
+          description: 'A further failure may stop the cluster. Restart or replace the missing node.'
+
+      - alert: ViewstampNodeProblem
+        expr: viewstamp_problem == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} reports a problem.'
+          description: 'Run "viewstamp status" to read it.'
+
+      - alert: ViewstampFrequentViewChanges
+        expr: max by (job) (increase(viewstamp_view_changes_total[15m])) > 10
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }} keeps changing views.'
+          description: 'Look for slow disks, a blocked event loop or packet loss.'
+
+      - alert: ViewstampBackupLagging
+        expr: viewstamp_backup_lag_entries > 10000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.backup }} is {{ $value }} entries behind the primary.'
+          description: 'Check the disk and the network of that node.'
+
+      - alert: ViewstampSlowCommits
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(viewstamp_commit_duration_seconds_bucket[5m]))) > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Commits on {{ $labels.instance }} are slow.'
+          description: 'A commit waits for every replica of the view. Compare their fsync latency.'
+
+      - alert: ViewstampSlowDisk
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(viewstamp_fsync_duration_seconds_bucket[5m]))) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is slow.'
+          description: 'Move the data to a faster disk, or away from other writers.'
+
+      - alert: ViewstampEventLoopBlocked
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(viewstamp_event_loop_delay_seconds_bucket[5m]))) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The event loop of {{ $labels.instance }} is often blocked.'
+          description: 'The node may be suspected of having failed. Check for CPU throttling and slow commands.'
+
+      - alert: ViewstampLimitNear
+        expr: max by (job, resource) (viewstamp_usage_ratio) > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }} uses more than 80% of its limit on {{ $labels.resource }}.'
+          description: 'Free some, or raise the limit.'
+
+      - alert: ViewstampLimitReached
+        expr: max by (job, resource) (viewstamp_usage_ratio) >= 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.job }} has reached its limit on {{ $labels.resource }}.'
+          description: 'Requests are being refused. Free some, or raise the limit.'
+
+      - alert: ViewstampRefusingRequests
+        expr: sum by (job, code) (rate(viewstamp_refusals_total{code=~"OVERLOADED|QUOTA_EXCEEDED|UNAUTHORIZED|FORBIDDEN"}[5m])) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }} refuses requests with {{ $labels.code }}.'
+          description: 'Check the limits, or the credentials of the clients.'

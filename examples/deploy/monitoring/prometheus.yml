@@ -1,0 +1,12 @@
+rule_files:
+  - alerts.yml
+
+scrape_configs:
+  # One job for each cluster, with a name that begins with "viewstamp". Scrape every node, not a load balancer.
+  - job_name: viewstamp
+    scrape_interval: 15s
+    authorization:
+      # viewstamp credential --subject prometheus --allow 'kv:read:unused' > credential
+      credentials_file: credential
+    static_configs:
+      - targets: ["10.0.0.1:7001", "10.0.0.2:7001", "10.0.0.3:7001"]
