@@ -366,7 +366,7 @@ test("status asks the core", async () => {
     event.type === "client" && event.message.type === "askStatus"
       ? [{ type: "answer", client: event.client, message: status(event.message.xid), after: 0 }]
       : [];
-  assert.equal(await replica.status(), status(1).status);
+  assert.equal(await replica.status(), { ...status(1).status, gauges: [{ name: "clients", value: 0, limit: 10_000 }] });
 });
 
 for (const wanted of ["setAside", "rejected"]) {

@@ -14,11 +14,12 @@ import type { Connection, ConnectionHandler } from "../../protocol/transport.ts"
 import type { ClusterId, Member } from "../../protocol/view.ts";
 import { rejectionFor } from "./downgrade.ts";
 import { type LocalNode, refuseClient, refuseCluster, refusePeer, rejection, welcome } from "./handshake.ts";
+import { LogLimiter } from "./log-limiter.ts";
 import { isDialerProof, noProof, withListenerProof, wrongProof } from "./peer-proof.ts";
 
 /** A connection whose handshake has succeeded. */
 export interface Guest {
-  /** For people. */
+  /** For logs. */
   readonly name: string;
   /** @throws {ViewstampError} `BadMessage`: the connection is then ended */
   received(frame: Uint8Array): void;
@@ -54,16 +55,10 @@ export interface DoorOptions {
   readonly cutOff: (who: string, reason: string) => void;
 }
 
-/** Rejected callers retry every second and may be many, so the same text is logged at most this often. */
-const SAID_AGAIN_MS = 60_000;
-/** The texts contain what callers claim about themselves, so their number has to be bounded. */
-const MOST_TEXTS = 100;
-
 export class Door {
   readonly options: DoorOptions;
-  /** What clients were refused for, when that was said, and how often it has come since. */
-  readonly #said: Map<string, { readonly at: number; times: number }> = new Map();
-  /** Those whose connections have not ended. */
+  readonly #limiter = new LogLimiter();
+  /** The connections that have not ended. */
   readonly #visits: Set<Visit> = new Set();
   #deserted: (() => void) | undefined;
   strangers = 0;
@@ -80,18 +75,10 @@ export class Door {
     return visit;
   }
 
-  logRarely(who: string, rejection: Rejection): void {
-    const now = this.options.environment.now();
-    const said = this.#said.get(rejection.text);
-    if (said !== undefined && now - said.at < SAID_AGAIN_MS) {
-      said.times++;
-      return;
-    }
-    if (this.#said.size >= MOST_TEXTS) this.#said.clear();
-    this.#said.set(rejection.text, { at: now, times: 0 });
-    const times = said?.times ?? 0;
-    const text = times === 0 ? rejection.text : `${rejection.text} (${times} times since this was last logged)`;
-    this.options.rejected(who, { ...rejection, text });
+  /** Calls `log` unless this text, or too many others, have been logged lately. */
+  logRarely(text: string, log: (text: string) => void): void {
+    const admitted = this.#limiter.admit(text, this.options.environment.now());
+    if (admitted !== undefined) log(admitted);
   }
 
   forget(visit: Visit): void {
@@ -99,7 +86,7 @@ export class Door {
     if (this.#visits.size === 0) this.#deserted?.();
   }
 
-  /** Ends every connection; `deserted` when the last one has ended, with all that was said on it delivered. */
+  /** Ends every connection; `deserted` is called when the last one has ended and its messages are delivered. */
   close(reason: string, abrupt: boolean, deserted: () => void): void {
     this.#deserted = deserted;
     for (const visit of this.#visits) visit.end(reason, abrupt);
@@ -115,7 +102,7 @@ class Visit implements ConnectionHandler, Seat {
   #guest: Guest | undefined;
   /** Takes the next frame of the handshake. */
   #expected: (frame: Uint8Array) => void = (frame) => this.#greet(frame);
-  /** The guest's, as it said in its hello. */
+  /** The cluster that the hello named. */
   #clusterId: ClusterId | undefined;
   #stranger = true;
   #over = false;
@@ -154,11 +141,13 @@ class Visit implements ConnectionHandler, Seat {
 
   cutOff(reason: string): void {
     if (this.#over) return;
-    this.#door.options.cutOff(this.#guest?.name ?? `an unidentified connection${this.#from}`, reason);
+    const { cutOff } = this.#door.options;
+    if (this.#guest !== undefined) cutOff(this.#guest.name, reason);
+    else this.#door.logRarely(reason, (text) => cutOff(`an unidentified connection${this.#from}`, text));
     this.end(reason, true);
   }
 
-  /** Since its hello this node may have become one of another cluster than the guest's. */
+  /** This node may have joined a different cluster since the handshake. */
   #hear(guest: Guest, frame: Uint8Array): void {
     const refusal = refuseCluster(this.#door.options.credentials, this.#clusterId);
     if (refusal === undefined) guest.received(frame);
@@ -239,7 +228,7 @@ class Visit implements ConnectionHandler, Seat {
     const who = hello.role === "peer" ? `node ${quoted((hello.node as Member).id)}` : "a client";
     // Anyone can claim to be a node, so an unauthenticated one must not be able to flood the log.
     if (hello.role === "peer" && refusal.code !== "Unauthorized") rejected(who, refusal);
-    else this.#door.logRarely(`${who}${this.#from}`, refusal);
+    else this.#door.logRarely(refusal.text, (text) => rejected(`${who}${this.#from}`, { ...refusal, text }));
     this.end(refusal.text, false);
   }
 

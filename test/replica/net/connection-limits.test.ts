@@ -54,6 +54,21 @@ test("the listener gets the handshake limits, which are lifted for accepted conn
   assert.equal(lifted, [0, 2]);
 });
 
+test("callers who vary their bad input get at most 100 log lines a minute", async () => {
+  const stage = new Stage();
+  await stage.start();
+  const call = (index: number) => visit(stage, helloOfClient({ machines: [{ name: `m${index}`, versions: [1] }] }));
+  for (let index = 0; index < 150; index++) await call(index);
+  await call(0);
+  await visit(stage, helloOfClient({ protocol: { least: 2, newest: 1 } }));
+  assert.equal([stage.of("rejected").length, stage.of("cutOff").length], [100, 0]);
+  await stage.world.run(60_000);
+  await call(0);
+  await call(150);
+  assert.is(stage.of("rejected").length, 102);
+  assert.match(stage.of("rejected")[100]?.text ?? "", "1 times since this was last logged");
+});
+
 test("a connection is closed a minute after its credential has expired", async () => {
   const expiresAt = 2 * 3_600_000;
   const verify: Security["verify"] = async () => ({ subject: "app", rights: [], expiresAt });

@@ -1,0 +1,31 @@
+/**
+ * Keeps callers who are not authenticated, or who retry every second, from flooding the log.
+ * @module
+ */
+
+const WINDOW_MS = 60_000;
+/** The texts contain what callers claim about themselves, so a caller can vary them without end. */
+const MAX_TEXTS = 100;
+
+/** Admits each text once a minute, and at most 100 different texts a minute. */
+export class LogLimiter {
+  /** Oldest first. */
+  readonly #logged: Map<string, { readonly at: number; repeats: number }> = new Map();
+
+  /** The text to log, or `undefined` to log nothing. */
+  admit(text: string, now: number): string | undefined {
+    const before = this.#logged.get(text);
+    if (before !== undefined && now - before.at < WINDOW_MS) {
+      before.repeats++;
+      return undefined;
+    }
+    this.#logged.delete(text);
+    const [oldest] = this.#logged;
+    if (oldest !== undefined && this.#logged.size >= MAX_TEXTS) {
+      if (now - oldest[1].at < WINDOW_MS) return undefined;
+      this.#logged.delete(oldest[0]);
+    }
+    this.#logged.set(text, { at: now, repeats: 0 });
+    return before?.repeats ? `${text} (${before.repeats} times since this was last logged)` : text;
+  }
+}
