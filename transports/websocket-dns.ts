@@ -3,7 +3,7 @@
  * @module
  */
 import type { LookupAddress } from "node:dns";
-import { builtin } from "./builtin.ts";
+import { builtin } from "./websocket-builtins.ts";
 
 type Addresses = readonly LookupAddress[];
 
