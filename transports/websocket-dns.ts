@@ -3,7 +3,7 @@
  * @module
  */
 import type { LookupAddress } from "node:dns";
-import { builtin } from "./websocket-builtins.ts";
+import { builtin } from "./builtin.ts";
 
 type Addresses = readonly LookupAddress[];
 

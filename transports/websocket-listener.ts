@@ -5,9 +5,9 @@
  */
 import type { AddressInfo, Socket } from "node:net";
 import type { Connection, ConnectionHandler, Listener, ListenOptions } from "../src/protocol/transport.ts";
+import { builtin } from "./builtin.ts";
 import { ADDRESS_FORM, formatAddress, parseAddress } from "./websocket-address.ts";
 import { bind } from "./websocket-bind.ts";
-import { builtin } from "./websocket-builtins.ts";
 import { requestListener, upgradeRequired } from "./websocket-http.ts";
 import { invalid, type Settings } from "./websocket-options.ts";
 import { PendingSockets } from "./websocket-pending.ts";

@@ -5,7 +5,7 @@
  */
 import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
-import { builtin } from "./websocket-builtins.ts";
+import { builtin } from "./builtin.ts";
 import { invalid, type Settings, type TlsOptions } from "./websocket-options.ts";
 
 /**
