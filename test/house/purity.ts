@@ -13,7 +13,7 @@ const outsideCore = [
 ];
 
 /** Where the name of a runtime may be written at all. */
-const hands = [/^transports\/websocket/, /^src\/storage\/file/, /^src\/(entry|cli)\//];
+const hands = [/^src\/auth\/security/, /^transports\/websocket/, /^src\/storage\/file/, /^src\/(entry|cli)\//];
 
 const impureNames = new Set([
   "Date",

@@ -10,7 +10,7 @@ import { TTL_MS, type Visitor } from "./visitor.ts";
 
 const three = { nodes: 3 };
 /** Without a cache nothing is revoked, and nobody is asked. */
-const keeping = { nodes: 3, cache: {} };
+const keeping = { nodes: 3, cache: { minReuses: 0, idleMs: 10_000 } };
 
 /** After this long on a network without faults a request is in line. */
 const IN_LINE_MS = 100;
