@@ -2,15 +2,15 @@
  * Walks the keys that a caller may read, and never visits the others.
  * @module
  */
-import { covers, type NamePattern } from "../protocol/access.ts";
+import { covers, EVERY_NAME, type NamePattern } from "../protocol/access.ts";
 import type { VersionedMap } from "../util/versioned-map.ts";
 
 /** The entries after `after` whose keys begin with `prefix` and match one of `readable`, in key order. */
 export function* readableEntries<Value>(
   map: VersionedMap<string, Value>,
   prefix: string,
-  after: string | undefined,
-  readable: readonly NamePattern[],
+  after?: string,
+  readable: readonly NamePattern[] = [EVERY_NAME],
 ): Generator<[string, Value], undefined, undefined> {
   for (const range of disjointRanges({ name: prefix, isPrefix: true }, readable)) {
     for (const entry of map.entries(firstKey(range.name, after))) {

@@ -1,0 +1,162 @@
+/**
+ * The inputs and results of the calls of `kv`.
+ * @module
+ */
+import type { Command, Query } from "../machine/definition.ts";
+import type { KvChanges } from "./history.ts";
+import type { KvList, KvPage, KvWanted } from "./pages.ts";
+import type { KvState, KvValue, KvVersioned } from "./values.ts";
+
+/** Input of `put`, and a write of `transact`. It replaces the key's value, expiry and owner. */
+export interface KvPut {
+  /** Any string, up to `MAX_KEY_LENGTH`. */
+  readonly key: string;
+  /** Up to `MAX_VALUE_BYTES`. */
+  readonly value: KvValue;
+  /** The key expires after this many milliseconds, a whole number from 1. Default: it does not expire. */
+  readonly ttlMs?: number | undefined;
+  /** Whether the key is deleted when this client's session ends. Default: `false`. */
+  readonly ephemeral?: boolean | undefined;
+  /** A lock's fencing token. The call rejects with `Fenced` if the key has seen a higher one, even before a delete. */
+  readonly fence?: bigint | undefined;
+}
+
+/** A delete in `transact`. */
+export interface KvDelete {
+  /** The key to delete. It need not exist. */
+  readonly key: string;
+  /** Marks the write as a delete. */
+  readonly delete: true;
+  /** A fencing token, as in `put`. */
+  readonly fence?: bigint | undefined;
+}
+
+/** A condition of `transact`. */
+export interface KvCheck {
+  /** Any string, up to `MAX_KEY_LENGTH`. */
+  readonly key: string;
+  /** The version that the key must have, or 0 if the key must not exist. */
+  readonly version: number;
+}
+
+/** Input of `compareAndSet`. */
+export interface KvCompareAndSet extends KvCheck {
+  /** The new value. Without one, the key is deleted. */
+  readonly value?: KvValue | undefined;
+}
+
+/** The result of `compareAndSet`. */
+export interface KvCompared {
+  /** Whether the key had the expected version. */
+  readonly done: boolean;
+  /** The key's version after the call, or 0 if the key does not exist. */
+  readonly version: number;
+}
+
+/** Input of `transact`. */
+export interface KvTransaction {
+  /** Up to 1000 conditions, all of which must hold. */
+  readonly checks?: readonly KvCheck[] | undefined;
+  /** Up to 1000 writes, each to a different key. */
+  readonly writes?: readonly (KvPut | KvDelete)[] | undefined;
+}
+
+/** The result of `transact`. */
+export interface KvTransacted {
+  /** Whether every check held and all writes were made. Otherwise nothing was written. */
+  readonly done: boolean;
+  /** The version of all the writes, or 0 if a check failed. */
+  readonly version: number;
+}
+
+/** Input of `increment`. */
+export interface KvIncrement {
+  /** The key of the counter, which is stored as decimal text. A missing key counts as 0. */
+  readonly key: string;
+  /** A safe integer, which may be negative. Default: 1. */
+  readonly by?: number | undefined;
+  /** Applies only if the key has no expiry yet, so later increments do not extend it. */
+  readonly ttlMs?: number | undefined;
+}
+
+/** The result of `increment`. */
+export interface KvCounter {
+  /** The counter after the increment. */
+  readonly value: number;
+  /** The key's new version. */
+  readonly version: number;
+  /** Milliseconds until the counter expires. Absent if it has no TTL. */
+  readonly expiresInMs?: number;
+}
+
+/** The result of `getWithTtl`. */
+export interface KvExpiring extends KvVersioned {
+  /** Milliseconds until the key expires. Absent if it has no TTL. */
+  readonly expiresInMs?: number;
+}
+
+/** The result of `deletePrefix` and `forgetFences`. */
+export interface KvDeleted {
+  /** How many were deleted, at most 1000. */
+  readonly deleted: number;
+  /** Whether the call stopped at its limit. Call it again until this is `false`. */
+  readonly more: boolean;
+}
+
+/** Input of `scan`. */
+export interface KvScan {
+  /** Reads the keys that begin with this. */
+  readonly prefix: string;
+  /** The `next` of the previous page. */
+  readonly after?: string | undefined;
+}
+
+/** A page of `scan`. */
+export interface KvScanned extends KvPage {
+  /** The page reflects exactly the changes through this version. */
+  readonly version: number;
+}
+
+/** Input of `changes`. */
+export interface KvChangesAfter {
+  /** Reads the changes of the keys that begin with this. */
+  readonly prefix: string;
+  /** The `version` of a `scan` or of the previous `changes`. */
+  readonly after: number;
+  /** How many changes to leave out, after a `partial` page. Default: 0. */
+  readonly skip?: number | undefined;
+}
+
+/** The commands of `kv`. */
+export type KvCommands = {
+  /** Sets a key, and returns its new version. */
+  readonly put: Command<KvState, KvPut, { readonly version: number }>;
+  /** Deletes a key, and returns whether it existed. */
+  readonly delete: Command<KvState, string, boolean>;
+  /** Sets or deletes a key if it has the expected version. */
+  readonly compareAndSet: Command<KvState, KvCompareAndSet, KvCompared>;
+  /** Makes all writes if all checks hold, and otherwise none. */
+  readonly transact: Command<KvState, KvTransaction, KvTransacted>;
+  /** Adds to a counter, and returns the result. */
+  readonly increment: Command<KvState, KvIncrement, KvCounter>;
+  /** Deletes up to 1000 keys that begin with a prefix. */
+  readonly deletePrefix: Command<KvState, string, KvDeleted>;
+  /** Forgets the fencing tokens of up to 1000 deleted keys that begin with a prefix. Stale writers can then recreate them. */
+  readonly forgetFences: Command<KvState, string, KvDeleted>;
+};
+
+/** The queries of `kv`. */
+export type KvQueries = {
+  /** The value and version of a key, or `undefined`. */
+  readonly get: Query<KvState, string, KvVersioned | undefined>;
+  /** Like `get`, with the time until the key expires. */
+  readonly getWithTtl: Query<KvState, string, KvExpiring | undefined>;
+  /** Reads up to 1000 keys atomically. The results are in the order of the keys. */
+  readonly getMany: Query<KvState, readonly string[], (KvVersioned | undefined)[]>;
+  /** The keys that begin with a prefix, page by page. */
+  readonly list: Query<KvState, KvList, KvPage, KvWanted>;
+  /** A page of the keys under a prefix, with the version from which `changes` continues. `watch` is built on it. */
+  readonly scan: Query<KvState, KvScan, KvScanned>;
+  /** The changes under a prefix after a version, or `undefined` if they are no longer known. `watch` is built on it. */
+  readonly changes: Query<KvState, KvChangesAfter, KvChanges | undefined>;
+};

@@ -1,0 +1,86 @@
+/**
+ * The snapshot format of `kv` version 2: the entry slices of version 1, then `{ table, rows }` slices for the side
+ * tables, then `{ version }`.
+ *
+ * The quota measures these values. Each row is a list of its own, which makes the estimate cover the index entries too.
+ * @module
+ */
+import type { StateRestoration } from "../machine/definition.ts";
+import { badMessage } from "../protocol/codec/bytes.ts";
+import { History } from "./history.ts";
+import { EntryRestoration, entrySlices, SLICE_BYTES } from "./slices.ts";
+import { type Store, storeOf } from "./state.ts";
+import type { KvState } from "./values.ts";
+
+/** What a row counts towards the size of a slice, besides its key. */
+const ROW_BYTES = 48;
+
+type Table = "attributes" | "deletedFences" | "endedSessions";
+
+export function snapshotOf({ entries, attributes, deletedFences, endedSessions, version }: Store): Iterator<unknown> {
+  // Every table is frozen here, before the first slice is taken.
+  return chained([
+    entrySlices(entries.snapshot()),
+    rowSlices("attributes", attributes.snapshot(), ({ expiresAt, session, fence }) => [expiresAt, session, fence]),
+    rowSlices("deletedFences", deletedFences.snapshot(), (fence) => [fence]),
+    rowSlices("endedSessions", endedSessions.snapshot(), () => []),
+    [{ version }],
+  ]);
+}
+
+function* chained(parts: readonly Iterable<unknown>[]): Generator<unknown> {
+  for (const part of parts) yield* part;
+}
+
+function* rowSlices<Value>(
+  table: Table,
+  entries: Iterable<[string, Value]>,
+  fieldsOf: (value: Value) => readonly unknown[],
+): Generator<unknown> {
+  let rows: unknown[] = [];
+  let bytes = 0;
+  for (const [key, value] of entries) {
+    rows.push([key, ...fieldsOf(value)]);
+    bytes += key.length * 2 + ROW_BYTES;
+    if (bytes < SLICE_BYTES) continue;
+    yield { table, rows };
+    rows = [];
+    bytes = 0;
+  }
+  if (rows.length > 0) yield { table, rows };
+}
+
+export class StoreRestoration implements StateRestoration<KvState> {
+  readonly #entries = new EntryRestoration();
+
+  chunk(slice: unknown): void {
+    if (Array.isArray(slice)) return this.#entries.chunk(slice);
+    const store = storeOf(this.#entries.finish());
+    const { table, rows, version } = Object(slice) as Readonly<Record<string, unknown>>;
+    if (typeof version === "number") {
+      store.version = version;
+      store.history = new History(version);
+    } else if (!Array.isArray(rows) || !rows.every((row) => Array.isArray(row) && restoreRow(store, table, row))) {
+      throw badMessage("a slice of the kv snapshot is malformed");
+    }
+  }
+
+  finish(): KvState {
+    return this.#entries.finish();
+  }
+}
+
+/** Returns false if the row is invalid. */
+function restoreRow(store: Store, table: unknown, [key, ...fields]: readonly unknown[]): boolean {
+  if (typeof key !== "string") return false;
+  if (table === "attributes") {
+    const [expiresAt, session, fence] = fields;
+    if (expiresAt !== undefined && typeof expiresAt !== "number") return false;
+    if (session !== undefined && typeof session !== "string") return false;
+    if (fence !== undefined && typeof fence !== "bigint") return false;
+    store.setAttributes(key, { expiresAt, session, fence });
+  } else if (table === "deletedFences" && typeof fields[0] === "bigint") store.deletedFences.set(key, fields[0]);
+  else if (table === "endedSessions") store.endedSessions.set(key, true);
+  else return false;
+  return true;
+}

@@ -1,0 +1,191 @@
+/**
+ * The state of `kv` version 2: the map of version 1, and side tables for expiry, ownership and fencing. A plain key is in
+ * none of the side tables, so it costs what it did in version 1.
+ * @module
+ */
+import type { StepContext } from "../machine/definition.ts";
+import type { SessionId } from "../protocol/session.ts";
+import { VersionedMap } from "../util/versioned-map.ts";
+import { History } from "./history.ts";
+import { type KvKept, type KvState, type KvValue, packed } from "./values.ts";
+
+/** What a key has besides its value. Snapshots share these objects, so they are replaced and never changed. */
+export interface Attributes {
+  /** The replicated time from which the key is expired. */
+  readonly expiresAt: number | undefined;
+  /** The session that the key ends with. */
+  readonly session: SessionId | undefined;
+  /** The highest fencing token that the key has seen. */
+  readonly fence: bigint | undefined;
+}
+
+export type Step = Pick<StepContext, "now" | "viewstamp">;
+
+/** One log entry deletes at most this many keys in bulk. This is part of the machine version. */
+export const MAX_DELETES: number = 1000;
+
+/**
+ * If ticks fall this far behind, each write of an expiring key also deletes two expired ones. Expired keys then cannot
+ * pile up, whatever the write rate.
+ */
+const MAX_EXPIRY_LAG_MS = 1000;
+
+export class Store {
+  readonly entries: KvState;
+  /** Only keys that are in `entries` and have at least one attribute. */
+  readonly attributes: VersionedMap<string, Attributes> = new VersionedMap();
+  /** The highest tokens of keys that are not in `entries`. A delete must not let a stale writer recreate the key. */
+  readonly deletedFences: VersionedMap<string, bigint> = new VersionedMap();
+  /** Sessions that have ended and still own keys. These keys count as expired. */
+  readonly endedSessions: VersionedMap<SessionId, true> = new VersionedMap();
+  /** The log index of the last change. It is 0 between the migration from version 1 and the next tick or change. */
+  version = 0;
+  history: History = new History(0);
+  /** Indexes over `attributes`. */
+  readonly #byExpiry = new VersionedMap<Pair<number>, undefined>(byPair);
+  readonly #bySession = new VersionedMap<Pair<SessionId>, undefined>(byPair);
+  /** The first time in `#byExpiry`, cached because the deadline is asked for after every step. */
+  #nextExpiry: number | undefined;
+
+  constructor(entries: KvState) {
+    this.entries = entries;
+  }
+
+  /** The entry of a key, unless it has expired. */
+  find(key: string, now: number): KvKept | undefined {
+    return this.isExpired(key, now) ? undefined : this.entries.get(key);
+  }
+
+  isExpired(key: string, now: number): boolean {
+    return this.attributes.size > 0 && this.#isOver(this.attributes.get(key), now);
+  }
+
+  fenceOf(key: string): bigint | undefined {
+    return this.attributes.get(key)?.fence ?? this.deletedFences.get(key);
+  }
+
+  /** Replaces the value, the expiry and the owner. The key keeps its token unless `wanted` has one. */
+  write(key: string, value: KvValue, wanted: Attributes | undefined, step: Step): void {
+    if (wanted !== undefined || this.attributes.size > 0 || this.deletedFences.size > 0) {
+      // Watchers see the expiry even if no tick came before this write.
+      if (this.isExpired(key, step.now)) this.remove(key, step);
+      const fence = wanted?.fence ?? this.fenceOf(key);
+      this.deletedFences.delete(key);
+      this.setAttributes(key, { expiresAt: wanted?.expiresAt, session: wanted?.session, fence });
+    }
+    const written = packed(value, step.viewstamp.seqno);
+    this.entries.set(key, written);
+    this.version = written.version;
+    this.history.add(key, written, this.version);
+    if (wanted !== undefined && (this.deadline ?? step.now) < step.now - MAX_EXPIRY_LAG_MS) this.expire(2, step);
+  }
+
+  /** Deletes a key and keeps its token, or the given one. Returns whether the key existed and had not expired. */
+  remove(key: string, step: Step, token?: bigint): boolean {
+    const attributes = this.attributes.get(key);
+    const wasExpired = this.#isOver(attributes, step.now);
+    const fence = token ?? attributes?.fence;
+    if (fence !== undefined) this.deletedFences.set(key, fence);
+    if (!this.entries.delete(key)) return false;
+    if (attributes !== undefined) this.setAttributes(key, undefined);
+    this.version = step.viewstamp.seqno;
+    this.history.add(key, undefined, this.version);
+    return !wasExpired;
+  }
+
+  setAttributes(key: string, next: Attributes | undefined): void {
+    const previous = this.attributes.get(key);
+    if ((next?.expiresAt ?? next?.session ?? next?.fence) !== undefined) this.attributes.set(key, next!);
+    else if (previous !== undefined) this.attributes.delete(key);
+    if (previous?.expiresAt !== next?.expiresAt) this.#moveExpiry(key, previous?.expiresAt, next?.expiresAt);
+    if (previous?.session !== next?.session) this.#moveOwner(key, previous?.session, next?.session);
+  }
+
+  get deadline(): number | undefined {
+    // `migrate` does not know its log index, so a tick supplies the first version.
+    const lacksVersion = this.version === 0 && this.entries.size > 0;
+    return lacksVersion || this.endedSessions.size > 0 ? 0 : this.#nextExpiry;
+  }
+
+  tick(step: Step): void {
+    if (this.version === 0) this.version = step.viewstamp.seqno;
+    this.expire(MAX_DELETES, step);
+  }
+
+  endSession(session: SessionId, step: Step): void {
+    if (this.#firstKeyOf(session) === undefined) return;
+    this.endedSessions.set(session, true);
+    this.expire(MAX_DELETES, step);
+  }
+
+  /** Deletes up to `limit` expired keys. */
+  expire(limit: number, step: Step): void {
+    for (let count = 0; count < limit; count++) {
+      const key = this.#firstExpired(step.now);
+      if (key === undefined) return;
+      this.remove(key, step);
+    }
+  }
+
+  #firstExpired(now: number): string | undefined {
+    if (this.endedSessions.size > 0) return this.#firstKeyOf(firstKey(this.endedSessions)!);
+    const first = firstKey(this.#byExpiry);
+    return first !== undefined && first[0] <= now ? first[1] : undefined;
+  }
+
+  #isOver(attributes: Attributes | undefined, now: number): boolean {
+    if (attributes === undefined) return false;
+    const { expiresAt, session } = attributes;
+    return (expiresAt !== undefined && expiresAt <= now) || (session !== undefined && this.endedSessions.has(session));
+  }
+
+  #moveExpiry(key: string, from: number | undefined, to: number | undefined): void {
+    if (from !== undefined) this.#byExpiry.delete([from, key]);
+    if (to !== undefined) this.#byExpiry.set([to, key], undefined);
+    if (from === this.#nextExpiry) this.#nextExpiry = firstKey(this.#byExpiry)?.[0];
+    else if (to !== undefined) this.#nextExpiry = Math.min(to, this.#nextExpiry ?? to);
+  }
+
+  #moveOwner(key: string, from: SessionId | undefined, to: SessionId | undefined): void {
+    if (to !== undefined) this.#bySession.set([to, key], undefined);
+    if (from === undefined) return;
+    this.#bySession.delete([from, key]);
+    if (this.endedSessions.has(from) && this.#firstKeyOf(from) === undefined) this.endedSessions.delete(from);
+  }
+
+  #firstKeyOf(session: SessionId): string | undefined {
+    const first = this.#bySession.size === 0 ? undefined : firstKey(this.#bySession, [session, ""]);
+    return first?.[0] === session ? first[1] : undefined;
+  }
+}
+
+/**
+ * The machine's state is the bare map, as in version 1, and the store is attached to it. That keeps the public type
+ * `KvState` as it was, and makes the migration free.
+ */
+const stores = new WeakMap<KvState, Store>();
+
+export function storeOf(state: KvState): Store {
+  let store = stores.get(state);
+  if (store === undefined) stores.set(state, (store = new Store(state)));
+  return store;
+}
+
+/** The keys that changed after a log index, or `undefined` if the history does not reach back that far. */
+export function changedKeys(state: KvState, after: number): readonly string[] | undefined {
+  return storeOf(state).history.keysAfter(after);
+}
+
+/** An indexed attribute and the key that has it. */
+type Pair<First> = readonly [First, string];
+
+function byPair<First>(a: Pair<First>, b: Pair<First>): number {
+  if (a[0] !== b[0]) return a[0] < b[0] ? -1 : 1;
+  if (a[1] !== b[1]) return a[1] < b[1] ? -1 : 1;
+  return 0;
+}
+
+function firstKey<Key>(map: VersionedMap<Key, unknown>, from?: Key): Key | undefined {
+  for (const [key] of map.entries(from)) return key;
+  return undefined;
+}
