@@ -1,70 +1,82 @@
 /**
- * The command line as typed values. What is unknown, missing or impossible is a `UsageError` that says so.
+ * Parses a command line into typed values. Anything unknown, missing or out of range is a `UsageError`.
  * @module
  */
 import { parseArgs } from "node:util";
 import { UsageError } from "./exit-codes.ts";
-
-export interface OptionSpec {
-  readonly type: "string" | "boolean";
-  /** What stands for the value in the help, such as `URL`. */
-  readonly value?: string;
-  readonly required?: boolean;
-  readonly help: string;
-}
-
-export type OptionSpecs = Readonly<Record<string, OptionSpec>>;
+import {
+  flagsOf,
+  type OptionSpecs,
+  type Setting,
+  type Settings,
+  specOf,
+  type Variables,
+  variableOf,
+} from "./option-spec.ts";
+import { combineSettings } from "./settings.ts";
+import { nearest } from "./spelling.ts";
 
 export interface Shape {
   readonly options: OptionSpecs;
   /**
-   * Names of the required arguments, then of the optional ones in brackets, as in `["KEY", "[VALUE]"]`; the last one may be
-   * said again and again, as in `["NAME", "[NAME …]"]`.
+   * The required arguments, then the optional ones in brackets: `["KEY", "[VALUE]"]`. The last one may repeat:
+   * `["NAME", "[NAME …]"]`. A first argument such as `"save|restore"` must be one of these words.
    */
   readonly positionals: readonly string[];
-  /** Whether `-- COMMAND` has to follow. */
+  /** Whether `-- COMMAND` must follow. */
   readonly takesCommand?: boolean;
 }
 
-/** What was on the command line, checked against a shape. */
+/** A command's arguments and options, from all sources. The readers throw a `UsageError` for a missing or bad value. */
 export interface Arguments {
   readonly positionals: readonly string[];
-  /** What stands after `--`, where a command has to; elsewhere more positionals do. */
+  /** What follows `--` if the shape takes a command. Otherwise those words are positionals. */
   readonly command: readonly string[];
   has(name: string): boolean;
-  /** @throws {UsageError} if it is missing and has no fallback */
+  /** The flag, variable or config key that set the option, for messages. */
+  label(name: string): string;
   text(name: string, fallback?: string): string;
-  /** A number from `least` to `most`. @throws {UsageError} if it is none, or missing without a fallback */
-  number(name: string, fallback?: number, least?: number, most?: number): number;
+  /** The values of a flag that repeats. */
+  list(name: string): readonly string[];
+  number(name: string, fallback?: number, min?: number, max?: number): number;
+  integer(name: string, fallback?: number, min?: number, max?: number): number;
 }
 
 /** @throws {UsageError} */
-export function parseArguments(args: readonly string[], shape: Shape): Arguments {
+export function parseArguments(args: readonly string[], shape: Shape, variables: Variables = {}): Arguments {
   const { tokens } = parseArgs({
     args: [...args],
-    options: parserOptions(shape.options),
+    options: Object.fromEntries(Object.entries(shape.options).map(([name, { type }]) => [name, { type }])),
     strict: false,
     allowPositionals: true,
     tokens: true,
   });
-  const values = new Map<string, string | true>();
+  const flags = new Map<string, Setting>();
   const positionals: string[] = [];
   const end = tokens.find((token) => token.kind === "option-terminator")?.index ?? args.length;
-  for (const token of tokens) {
+  for (const [index, token] of tokens.entries()) {
     if (token.index >= end) break;
     if (token.kind === "positional") positionals.push(token.value);
     if (token.kind !== "option") continue;
-    if (values.has(token.name)) throw new UsageError(`${token.rawName} is given twice`);
-    values.set(token.name, checkedValue(token, shape));
+    flags.set(token.name, flagOf(token, flags.get(token.name), shape));
+    const next = tokens[index + 1];
+    if (token.name === "cluster" && next?.kind === "positional") refuseStrayAddress(token.value ?? "", next.value);
   }
   const rest = args.slice(end + 1);
   const command = shape.takesCommand === true ? rest : [];
   if (shape.takesCommand !== true) positionals.push(...rest);
   checkPositionals(positionals, shape);
-  checkRequired(values, shape.options);
+  const settings = combineSettings(flags, shape.options, variables);
+  for (const [name, { required }] of Object.entries(shape.options))
+    if (required === true && !settings.has(name)) throw missing(name, shape.options);
   if (shape.takesCommand === true && command.length === 0)
     throw new UsageError("the command is missing: write it after --");
-  return { positionals, command, ...readers(values) };
+  return { positionals, command, ...readers(settings, shape.options) };
+}
+
+/** The words that the first argument must be one of; empty if it is free. */
+export function actionsOf({ positionals: [first = ""] }: Shape): string[] {
+  return first.includes("|") ? first.split("|") : [];
 }
 
 interface OptionToken {
@@ -74,81 +86,101 @@ interface OptionToken {
   readonly inlineValue: boolean | undefined;
 }
 
-function parserOptions(specs: OptionSpecs): Record<string, { type: "string" | "boolean" }> {
-  return Object.fromEntries(Object.entries(specs).map(([name, { type }]) => [name, { type }]));
-}
-
-function checkedValue({ name, rawName, value, inlineValue }: OptionToken, shape: Shape): string | true {
-  const { options: specs } = shape;
-  const spec = Object.hasOwn(specs, name) ? specs[name] : undefined;
-  if (spec === undefined || !rawName.startsWith("--")) throw new UsageError(unknownOption(rawName, shape));
-  if (spec.type === "boolean") {
-    if (value !== undefined) throw new UsageError(`${rawName} takes no value`);
-    return true;
+function flagOf(token: OptionToken, earlier: Setting | undefined, shape: Shape): Setting {
+  const { name, rawName: label, value, inlineValue } = token;
+  const spec = specOf(shape.options, name);
+  if (spec === undefined || !label.startsWith("--")) throw new UsageError(unknownOption(label, shape));
+  if (spec.environment === "only") {
+    const instead = `use --${name}-file FILE or set ${variableOf(name)}`;
+    throw new UsageError(`there is no ${label} flag, because other users can read command lines; ${instead}`);
   }
-  // A value that begins with a dash is a forgotten value more often than a value; `--name=-x` still takes it.
+  if (earlier !== undefined && spec.repeats !== true) throw new UsageError(`${label} is given twice`);
+  if (spec.type === "boolean") {
+    if (value !== undefined) throw new UsageError(`${label} takes no value`);
+    return { label, value: true };
+  }
+  // A value that begins with a dash is usually the next flag. `--name=-x` still works.
   if (value === undefined || value === "" || (inlineValue !== true && value.startsWith("-")))
-    throw new UsageError(`${rawName} needs a value: ${rawName} ${spec.value ?? "VALUE"}`);
-  return value;
+    throw new UsageError(`${label} needs a value: ${label} ${spec.value ?? "VALUE"}`);
+  return { label, value: spec.repeats === true ? [...listOf(earlier), value] : value };
 }
 
-function unknownOption(rawName: string, { options, positionals, takesCommand }: Shape): string {
-  const names = Object.keys(options);
-  const begun = rawName.length > 4 ? names.find((name) => `--${name}`.startsWith(`${rawName}-`)) : undefined;
-  const near = names.find((name) => isNear(`--${name}`, rawName)) ?? begun;
-  if (near !== undefined) return `unknown option ${rawName}; ${didYouMean(`--${near}`)}`;
-  const mayBeMeant = !rawName.startsWith("--") && positionals.length > 0 && takesCommand !== true;
-  return `unknown option ${rawName}${mayBeMeant ? "; write what begins with a dash, and is no option, after --" : ""}`;
+/**
+ * The shell splits an unquoted list at spaces, and the second address would become a lock name or a key. Names such as
+ * `job:17` or a page's URL count as addresses only if the list is written in that form too.
+ */
+function refuseStrayAddress(list: string, next: string): void {
+  const address = next.replace(/^[,;]?([\w.-]+=)?/, "");
+  const isHostAndPort = /^([\w.-]+|\[[\da-f:]+\]):\d{1,5}[,;]?$/i.test(address);
+  const isAddress =
+    /^wss?:\/\//i.test(address) ||
+    (/^https?:\/\//i.test(address) && /https?:\/\//i.test(list)) ||
+    (isHostAndPort && (!list.includes("://") || /^(localhost|\[.*\]|(\d+\.){3}\d+):/.test(address)));
+  if (!isAddress) return;
+  const joined = `${list.replace(/[,;]$/, "")},${next.replace(/^[,;]/, "")}`;
+  throw new UsageError(
+    `the address ${next} follows the value of --cluster after a space, so it is not part of the list; ` +
+      `separate addresses with commas (--cluster ${joined}), or put it before --cluster if it is an argument`,
+  );
 }
 
-export function didYouMean(name: string): string {
-  return `did you mean ${name}?`;
+function unknownOption(flag: string, { options, positionals, takesCommand }: Shape): string {
+  const names = flagsOf(options).map(([name]) => name);
+  const near = flag.startsWith("--") ? nearest(names, flag.slice(2)) : undefined;
+  if (near !== undefined) return `unknown option ${flag}; did you mean --${near}?`;
+  const mayBeArgument = !flag.startsWith("--") && positionals.length > 0 && takesCommand !== true;
+  return `unknown option ${flag}${mayBeArgument ? "; put arguments that begin with a dash after --" : ""}`;
 }
 
-/** Whether one is the other with one letter more, less or changed, or two neighbours swapped; `camelCase` is `camel-case`. */
-export function isNear(name: string, given: string): boolean {
-  const a = name;
-  const b = given.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
-  let start = 0;
-  while (start < a.length && a[start] === b[start]) start++;
-  const [restA, restB] = [a.slice(start), b.slice(start)];
-  const swapped = restA[0] === restB[1] && restA[1] === restB[0] && restA.slice(2) === restB.slice(2);
-  return swapped || restA.slice(1) === restB.slice(1) || restA.slice(1) === restB || restA === restB.slice(1);
-}
-
-function checkPositionals(given: readonly string[], { positionals: names, takesCommand }: Shape): void {
-  const missing = names.slice(given.length).find((name) => !name.startsWith("["));
-  if (missing !== undefined) throw new UsageError(`${missing} is missing`);
+function checkPositionals(given: readonly string[], shape: Shape): void {
+  const { positionals: names, takesCommand } = shape;
+  const actions = actionsOf(shape);
+  if (actions.length > 0 && !actions.includes(given[0] ?? "")) {
+    const instead = given[0] === undefined ? "" : `, not ${JSON.stringify(given[0])}`;
+    throw new UsageError(`the first argument must be one of ${actions.join(", ")}${instead}`);
+  }
+  const absent = names.slice(given.length).find((name) => !name.startsWith("["));
+  if (absent !== undefined) throw new UsageError(`${absent} is missing`);
   if (given.length <= names.length || names.at(-1)?.includes("…")) return;
   const hint = takesCommand === true ? "; write the command after --" : "";
   throw new UsageError(`too many arguments: ${JSON.stringify(given[names.length])}${hint}`);
 }
 
-function checkRequired(values: ReadonlyMap<string, string | true>, specs: OptionSpecs): void {
-  const missing = Object.entries(specs).find(([name, { required }]) => required === true && !values.has(name));
-  if (missing !== undefined) throw new UsageError(`--${missing[0]} is missing`);
+function missing(name: string, specs: OptionSpecs): UsageError {
+  const hint = specs[name]?.environment === true ? `; give the flag or set ${variableOf(name)}` : "";
+  return new UsageError(`--${name} is missing${hint}`);
 }
 
-function readers(values: ReadonlyMap<string, string | true>): Pick<Arguments, "has" | "text" | "number"> {
+function listOf(setting: Setting | undefined): readonly string[] {
+  return typeof setting?.value === "object" ? setting.value : [];
+}
+
+function readers(settings: Settings, specs: OptionSpecs): Omit<Arguments, "positionals" | "command"> {
+  const label = (name: string): string => settings.get(name)?.label ?? `--${name}`;
   const text = (name: string, fallback?: string): string => {
-    const value = values.get(name) ?? fallback;
-    if (typeof value !== "string") throw new UsageError(`--${name} is missing`);
+    const value = settings.get(name)?.value ?? fallback;
+    if (typeof value !== "string") throw missing(name, specs);
     return value;
   };
+  const numeric =
+    (kind: string, fits: (value: number) => boolean): Arguments["number"] =>
+    (name, fallback, min = 0, max = Number.POSITIVE_INFINITY) => {
+      const given = text(name, fallback?.toString());
+      const value = Number(given);
+      if (given.trim() !== "" && fits(value) && value >= min && value <= max) return value;
+      throw new UsageError(`${label(name)} must be ${kind}${rangeText(min, max)}, not ${JSON.stringify(given)}`);
+    };
   return {
-    has: (name) => values.has(name),
+    has: (name) => settings.has(name),
+    label,
     text,
-    number: (name, fallback, least = 0, most = Number.POSITIVE_INFINITY) => {
-      const value = text(name, fallback === undefined ? undefined : String(fallback));
-      const number = Number(value);
-      if (value.trim() === "" || !Number.isFinite(number) || number < least || number > most)
-        throw new UsageError(`--${name} must be a number${rangeText(least, most)}, not "${value}"`);
-      return number;
-    },
+    list: (name) => listOf(settings.get(name)),
+    number: numeric("a number", Number.isFinite),
+    integer: numeric("a whole number", Number.isInteger),
   };
 }
 
-function rangeText(least: number, most: number): string {
-  if (Number.isFinite(most)) return ` from ${least} to ${most}`;
-  return least > 0 ? ` of at least ${least}` : "";
+function rangeText(min: number, max: number): string {
+  if (Number.isFinite(max)) return ` from ${min} to ${max}`;
+  return Number.isFinite(min) ? ` of at least ${min}` : "";
 }

@@ -1,11 +1,14 @@
 /**
- * The commands of the program, in the order of the help.
+ * The commands of the CLI, in the order of the help.
  * @module
  */
 import type { Command } from "./command.ts";
+import { completionFor } from "./commands/completion.ts";
+import { credential, secret } from "./commands/credentials.ts";
 import { dev } from "./commands/dev.ts";
 import { elect } from "./commands/elect.ts";
-import { get, put } from "./commands/kv.ts";
+import { health } from "./commands/health.ts";
+import { get, list, put, remove } from "./commands/kv.ts";
 import { lock } from "./commands/lock.ts";
 import { locks } from "./commands/locks.ts";
 import { log } from "./commands/log.ts";
@@ -16,13 +19,16 @@ import { snapshot } from "./commands/snapshot.ts";
 import { status } from "./commands/status.ts";
 import { steal } from "./commands/steal.ts";
 
-export const commands: readonly Command[] = [
+const main: readonly Command[] = [
   dev,
   serve,
   status,
+  health,
   members,
   put,
   get,
+  remove,
+  list,
   locks,
   lock,
   elect,
@@ -30,4 +36,8 @@ export const commands: readonly Command[] = [
   snapshot,
   log,
   recover,
+  secret,
+  credential,
 ];
+
+export const commands: readonly Command[] = [...main, completionFor(main)];

@@ -1,8 +1,9 @@
 /**
- * What a command of the program is, and its help.
+ * The interface of a CLI command, and its help text.
  * @module
  */
-import type { Arguments, OptionSpec, Shape } from "./arguments.ts";
+import type { Arguments, Shape } from "./arguments.ts";
+import { flagsOf, type OptionSpec, variableOf } from "./option-spec.ts";
 import { columns } from "./output/table.ts";
 import type { Terminal } from "./output/terminal.ts";
 
@@ -10,26 +11,15 @@ export interface Command extends Shape {
   readonly name: string;
   /** One line, without a full stop. */
   readonly summary: string;
-  /** Lines that follow the options in the command's help. */
+  /** The paragraphs that follow the options in the help. One that begins with a space is printed as it is. */
   readonly details?: readonly string[];
   /** Resolves to the exit code. */
   run(args: Arguments, terminal: Terminal): Promise<number>;
 }
 
-export const clusterOption: OptionSpec = {
-  type: "string",
-  value: "LIST",
-  required: true,
-  help: "addresses of nodes: ws://host:7001,… or a=ws://host:7001,…; some of them are enough",
-};
+export const jsonOption: OptionSpec = { type: "boolean", help: "print the result as one JSON object" };
 
-export const timeoutOption: OptionSpec = {
-  type: "string",
-  value: "MS",
-  help: "give up when the cluster has not answered for this many milliseconds (default 10000)",
-};
-
-export const DEFAULT_TIMEOUT_MS = 10_000;
+const WIDTH = 100;
 
 /** The usage line, without the program's name. */
 export function usageOf({ name, positionals, options, takesCommand }: Command): string {
@@ -39,19 +29,43 @@ export function usageOf({ name, positionals, options, takesCommand }: Command): 
 }
 
 export function helpOf(command: Command): string[] {
-  const options = { ...command.options, help: { type: "boolean", help: "show this" } as const };
-  const rows = Object.entries<OptionSpec>(options).map(([name, { value, help }]) => [
-    `--${name}${value === undefined ? "" : ` ${value}`}`,
-    help,
-  ]);
-  const details = command.details ?? [];
+  const flags = flagsOf(command.options).map(([name, { value, help }]) => [`--${name} ${value ?? ""}`.trim(), help]);
+  const details = (command.details ?? []).flatMap((text) =>
+    text.startsWith(" ") ? [text] : ["", ...wrapped(text, WIDTH)],
+  );
   return [
     `Usage: viewstamp ${usageOf(command)}`,
     "",
     `${command.summary}.`,
     "",
     "Options:",
-    ...columns(rows, "  "),
-    ...(details.length > 0 ? ["", ...details] : []),
+    ...definitions(flags),
+    ...environmentHelp(command),
+    ...details,
   ];
+}
+
+function environmentHelp({ options }: Command): string[] {
+  const specs = Object.entries(options);
+  const isEveryFlag = specs.every(([, { environment }]) => environment !== undefined);
+  const rows = specs.flatMap(([name, { environment, help }]) => {
+    if (environment === "only") return [[variableOf(name), help]];
+    return environment === true && !isEveryFlag ? [[variableOf(name), `default for --${name}`]] : [];
+  });
+  if (rows.length === 0) return [];
+  const every = ["VIEWSTAMP_…", "default for any option above, such as VIEWSTAMP_CLUSTER for --cluster"];
+  return ["", "Environment:", ...definitions(isEveryFlag ? [...rows, every] : rows)];
+}
+
+/** Terms with their explanations, which wrap in the second column. */
+export function definitions(rows: readonly (readonly string[])[]): string[] {
+  const width = WIDTH - 4 - Math.max(...rows.map(([term = ""]) => term.length));
+  const lines = rows.flatMap(([term = "", text = ""]) =>
+    wrapped(text, width).map((line, index) => [index === 0 ? term : "", line]),
+  );
+  return columns(lines, "  ");
+}
+
+function wrapped(text: string, width: number): string[] {
+  return text.match(new RegExp(String.raw`\S.{0,${width - 1}}(?= |$)|\S+`, "g")) ?? [""];
 }

@@ -1,5 +1,5 @@
 /**
- * What the program's exit codes mean. They are documented in `--help` and never change their meaning.
+ * The CLI's exit codes. Their meanings never change.
  * @module
  */
 import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
@@ -14,24 +14,28 @@ export const exitCode = {
   damaged: 6,
   wrongVersion: 7,
   notAvailable: 8,
+  denied: 9,
+  quotaExceeded: 10,
   notExecutable: 126,
   commandNotFound: 127,
 } as const;
 
 /** One line for each code, for `--help`. */
 export const exitCodeTable: readonly (readonly [code: string, meaning: string])[] = [
-  ["0", "done"],
-  ["1", "failed; the message says why"],
-  ["2", "wrong usage: unknown command or option, impossible value"],
-  ["3", "the cluster cannot be reached or cannot serve, or a time limit passed"],
+  ["0", "success"],
+  ["1", "failure; the message gives the reason"],
+  ["2", "usage error: an unknown command or option, or an invalid value"],
+  ["3", "the cluster is unreachable or not serving, or a timeout expired"],
   ["4", "lock: the lock was lost while the command ran"],
-  ["5", "get: there is no such key; steal: nobody holds the lock; log: there is no data in the directory"],
-  ["6", "log, snapshot, recover: the data is damaged, or was set aside"],
-  ["7", "the data or the cluster needs another version of the machines; the message says which"],
-  ["8", "lock --if-available: the lock is held, or others wait for it"],
+  ["5", "get, delete: no such key; steal: the lock is not held; log: the directory has no data"],
+  ["6", "log, snapshot, recover: the data is corrupt or quarantined"],
+  ["7", "the data or the cluster needs another version of the state machines"],
+  ["8", "lock --if-available: the lock is held, or others are waiting for it"],
+  ["9", "the credential is missing, invalid or expired, or lacks a right"],
+  ["10", "the cluster's state has reached its quota"],
   ["126", "lock, elect: the command cannot be executed"],
   ["127", "lock, elect: the command was not found"],
-  ["128+N", "signal N ended the program, or the command of lock or elect"],
+  ["128+N", "signal N ended viewstamp, or the command of lock or elect"],
 ];
 
 /** A mistake on the command line. */
@@ -49,6 +53,9 @@ const codes: Partial<Record<ErrorCode, number>> = {
   Overloaded: exitCode.unreachable,
   SessionExpired: exitCode.lockLost,
   LockLost: exitCode.lockLost,
+  Unauthorized: exitCode.denied,
+  Forbidden: exitCode.denied,
+  QuotaExceeded: exitCode.quotaExceeded,
 };
 
 export function exitCodeOf(error: unknown): number {

@@ -1,9 +1,8 @@
 /**
- * Work that leaves things half made is not just broken off by Ctrl-C: it is asked to end, and cleans up.
+ * Lets work that writes files clean up after Ctrl-C.
  * @module
  */
-import { signalCode } from "./child.ts";
-import { onEndSignal } from "./lock-options.ts";
+import { onEndSignal, signalCode } from "./signals.ts";
 
 /** A signal has asked the program to end. */
 export class Interrupted extends Error {
@@ -12,7 +11,7 @@ export class Interrupted extends Error {
   readonly code: number;
 
   constructor(signal: NodeJS.Signals) {
-    super(`ended by ${signal}; nothing is left half made`);
+    super(`interrupted by ${signal}; the unfinished files were removed`);
     this.code = signalCode(signal);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * What the commands about locks have in common.
+ * The options and helpers that `lock` and `elect` share.
  * @module
  */
 import { hostname } from "node:os";
@@ -8,44 +8,33 @@ import { type ClusterLocks, connectLocks } from "../entry/locks.ts";
 import { whyLost } from "../locks/client/errors.ts";
 import { MAX_LOCK_DELAY_MS, MAX_OWNER_LENGTH } from "../locks/machine/words.ts";
 import { firstOf } from "../locks/recipes/pause.ts";
-import type { Arguments, OptionSpec } from "./arguments.ts";
-import { endSignals } from "./child.ts";
-import { parseClusterList } from "./cluster-list.ts";
+import type { Arguments } from "./arguments.ts";
+import { accessOf } from "./connection.ts";
+import type { OptionSpecs } from "./option-spec.ts";
+import { endSignals, onSignals } from "./signals.ts";
 
-export const ttlOption: OptionSpec = {
-  type: "string",
-  value: "MS",
-  help: "the lock is lost this long after contact is lost (default 10000)",
-};
-
-export const graceOption: OptionSpec = {
-  type: "string",
-  value: "MS",
-  help: "from SIGTERM to SIGKILL (default 5000)",
-};
-
-export const ownerOption: OptionSpec = {
-  type: "string",
-  value: "TEXT",
-  help: "who this is, for those who look (default: host and process)",
-};
-
-export const maxHoldOption: OptionSpec = {
-  type: "string",
-  value: "MS",
-  help: "after so long the command is stopped, and others have their turn when it has ended, or cannot be killed (default: never)",
-};
-
-export const lockDelayOption: OptionSpec = {
-  type: "string",
-  value: "MS",
-  help: "if contact is lost, nobody gets it for so long after that (default 0)",
+export const holderOptions: OptionSpecs = {
+  "max-hold-ms": { type: "string", value: "MS", help: "stop the command after MS, then release (default: no limit)" },
+  "lock-delay-ms": {
+    type: "string",
+    value: "MS",
+    help: "if the session expires, keep the lock unavailable for another MS (default 0)",
+  },
+  owner: { type: "string", value: "TEXT", help: "the name that viewstamp locks shows (default: host name and pid)" },
+  "ttl-ms": {
+    type: "string",
+    value: "MS",
+    help: "lose the lock after MS without contact with the cluster (default 10000)",
+  },
+  "grace-ms": { type: "string", value: "MS", help: "wait this long between SIGTERM and SIGKILL (default 5000)" },
 };
 
 export const signalDetails: readonly string[] = [
-  "SIGTERM, SIGINT, SIGQUIT and SIGHUP are passed on to the command; at a terminal SIGINT and SIGQUIT reach it from the",
-  "keyboard only. What it has started and left behind then gets SIGTERM, and SIGKILL after the grace. Where this program is to",
-  "outlive its terminal start it with setsid: nohup is without effect.",
+  "Signals are passed on to the command. SIGTERM, SIGINT and SIGQUIT also reach the processes that it started; at a " +
+    "terminal the last two come only from the keyboard. If the command ends after such a signal, its remaining " +
+    "processes get SIGTERM and then SIGKILL. To outlive a terminal use setsid, because nohup has no effect.",
+  "On Windows, stopping the command terminates it and its child processes at once.",
+  "If viewstamp itself gets SIGKILL or SIGSTOP, the command keeps running, and only the fencing token protects your data.",
 ];
 
 /** For how long the command of a holder may run, and may take to end. */
@@ -112,7 +101,7 @@ export function lossText(what: string, { reason }: AbortSignal): string {
 }
 
 export function timeUpText(what: string): string {
-  return `viewstamp: ${what} was held for --max-hold-ms; the command was stopped`;
+  return `viewstamp: ${what} reached --max-hold-ms; the command was stopped`;
 }
 
 /** Whoever waits for a lock for less than this still has so long to reach the cluster. */
@@ -122,15 +111,15 @@ const LEAST_CONNECT_MS = 2000;
 export function connectAsHolder(args: Arguments, waitMs?: number): Promise<ClusterLocks> {
   const owner = args.text("owner", `${hostname()} ${process.pid}`).slice(0, MAX_OWNER_LENGTH);
   const limit = waitMs === undefined ? {} : { timeoutMs: Math.max(waitMs, LEAST_CONNECT_MS) };
-  return connectLocks({ cluster: clusterOf(args), owner, sessionTtlMs: ttlOf(args), ...limit });
+  return connectLocks({ ...accessOf(args), owner, sessionTtlMs: ttlOf(args), ...limit });
 }
 
 /**
- * Closes the client when the work is done. Until then no signal ends the program, whoever else heeds it: what it holds would
- * stay held until its session's end, and its command might not hear of it.
+ * Closes the client when the work is done. Until then no end signal kills the process, because its locks would stay held
+ * until the session expires. A "reload" signal that finds no command running is ignored.
  */
 export async function closing(locks: ClusterLocks, work: () => Promise<number>): Promise<number> {
-  const stopWatching = onEndSignal(() => {});
+  const stopWatching = onSignals([...endSignals, "SIGUSR1", "SIGUSR2"], () => {});
   try {
     return await work();
   } finally {
@@ -142,20 +131,4 @@ export async function closing(locks: ClusterLocks, work: () => Promise<number>):
 /** The client's own bounds, under the option's own name. */
 function ttlOf(args: Arguments): number {
   return args.number("ttl-ms", 10_000, TTL_LIMITS.least, TTL_LIMITS.most);
-}
-
-export function clusterOf(args: Arguments): string[] {
-  return parseClusterList(args.text("cluster")).map(({ url }) => url);
-}
-
-/** Calls back for each of the signals that ask a program to end, or that its terminal is gone; gives what undoes that. */
-export function onEndSignal(callback: (signal: NodeJS.Signals) => void): () => void {
-  const watched = endSignals.map((signal) => {
-    const end = (): void => callback(signal);
-    process.on(signal, end);
-    return () => process.off(signal, end);
-  });
-  return () => {
-    for (const stopWatching of watched) stopWatching();
-  };
 }

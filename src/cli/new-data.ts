@@ -56,18 +56,22 @@ export function skipSince(writtenAt: number): number {
 /** @throws {ViewstampError} `InvalidInput` if places would come to their end */
 export function checkPlaces(last: number, skip: number): void {
   if (last + skip < LAST_PLACE) return;
-  throw new ViewstampError("InvalidInput", `place ${last} moved on by ${skip} leaves no room for fencing tokens`);
+  throw new ViewstampError(
+    "InvalidInput",
+    `skipping ${skip} from log index ${last} leaves no room for fencing tokens; use a smaller --skip`,
+  );
 }
 
 /** The directory that a path leads to, over links; it need not be there. @throws {ViewstampError} `InvalidInput` if it is not empty */
 export async function vacantPlace(directory: string): Promise<string> {
   const found = await readdir(directory).catch((error: { code?: string }) => {
     if (error.code === "ENOENT") return undefined;
-    if (error.code === "ENOTDIR") throw new ViewstampError("InvalidInput", `${directory} is no directory`);
+    if (error.code === "ENOTDIR") throw new ViewstampError("InvalidInput", `${directory} is not a directory`);
     throw error;
   });
   if (found === undefined) return await absentPlace(directory);
-  if (found.length > 0) throw new ViewstampError("InvalidInput", `${directory} is not empty: name a new directory`);
+  if (found.length > 0)
+    throw new ViewstampError("InvalidInput", `${directory} is not empty; choose a new or empty directory`);
   return await realpath(directory);
 }
 
@@ -76,7 +80,7 @@ async function absentPlace(directory: string): Promise<string> {
   if (link === undefined) return resolve(directory);
   throw new ViewstampError(
     "InvalidInput",
-    `${directory} is a link that leads nowhere: make the directory, or name another`,
+    `${directory} is a broken symbolic link; create its target, or choose another directory`,
   );
 }
 
@@ -119,7 +123,7 @@ export async function replaceData(
   await checkPlace(directory);
   const parent = dirname(resolve(directory));
   await access(parent, constants.W_OK).catch((cause: unknown) => {
-    const why = `${parent} cannot be written, and the new data is made there beside the old: run this as root`;
+    const why = `cannot write to ${parent}, where the new data is created next to the old; run this command as root`;
     throw new ViewstampError("StorageFailed", why, { cause });
   });
   const temporary = await makeData(newBeside(resolve(directory)), cluster, member, signal);
@@ -146,7 +150,7 @@ async function putBack(directory: string, kept: string, temporary: string): Prom
   await discard([temporary]);
 }
 
-/** Whoever runs the node could use what was there, and nobody else: so with the new. */
+/** The new directory gets the owner and mode that the operator chose for the old one. */
 async function giveToOwner(directory: string, old: string): Promise<void> {
   const { uid, gid, mode } = await stat(old);
   await chmod(directory, mode & 0o777);
@@ -181,7 +185,7 @@ async function checkPlace(directory: string): Promise<void> {
 }
 
 function mountError(path: string, cause?: unknown): ViewstampError {
-  const what = `${path} is a mount point, or in use, and cannot be given another name: use a directory in it, and move what it holds there`;
+  const what = `${path} is a mount point or is in use, so it cannot be renamed; use a directory in it, and move its files there`;
   return new ViewstampError("InvalidInput", what, { cause });
 }
 

@@ -4,12 +4,13 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
-import { didYouMean, isNear, parseArguments } from "./arguments.ts";
-import { type Command, helpOf, usageOf } from "./command.ts";
+import { parseArguments } from "./arguments.ts";
+import { type Command, definitions, helpOf, usageOf } from "./command.ts";
 import { exitCode, exitCodeOf, exitCodeTable, UsageError } from "./exit-codes.ts";
 import { Interrupted } from "./interruption.ts";
-import { columns } from "./output/table.ts";
+import type { Variables } from "./option-spec.ts";
 import type { Terminal } from "./output/terminal.ts";
+import { nearest } from "./spelling.ts";
 import { VERSION } from "./version.ts";
 
 /** Runs the program; never rejects. */
@@ -17,13 +18,14 @@ export async function runProgram(
   args: readonly string[],
   commands: readonly Command[],
   terminal: Terminal,
+  variables: Variables = process.env,
 ): Promise<number> {
   const [name = "", ...rest] = args;
   const command = commands.find((one) => one.name === name);
   try {
     if (command === undefined) return runWithoutCommand(name, rest, commands, terminal);
     if (asksForHelp(rest)) return print(helpOf(command), terminal);
-    return await command.run(parseArguments(rest, command), terminal);
+    return await command.run(parseArguments(rest, command, variables), terminal);
   } catch (error) {
     return report(error, command, terminal);
   }
@@ -41,9 +43,11 @@ function runWithoutCommand(
   if (name === "--version" || name === "-v" || name === "version") return print([VERSION], terminal);
   if (name === "") throw new UsageError("a command is missing");
   const kind = name.startsWith("-") ? "option" : "command";
-  const near = commands.find((one) => isNear(one.name, name));
-  const hint = near === undefined ? `there are: ${commands.map((one) => one.name).join(", ")}` : didYouMean(near.name);
-  throw new UsageError(`unknown ${kind} ${name}; ${hint}`);
+  const names = commands.map((one) => one.name);
+  const near = nearest(names, name);
+  const hint = near === undefined ? `the commands are ${names.join(", ")}` : `did you mean ${near}?`;
+  // The value of a misplaced `--flag=value` may be a secret.
+  throw new UsageError(`unknown ${kind} ${name.replace(/=.*/s, "")}; ${hint}`);
 }
 
 /** `--help` after `--` belongs to the command that follows. */
@@ -61,20 +65,16 @@ function overview(commands: readonly Command[]): string[] {
   return [
     "Usage: viewstamp COMMAND [options]",
     "",
-    "A replicated state machine with locks and a key-value store: nodes, and a client for them.",
+    "Runs and manages a replicated lock service and key-value store.",
     "",
     "Commands:",
-    ...columns(
-      commands.map((command) => [command.name, command.summary]),
-      "  ",
-    ),
+    ...definitions(commands.map((command) => [command.name, command.summary])),
     "",
-    "viewstamp COMMAND --help says more; --version shows the version.",
-    "",
-    "Data goes to standard output, messages to standard error. NO_COLOR is respected.",
+    "Run viewstamp COMMAND --help for a command's options, and viewstamp --version for the version.",
+    "Data goes to standard output and messages go to standard error. Set NO_COLOR to turn off colour.",
     "",
     "Exit codes:",
-    ...columns(exitCodeTable, "  "),
+    ...definitions(exitCodeTable),
   ];
 }
 
@@ -83,16 +83,16 @@ function report(error: unknown, command: Command | undefined, terminal: Terminal
   terminal.message(`${red("viewstamp:")} ${messageOf(error)}`);
   if (error instanceof UsageError) {
     const usage = command === undefined ? "COMMAND [options]" : usageOf(command);
-    terminal.message(`usage: viewstamp ${usage}   (--help says more)`);
+    terminal.message(`usage: viewstamp ${usage}   (see --help)`);
   }
   return error instanceof Interrupted ? error.code : exitCodeOf(error);
 }
 
-/** The message and what its causes add to it, without stacks: those help only who knows the source. */
+/** The message and whatever its causes add to it, without stack traces. */
 function messageOf(error: unknown): string {
   let text = error instanceof Error ? error.message : String(error);
-  if (error instanceof ViewstampError && error.outcomeUnknown && !text.includes("may still be done"))
-    text += " (it may have been done)";
+  if (error instanceof ViewstampError && error.outcomeUnknown && !/\bmay (still|have)\b/.test(text))
+    text += " (the operation may still take effect)";
   for (let cause = causeOf(error); cause !== undefined; cause = causeOf(cause)) {
     if (!text.includes(cause.message)) text += `: ${cause.message}`;
   }

@@ -1,8 +1,8 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { parseArguments, type Shape } from "../../src/cli/arguments.ts";
-import { checkedAddress, parseClusterList, parseNamedCluster } from "../../src/cli/cluster-list.ts";
-import { UsageError } from "../../src/cli/exit-codes.ts";
+import { namedNodesOf, nodesOf } from "../../src/cli/connection.ts";
+import { exitCodeOf } from "../../src/cli/exit-codes.ts";
 
 const shape: Shape = {
   positionals: ["KEY", "[VALUE]"],
@@ -18,8 +18,8 @@ function refusal(act: () => unknown): string {
   try {
     act();
   } catch (error) {
-    assert.instance(error, UsageError);
-    return (error as UsageError).message;
+    assert.is(exitCodeOf(error), 2);
+    return (error as Error).message;
   }
   return "";
 }
@@ -71,7 +71,7 @@ parsing("that are unknown are refused, near misses with a hint", () => {
   assert.is(refused("k", "--jso"), "unknown option --jso; did you mean --json?");
   assert.is(refused("k", "--clusters=x"), "unknown option --clusters; did you mean --cluster?");
   assert.is(refused("k", "--verbose"), "unknown option --verbose");
-  const hint = "; write what begins with a dash, and is no option, after --";
+  const hint = "; put arguments that begin with a dash after --";
   assert.is(refused("k", "-j"), `unknown option -j${hint}`);
   assert.is(
     refusal(() => parseArguments(["k", "-j", "--", "ls"], withCommand)),
@@ -132,36 +132,44 @@ parsing.run();
 
 const lists = suite("--cluster");
 
-lists("names nodes or gives plain addresses", () => {
-  assert.equal(parseClusterList("a=ws://h:1,b=ws://h:2/"), [
-    { id: "a", url: "ws://h:1" },
-    { id: "b", url: "ws://h:2" },
-  ]);
-  assert.equal(parseClusterList("ws://[::1]:7001, ws://h:2"), [
+const listed = (text: string) => parseArguments(["k", `--cluster=${text}`], shape);
+
+lists("gives the same nodes however it is typed", () => {
+  for (const text of ["a=ws://h:1,b=ws://h:2/", "a = h:1; b=http://h:2;", '"a=ws://h:1 b=ws://h:2"\r'])
+    assert.equal(namedNodesOf(listed(text)), { a: "ws://h:1", b: "ws://h:2" }, text);
+  assert.equal(nodesOf(listed("ws://[::1]:7001, wss://h")), [
     { id: undefined, url: "ws://[::1]:7001" },
-    { id: undefined, url: "ws://h:2" },
+    { id: undefined, url: "wss://h" },
   ]);
-  assert.equal(parseNamedCluster("a=ws://h:1,b=ws://h:2"), { a: "ws://h:1", b: "ws://h:2" });
 });
 
-lists("that are impossible are refused", () => {
-  const why = (text: string): string => refusal(() => parseNamedCluster(text));
+lists("is refused if it is impossible, with the flag's name", () => {
+  const why = (text: string): string => refusal(() => namedNodesOf(listed(text)));
   assert.is(why("a=ws://h:1,a=ws://h:2"), "--cluster names a twice");
   assert.is(why("a=ws://h:1,b=ws://h:1"), "--cluster names ws://h:1 twice");
-  assert.match(why("a=http://h:1"), "an address looks like ws://127.0.0.1:7001");
-  assert.match(why("a=wss://h:1"), "an address looks like");
-  assert.match(why("a=ws://h"), "an address looks like");
-  assert.match(why("a=ws://"), "an address looks like");
-  assert.match(why("a=ws://h:99999"), "an address looks like");
-  assert.match(why("a=ws://h:1,"), "an address looks like");
-  assert.match(why("=ws://h:1"), "an id is");
-  assert.match(why("a b=ws://h:1"), "an id is");
+  for (const text of ["a=ws://h", "a=ws://", "a=ws://h:99999", "a=tcp://h:1", "=ws://h:1", "a b=ws://h:1"])
+    assert.match(why(text), /^--cluster/, text);
   assert.is(why("ws://h:1"), "--cluster must name each node, as in a=ws://h:1");
-  assert.is(checkedAddress("ws://h:1/", "--listen"), "ws://h:1");
-  assert.match(
-    refusal(() => checkedAddress("7001", "--listen")),
-    "--listen: an address looks like",
-  );
+});
+
+lists("refuses an address that a space has separated from it", () => {
+  const names: Shape = { ...withCommand, positionals: ["NAME", "[NAME …]"] };
+  const parse = (...args: string[]) => parseArguments([...args, "--", "true"], names).positionals;
+  for (const args of [
+    ["--cluster", "ws://a:1", "ws://b:1"],
+    ["--cluster=ws://a:1,", "wss://b"],
+    ["--cluster", "a=ws://a:1", "b=ws://b:1"],
+    ["--cluster", "a:1", "b:1"],
+    ["--cluster", "http://a:1", "http://b:1"],
+    ["--cluster", "ws://a:1", "127.0.0.1:2"],
+  ])
+    assert.match(
+      refusal(() => parse("job", ...args)),
+      /follows the value of --cluster.*separate addresses with commas/,
+    );
+  for (const name of ["job", "job:17", "https://example.com/page"])
+    assert.equal(parse("--cluster", "ws://a:1", name), [name]);
+  assert.equal(parse("ws://b:1", "--cluster", "ws://a:1"), ["ws://b:1"]);
 });
 
 lists.run();

@@ -1,74 +1,24 @@
 // The command of `lock` and `elect`: it ends with the lock, and whatever it has started with it.
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { runChild } from "../../src/cli/child.ts";
+import { runChild } from "../../src/cli/child/run.ts";
+import { WindowsSupervisor } from "../../src/cli/child/windows.ts";
 import { runHolding } from "../../src/cli/commands/lock.ts";
+import { catchableSignals } from "../../src/cli/signals.ts";
 import { ClusterLocks } from "../../src/locks/cluster-locks.ts";
 import { within } from "../harness/within.ts";
 import { inTime, watch } from "../locks/support.ts";
 import { FakeCore, World } from "../locks/world.ts";
+import { at, folder, isAlive, run, sleep, tell, told, written } from "./child-support.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
-
-const folder = mkdtempSync(join(tmpdir(), "viewstamp-child-"));
-
-const sleep = (ms: number): Promise<void> => new Promise((resume) => setTimeout(resume, ms));
-
-/** What it has told people. */
-const told: string[] = [];
-const tell = (line: string): void => void told.push(line);
-
-async function written(file: string): Promise<string> {
-  while (!existsSync(file) || readFileSync(file, "utf8").trim() === "") await sleep(5);
-  return readFileSync(file, "utf8").trim();
-}
-
-function isAlive(pid: number): boolean {
-  try {
-    process.kill(pid, 0);
-    // A zombie is no process that does anything, nor is one that is being taken away.
-    return !/^State:\s+[ZX]/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));
-  } catch {
-    return false;
-  }
-}
-
-async function run(name: string, script: string, graceMs: number): Promise<{ code: number; pid: number }> {
-  const file = join(folder, name);
-  const lost = new AbortController();
-  const env = { FILE: file };
-  const ended = runChild(["sh", "-c", script], { env, signal: lost.signal, graceMs, tell });
-  const pid = Number(await within(10_000, "the command runs", written(file)));
-  lost.abort();
-  const { code } = await within(10_000, "the command ends", ended);
-  return { code, pid };
-}
 
 test("a command that does not heed SIGTERM is killed after the grace", async () => {
   const { code, pid } = await run("deaf", `trap "" TERM; echo $$ > "$FILE"; while :; do sleep 0.1; done`, 100);
   assert.is(code, 128 + 9);
   assert.not(isAlive(pid));
 });
-
-/** Runs with the one of our streams a terminal, or none. */
-async function at<Result>(terminal: "stdout" | "stdin" | undefined, act: () => Promise<Result>): Promise<Result> {
-  const streams = [process.stdin, process.stdout, process.stderr];
-  const before = streams.map((stream) => Object.getOwnPropertyDescriptor(stream, "isTTY"));
-  for (const stream of streams) {
-    const value = terminal !== undefined && stream === process[terminal];
-    Object.defineProperty(stream, "isTTY", { value, configurable: true, writable: true });
-  }
-  try {
-    return await act();
-  } finally {
-    for (const [n, stream] of streams.entries()) {
-      if (before[n] === undefined) Reflect.deleteProperty(stream, "isTTY");
-      else Object.defineProperty(stream, "isTTY", before[n]);
-    }
-  }
-}
 
 for (const terminal of ["stdout", undefined] as const) {
   const where = terminal === undefined ? "away from a terminal" : "at a terminal";
@@ -85,37 +35,6 @@ for (const terminal of ["stdout", undefined] as const) {
     }
   });
 }
-
-(process.platform === "linux" ? test : test.skip)(
-  "at a terminal also that ends with the command whose parent has ended, or that heeds no Ctrl-C",
-  async () => {
-    const orphan = `(sh -c 'echo $$ > "$FILE"; exec sleep 60' &); sleep 60`;
-    const { pid } = await at("stdout", () => run("orphan", orphan, 300));
-    assert.not(isAlive(pid), "the lock is lost");
-
-    const file = join(folder, "interrupted");
-    const never = new AbortController().signal;
-    // What a script has in the background ignores SIGINT.
-    const script = `sh -c 'trap "" INT; echo $$ > "$FILE"; exec sleep 60' & echo $$ > "$FILE.shell"; wait`;
-    await at("stdout", async () => {
-      const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 10_000, tell });
-      const worker = Number(await within(10_000, "the command runs", written(file)));
-      const shell = Number(await within(10_000, "its shell says who it is", written(`${file}.shell`)));
-      process.emit("SIGINT");
-      process.kill(shell, "SIGINT");
-      assert.is((await within(5000, "the command ends", ended)).code, 128 + 2);
-      assert.not(isAlive(worker));
-    });
-  },
-);
-
-test("what has made a process group of its own ends with the command, too", async () => {
-  const script = `timeout 60 sh -c 'echo $$ > "$FILE"; exec sleep 60'; echo never`;
-  const { pid } = await at(undefined, () => run("apart from it", script, 300));
-  const wasAlive = isAlive(pid);
-  if (wasAlive) process.kill(pid, "SIGKILL");
-  assert.not(wasAlive);
-});
 
 test("a command that was asked to end is over when what it had started is", async () => {
   const file = join(folder, "last words");
@@ -167,16 +86,6 @@ test("what was asked to end with SIGTERM ends with the command, though that take
   });
 });
 
-test("what the command runs as another user ends with it at a terminal, too", async () => {
-  // Only root may start such a thing without being asked.
-  if (process.getuid?.() !== 0) return;
-  const script = `setpriv --reuid 65534 --clear-groups sh -c 'echo $$; exec sleep 60' > "$FILE"; echo never`;
-  const { pid } = await at("stdout", () => run("another user", script, 300));
-  const wasAlive = isAlive(pid);
-  if (wasAlive) process.kill(pid, "SIGKILL");
-  assert.not(wasAlive);
-});
-
 test("a command that this user may not stop is waited for, and people are told at once", async () => {
   const { kill } = process;
   const lost = new AbortController();
@@ -188,7 +97,7 @@ test("a command that this user may not stop is waited for, and people are told a
   try {
     told.length = 0;
     lost.abort();
-    assert.equal(told, ["viewstamp: cannot stop sh: it, or what it has started, runs as another user"]);
+    assert.equal(told, ["viewstamp: cannot stop sh: it or one of its child processes runs as another user"]);
     assert.is((await within(10_000, "the command ends", ended)).code, 3);
     assert.is(told.length, 1, "once");
   } finally {
@@ -267,20 +176,83 @@ test("a command in the terminal's group gets one Ctrl-C, not a second one from u
   assert.is(await interrupted(join(folder, "apart"), undefined), "ready\nINT");
 });
 
-test("a command that has made a group of its own at the terminal gets the Ctrl-C from us", async () => {
-  // Such as `timeout` makes.
-  if (process.platform !== "linux") return;
-  const file = join(folder, "own group");
-  const script = `trap 'echo INT >> "$FILE"; exit 5' INT; echo ready > "$FILE"; while :; do sleep 0.02; done`;
-  await at("stdout", async () => {
-    const never = new AbortController().signal;
-    const command = ["timeout", "60", "sh", "-c", script];
-    const ended = runChild(command, { env: { FILE: file }, signal: never, graceMs: 1000, tell });
-    await within(10_000, "the command runs", written(file));
-    process.emit("SIGINT");
-    assert.is((await within(10_000, "the command ends", ended)).code, 5);
+test("every signal that can be caught is passed on", async () => {
+  const names = ["USR1", "USR2", "ALRM", "WINCH", "TTIN", "TSTP", "CONT", "ABRT", "XCPU", "VTALRM", "URG", "IO"];
+  for (const name of ["SIGKILL", "SIGSEGV", "SIGCHLD", "SIGPIPE"] as const) assert.not(catchableSignals.includes(name));
+  const file = join(folder, "all signals");
+  const traps = names.map((name) => `trap 'echo ${name} > "$FILE"' ${name};`).join(" ");
+  const stop = new AbortController();
+  await at(undefined, async () => {
+    const script = `${traps} echo ready > "$FILE"; while :; do sleep 0.01; done`;
+    const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: stop.signal, graceMs: 1000, tell });
+    try {
+      await within(10_000, "the command runs", written(file));
+      for (const name of names) {
+        writeFileSync(file, "");
+        process.kill(process.pid, `SIG${name}`);
+        assert.is(await within(10_000, `it receives ${name}`, written(file)), name);
+      }
+    } finally {
+      stop.abort();
+      await ended;
+    }
   });
-  assert.is(await written(file), "ready\nINT");
+});
+
+for (const terminal of ["stdout", undefined] as const) {
+  test(`a shell that dies of a passed signal leaves no worker behind (terminal: ${terminal})`, async () => {
+    const file = join(folder, `orphaned ${terminal}`);
+    const script = `sh -c 'echo $$ > "$FILE"; exec sleep 60'; echo never`;
+    const never = new AbortController().signal;
+    await at(terminal, async () => {
+      const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 1000, tell });
+      const worker = Number(await within(10_000, "the command runs", written(file)));
+      process.emit("SIGALRM");
+      assert.is((await within(10_000, "the command ends", ended)).code, 128 + 14);
+      assert.not(isAlive(worker));
+    });
+  });
+}
+
+test("the command inherits the credential but not the secret", async () => {
+  const file = join(folder, "inherited");
+  const variables = { VIEWSTAMP_SECRET: "secret", VIEWSTAMP_SECRET_FILE: "path", VIEWSTAMP_CREDENTIAL: "credential" };
+  Object.assign(process.env, variables);
+  try {
+    const script = 'echo "$VIEWSTAMP_SECRET$VIEWSTAMP_SECRET_FILE$VIEWSTAMP_CREDENTIAL" > "$FILE"';
+    await runChild(["sh", "-c", script], {
+      env: { FILE: file },
+      signal: new AbortController().signal,
+      graceMs: 1,
+      tell,
+    });
+  } finally {
+    for (const name of Object.keys(variables)) delete process.env[name];
+  }
+  assert.is(await written(file), "credential");
+});
+
+test("on Windows a stopped command is over only when taskkill has ended its tree", async () => {
+  const calls: string[] = [];
+  let finish = (_succeeded: boolean): void => {};
+  const supervisor = new WindowsSupervisor(42, assert.unreachable, (file, args) => {
+    calls.push([file, ...args].join(" "));
+    return new Promise((resolve) => {
+      finish = resolve;
+    });
+  });
+  supervisor.pass("SIGINT");
+  assert.equal(calls, [], "the console delivers Ctrl-C");
+  supervisor.stop();
+  supervisor.pass("SIGHUP");
+  assert.is(calls.length, 1);
+  assert.match(calls[0]!, /\\System32\\taskkill\.exe \/pid 42 \/T \/F$/);
+  const exited = watch(supervisor.exited());
+  await sleep(0);
+  assert.not(exited.isSettled);
+  finish(true);
+  await sleep(0);
+  assert.ok(exited.isSettled);
 });
 
 test.after(() => rmSync(folder, { recursive: true, force: true }));

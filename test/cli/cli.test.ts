@@ -22,20 +22,30 @@ import {
 
 const program = suite("viewstamp");
 
+function pageOutcome(url: string, origin: string): Promise<string> {
+  const page = new WebSocket(url, { origin });
+  return new Promise<string>((resolve) => {
+    page.on("open", () => resolve("open")).on("error", ({ message }) => resolve(message));
+  }).finally(() => page.terminate());
+}
+
 program("refuses impossible options before it touches anything", async () => {
   const serve = ["serve", "--id", "a", "--cluster", "a=ws://127.0.0.1:7001"];
   saysOnly(await viewstamp("serve", "--id", "a"), 2, /--cluster is missing/);
   saysOnly(await viewstamp("serve", "--cluster", "a=ws://h:1", "--id", "b", "--memory"), 2, /no node "b"/);
   saysOnly(await viewstamp(...serve), 2, /either --data DIR or --memory/);
-  saysOnly(await viewstamp(...serve, "--memory", "--data", "x"), 2, /either --data DIR or --memory/);
-  saysOnly(await viewstamp(...serve, "--memory", "--suspect-ms", "50"), 2, /suspectMs/);
+  saysOnly(await viewstamp(...serve, "--memory", "--data", "x"), 2, /--memory and --data cannot be used together/);
+  saysOnly(await viewstamp(...serve, "--memory", "--suspect-ms", "50"), 2, /--suspect-ms.*\b50\b/);
   saysOnly(await viewstamp(...serve, "--memory", "--listen", "7001"), 2, /an address looks like/);
-  saysOnly(await viewstamp(...serve, "--memory", "--origins", "https://a.example, b"), 2, /origins holds "b"/);
-  saysOnly(await viewstamp("members", "ban", "b", "--cluster", "ws://h:1"), 2, /there are add, remove and lift/);
+  saysOnly(await viewstamp(...serve, "--memory", "--origins", "https://a.example, b"), 2, /"b".*origin|origins .*"b"/);
+  saysOnly(
+    await viewstamp("members", "ban", "b", "--cluster", "ws://h:1"),
+    2,
+    /one of list, add, remove, lift, not "ban"/,
+  );
   saysOnly(await viewstamp("members", "add", "b", "--cluster", "ws://h:1"), 2, /needs the URL/);
   for (const id of ["b c", ""])
     saysOnly(await viewstamp("members", "add", id, "ws://h:2", "--cluster", "ws://h:1"), 2, /an id is 1 to 64 letters/);
-  saysOnly(await viewstamp("put", "k", "--cluster", "ws://h:1"), 2, /VALUE is missing/);
   for (const [name, ...wrong] of [
     ["lock", "--max-hold-ms", "0"],
     ["lock", "--max-hold-ms", "1e10"],
@@ -51,7 +61,7 @@ program("refuses impossible options before it touches anything", async () => {
     saysOnly(ended, 2, new RegExp(`${wrong[0].split("=")[0]} must be a number`));
   }
   const both = ["--shared", "--lock-delay-ms", "5", "--", "true"];
-  saysOnly(await viewstamp("lock", "door", "--cluster", "ws://127.0.0.1:9", ...both), 2, /exclude each other/);
+  saysOnly(await viewstamp("lock", "door", "--cluster", "ws://127.0.0.1:9", ...both), 2, /cannot be used together/);
 });
 
 program("goes on where nobody reads its messages", async () => {
@@ -88,52 +98,35 @@ program("says when nobody is there", async () => {
   saysOnly(await viewstamp("members", "lift", "b", ...nobody, "--timeout-ms", "300"), 3, /./);
 });
 
-program(
-  "a node that waits for the others of a fresh cluster says for whom, and so does a lock that waits for it",
-  async () => {
-    const [url, other] = [await freeUrl(), await freeUrl()];
-    const node = start("serve", "--id", "a", "--cluster", `a=${url},b=${other}`, "--memory", "--with-parent");
-    while (!node.complaints.includes("waits for")) await new Promise((resolve) => setTimeout(resolve, 50));
-    assert.match(node.complaints, `a waits for b (${other}): a fresh cluster begins once every node of it runs`);
-    const lock = await viewstamp("lock", "door", "--cluster", url, "--timeout-ms", "1500", "--", "true");
-    saysOnly(lock, 3, /no primary is to be found/);
-    const put = await viewstamp("put", "k", "v", "--cluster", url, "--timeout-ms", "1500");
-    saysOnly(put, 3, /no primary is to be found/);
-    assert.is(put.err.match(/no primary is to be found/g)?.length, 1, "a cause is said once");
-  },
-);
-
-program("an empty node says that the cluster is no fresh one, where the data of others was set aside", async () => {
-  const [url, other] = [await freeUrl(), await freeUrl()];
-  const data = join(folder, "rotten");
-  mkdirSync(data);
-  writeFileSync(join(data, "log-00000001"), "no log at all");
-  const [a, b] = ["a", "b"].map((id) =>
-    start("serve", "--id", id, "--cluster", `a=${url},b=${other}`, "--data", id === "a" ? data : join(folder, "empty")),
-  );
-  const heard = async (): Promise<void> => {
-    while (!b!.complaints.includes("waits for")) await new Promise((resolve) => setTimeout(resolve, 50));
-  };
-  await within(PROCESS_START_MS, "it says for what it waits", heard());
-  assert.match(b!.complaints, /b.*waits for a node with healthy data: .*a: its data was set aside/);
-  for (const child of [a!, b!]) child.signal("SIGTERM");
-  await Promise.all([a!.exited, b!.exited]);
-});
-
 program("dev runs a whole cluster in one process, until it is told to stop", async () => {
-  saysOnly(await viewstamp("dev", "--nodes", "10"), 2, /from 1 to 9, not 10/);
-  saysOnly(await viewstamp("dev", "--port", "65534"), 2, /room for 3 ports/);
+  saysOnly(await viewstamp("dev", "--nodes", "10"), 2, /from 1 to 9, not "10"/);
+  saysOnly(await viewstamp("dev", "--port", "65534"), 2, /from 0 to 65533, not "65534"/);
   const url = await freeUrl();
   const data = join(folder, "dev");
   const port = new URL(url).port;
-  const cluster = start("dev", "--nodes", "1", "--port", port, "--data", data, "--json");
+  const cluster = start(
+    "dev",
+    "--nodes",
+    "1",
+    "--port",
+    port,
+    "--data",
+    data,
+    "--origins",
+    "https://a.example",
+    "--json",
+  );
   await within(
     PROCESS_START_MS,
     "it takes requests",
     cluster.waitFor(({ event }) => event === "active"),
   );
   assert.is((await viewstamp("put", "k", "v", "--cluster", url)).code, 0);
+  assert.is((await viewstamp("health", "--cluster", url)).code, 0);
   assert.ok(readdirSync(join(data, "a")).length > 0);
+  for (const origin of ["http://localhost:5173", "http://127.0.0.1:3000", "https://a.example"])
+    assert.is(await pageOutcome(url, origin), "open", origin);
+  assert.is(await pageOutcome(url, "https://b.example"), "Unexpected server response: 403");
   saysOnly(await viewstamp("dev", "--nodes", "1", "--port", port), 1, /in use/);
   cluster.signal("SIGTERM");
   assert.is((await within(PROCESS_START_MS, "it stops", cluster.exited)).code, 0, cluster.complaints);
@@ -194,7 +187,7 @@ program("runs a command while it holds a lock, and stops it when the lock is los
   saysOnly(
     lost,
     4,
-    /the lock "door" was lost: its session ended, or could not be confirmed in time; the command was stopped/,
+    /the lock "door" was lost: the client's session expired, or the cluster did not confirm it in time; the command was stopped/,
   );
 });
 
@@ -207,7 +200,7 @@ program("holds several locks for a command, and says all their tokens", async ()
   const held = await locks.acquire("the window");
   const names = ["door", "the window", "door"];
   const refused = await viewstamp("lock", ...names, "--if-available", ...cluster, "--", "sh", "-c", script);
-  saysOnly(refused, 8, /one of the locks "door" … \(3\) is held, or others wait for it/);
+  saysOnly(refused, 8, /one of the locks "door" … \(3\) is held, or others are waiting for it/);
   const waiter = viewstamp("lock", ...names, ...cluster, "--", "sh", "-c", script);
   while ((await locks.query()).pending.length !== 2);
   await held.release();
@@ -230,32 +223,15 @@ program(
     const door = (...rest: string[]) => viewstamp("lock", "door", "--cluster", url, "--if-available", ...rest);
     const locks = await connectLocks({ cluster: [url] });
     const lock = await locks.acquire("door", { mode: "shared" });
-    saysOnly(await door("--", "true"), 8, /the lock "door" is held, or others wait for it/);
+    saysOnly(await door("--", "true"), 8, /the lock "door" is held, or others are waiting for it/);
     assert.is((await door("--shared", "--", "sh", "-c", "exit 7")).code, 7);
     await lock.release();
     const late = await door("--max-hold-ms", "200", "--", "sh", "-c", "exec sleep 30");
-    saysOnly(late, 4, /the lock "door" was held for --max-hold-ms; the command was stopped/);
+    saysOnly(late, 4, /the lock "door" reached --max-hold-ms; the command was stopped/);
     assert.is((await door("--", "sh", "-c", "exit 7")).code, 7);
     await locks.close();
   },
 );
-
-program("keeps a lock away for a while after its holder was killed", async () => {
-  const [url] = await serve("--memory");
-  const delay = ["--ttl-ms", "1000", "--lock-delay-ms", "60000"];
-  await using locks = await connectLocks({ cluster: [url] });
-  const killed = start("lock", "door", "--cluster", url, ...delay, "--", "sh", "-c", "kill -KILL $PPID");
-  await within(PROCESS_START_MS, "it is killed", killed.exited);
-  const whenLost = async (): Promise<number> => {
-    for (;;) {
-      const [holder] = (await locks.query()).held;
-      assert.ok(holder, "nobody else can have it");
-      if (holder.availableInMs !== undefined) return holder.availableInMs;
-    }
-  };
-  // While a busy machine gives a node no time its clock stands still, and so do its clients' sessions.
-  assert.ok((await within(2 * PROCESS_START_MS, "its session is lost", whenLost())) > 50_000);
-});
 
 program("gives the lock back also if a signal comes when the command has ended", async () => {
   const [url, node] = await serve("--memory");
@@ -339,7 +315,7 @@ program("changes the membership", async () => {
   saysOnly(
     await viewstamp("members", "add", "b", await freeUrl(), "--cluster", alone),
     1,
-    /started with a list of itself alone: restart it with the whole list/,
+    /started with only itself in its cluster list; restart it with the full list/,
   );
   const [url, beside, added] = [await freeUrl(), await freeUrl(), await freeUrl()];
   const how = ["--cluster", `a=${url},b=${beside}`, "--memory", "--json", "--with-parent"];
@@ -356,6 +332,7 @@ program("changes the membership", async () => {
   saysOnlyBeside(await viewstamp("members", "lift", "z", ...cluster), "view 1", /z was not barred/);
   assert.equal(JSON.parse((await viewstamp("members", "lift", "z", "--json", ...cluster)).out), { vid: 1 });
   assert.equal(await viewstamp("members", "add", "c", added, ...cluster), { code: 0, out: "view 2", err: "" });
+  assert.match((await viewstamp("members", "list", ...cluster)).out, new RegExp(`^c +invited +${added}$`, "m"));
   start("serve", "--id", "c", "--listen", added, ...how);
   await isActive(3);
   const status = await viewstamp("status", ...cluster);
@@ -365,17 +342,9 @@ program("changes the membership", async () => {
 
 program("takes connections of the web pages in --origins, and of no other", async () => {
   const [url] = await serve("--memory", "--origins", "https://a.example, https://b.example");
-  for (const [origin, expected] of [
-    ["https://b.example", "open"],
-    ["https://c.example", "Unexpected server response: 403"],
-  ] as const) {
-    const page = new WebSocket(url, { origin });
-    const outcome = await new Promise((resolve) => {
-      page.on("open", () => resolve("open")).on("error", ({ message }) => resolve(message));
-    });
-    page.terminate();
-    assert.is(outcome, expected);
-  }
+  assert.is(await pageOutcome(url, "https://b.example"), "open");
+  for (const origin of ["https://c.example", "http://localhost:5173"])
+    assert.is(await pageOutcome(url, origin), "Unexpected server response: 403");
 });
 
 program.after(cleanUp);

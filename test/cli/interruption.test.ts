@@ -51,7 +51,7 @@ for (const [signal, code] of [
     node.close();
     assert.equal(readdirSync(directory), []);
     assert.equal(ended, { code, signal: null }, saving.complaints);
-    assert.match(saving.complaints, `viewstamp: ended by ${signal}`);
+    assert.match(saving.complaints, `viewstamp: interrupted by ${signal}`);
   });
 }
 
@@ -107,7 +107,9 @@ interruption("dev closes its nodes at the first signal, and ends at once at the 
   try {
     const { terminal, messages } = recordingTerminal();
     const running = runProgram(["dev", "--port", "0"], commands, terminal);
-    await until("it takes requests", () => messages.some((line) => line.endsWith("taking requests in view 1")));
+    await until("it takes requests", () =>
+      messages.some((line) => line.endsWith("primary in view 1, serving requests")),
+    );
     process.emit("SIGINT");
     assert.equal(exits, []);
     process.emit("SIGINT");

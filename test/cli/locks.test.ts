@@ -4,13 +4,16 @@ import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { commands } from "../../src/cli/command-list.ts";
+import { tellOfWait } from "../../src/cli/lock-wait.ts";
 import { locksJson, locksTable } from "../../src/cli/output/locks-report.ts";
 import { runProgram } from "../../src/cli/program.ts";
 import { type ClusterLocks, connectLocks } from "../../src/entry/locks.ts";
+import { Child } from "../harness/child.ts";
 import type { Fact } from "../harness/control.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
-import { cleanUp, folder, saysOnly, serve, start, viewstamp } from "./support.ts";
+import { cleanUp, fileWith, folder, saysOnly, serve, start, viewstamp } from "./support.ts";
 
 interface Listed {
   readonly locks: readonly {
@@ -52,29 +55,25 @@ program("tells whoever waits for a lock, or to be elected, for whom", async () =
     start("elect", "chief", "--cluster", url, "--", "true"),
   ];
   for (const [index, name] of ["door", "chief"].entries()) {
-    const said = new RegExp(`viewstamp: waits for the lock "${name}": held by ann for \\d+\\.\\ds\n`);
+    const said = new RegExp(`viewstamp: waiting for the lock "${name}": held by ann for \\d+\\.\\ds\n`);
     const told = async (): Promise<void> => {
       while (!said.test(waits[index]!.complaints)) await new Promise((again) => setTimeout(again, 20));
     };
     await within(PROCESS_START_MS, `the wait for ${name} is told`, told());
     await held[index]!.release();
     await within(PROCESS_START_MS, "it runs its command", waits[index]!.exited);
-    assert.is(waits[index]!.complaints.match(/waits for/g)?.length, 1, "once");
+    assert.is(waits[index]!.complaints.match(/waiting for/g)?.length, 1, "once");
   }
   await ann.close();
 });
 
-program("says why, if nobody can be asked for whom a lock is waited", async () => {
-  const [url, node] = await serve("--memory");
-  const chief = start("elect", "chief", "--ttl-ms", "500", "--cluster", url, "--", "sleep", "60");
-  const said = async (words: string): Promise<void> => {
-    while (!chief.complaints.includes(words)) await new Promise((again) => setTimeout(again, 20));
-  };
-  await within(PROCESS_START_MS, "it is elected", said("elected"));
-  node.signal("SIGKILL");
-  await within(PROCESS_START_MS, "its trouble is told", said('waits for the lock "chief": no node answers'));
-  chief.signal("SIGTERM");
-  await within(PROCESS_START_MS, "it ends", chief.exited);
+program("a wait asks only about its own locks, and disturbs no cache", async () => {
+  const asked = new Promise<{ names: string[]; showsKept: boolean }>((resolve) => {
+    const query = (options: never) => new Promise(() => resolve(options));
+    tellOfWait({ query } as unknown as ClusterLocks, ["door", "gate"], recordingTerminal().terminal);
+  });
+  const { names, showsKept } = await within(PROCESS_START_MS, "it asks", asked);
+  assert.equal([names, showsKept], [["door", "gate"], true]);
 });
 
 program("lists who holds and who waits, and steals", async () => {
@@ -95,7 +94,7 @@ program("lists who holds and who waits, and steals", async () => {
   const table = (await viewstamp("locks", "d", ...cluster)).out.split("\n");
   assert.is(table.length, 3, "the other lock does not begin so");
   assert.match(table[1]!, new RegExp(`^door +held +exclusive +\\d+\\.\\ds +${held.token} +1 waiting +\\S+ +ann$`));
-  assert.match(table[2]!, /^door +waits 1 +exclusive +\d+\.\ds +- +\S+ +bob$|^door +waits 1 .* bob$/);
+  assert.match(table[2]!, /^door +waiting #1 +exclusive +\d+\.\ds +- +\S+ +bob$|^door +waiting #1 .* bob$/);
   const robbed = JSON.parse((await viewstamp("steal", "a window", "--json", ...cluster)).out);
   assert.equal([robbed.name, robbed.robbed[0].owner, robbed.robbed[0].mode], ["a window", "ann", "shared"]);
   assert.is(robbed.robbed[0].token, String(window.token));
@@ -131,7 +130,7 @@ program("refuses an interval that nothing is looked at in", async () => {
   const nobody = ["--cluster", "ws://127.0.0.1:1"];
   const idle = await viewstamp("locks", "--interval-ms", "20", ...nobody);
   assert.is(idle.code, 2);
-  assert.match(idle.err, "--interval-ms goes with --watch");
+  assert.match(idle.err, "--interval-ms requires --watch");
   assert.is((await viewstamp("locks", "--watch", "--interval-ms", String(2 ** 31), ...nobody)).code, 2);
 });
 
@@ -182,7 +181,15 @@ program("draws the ages anew at a terminal, also if nobody comes or goes", async
 
 program("gives up after --timeout-ms, also when a client that keeps locks does not answer", async () => {
   const [url] = await serve("--memory");
-  const holder = start("lock", "door", "--cluster", url, "--", "sh", "-c", `echo '{"event":"held"}'; exec sleep 30`);
+  const lines = [
+    `import { connectLocks } from ${JSON.stringify(join(root, "src/entry/locks.ts"))};`,
+    `const locks = await connectLocks({ cluster: "${url}", sessionTtlMs: 60_000 });`,
+    `const isCached = async () => (await locks.query({ showsKept: true })).held[0]?.isKept;`,
+    `for (let lock = await locks.acquire("door"); !(await isCached()); lock = await locks.acquire("door"))`,
+    "  await lock.release();",
+    `console.log('{"event":"held"}');`,
+  ];
+  const holder = new Child("holder", thisRuntime(), fileWith("caches.mts", lines.join("\n")));
   await within(
     PROCESS_START_MS,
     "it holds the lock",
@@ -218,7 +225,7 @@ program("runs a command while elected, and again after a loss", async () => {
   assert.ok(BigInt(second["term"] as string) > BigInt(first["term"] as string));
   assert.match(
     candidate.complaints,
-    /the leadership of "chief" was lost: another request has stolen it; the command was stopped/,
+    /the leadership of "chief" was lost: it was stolen by another request; the command was stopped/,
   );
 
   const waiter = start(...elect, "--", "true");
@@ -273,7 +280,7 @@ program("leads for --max-hold-ms, and is elected again", async () => {
   const first = await says("term", 0);
   const second = await says("term", 1);
   assert.ok(BigInt(second["term"] as string) > BigInt(first["term"] as string));
-  assert.match(candidate.complaints, /the leadership of "chief" was held for --max-hold-ms; the command was stopped/);
+  assert.match(candidate.complaints, /the leadership of "chief" reached --max-hold-ms; the command was stopped/);
   candidate.signal("SIGTERM");
   await within(PROCESS_START_MS, "it ends", candidate.exited);
 });
@@ -339,7 +346,7 @@ program("shows strange names so that they break no line", () => {
     pending: [],
   });
   assert.is(table.length, 5);
-  assert.match(table[3]!, /^"\\u\{9b\}2J\\u\{202e\}" .* 1\.2 +"host 1\\n\\u001b\[2J"$/);
+  assert.match(table[3]!, /^"\\u009b2J\\u202e" .* 1\.2 +"host 1\\n\\u001b\[2J"$/);
   assert.match(table[4]!, /^door .* 1\.2 +host 5 1234$/);
   assert.match(table[1]!, /^"a\\nb" +held +exclusive +1h2m +5 +0 waiting +1\.2$/);
   assert.match(table[2]!, /^"\\u001b\[2J" /);
@@ -357,7 +364,7 @@ program("shows a semaphore apart from the lock of its name, and a lock that nobo
   const table = locksTable(snapshot);
   assert.match(table[1]!, /^x +lost, free in 2\.5s +exclusive +1\.0s +5 +0 waiting/);
   assert.match(table[2]!, /^x +held +permit of 4 +1\.0s +6 +1 waiting/);
-  assert.match(table[3]!, /^x +waits 1 +permit of 4/);
+  assert.match(table[3]!, /^x +waiting #1 +permit of 4/);
   const { locks } = JSON.parse(locksJson(snapshot)) as {
     locks: { permits?: number; held: object[]; waiting: object[] }[];
   };

@@ -83,7 +83,7 @@ log("verify says what is sound, torn, damaged or empty, with an exit code, and t
   assert.is(torn.code, 0);
   assert.match(
     torn.data.at(-1)!,
-    /sound, with a torn end: log-00000001 would be cut at byte \d+, 70 bytes that were never/,
+    /sound, with an incomplete last write: the next start truncates log-00000001 at byte \d+, dropping 70 bytes that were never/,
   );
 
   change(directory, "log-00000001", (bytes) => {
@@ -94,7 +94,7 @@ log("verify says what is sound, torn, damaged or empty, with an exit code, and t
   const damaged = await viewstamp("log", "verify", directory);
   assert.is(damaged.code, 6);
   assert.match(damaged.data.join("\n"), /log-00000001: bytes \d+ to \d+ damaged/);
-  assert.match(damaged.data.join("\n"), `${directory}: damaged: log-00000001 is damaged at byte`);
+  assert.match(damaged.data.join("\n"), `${directory}: damaged: log-00000001 is corrupt at byte`);
   assert.match(damaged.data.at(-1)!, `viewstamp recover ${directory}`);
   assert.equal(lookOf(directory), rotten);
 
@@ -143,9 +143,14 @@ log("verify prints blocks as it meets them, also as JSON: a log of any length ta
       hasBlocks ||= line.includes('"offset"');
     },
   };
-  const failing = (path: string, flags: string, done: (error: Error | null, descriptor: number) => void): void => {
+  const failing = (
+    path: string,
+    flags: string,
+    mode: number,
+    done: (error: Error | null, descriptor: number) => void,
+  ): void => {
     if (hasBlocks) setImmediate(() => done(Object.assign(new Error("EACCES: no more"), { code: "EACCES" }), -1));
-    else realOpen(path, flags, done);
+    else realOpen(path, flags, mode, done);
   };
   fs.open = failing as unknown as typeof realOpen;
   syncBuiltinESMExports();
@@ -170,21 +175,21 @@ log("verify of data set aside names the reason and the files, until the node is 
   const { code, data } = await viewstamp("log", "verify", directory);
   assert.is(code, 6);
   assert.match(data.join("\n"), /aside-\d+-log-00000001 +\d+ +set aside/);
-  assert.match(data.join("\n"), "set aside: the head of log-00000001 is damaged");
+  assert.match(data.join("\n"), "set aside: the header of log-00000001 is corrupt");
 
   const caughtUp = fileStorage(directory);
   await open(caughtUp);
   await perform(caughtUp, life.slice(0, 4));
   const begun = await viewstamp("log", "verify", directory);
   assert.is(begun.code, 0, begun.data.join("\n"));
-  assert.match(begun.data.join("\n"), /files set aside earlier .*: keep them/);
+  assert.match(begun.data.join("\n"), /quarantined files .*: keep them/);
   await perform(caughtUp, [{ kind: "view", view: viewNumbered(2, "0123456789abcdef") }]);
   await close(caughtUp);
   const later = await viewstamp("log", "verify", directory);
   assert.is(later.code, 0);
   assert.match(
     later.data.join("\n"),
-    /files set aside earlier .* may be deleted, and "set-aside" with them, unless a new cluster was made since/,
+    /quarantined files .* you can delete them and the file "set-aside", unless the cluster was replaced since/,
   );
 });
 
@@ -198,7 +203,7 @@ log("what was set aside of the same cluster may be deleted once the node is a me
   const { data } = await viewstamp("log", "verify", directory);
   assert.match(
     data.join("\n"),
-    /files set aside earlier .* not needed by this node: they may be deleted, and "set-aside" with them$/m,
+    /quarantined files .* no longer needed; you can delete them and the file "set-aside"$/m,
   );
 });
 
@@ -213,7 +218,7 @@ log("dump prints every record, for people and as JSON, and goes on around damage
     /promised in instance 2: ballot 1\.b/,
     /accepted in instance 2: ballot 1\.b, view 2: members a/,
     /entries after 10 are dropped/,
-    /promised to be level through 2\.24 in view 2/,
+    /promised to catch up through 2\.24 in view 2/,
     /the log begins after 4\.50/,
     /snapshot \d+ at 4\.50: 2 chunks/,
     /entry 5\.59: command of session 1\.1 number 59, time 59, 70 bytes/,
@@ -230,9 +235,9 @@ log("dump prints every record, for people and as JSON, and goes on around damage
   });
   const damaged = await viewstamp("log", "dump", directory);
   assert.is(damaged.code, 6);
-  assert.match(damaged.data.join("\n"), /log-00000001 \d+ \d+ bytes that are no block/);
+  assert.match(damaged.data.join("\n"), /log-00000001 \d+ \d+ bytes that are not a valid block/);
   assert.match(damaged.data.join("\n"), "entry 5.59", "what stands behind the damage");
-  assert.match(damaged.err, "damaged: log-00000001 is damaged at byte");
+  assert.match(damaged.err, "damaged: log-00000001 is corrupt at byte");
 });
 
 log("dump says what a command was, whatever a client has sent", () => {
@@ -254,7 +259,7 @@ log("warns of a node that runs there, and leaves its lock alone", async () => {
   const lock = readdirSync(directory).find((name) => name.startsWith("lock-"))!;
   const { code, err } = await viewstamp("log", "verify", directory);
   assert.is(code, 0);
-  assert.match(err, /process \d+ runs on .*files may change/);
+  assert.match(err, /process \d+ is using .*files may change/);
   assert.ok(readdirSync(directory).includes(lock));
   await close(storage);
 });
@@ -265,9 +270,14 @@ log("warns of a node that runs there, and leaves its lock alone", async () => {
   await open(storage);
   const { open: realOpen } = fs;
   let misses = 1;
-  const missing = (path: string, flags: string, done: (error: Error | null, descriptor: number) => void): void => {
+  const missing = (
+    path: string,
+    flags: string,
+    mode: number,
+    done: (error: Error | null, descriptor: number) => void,
+  ): void => {
     if (misses-- > 0) setImmediate(() => done(Object.assign(new Error("ENOENT: gone"), { code: "ENOENT" }), -1));
-    else realOpen(path, flags, done);
+    else realOpen(path, flags, mode, done);
   };
   fs.open = missing as unknown as typeof realOpen;
   syncBuiltinESMExports();
@@ -290,7 +300,7 @@ log("refuses what makes no sense", async () => {
   assert.is(missing.code, 2);
   assert.match(missing.err, "there is no directory");
   const file = join(await lived(), "log-00000001");
-  assert.match((await viewstamp("log", "verify", file)).err, `${file} is no directory`);
+  assert.match((await viewstamp("log", "verify", file)).err, `${file} is not a directory`);
 });
 
 log.after(() => rmSync(folder, { recursive: true, force: true }));

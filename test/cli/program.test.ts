@@ -89,7 +89,7 @@ program("leaves --help after -- to the command that follows", async () => {
 program("refuses what it does not know, on standard error, with 2", async () => {
   for (const [args, text] of [
     [[], "a command is missing"],
-    [["dance"], "unknown command dance; there are: greet"],
+    [["dance"], "unknown command dance; the commands are greet"],
     [["great"], "unknown command great; did you mean greet?"],
     [["--frobnicate"], "unknown option --frobnicate"],
     [["greet", "--loud"], "unknown option --loud"],
@@ -107,10 +107,18 @@ program("turns each error into one message without a stack, and a documented cod
   const cases: readonly (readonly [error: unknown, code: number, text: string])[] = [
     [new UsageError("--id is missing"), 2, "viewstamp: --id is missing"],
     [new ViewstampError("InvalidOptions", "suspectMs is too small"), 2, "viewstamp: suspectMs is too small"],
-    [new ViewstampError("Timeout", "no answer", { outcomeUnknown: true }), 3, "no answer (it may have been done)"],
+    [
+      new ViewstampError("Timeout", "no answer", { outcomeUnknown: true }),
+      3,
+      "no answer (the operation may still take effect)",
+    ],
     [new ViewstampError("NoQuorum", "b and c are missing"), 3, "b and c are missing"],
     [new ViewstampError("LockLost", "the lock is lost"), 4, "the lock is lost"],
     [new ViewstampError("AddressInUse", "ws://h:1 is taken", { cause: new Error("EADDRINUSE") }), 1, "EADDRINUSE"],
+    [new ViewstampError("Unauthorized", "it has expired"), 9, "it has expired"],
+    [new ViewstampError("Forbidden", "it lacks a right"), 9, "it lacks a right"],
+    [new ViewstampError("QuotaExceeded", "the state is full"), 10, "the state is full"],
+    [new Error("a\x1b[2J\nb"), 1, "viewstamp: a\\u001b[2J\\nb"],
     [new Error("surprise"), 1, "viewstamp: surprise"],
     ["a string", 1, "viewstamp: a string"],
   ];
@@ -168,6 +176,32 @@ looks("keeps no program from its work that goes on without a reader, and waits f
     assert.is(bytes, 2_000_000);
   } finally {
     rmSync(folder, { recursive: true });
+  }
+});
+
+const hostile = "a\x1b[31m\x9b\x07\r\n\u202e\u2028\ud800é👩‍💻";
+
+looks("escapes control characters in every kind of line, and keeps only its own colours", () => {
+  const { terminal, data, messages } = recordingTerminal(true);
+  for (const kind of ["data", "news", "finding", "message", "story"] as const)
+    terminal[kind](terminal.dataStyle.green(hostile));
+  const shown = "\x1b[32ma\\u001b[31m\\u009b\\u0007\\r\\n\\u202e\\u2028\\ud800é👩‍💻\x1b[39m";
+  assert.equal([...data, ...messages], Array(5).fill(shown));
+});
+
+looks("leaves the meaning of JSON unchanged", () => {
+  const { terminal, data } = recordingTerminal();
+  terminal.data(JSON.stringify({ [hostile]: `\\${hostile}` }));
+  assert.equal(JSON.parse(data[0]!), { [hostile]: `\\${hostile}` });
+  assert.not.match(data[0]!, /\p{Cc}/u);
+});
+
+looks("writes a value exactly into a pipe, and escaped onto a terminal", () => {
+  const text = "a\tb\n\x1b[2J";
+  for (const value of [text, new TextEncoder().encode(text)]) {
+    const [pipe, screen] = [recordingTerminal(false), recordingTerminal(true)];
+    for (const { terminal } of [pipe, screen]) terminal.value(value);
+    assert.equal([pipe.data, screen.data], [[text], ["a\tb\n\\u001b[2J"]]);
   }
 });
 

@@ -1,18 +1,14 @@
-// A terminal that keeps what is written, without colours.
-import { makeStyle, type Terminal } from "../../src/cli/output/terminal.ts";
+// The real terminal on streams that record each write, without its line end.
+import { makeTerminal, type Terminal } from "../../src/cli/output/terminal.ts";
 
-export function recordingTerminal(): { terminal: Terminal; data: string[]; messages: string[] } {
+export function recordingTerminal(
+  isTerminal = false,
+  environment = {},
+): { terminal: Terminal; data: string[]; messages: string[] } {
   const data: string[] = [];
   const messages: string[] = [];
-  const terminal: Terminal = {
-    data: (line) => data.push(line),
-    news: (line) => data.push(line),
-    finding: (line) => data.push(line),
-    bytes: (bytes) => data.push(new TextDecoder().decode(bytes)),
-    message: (line) => messages.push(line),
-    story: (line) => messages.push(line),
-    dataStyle: makeStyle(false),
-    messageStyle: makeStyle(false),
+  const write = (descriptor: 1 | 2, bytes: Uint8Array): void => {
+    (descriptor === 1 ? data : messages).push(new TextDecoder().decode(bytes).replace(/\n$/, ""));
   };
-  return { terminal, data, messages };
+  return { terminal: makeTerminal({ write, isTerminal: () => isTerminal }, environment), data, messages };
 }

@@ -94,7 +94,10 @@ recover(
     const stale = await dataOf("stale", [OPENED, put(2, "old")], true);
     const newer = await dataOf("newer", [OPENED, put(2, "new"), put(3, "new"), put(4, "new")], true);
     copyFileSync(join(stale, LOG), join(newer, LOG));
-    assert.match((await viewstamp("recover", newer)).err, /not taken: snapshot-\d+, which is whole and of 1\.4/);
+    assert.match(
+      (await viewstamp("recover", newer)).err,
+      /snapshot-\d+ was not used: it is an intact snapshot at 1\.4/,
+    );
     assert.is((await renewed(newer, "--skip", "10")).base.seqno, 4 + 10);
   },
 );
@@ -128,11 +131,11 @@ recover("has to be told the machines where the record of them is damaged, and ha
   const directory = await dataOf("own machine", [OPENED, added], false, origin);
   const contradicted = await viewstamp("recover", directory, "--force", "--skip", "0", "--machines", "stock=1");
   assert.is(contradicted.code, 2);
-  assert.match(contradicted.err, 'the data says that its log begins with "kv" version 1 and "stock" version 2');
+  assert.match(contradicted.err, 'contradicts the data, whose log begins with "kv" version 1 and "stock" version 2');
   spoil(directory, "origin");
   const refused = await viewstamp("recover", directory, "--force", "--skip", "0");
   assert.is(refused.code, 2);
-  assert.match(refused.err, "--machines (its clients have called stock=2); nodes of this program have kv=1,locks=1");
+  assert.match(refused.err, "--machines (the log has calls to stock=2); this build has kv=1,locks=1");
   for (const wrong of ["stock", "stock=0", "stock=1,stock=2"])
     assert.is((await viewstamp("recover", directory, "--force", "--skip", "0", "--machines", wrong)).code, 2, wrong);
   const { machines, entries } = await renewed(directory, "--skip", "0", "--machines", "stock=2,kv=1");
@@ -144,14 +147,14 @@ recover("says which machines it has assumed, where the record of them is damaged
   spoil(directory, "origin");
   const { code, err } = await viewstamp("recover", directory, "--force");
   assert.is(code, 0, err);
-  assert.match(err, /taken: "kv" version 1 and "locks" version 1\. .* --machines/);
+  assert.match(err, /assuming "kv" version 1 and "locks" version 1\. .* --machines/);
 });
 
 recover("says why it takes a machine for another one of the same name", async () => {
   const unknown = entry(1, 2, { number: 1, body: encodeCall("kv", "append", "x") });
   const { code, err } = await viewstamp("recover", await dataOf("namesake", [OPENED, unknown]), "--force");
   assert.is(code, 2);
-  assert.match(err, "the log calls no command that this program's kv has");
+  assert.match(err, "the log calls no command of the built-in kv");
 });
 
 recover.after(cleanUp);

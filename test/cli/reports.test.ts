@@ -83,7 +83,7 @@ reports("names as problems whatever somebody should look at, and nothing else", 
 reports("is a headline, what is unusual, and a line for each node", () => {
   const lines = reportLines(reportOf([answer("a", {}), answer("b", { role: "primary" }), silent]), plain);
   assert.is(lines[0], "view 4: members a b, primary b, serving");
-  assert.is(lines[1], "absent, counted for majorities: c");
+  assert.is(lines[1], "absent but still counted for majorities: c");
   assert.is(lines[2], "barred: d");
   assert.match(lines[5]!, /^a +backup +active +4 +4\.90 +89 +88 +2 +node 20\.20\.2 +ws:\/\/a:1$/);
   assert.match(lines[7]!, /^c +- .* unreachable +ws:\/\/c:1$/);
@@ -94,21 +94,21 @@ reports("says which machine runs in which version, and who could run more", () =
   const machines = (...able: number[]): NodeStatus["machines"] => [{ name: "stock", version: 1, able }];
   const nodes = [answer("a", { machines: machines(1) }), answer("b", { role: "primary", machines: machines(1, 2) })];
   const lines = reportLines(reportOf(nodes), plain);
-  assert.is(lines[3], "machine stock: version 1, b could run 2");
+  assert.is(lines[3], "machine stock: version 1, b supports version 2");
   assert.is(lines[4], "");
 });
 
 reports("says what to do when all could run a newer machine and do not", () => {
   const machines: NodeStatus["machines"] = [{ name: "stock", version: 1, able: [1, 2] }];
   const lines = reportLines(reportOf([answer("a", { machines }), answer("b", { role: "primary", machines })]), plain);
-  assert.is(lines[3], "machine stock: version 1, a could run 2, b could run 2");
-  assert.match(lines[4]!, "migrate has failed, and each node's messages say why. Mend it, and restart");
+  assert.is(lines[3], "machine stock: version 1, a supports version 2, b supports version 2");
+  assert.match(lines[4]!, "the migration failed and the nodes' logs say why");
   const done = machines.map((one) => ({ ...one, version: 2 }));
   const after = reportLines(
     reportOf([answer("a", { machines: done }), answer("b", { role: "primary", machines: done })]),
     plain,
   );
-  assert.not.match(after.join(), "migrate");
+  assert.not.match(after.join(), "migration");
 });
 
 reports("says for how long a state in one piece has stopped a node", () => {
@@ -118,15 +118,15 @@ reports("says for how long a state in one piece has stopped a node", () => {
     answer("c", { snapshotPauseMs: 8, restorePauseMs: 7 }),
   ];
   assert.equal(reportLines(reportOf(nodes), plain).slice(-2), [
-    "a: stood still for 340 ms to take a snapshot",
-    "b: stood still for 80 ms to take a snapshot, for 510 ms to restore one or to try a migration",
+    "a: paused for 340 ms to take a snapshot",
+    "b: paused for 80 ms to take a snapshot, and for 510 ms to restore a snapshot or test a migration",
   ]);
 });
 
 reports("says so when nothing is known", () => {
   assert.is(reportLines(reportOf([silent]), plain)[0], "no node answers");
   const alone = answer("a", { vid: 0, role: "none" });
-  assert.match(reportLines(reportOf([alone, silent]), plain)[0]!, "founded once every node of it runs");
+  assert.match(reportLines(reportOf([alone, silent]), plain)[0]!, "starts once all its nodes are running");
 });
 
 reports("says which data was set aside, and that no cluster is there because of it", () => {
@@ -141,7 +141,7 @@ reports("says so when too many acceptors have lost their data, though a healthy 
   const waiting = answer("b", { role: "primary", active: false });
   const renewed = (id: string): NodeAnswer => answer(id, { vid: 0, role: "none", active: false, incarnation: "new" });
   const said = (...nodes: NodeAnswer[]): string => reportLines(reportOf(nodes), plain).join("\n");
-  assert.match(said(renewed("a"), waiting, renewed("c")), "the data of a c is gone, and with it the majority");
+  assert.match(said(renewed("a"), waiting, renewed("c")), "there is no majority, because the data of a c is gone");
   assert.not.match(said(renewed("a"), waiting, silent), "is gone");
   assert.not.match(said(renewed("a"), answer("b", { role: "primary" }), renewed("c")), "is gone");
 });
@@ -149,7 +149,7 @@ reports("says so when too many acceptors have lost their data, though a healthy 
 reports("says so when nodes are of different clusters", () => {
   const nodes = [answer("a", { clusterId: "f01" }), answer("b", { role: "primary" }), answer("c", { clusterId: "" })];
   const lines = reportLines(reportOf(nodes), plain);
-  assert.is(lines[1], "these nodes are of different clusters, and refuse each other: a of f01, b of f00");
+  assert.is(lines[1], "these nodes belong to different clusters and refuse each other: a in f01, b in f00");
 });
 
 reports("is about the cluster that is served, though a forgotten node knows a later view of another", () => {
@@ -159,6 +159,23 @@ reports("is about the cluster that is served, though a forgotten node knows a la
   const renewed = (id: string): NodeAnswer => answer(id, { role: "backup", active: false, incarnation: "new" });
   const lines = reportLines(reportOf([renewed("a"), renewed("b"), forgotten]), plain).join("\n");
   assert.not.match(lines, "is gone", "nobody has lost anything of the other cluster");
+});
+
+reports("reports each gauge at its limit as a problem, and lists who connects without proof", () => {
+  const gauges = [
+    { name: "sessions", value: 5, limit: 5 },
+    { name: "stock.items", value: 9, limit: 8 },
+    { name: "state_bytes", value: 7, limit: 8 },
+    { name: "locks.held", value: 100 },
+  ];
+  const report = reportOf([answer("a", { anonymous: ['node "c"'] }), answer("b", { role: "primary", gauges })]);
+  assert.is(report.problems.length, 2);
+  assert.match(report.problems[0]!, "b: sessions is at its limit (5 of 5): new sessions are refused");
+  assert.is(report.problems[1], "b: stock.items is at its limit (9 of 8)");
+  assert.equal(reportLines(report, plain).slice(-3), [
+    'a: connected without proof (--allow-anonymous): node "c"',
+    ...report.problems,
+  ]);
 });
 
 reports.run();
@@ -181,7 +198,7 @@ facts("are told to people in words", () => {
   assert.is(storyOf({ event: "view", view }, plain), "view 4: members a b, primary b");
   assert.is(storyOf({ event: "path", name: "adopted" }, plain), undefined);
   const machines = [{ name: "stock", version: 2 }];
-  assert.is(storyOf({ event: "upgraded", machines, pauseMs: 1 }, plain), 'after the upgrade: runs "stock" version 2');
+  assert.is(storyOf({ event: "upgraded", machines, pauseMs: 1 }, plain), 'upgraded, now running "stock" version 2');
   assert.is(storyOf({ event: "tooOld", running: machines, text: "too old" }, plain), "too old");
   const error = { code: "Diverged", text: "replicas differ" } as const;
   assert.is(storyOf({ event: "stopped", error }, plain), "stopped: replicas differ");

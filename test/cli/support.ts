@@ -1,7 +1,7 @@
 // The program against real nodes, on the runtime that runs the test. Commands run in this process, nodes in their own.
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
@@ -9,6 +9,7 @@ import { commands } from "../../src/cli/command-list.ts";
 import { runProgram } from "../../src/cli/program.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
+import { commandFor } from "../harness/program.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
@@ -22,9 +23,14 @@ export interface Ended {
   readonly err: string;
 }
 
-export async function viewstamp(...args: string[]): Promise<Ended> {
+export function viewstamp(...args: string[]): Promise<Ended> {
+  return viewstampWith({}, ...args);
+}
+
+/** Runs a command with exactly these environment variables. */
+export async function viewstampWith(variables: Record<string, string>, ...args: string[]): Promise<Ended> {
   const { terminal, data, messages } = recordingTerminal();
-  const ended = runProgram(args, commands, terminal);
+  const ended = runProgram(args, commands, terminal, variables);
   const code = await within(PROCESS_START_MS, `viewstamp ${args.join(" ")} ends`, ended);
   return { code, out: data.join("\n"), err: messages.join("\n") };
 }
@@ -35,10 +41,26 @@ export function start(...args: string[]): Child {
   return child;
 }
 
+/** Runs a command in its own process with this standard input. Its output is returned as bytes. */
+export function piped(
+  input: string | Uint8Array,
+  ...args: string[]
+): { code: number | null; out: Buffer; err: string } {
+  const [binary = "", ...before] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
+  const { status, stdout, stderr } = spawnSync(binary, [...before, ...args], { input, timeout: PROCESS_START_MS });
+  return { code: status, out: stdout, err: String(stderr) };
+}
+
+/** Writes a file into the suite's folder and returns its path. */
+export function fileWith(name: string, content: string | Uint8Array): string {
+  writeFileSync(join(folder, name), content);
+  return join(folder, name);
+}
+
 /** A process of its own whose standard output nobody reads any more after the first line. */
 export async function startUnread(...args: string[]): Promise<ChildProcess> {
-  const [binary = "", ...before] = thisRuntime().command;
-  const child = spawn(binary, [...before, join(root, "src/cli/main.ts"), ...args], {
+  const [binary = "", ...before] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
+  const child = spawn(binary, [...before, ...args], {
     stdio: ["pipe", "pipe", "ignore"],
   });
   await within(PROCESS_START_MS, "a first line", once(child.stdout, "data"));
@@ -48,8 +70,8 @@ export async function startUnread(...args: string[]): Promise<ChildProcess> {
 
 /** The exit code of a process of its own that has nobody to read what it says on this stream. */
 export async function unheard(stream: "stdout" | "stderr", ...args: string[]): Promise<unknown> {
-  const [binary = "", ...before] = thisRuntime().command;
-  const child = spawn(binary, [...before, join(root, "src/cli/main.ts"), ...args], {
+  const [binary = "", ...before] = commandFor(thisRuntime(), join(root, "src/cli/main.ts"));
+  const child = spawn(binary, [...before, ...args], {
     stdio: ["ignore", stream === "stdout" ? "pipe" : "ignore", stream === "stderr" ? "pipe" : "ignore"],
   });
   child[stream]?.destroy();

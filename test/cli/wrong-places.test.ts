@@ -102,11 +102,11 @@ places("a snapshot is saved where there is a directory for it, and nobody is ask
   const nowhere = join(folder, "nowhere");
   for (const [file, text] of [
     [join(nowhere, "state"), `there is no directory ${nowhere}`],
-    [join(BACKUP, "state"), `${BACKUP} is no directory`],
+    [join(BACKUP, "state"), `${BACKUP} is not a directory`],
     // What a variable of the shell gives that nobody has set; it would name the current directory.
-    ["", "FILE is empty"],
+    ["", "FILE is an empty string"],
     // It would be a file of that name, beside which the next one is refused.
-    [`${nowhere}/`, `${nowhere}/ is a directory's name`],
+    [`${nowhere}/`, `${nowhere}/ names a directory`],
   ] as const) {
     const { code, err } = await viewstamp("snapshot", "save", file, "--cluster", "ws://127.0.0.1:1");
     assert.is(code, 2);
@@ -138,10 +138,10 @@ places(
     writeFileSync(file, "x");
     const before = readdirSync(folder).sort();
     for (const [data, why] of [
-      [`a=${dangling}`, "leads nowhere"],
-      [`a=${file}`, "is no directory"],
-      [`a=${outer},b=${join(outer, "b")}`, "is in the directory of a"],
-      [`a=${join(outer, "a")},b=${outer}`, "is in the directory of b"],
+      [`a=${dangling}`, "broken symbolic link"],
+      [`a=${file}`, "is not a directory"],
+      [`a=${outer},b=${join(outer, "b")}`, "is inside the directory of a"],
+      [`a=${join(outer, "a")},b=${outer}`, "is inside the directory of b"],
     ] as const) {
       const { code, err } = await restore(BACKUP, data);
       assert.is(code, 2, err);
@@ -156,7 +156,10 @@ places("a file of a data directory is no damaged backup, it is none", async () =
   for (const name of readdirSync(directory)) {
     const { code, err } = await restore(join(directory, name), `a=${fresh("new")}`);
     assert.is(code, 2, err);
-    assert.match(err, /is a (log|mark|snapshot) of a data directory, not a file of `viewstamp snapshot save`/);
+    assert.match(
+      err,
+      /is a (log|mark|snapshot) file from a data directory, not a backup from "viewstamp snapshot save"/,
+    );
   }
 });
 
@@ -191,7 +194,7 @@ places("the log of another machine of the same name is not executed by the one t
   await makeAll(cluster, [{ directory, member: members[0]! }]);
   const refused = await viewstamp("recover", directory, "--force");
   assert.is(refused.code, 2, refused.err);
-  assert.match(refused.err, 'begins with "kv" version 1, which this program does not have: give --skip 0');
+  assert.match(refused.err, 'starts with "kv" version 1, which this build does not include. Use --skip 0');
   const kept = await viewstamp("recover", directory, "--force", "--skip", "0");
   assert.is(kept.code, 0, kept.err);
 });
@@ -242,10 +245,14 @@ places("recover that was interrupted between its two renames says where the old 
     ]) {
       const { code, err } = await viewstamp(...tool);
       assert.is(code, 2);
-      assert.match(err, `remove ${directory} and rename ${directory}.before-recovery to it`);
+      assert.match(err, `Delete ${directory}, rename ${directory}.before-recovery to ${directory}`);
     }
     const again = await refusalOf(name);
-    assert.match(again?.message ?? "", `rename ${directory}.before-recovery to it`, "nor with an empty directory");
+    assert.match(
+      again?.message ?? "",
+      `rename ${directory}.before-recovery to ${directory}`,
+      "nor with an empty directory",
+    );
   }
 });
 
@@ -300,7 +307,7 @@ places("recover takes a whole snapshot also where all of the log is gone", async
   const { code, err } = await viewstamp("recover", directory);
   assert.is(code, 1, err);
   assert.match(err, /kept: .*3\.2/);
-  assert.match(err, /no record that can be read names snapshot-\d+: if it was copied here from elsewhere/);
+  assert.match(err, /no readable log record refers to snapshot-\d+\. If it was copied here from elsewhere/);
   const forced = await viewstamp("recover", directory, "--force", "--id", "a", "--url", "ws://a:1");
   assert.is(forced.code, 0, forced.err);
   const renewed = await viewstamp("recover", directory, "--json");
@@ -336,14 +343,14 @@ places("recover says so where it would keep nothing", async () => {
   await close(storage);
   const { code, err } = await viewstamp("recover", directory);
   assert.is(code, 1, err);
-  assert.match(err, "kept: nothing but the cluster itself");
+  assert.match(err, "kept: only the cluster configuration");
 });
 
 places("recover gives its node no id that none can have: nobody could start on that data", async () => {
   const directory = await lived();
   const { code, err } = await viewstamp("recover", directory, "--force", "--id", "z w", "--url", "ws://a:1");
   assert.is(code, 2, err);
-  assert.match(err, "--id: an id is 1 to 64 letters");
+  assert.match(err, /--id is .*, but an id is 1 to 64 letters/);
   assert.not(existsSync(`${directory}.before-recovery`));
 });
 

@@ -4,8 +4,8 @@
  */
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
-import { webSocket } from "../../../transports/websocket.ts";
 import { setupOf } from "../../entry/replica-setup.ts";
+import { httpRoutes } from "../../http/app.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { launch, type Replica } from "../../replica/replica.ts";
@@ -14,7 +14,8 @@ import { memoryStorage } from "../../storage/memory.ts";
 import type { Arguments } from "../arguments.ts";
 import { builtInMachines } from "../built-in.ts";
 import type { Command } from "../command.ts";
-import { exitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
+import { originsOf, transportOf } from "../connection.ts";
+import { exitCode, exitCodeOf } from "../exit-codes.ts";
 import { onInterruption } from "../interruption.ts";
 import { teller } from "../output/facts.ts";
 import type { Terminal } from "../output/terminal.ts";
@@ -23,22 +24,27 @@ const MAX_NODES = 9;
 
 export const dev: Command = {
   name: "dev",
-  summary: "Run a whole cluster in one process on this machine, to try things out, until SIGTERM or SIGINT",
+  summary: "Run a whole cluster in one local process, for development",
   positionals: [],
   options: {
-    nodes: { type: "string", value: "N", help: `how many, 1 to ${MAX_NODES} (default 3)` },
+    nodes: { type: "string", value: "N", help: `the number of nodes, 1 to ${MAX_NODES} (default 3)` },
     port: {
       type: "string",
       value: "N",
-      help: "of the first node; the others follow (default 7001); 0: any that are free",
+      help: "the first node's port; the others use the next ones; 0 picks free ports (default 7001)",
     },
-    data: { type: "string", value: "DIR", help: "keep the data in DIR/a, DIR/b, … (default: in memory)" },
-    json: { type: "boolean", help: "write one line of JSON to standard output for each thing that happens" },
+    data: { type: "string", value: "DIR", help: "store the data in DIR/a, DIR/b, … (default: in memory)" },
+    origins: {
+      type: "string",
+      value: "LIST",
+      help: "web origins that may connect in addition to localhost: https://app.example,… or *",
+    },
+    json: { type: "boolean", help: "log each event as a line of JSON on standard output" },
   },
   details: [
-    "Prints what the other commands take after --cluster. The nodes are those of `viewstamp serve`, but one process",
-    "survives no crash: for that give each a process, and a machine, of its own.",
-    "The first SIGTERM or SIGINT closes the nodes; a second one ends the program at once.",
+    "Prints the value for --cluster or VIEWSTAMP_CLUSTER. The nodes listen on 127.0.0.1 and have no secret. They " +
+      "share one process, so they fail together; in production run viewstamp serve on separate machines.",
+    "The first SIGTERM or SIGINT closes the nodes. A second one exits at once.",
   ],
   run,
 };
@@ -62,14 +68,9 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   }
 }
 
-/** @throws {UsageError} */
 async function clusterOf(args: Arguments): Promise<Readonly<Record<NodeId, string>>> {
-  const nodes = args.number("nodes", 3, 1);
-  const port = args.number("port", 7001);
-  if (!Number.isInteger(nodes) || nodes > MAX_NODES)
-    throw new UsageError(`--nodes must be a whole number from 1 to ${MAX_NODES}, not ${nodes}`);
-  if (!Number.isInteger(port) || port + nodes > 65_536)
-    throw new UsageError(`--port must leave room for ${nodes} ports up to 65535, not be ${port}`);
+  const nodes = args.integer("nodes", 3, 1, MAX_NODES);
+  const port = args.integer("port", 7001, 0, 65_536 - nodes);
   const ids = Array.from({ length: nodes }, (_, index) => String.fromCharCode("a".charCodeAt(0) + index));
   const ports = port === 0 ? await freePorts(nodes) : ids.map((_, index) => port + index);
   return Object.fromEntries(ids.map((id, index) => [id, `ws://127.0.0.1:${ports[index]}`]));
@@ -92,7 +93,11 @@ function startOne(
 ): Promise<Replica> {
   const storage = args.has("data") ? fileStorage(join(args.text("data"), id)) : memoryStorage();
   const observer = teller(id, args.has("json"), terminal);
-  return launch(setupOf({ id, cluster, machines: builtInMachines, storage, transport: webSocket(), observer }));
+  const transport = transportOf(args, ["localhost", ...originsOf(args)]);
+  return launch({
+    ...setupOf({ id, cluster, machines: builtInMachines, storage, transport, observer }),
+    http: httpRoutes,
+  });
 }
 
 /** Resolves only if the replica fails; that it did is told as an event. */

@@ -4,48 +4,37 @@
  */
 import type { Election } from "../../entry/locks.ts";
 import type { Arguments } from "../arguments.ts";
-import { runChild, signalCode } from "../child.ts";
-import { type Command, clusterOption } from "../command.ts";
+import { runChild } from "../child/run.ts";
+import type { Command } from "../command.ts";
+import { clientOptions } from "../connection.ts";
 import {
   type CommandTimes,
   clientLimitOf,
   closing,
   connectAsHolder,
-  graceOption,
+  holderOptions,
   lockDelayOf,
-  lockDelayOption,
   lossText,
-  maxHoldOption,
-  onEndSignal,
-  ownerOption,
   type Stop,
   signalDetails,
   stopOf,
   timesOf,
   timeUpText,
-  ttlOption,
 } from "../lock-options.ts";
 import { tellOfWait } from "../lock-wait.ts";
 import type { Terminal } from "../output/terminal.ts";
+import { onEndSignal, signalCode } from "../signals.ts";
 
 export const elect: Command = {
   name: "elect",
-  summary: "Stand for election, and run a command while elected",
+  summary: "Run a command while this process is the elected leader",
   positionals: ["NAME"],
   takesCommand: true,
-  options: {
-    cluster: clusterOption,
-    "max-hold-ms": maxHoldOption,
-    "lock-delay-ms": lockDelayOption,
-    owner: ownerOption,
-    "ttl-ms": ttlOption,
-    "grace-ms": graceOption,
-  },
+  options: clientOptions(holderOptions),
   details: [
-    "The command finds its term, a fencing token, in VIEWSTAMP_TERM and the name in VIEWSTAMP_ELECTION.",
-    "If the leadership is lost, or the time of --max-hold-ms is up, the command gets SIGTERM, then SIGKILL; when it has ended, this",
-    "program stands for election again.",
-    "When the command ends by itself so does this program, with its exit code; another can be elected then.",
+    "The command receives the election's name in VIEWSTAMP_ELECTION and its term, a fencing token, in VIEWSTAMP_TERM.",
+    "If leadership is lost or --max-hold-ms expires, the command gets SIGTERM, then SIGKILL. Once it has ended, " +
+      "viewstamp stands for election again. If the command ends by itself, viewstamp resigns and exits with its code.",
     ...signalDetails,
   ],
   run,

@@ -1,30 +1,45 @@
 /**
- * `viewstamp put KEY VALUE` and `viewstamp get KEY`: the key-value store from a shell.
+ * `viewstamp put`, `get`, `delete` and `list`: the key-value store from a shell.
  * @module
  */
-
-import { webSocket } from "../../../transports/websocket.ts";
-import { MAX_TIMEOUT_MS } from "../../client/options.ts";
 import { connect } from "../../entry/client.ts";
-import { kv } from "../../kv/machine.ts";
+import { type KvEntry, type KvValue, kv, MAX_VALUE_BYTES } from "../../kv/machine.ts";
 import type { Arguments } from "../arguments.ts";
-import { parseClusterList } from "../cluster-list.ts";
-import { type Command, clusterOption, DEFAULT_TIMEOUT_MS, timeoutOption } from "../command.ts";
-import { exitCode } from "../exit-codes.ts";
+import { type Command, jsonOption } from "../command.ts";
+import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
+import { exitCode, UsageError } from "../exit-codes.ts";
+import type { OptionSpec } from "../option-spec.ts";
 import type { Terminal } from "../output/terminal.ts";
 
-const json = { type: "boolean", help: "as one JSON object, bytes in base64" } as const;
+const localOption: OptionSpec = { type: "boolean", help: "read from any replica; the result may be out of date" };
+
+const PAGE_SIZE = 1000;
 
 export const put: Command = {
   name: "put",
-  summary: "Set a key to a text, and print the version it has now",
-  positionals: ["KEY", "VALUE"],
-  options: { cluster: clusterOption, "timeout-ms": timeoutOption, json },
-  details: ["What begins with a dash stands last, after --, as in: put --cluster LIST -- -key -5"],
+  summary: "Set a key and print its new version",
+  positionals: ["KEY", "[VALUE]"],
+  options: clientOptions({
+    "timeout-ms": timeoutOption,
+    bytes: { type: "boolean", help: "store the value as bytes, which get prints without a line end" },
+    json: jsonOption,
+  }),
+  details: [
+    "Without VALUE, the value is read from standard input and stored exactly: as text if it is valid UTF-8, " +
+      'otherwise as bytes. A VALUE of "-" stores "-".',
+    "Put a key or value that begins with a dash after --, as in: put --cluster LIST -- -key -5",
+  ],
   run: async (args, terminal) => {
-    const [key = "", value = ""] = args.positionals;
+    const [key = "", given] = args.positionals;
+    const input = given ?? (await standardInput());
+    const value = args.has("bytes") ? new Uint8Array(Buffer.from(input)) : textIfValid(input);
+    if (typeof value === "string" && value.length > MAX_VALUE_BYTES / 2)
+      throw new UsageError(
+        `the value has ${value.length} characters, and the limit for text is ${MAX_VALUE_BYTES / 2}; ` +
+          `with --bytes it is ${MAX_VALUE_BYTES} bytes`,
+      );
     await using client = await connectFor(args);
-    const { version } = await client.put({ key, value }, limitOf(args));
+    const { version } = await client.put({ key, value }, { timeoutMs: timeoutOf(args) });
     terminal.data(args.has("json") ? JSON.stringify({ key, version }) : String(version));
     return exitCode.ok;
   },
@@ -34,42 +49,104 @@ export const get: Command = {
   name: "get",
   summary: "Print the value of a key",
   positionals: ["KEY"],
-  options: {
-    cluster: clusterOption,
+  options: clientOptions({
     "timeout-ms": timeoutOption,
-    local: { type: "boolean", help: "from any replica, which may lag" },
-    json,
-  },
+    local: localOption,
+    json: { type: "boolean", help: "print the key, value and version as one JSON object, with bytes in base64" },
+  }),
+  details: [
+    "Into a pipe or a file the value is written exactly, with a line end after text. On a terminal, control " +
+      "characters are escaped. The exit code is 5 if the key does not exist.",
+  ],
   run: async (args, terminal) => {
     const [key = ""] = args.positionals;
     await using client = await connectFor(args);
-    const consistency = args.has("local") ? "local" : "linearizable";
-    const found = await client.get(key, { ...limitOf(args), consistency });
-    if (found === undefined) {
-      terminal.message(`viewstamp: there is no key ${JSON.stringify(key)}`);
-      return exitCode.notFound;
-    }
-    if (args.has("json")) terminal.data(JSON.stringify({ key, ...found, value: jsonValue(found.value) }));
-    else printValue(found.value, terminal);
+    const found = await client.get(key, readOptionsOf(args));
+    if (found === undefined) return noSuchKey(key, terminal);
+    if (args.has("json")) terminal.data(entryJson({ key, ...found }));
+    else terminal.value(found.value);
+    return exitCode.ok;
+  },
+};
+
+export const remove: Command = {
+  name: "delete",
+  summary: "Delete a key",
+  positionals: ["KEY"],
+  options: clientOptions({ "timeout-ms": timeoutOption, json: jsonOption }),
+  details: ["The exit code is 5 if the key did not exist."],
+  run: async (args, terminal) => {
+    const [key = ""] = args.positionals;
+    await using client = await connectFor(args);
+    const deleted = await client.delete(key, { timeoutMs: timeoutOf(args) });
+    if (args.has("json")) terminal.data(JSON.stringify({ key, deleted }));
+    return deleted ? exitCode.ok : noSuchKey(key, terminal);
+  },
+};
+
+export const list: Command = {
+  name: "list",
+  summary: "Print the keys that begin with a prefix, in order",
+  positionals: ["[PREFIX]"],
+  options: clientOptions({
+    "timeout-ms": timeoutOption,
+    local: localOption,
+    json: { type: "boolean", help: "print one JSON object per line, with the key, value and version" },
+  }),
+  details: [
+    "Keys are read in pages, so a long list is not a snapshot of one moment. Control characters in keys are " +
+      "escaped; use --json for the exact keys.",
+  ],
+  run: async (args, terminal) => {
+    const [prefix = ""] = args.positionals;
+    await using client = await connectFor(args);
+    let after: string | undefined;
+    do {
+      const page = await client.list({ prefix, limit: PAGE_SIZE, after }, readOptionsOf(args));
+      for (const entry of page.entries) terminal.data(args.has("json") ? entryJson(entry) : entry.key);
+      after = page.next;
+    } while (after !== undefined);
     return exitCode.ok;
   },
 };
 
 function connectFor(args: Arguments) {
-  const cluster = parseClusterList(args.text("cluster")).map(({ url }) => url);
-  return connect({ cluster, machine: kv, transport: webSocket(), timeoutMs: limitOf(args).timeoutMs });
+  return connect({ ...accessOf(args), machine: kv, timeoutMs: timeoutOf(args) });
 }
 
-function limitOf(args: Arguments): { readonly timeoutMs: number } {
-  return { timeoutMs: args.number("timeout-ms", DEFAULT_TIMEOUT_MS, 1, MAX_TIMEOUT_MS) };
+function readOptionsOf(args: Arguments): { timeoutMs: number; consistency: "local" | "linearizable" } {
+  return { timeoutMs: timeoutOf(args), consistency: args.has("local") ? "local" : "linearizable" };
 }
 
-function jsonValue(value: string | Uint8Array): unknown {
-  return typeof value === "string" ? value : { base64: Buffer.from(value).toString("base64") };
+function noSuchKey(key: string, terminal: Terminal): number {
+  terminal.message(`viewstamp: there is no key ${JSON.stringify(key)}`);
+  return exitCode.notFound;
 }
 
-/** Text gets a line end, bytes go out as they are. */
-function printValue(value: string | Uint8Array, terminal: Terminal): void {
-  if (typeof value === "string") terminal.data(value);
-  else terminal.bytes(value);
+function entryJson({ key, value, version }: KvEntry): string {
+  const shown = typeof value === "string" ? value : { base64: Buffer.from(value).toString("base64") };
+  return JSON.stringify({ key, value: shown, version });
+}
+
+/** Empty input is refused, so that `put KEY $UNSET` in a script does not erase the value. */
+async function standardInput(): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of process.stdin.isTTY ? [] : (process.stdin as AsyncIterable<Uint8Array>)) {
+    chunks.push(chunk);
+    length += chunk.length;
+    if (length > MAX_VALUE_BYTES)
+      throw new UsageError(`standard input is longer than ${MAX_VALUE_BYTES} bytes, the limit for a value`);
+  }
+  if (length > 0) return new Uint8Array(Buffer.concat(chunks));
+  throw new UsageError('VALUE is missing; give it as an argument ("" for an empty one) or pipe it to standard input');
+}
+
+function textIfValid(input: KvValue): KvValue {
+  if (typeof input === "string") return input;
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(input);
+  } catch {
+    return input;
+  }
 }

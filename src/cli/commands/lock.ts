@@ -7,67 +7,56 @@ import type { AcquiredLocks, ClusterLocks, GroupOptions } from "../../entry/lock
 import { titled } from "../../locks/client/errors.ts";
 import { robbedOf } from "../../locks/client/held.ts";
 import type { Arguments } from "../arguments.ts";
-import { runChild, signalCode } from "../child.ts";
-import { type Command, clusterOption } from "../command.ts";
+import { runChild } from "../child/run.ts";
+import type { Command } from "../command.ts";
+import { clientOptions } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
 import {
   type CommandTimes,
   clientLimitOf,
   closing,
   connectAsHolder,
-  graceOption,
+  holderOptions,
   lockDelayOf,
-  lockDelayOption,
   lossText,
-  maxHoldOption,
-  onEndSignal,
-  ownerOption,
   signalDetails,
   stopOf,
   timesOf,
   timeUpText,
-  ttlOption,
   waitOf,
 } from "../lock-options.ts";
 import { tellOfWait } from "../lock-wait.ts";
 import type { Terminal } from "../output/terminal.ts";
+import { onEndSignal, signalCode } from "../signals.ts";
 
-/** Whoever started this program wants to know how the command ended. */
+/** How long the release may delay the command's exit code. */
 const RETURN_MS = 2000;
 
 export const lock: Command = {
   name: "lock",
-  summary: "Run a command while a lock is held, or several",
+  summary: "Run a command while holding one or more locks",
   positionals: ["NAME", "[NAME …]"],
   takesCommand: true,
-  options: {
-    cluster: clusterOption,
-    shared: { type: "boolean", help: "together with other shared holders; not with --lock-delay-ms" },
-    "if-available": { type: "boolean", help: "do not wait: exit code 8 if it is held or others wait for it" },
+  options: clientOptions({
+    shared: { type: "boolean", help: "share the lock with other shared holders; not with --lock-delay-ms" },
+    "if-available": { type: "boolean", help: "do not wait; exit with 8 if the lock is held or others are waiting" },
     "timeout-ms": {
       type: "string",
       value: "MS",
-      help: "wait so long for the lock (default: for ever, once the cluster was reached)",
+      help: "wait at most MS for the lock, then exit with 3 (default: no limit once connected)",
     },
-    "max-hold-ms": maxHoldOption,
-    "lock-delay-ms": lockDelayOption,
-    owner: ownerOption,
-    "ttl-ms": ttlOption,
-    "grace-ms": graceOption,
-  },
+    ...holderOptions,
+  }),
   details: [
-    "A wait of more than two seconds is told on standard error, with who holds the lock.",
-    "--if-available asks a client that may keep the lock unused; if that is dead, until its session ends. --timeout-ms",
-    "bounds that, too (exit code 3).",
-    "Several locks are granted in one step: no deadlock, in whatever order programs name them.",
-    "The command finds the fencing token in VIEWSTAMP_TOKEN and the name in VIEWSTAMP_LOCK, of several those of the",
-    "first; VIEWSTAMP_TOKENS has all, as a JSON object with a string for each name. A resource that refuses smaller",
-    "tokens than it has seen is safe also from a command that was stopped too late.",
-    "If a lock is lost, or the time of --max-hold-ms is up, the command and all that it has started get SIGTERM, then SIGKILL,",
-    "and the exit code is 4.",
-    "Else the exit code is the command's own.",
+    "The exit code is the command's own. If a lock is lost or --max-hold-ms expires, the command and the processes " +
+      "that it started get SIGTERM, then SIGKILL, and the exit code is 4.",
+    "The command receives the lock's name in VIEWSTAMP_LOCK and its fencing token in VIEWSTAMP_TOKEN. A resource that " +
+      "rejects tokens lower than the highest it has seen is safe even from a command that was stopped too late.",
+    "Several locks are granted in one step, so their order cannot cause a deadlock. The two variables then describe " +
+      "the first lock, and VIEWSTAMP_TOKENS holds a JSON object with every token.",
+    "After two seconds of waiting, the holder is reported on standard error. --if-available may have to ask a client " +
+      "that has cached the lock; if that client is dead, this lasts until its session expires or --timeout-ms does.",
     ...signalDetails,
-    "If this program itself is killed with SIGKILL or stopped the command goes on, and only the token protects from it.",
   ],
   run,
 };
@@ -85,7 +74,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     const held = await waitFor(locks, names, { ...others, ...left }, terminal);
     if (typeof held === "number") return held;
     if (held !== null) return await runHolding(locks, held, command, times, terminal);
-    terminal.message(`viewstamp: ${titled(names)} is held, or others wait for it`);
+    terminal.message(`viewstamp: ${titled(names)} is held, or others are waiting for it`);
     return exitCode.notAvailable;
   });
 }
@@ -93,7 +82,8 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
 /** @throws {UsageError} before anything is asked for */
 function optionsOf(args: Arguments): GroupOptions {
   const lockDelayMs = lockDelayOf(args);
-  if (args.has("shared") && lockDelayMs > 0) throw new UsageError("--lock-delay-ms and --shared exclude each other");
+  if (args.has("shared") && lockDelayMs > 0)
+    throw new UsageError("--lock-delay-ms and --shared cannot be used together; remove one");
   return {
     mode: args.has("shared") ? "shared" : "exclusive",
     ifAvailable: args.has("if-available"),

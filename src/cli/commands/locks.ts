@@ -11,35 +11,35 @@ import {
   ViewstampError,
 } from "../../entry/locks.ts";
 import type { Arguments } from "../arguments.ts";
-import { type Command, clusterOption, DEFAULT_TIMEOUT_MS, timeoutOption } from "../command.ts";
-import { exitCode, UsageError } from "../exit-codes.ts";
-import { clusterOf, onEndSignal } from "../lock-options.ts";
+import type { Command } from "../command.ts";
+import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
+import { exitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
 import { beginningWith, fingerprint, locksJson, locksTable } from "../output/locks-report.ts";
 import type { Terminal } from "../output/terminal.ts";
+import { onEndSignal } from "../signals.ts";
 
 export const locks: Command = {
   name: "locks",
-  summary: "List who holds and who waits for which lock",
+  summary: "List the holders and waiters of locks",
   positionals: ["[PREFIX]"],
-  options: {
-    cluster: clusterOption,
+  options: clientOptions({
     "timeout-ms": timeoutOption,
-    json: { type: "boolean", help: "as one JSON object, tokens as strings; with --watch one for each change" },
-    watch: { type: "boolean", help: "again on each change (at a terminal: each time it looks), until interrupted" },
-    "interval-ms": { type: "string", value: "MS", help: "with --watch: look so often (default 1000)" },
-  },
+    json: { type: "boolean", help: "print one JSON object, with tokens as strings; with --watch, one per change" },
+    watch: { type: "boolean", help: "print the list again whenever it changes, until interrupted" },
+    "interval-ms": { type: "string", value: "MS", help: "with --watch, poll every MS (default 1000)" },
+  }),
   details: [
-    "Once, clients that keep locks after use are asked which of them they use, and give back the others. --watch asks nobody:",
-    "such locks are shown as kept, in use or not.",
+    "Without --watch, clients that cache locks are asked which ones they use, and release the others. --watch does " +
+      "not disturb them: it shows such locks as cached, whether or not they are in use.",
   ],
   run,
 };
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
-  const timeoutMs = args.number("timeout-ms", DEFAULT_TIMEOUT_MS, 1, MAX_TIMEOUT_MS);
+  const timeoutMs = timeoutOf(args);
   const intervalMs = args.number("interval-ms", 1000, 10, MAX_TIMEOUT_MS);
-  if (args.has("interval-ms") && !args.has("watch")) throw new UsageError("--interval-ms goes with --watch");
-  await using client = await connectLocks({ cluster: clusterOf(args), timeoutMs });
+  if (args.has("interval-ms") && !args.has("watch")) throw new UsageError("--interval-ms requires --watch");
+  await using client = await connectLocks({ ...accessOf(args), timeoutMs });
   if (args.has("watch")) await watch(client, args, { timeoutMs, intervalMs }, terminal);
   else show(await look(client, args, { timeoutMs }), args, terminal);
   return exitCode.ok;
@@ -78,12 +78,12 @@ async function watch(
         const snapshot = await look(client, args, { signal: interrupted.signal, timeoutMs, showsKept: true });
         if (!redraws && fingerprint(snapshot) === last) continue;
         last = fingerprint(snapshot);
-        if (redraws) terminal.bytes(new TextEncoder().encode("\x1b[H\x1b[2J"));
+        if (redraws) terminal.clearScreen();
         show(snapshot, args, terminal);
       } catch (error) {
         if (interrupted.signal.aborted) return;
-        if (!(error instanceof ViewstampError)) throw error;
-        terminal.message(`viewstamp: ${error.message}; looking again`);
+        if (!(error instanceof ViewstampError) || exitCodeOf(error) === exitCode.denied) throw error;
+        terminal.message(`viewstamp: ${error.message}; retrying`);
       }
     }
   } finally {

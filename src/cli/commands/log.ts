@@ -22,40 +22,35 @@ import { got } from "../promised.ts";
 
 export const log: Command = {
   name: "log",
-  summary: "Say what is sound, torn or damaged in a data directory, or print its records; changes nothing",
+  summary: "Check a data directory for corruption, or print its records",
   positionals: ["verify|dump", "DIR"],
   options: {
-    blocks: { type: "boolean", help: "verify: a line for each block" },
-    json: {
-      type: "boolean",
-      help: "verify: one JSON object (with --blocks over many lines); dump: one for each record, bodies in base64",
-    },
+    blocks: { type: "boolean", help: "verify: also print a line for each block" },
+    json: { type: "boolean", help: "verify: print one JSON object; dump: one per record, with bodies in base64" },
   },
   details: [
-    "verify says what a start of the node would find, and it decides with the same code:",
-    "  sound    everything is as it was written                                        exit code 0",
-    "  torn     the last write was never acknowledged: it would be cut                 exit code 0",
-    "  damaged  durable bytes have changed or are missing: all would be set aside,",
-    "           and the others would have to catch the node up                         exit code 6",
-    "  aside    data was set aside here, and the node has not been caught up since     exit code 6",
-    "  empty    there is no data                                                       exit code 5",
-    "dump prints what can be read, also around damage; its exit codes are the same, if all of it is read.",
-    "Both only read, and take no lock. Stop the node first: its files change while it runs.",
+    "verify runs the checks that a node runs when it starts. The verdicts and their exit codes are:",
+    "  sound    0  the data is intact",
+    "  torn     0  the last write is incomplete and was never acknowledged; a node would discard it",
+    "  damaged  6  durable data is corrupt or missing; a node would quarantine it and fetch a fresh copy",
+    "  aside    6  the data was quarantined, and the node has not received a fresh copy yet",
+    "  empty    5  the directory has no data",
+    "dump prints every readable record, including those after a corrupt block, with the same exit codes.",
+    "Neither action changes or locks the directory. Stop the node first, because its files change while it runs.",
   ],
   run,
 };
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const [action, directory = ""] = args.positionals;
-  if (action !== "verify" && action !== "dump") throw new UsageError(`log ${action}: there are verify and dump`);
-  if (action === "dump" && args.has("blocks")) throw new UsageError("--blocks goes with verify");
+  if (action === "dump" && args.has("blocks")) throw new UsageError("--blocks applies only to log verify");
   const place = await placeOfData(directory);
   const holder = await got<string | undefined>((held) => holderOf(place, held));
   if (holder !== undefined) {
     const { yellow } = terminal.messageStyle;
     terminal.message(
       yellow(
-        `viewstamp: ${holder} runs on ${place}, or on what it was copied from: files may change while they are read`,
+        `viewstamp: ${holder} is using ${place} (or the directory it was copied from), so files may change while they are read`,
       ),
     );
   }
@@ -131,11 +126,11 @@ export async function placeOfData(directory: string): Promise<string> {
 export async function existingDirectory(directory: string): Promise<string> {
   const refused = (cause: NodeJS.ErrnoException): never => {
     if (cause.code === "ENOENT" || cause.code === "ENOTDIR") throw new UsageError(`there is no directory ${directory}`);
-    const why = `${directory} cannot be read: run this as the user that the node runs as`;
+    const why = `cannot read ${directory}; run this command as the node's user`;
     throw new ViewstampError("StorageFailed", why, { cause });
   };
   const found = await stat(directory).catch(refused);
-  if (!found.isDirectory()) throw new UsageError(`${directory} is no directory`);
+  if (!found.isDirectory()) throw new UsageError(`${directory} is not a directory`);
   await readdir(directory).catch(refused);
   return resolve(directory);
 }

@@ -1,72 +1,103 @@
 /**
- * `viewstamp members add|remove|lift`: an operator's change of membership.
+ * `viewstamp members`: lists the nodes of a cluster, or changes its membership.
  * @module
  */
-
-import { webSocket } from "../../../transports/websocket.ts";
 import { changeMembership, clusterStatus, type MembershipChange } from "../../client/admin.ts";
-import { MAX_TIMEOUT_MS } from "../../client/options.ts";
+import { newestStatus } from "../../client/newest-status.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
+import type { NodeStatus } from "../../protocol/client-messages.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
 import type { Arguments } from "../arguments.ts";
-import { checkedAddress, checkedId, parseClusterList } from "../cluster-list.ts";
-import { type Command, clusterOption, DEFAULT_TIMEOUT_MS, timeoutOption } from "../command.ts";
-import { exitCode, UsageError } from "../exit-codes.ts";
+import { type Command, jsonOption } from "../command.ts";
+import {
+  accessOf,
+  type ClusterAccess,
+  checkedAddress,
+  checkedId,
+  clientOptions,
+  timeoutOf,
+  timeoutOption,
+} from "../connection.ts";
+import { exitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
+import { columns } from "../output/table.ts";
 import type { Terminal } from "../output/terminal.ts";
 
 export const members: Command = {
   name: "members",
-  summary: "Add a node, remove one for good, or let a removed one join again",
-  positionals: ["add|remove|lift", "ID", "[URL]"],
-  options: {
-    cluster: clusterOption,
-    "timeout-ms": timeoutOption,
-    json: { type: "boolean", help: "as one JSON object" },
-  },
+  summary: "List the nodes, add one, remove one, or let a removed one join again",
+  positionals: ["list|add|remove|lift", "[ID]", "[URL]"],
+  options: clientOptions({ "timeout-ms": timeoutOption, json: jsonOption }),
   details: [
-    "add ID URL   lets a new node join; then start it: viewstamp serve --id ID --listen URL --cluster …",
-    "remove ID    takes the node out of the cluster and bars it",
-    "lift ID      ends the bar; a node that the others' --cluster does not name must be added again",
+    "Actions:",
+    "  list        print each node's id, role and address",
+    "  add ID URL  let a new node join; then start it: viewstamp serve --id ID --listen URL --cluster …",
+    "  remove ID   take the node out of the cluster and bar it from joining again",
+    "  lift ID     lift the bar; if the other nodes' --cluster does not name the node, add it again",
   ],
-  run,
+  run: (args, terminal) => (args.positionals[0] === "list" ? list(args, terminal) : change(args, terminal)),
 };
 
 type Action = MembershipChange["action"];
 
-async function run(args: Arguments, terminal: Terminal): Promise<number> {
-  const [word = "", id = "", url] = args.positionals;
-  const action = actionOf(word);
-  if (action === "add" && url === undefined) throw new UsageError("members add needs the URL of the new node");
-  // One that was added under an impossible id must still be removed.
-  if (action === "add") checkedId(id, "the new node");
-  if (action !== "add" && url !== undefined) throw new UsageError(`members ${action} takes no URL`);
-  const cluster = parseClusterList(args.text("cluster")).map((node) => node.url);
-  const added = url === undefined ? {} : { url: checkedAddress(url, "the address of the new node") };
-  const timeoutMs = args.number("timeout-ms", DEFAULT_TIMEOUT_MS, 1, MAX_TIMEOUT_MS);
-  const surprise = await surpriseOf(action, id, cluster, Math.min(timeoutMs, STATUS_MS));
-  const common = { cluster, environment: systemEnvironment, transport: webSocket() };
-  const vid = await changeMembership({ ...common, action, id, ...added, timeoutMs });
-  terminal.data(args.has("json") ? JSON.stringify({ vid }) : `view ${vid}`);
-  if (surprise !== "") terminal.message(`viewstamp: ${surprise}`);
+/** One node that hangs must not hold up the command for long. */
+const STATUS_MS = 2000;
+
+async function list(args: Arguments, terminal: Terminal): Promise<number> {
+  if (args.positionals.length > 1) throw new UsageError("members list takes no arguments");
+  const view = await newestView(accessOf(args), timeoutOf(args, STATUS_MS));
+  if (view instanceof ViewstampError) throw view;
+  const nodes = nodesIn(view);
+  const rows = [["ID", "ROLE", "ADDRESS"], ...nodes.map(({ id, role, url }) => [id, role, url ?? "-"])];
+  const lines = args.has("json") ? [JSON.stringify({ vid: view.vid, members: nodes })] : columns(rows);
+  for (const line of lines) terminal.data(line);
   return exitCode.ok;
 }
 
-/** A node that hangs must not keep the change waiting for long. */
-const STATUS_MS = 2000;
-
-/** A mistyped id is a change all the same; whoever made it should know. */
-async function surpriseOf(action: Action, id: string, cluster: readonly string[], timeoutMs: number): Promise<string> {
-  if (action === "add") return "";
-  const answers = await clusterStatus(cluster, systemEnvironment, webSocket(), timeoutMs);
-  const views = answers.flatMap(({ status }) => (status === undefined || status.vid === 0 ? [] : status));
-  if (views.length === 0) return "";
-  if (action === "lift") return views.some(({ barred }) => barred.includes(id)) ? "" : `${id} was not barred`;
-  const isKnown = views.some((view) =>
-    [...view.members, ...view.acceptors, ...view.invited].some((node) => node.id === id),
-  );
-  return isKnown || views.some(({ barred }) => barred.includes(id)) ? "" : `no view had a node ${id}; it is barred now`;
+interface ListedNode {
+  readonly id: string;
+  readonly role: "primary" | "backup" | "absent" | "invited" | "barred";
+  readonly url: string | null;
 }
 
-function actionOf(word: string): Action {
-  if (word === "add" || word === "remove" || word === "lift") return word;
-  throw new UsageError(`members ${word}: there are add, remove and lift`);
+function nodesIn({ primary, members, acceptors, invited, barred }: NodeStatus): ListedNode[] {
+  const all = [
+    ...members.map(({ id, url }): ListedNode => ({ id, role: id === primary ? "primary" : "backup", url })),
+    ...barred.map((id): ListedNode => ({ id, role: "barred", url: null })),
+    ...acceptors.map(({ id, url }): ListedNode => ({ id, role: "absent", url })),
+    ...invited.map(({ id, url }): ListedNode => ({ id, role: "invited", url })),
+  ];
+  return all.filter((node, index) => all.findIndex(({ id }) => id === node.id) === index);
+}
+
+/** The status of the node that knows the newest view, or why there is none. */
+async function newestView(access: ClusterAccess, timeoutMs: number): Promise<NodeStatus | ViewstampError> {
+  const { cluster, transport, credential } = access;
+  const answers = await clusterStatus(cluster, systemEnvironment, transport, timeoutMs, credential);
+  const newest = newestStatus(answers.flatMap(({ status }) => status ?? []));
+  if (newest !== undefined && newest.vid > 0) return newest;
+  if (newest !== undefined) return new ViewstampError("Busy", "the cluster has not formed yet; see viewstamp status");
+  const errors = answers.flatMap(({ error }) => error ?? []);
+  const denied = errors.find((error) => exitCodeOf(error) === exitCode.denied);
+  return denied ?? new ViewstampError("NoQuorum", `no node answers: ${errors.map((one) => one.message).join("; ")}`);
+}
+
+async function change(args: Arguments, terminal: Terminal): Promise<number> {
+  const [action, id, url] = args.positionals as [Action, string?, string?];
+  if (id === undefined) throw new UsageError("ID is missing");
+  if (action === "add" && url === undefined) throw new UsageError("members add needs the URL of the new node");
+  // The other actions accept any id, so that a node added by the library can always be removed.
+  if (action === "add") checkedId(id, "ID");
+  if (action !== "add" && url !== undefined) throw new UsageError(`members ${action} takes no URL`);
+  const access = accessOf(args);
+  const added = url === undefined ? {} : { url: checkedAddress(url, "URL") };
+  const timeoutMs = timeoutOf(args);
+  const before = action === "add" ? undefined : await newestView(access, Math.min(timeoutMs, STATUS_MS));
+  const vid = await changeMembership({ ...access, environment: systemEnvironment, action, id, ...added, timeoutMs });
+  terminal.data(args.has("json") ? JSON.stringify({ vid }) : `view ${vid}`);
+  if (before === undefined || before instanceof ViewstampError) return exitCode.ok;
+  // A change with a mistyped id succeeds too, so the user is told.
+  if (action === "lift" && !before.barred.includes(id)) terminal.message(`viewstamp: ${id} was not barred`);
+  if (action === "remove" && !nodesIn(before).some((node) => node.id === id))
+    terminal.message(`viewstamp: the cluster had no node ${id}; that id is now barred`);
+  return exitCode.ok;
 }

@@ -16,14 +16,15 @@ import { sameVersions, versionsText } from "../../protocol/machine-versions.ts";
 import { compareIds, type Member, type Viewstamp } from "../../protocol/view.ts";
 import { placeOfState } from "../../rsm/state/state-chunks.ts";
 import { asStorageError, Damage } from "../../storage/faults.ts";
+import { FILE_MODE } from "../../storage/file/calls.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import { holderOf } from "../../storage/file/lock.ts";
 import { asideName, keptBeforeRecovery } from "../../storage/names.ts";
 import { isOfMember } from "../../storage/remembered.ts";
 import type { Arguments } from "../arguments.ts";
 import { builtInMachines } from "../built-in.ts";
-import { checkedAddress, checkedId } from "../cluster-list.ts";
-import type { Command } from "../command.ts";
+import { type Command, jsonOption } from "../command.ts";
+import { checkedAddress, checkedId } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
 import { holding } from "../hold.ts";
 import { interruptible } from "../interruption.ts";
@@ -36,35 +37,38 @@ import { placeOfData } from "./log.ts";
 
 export const recover: Command = {
   name: "recover",
-  summary: "Make a new cluster from the data of one surviving replica, when no majority will ever come back",
+  summary: "Create a new cluster from one surviving replica, after a majority is lost for good",
   positionals: ["DIR"],
   options: {
-    force: { type: "boolean", help: "do it; without this it says what may be lost, and changes nothing" },
-    id: { type: "string", value: "ID", help: "the node's name (default: as the data says)" },
-    url: { type: "string", value: "URL", help: "the node's address (default: as the data says)" },
-    skip: { type: "string", value: "N", help: "go on N places later (default: 2^32, and 1000 a second since)" },
+    force: { type: "boolean", help: "recover; without this flag, only report what may be lost" },
+    id: { type: "string", value: "ID", help: "the node's id (default: read from the data)" },
+    url: { type: "string", value: "URL", help: "the node's address (default: read from the data)" },
+    skip: {
+      type: "string",
+      value: "N",
+      help:
+        "skip N log indexes so that fencing tokens are not reused " +
+        "(default: 2^32 plus 1000 per second since the last write)",
+    },
     machines: {
       type: "string",
       value: "NAME=VERSION,…",
-      help: "all that the cluster was founded with, where damage has taken the record of that",
+      help: "the state machines that the cluster began with, if corruption destroyed that record",
     },
-    json: { type: "boolean", help: "as one JSON object" },
+    json: jsonOption,
   },
   details: [
-    "For the case that too many nodes are lost for ever, or that no node has healthy data. Stop all nodes first. Look at",
-    "every copy with this command (without --force), and take a member's, of the newest view, and of several such the one",
-    "that reaches furthest: first the view of its last place counts, then the number.",
-    "What another node acknowledged and this one does not hold is lost; what was never acknowledged may come to count.",
-    "The new cluster has an id of its own: nodes and clients of the old one are refused. It has one member; start the",
-    "others with empty directories and the same --cluster, and they are caught up. Until one of them is, a cluster that",
-    "wants two copies takes no requests.",
-    "So that no fencing token is given twice, it goes on N places after the highest that any record here names. The seconds",
-    "count from when the data was last written: copy it with its times (cp -a, scp -p). Data without a snapshot that was written by",
-    "a program with machines of its own needs --skip 0; tokens that were issued and lost may then be given again. If it has a",
-    "snapshot, what came after that is executed anew, at later places: should a machine make something of its places, give",
-    "--skip 0 too.",
-    "The old data stays as DIR.before-recovery. Exit codes: 0 done; 1 refused without --force; 6 the data is damaged",
-    "beyond use.",
+    "Use this only if too many nodes are permanently lost, or no node has healthy data. Stop all nodes. Run it " +
+      "without --force on every surviving directory, and choose one that belongs to a member of the newest view. Among " +
+      "those, choose the one whose log ends latest: compare the view first, then the index.",
+    "Acknowledged writes that are missing from this directory are lost. Writes that were never acknowledged may take " +
+      "effect. The old data is kept as DIR.before-recovery.",
+    "The new cluster has a new id, and refuses the old cluster's nodes and clients. Start this node, then start the " +
+      "others with empty directories and the same --cluster. Requests are served once --min-copies nodes have the data.",
+    "The default --skip depends on the files' modification times, so preserve them when you copy (cp -a, scp -p). " +
+      "Data from custom state machines needs --skip 0 if it has no snapshot; lost fencing tokens may then be issued " +
+      "again. If it has a snapshot, later entries are replayed at higher indexes; use --skip 0 if a machine depends on them.",
+    "The exit code is 0 after a recovery, 1 without --force, and 6 if nothing can be recovered.",
   ],
   run,
 };
@@ -76,18 +80,17 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   if (holder !== undefined)
     throw new ViewstampError(
       "DataInUse",
-      `${directory} is in use by ${holder}: stop it first, or, if this is a copy of its data, delete the lock-… in it`,
+      `${directory} is in use by ${holder}; stop that process, or if this directory is a copy, delete its lock-… file`,
     );
   const written = await writtenAt(directory);
-  const skip = args.number("skip", skipSince(written));
-  if (!Number.isInteger(skip)) throw new UsageError("--skip must be a whole number");
+  const skip = args.integer("skip", skipSince(written));
   const origin = args.has("machines") ? parseMachines(args.text("machines")) : undefined;
   if (args.has("force")) {
     return await holding(directory, async (letGo) => {
       const found = await look(directory, skip, terminal);
       if (found === undefined) return exitCode.damaged;
       const leave = async (): Promise<void> => {
-        await writeFile(join(directory, RECOVERED), `${written}\n`);
+        await writeFile(join(directory, RECOVERED), `${written}\n`, { mode: FILE_MODE });
         await letGo();
       };
       return await renew(directory, beginningWith(origin, found), skip, leave, args, terminal);
@@ -96,7 +99,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const found = await look(directory, skip, terminal);
   if (found === undefined) return exitCode.damaged;
   if (args.has("json")) terminal.data(JSON.stringify(foundIn(found)));
-  terminal.message("viewstamp: nothing was changed; --force makes a new cluster of this");
+  terminal.message("viewstamp: nothing was changed; add --force to create a new cluster from this data");
   return exitCode.failed;
 }
 
@@ -104,7 +107,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
 function parseMachines(text: string): MachineVersion[] {
   const machines = text.split(",").map((part) => {
     const [, name, version] = /^([^=\s]{1,64})=([1-9]\d{0,8})$/.exec(part.trim()) ?? [];
-    if (name === undefined) throw new UsageError(`--machines holds "${part}": it looks like locks=1,stock=2`);
+    if (name === undefined) throw new UsageError(`--machines has "${part}"; write the list as in locks=1,stock=2`);
     return { name, version: Number(version) };
   });
   if (new Set(machines.map(({ name }) => name)).size < machines.length)
@@ -118,7 +121,7 @@ function beginningWith(origin: readonly MachineVersion[] | undefined, found: Sal
   if (origin === undefined) return found;
   if (machines === undefined) return { ...found, facts: { ...found.facts, machines: { origin, promised: [] } } };
   if (sameVersions(origin, machines.origin)) return found;
-  throw new UsageError(`--machines: the data says that its log begins with ${versionsText(machines.origin)}`);
+  throw new UsageError(`--machines contradicts the data, whose log begins with ${versionsText(machines.origin)}`);
 }
 
 /**
@@ -163,12 +166,12 @@ async function renew(
 ): Promise<number> {
   const member = memberOf(found, args);
   const kept = keptBeforeRecovery(directory);
-  if (existsSync(kept)) throw new ViewstampError("InvalidInput", `${kept} is there already: move it away first`);
+  if (existsSync(kept)) throw new ViewstampError("InvalidInput", `${kept} already exists; move it away first`);
   const machines = machinesOf(found);
   const namesake = machines.find((one) => isNamesake(one, found.entries));
   if (namesake !== undefined)
     terminal.message(
-      `viewstamp: the log calls no command that this program's ${namesake.name} has: it is taken for another machine of that name`,
+      `viewstamp: the log calls no command of the built-in ${namesake.name}, so it is treated as a custom machine of that name`,
     );
   const machine = namesake === undefined ? replicated(machines) : undefined;
   const cluster = await got<Made>((made) =>
@@ -176,8 +179,8 @@ async function renew(
   );
   if (cluster.machines !== undefined && machinesKnown(found) === undefined)
     terminal.message(
-      `viewstamp: the data no longer says with which machines its log begins; taken: ${versionsText(cluster.machines.origin)}. ` +
-        "If the cluster was founded with others, put the old directory back, and name them in --machines",
+      `viewstamp: the record of the initial state machines is lost; assuming ${versionsText(cluster.machines.origin)}. ` +
+        "If the cluster began with others, move the old directory back and list them in --machines",
     );
   if (cluster.isStampedAnew) terminal.message(STAMPED_ANEW);
   else if (machine !== undefined && skip > 0 && found.entries.length > 0) terminal.message(EXECUTED);
@@ -192,16 +195,16 @@ async function renew(
 type Made = NewCluster & { readonly isStampedAnew: boolean };
 
 const STAMPED_ANEW =
-  "viewstamp: this program does not have the machines of the data: what came after its snapshot will be executed anew at " +
-  "later places. If a machine makes something of its places (versions, tokens), what comes out may differ: see --skip 0";
+  "viewstamp: the data uses custom state machines, so the entries after its snapshot will be replayed at higher log " +
+  "indexes. If a machine derives values from them (versions, tokens), the results may differ; see --skip 0";
 
 const EXECUTED =
-  "viewstamp: the log was executed by the kv and the locks of this program. If machines of your own have these names, their " +
-  "data is not in it: put the old directory back, and give --skip 0";
+  "viewstamp: the log was replayed with the built-in kv and locks. If your own machines have these names, their data " +
+  "is missing; move the old directory back and use --skip 0";
 
 const WHAT_NEXT =
-  "viewstamp: start this node, and the others with empty directories: a cluster of several takes requests once one of them " +
-  "has been caught up";
+  "viewstamp: start this node, and the others with empty directories; a cluster of several nodes serves requests once " +
+  "a second node has caught up";
 
 /** Those of this program that the data is of, by their names; a program of its own may have had some of them only. */
 function machinesOf({ facts }: Salvaged): readonly AnyMachine[] {
@@ -225,7 +228,7 @@ function memberOf({ facts }: Salvaged, args: Arguments): Member {
   const known = [...(facts.view?.members ?? []), ...(facts.view?.acceptors ?? [])];
   const self = known.find(({ incarnation }) => incarnation === facts.identity?.incarnation);
   if (self === undefined && !(args.has("id") && args.has("url")))
-    throw new UsageError("the data does not say which node it belongs to: give --id and --url");
+    throw new UsageError("the data does not identify its node; give --id and --url");
   const id = checkedId(args.text("id", self?.id), "--id");
   const knownUrl = known.find((one) => one.id === id)?.url;
   return { id, incarnation: newIncarnation(), url: checkedAddress(args.text("url", knownUrl), "--url") };
@@ -273,7 +276,7 @@ function placeIn({ vid, seqno }: Viewstamp): Viewstamp {
 }
 
 function filesOf(aside: number | null): string {
-  return aside === null ? "what was written since" : `${asideName("", aside)}*`;
+  return aside === null ? "the files written after the quarantine" : `${asideName("", aside)}*`;
 }
 
 function whatMayBeLost(found: Salvaged): string[] {
@@ -281,21 +284,23 @@ function whatMayBeLost(found: Salvaged): string[] {
   const { damage, doubts } = found;
   return [
     `cluster ${of ?? "not known"}: the newest view known here is ${vid}, members ${members.join(" ") || "none"}`,
-    ...(aside === null ? [] : [`the data was set aside, and is read from there: ${filesOf(aside)}`]),
+    ...(aside === null ? [] : [`reading quarantined data: ${filesOf(aside)}`]),
     ...others.map(
       (other) =>
-        `not taken: ${filesOf(other.aside)}: ` +
+        `not used: ${filesOf(other.aside)}: ` +
         (other.through === null
           ? "nothing can be read"
           : `view ${other.vid}, everything through ${placeOf(other.through)}`),
     ),
-    ...(damage === undefined ? [] : [`damaged: ${damage}; what came after ${placeOf(last)} in this copy is lost`]),
+    ...(damage === undefined
+      ? []
+      : [`damaged: ${damage}; the entries after ${placeOf(last)} in this directory are lost`]),
     ...doubts,
     last.seqno === 0
-      ? "kept: nothing but the cluster itself: no entry stands before the end of what can be read"
-      : `kept: everything through ${placeOf(last)}, also what was never acknowledged`,
+      ? "kept: only the cluster configuration, because no log entry is readable"
+      : `kept: everything through ${placeOf(last)}, including writes that were never acknowledged`,
     isMember && damage === undefined && aside === null
-      ? `may be lost: what was acknowledged in views later than ${vid}, if there were any`
-      : `may be lost: whatever was acknowledged after ${placeOf(last)}; this copy is not that of a member with all its log`,
+      ? `may be lost: writes acknowledged in views after ${vid}, if there were any`
+      : `may be lost: writes acknowledged after ${placeOf(last)}, because this is not a member's complete log`,
   ];
 }

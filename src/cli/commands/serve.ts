@@ -1,10 +1,11 @@
 /**
- * `viewstamp serve`: runs one node with the built-in machines until it is told to stop.
+ * `viewstamp serve`: runs one node with the built-in machines until it receives a signal.
  * @module
  */
 
-import { webSocket } from "../../../transports/websocket.ts";
-import { clusterStatus } from "../../client/admin.ts";
+import { issueCredential } from "../../auth/credentials.ts";
+import type { Secrets } from "../../auth/secrets.ts";
+import { clusterStatus, type StatusAnswer } from "../../client/admin.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import { type Replica, startReplica } from "../../entry/replica.ts";
 import type { Storage } from "../../protocol/storage.ts";
@@ -12,111 +13,158 @@ import { fileStorage } from "../../storage/file.ts";
 import { memoryStorage } from "../../storage/memory.ts";
 import type { Arguments } from "../arguments.ts";
 import { builtInMachines } from "../built-in.ts";
-import { signalCode } from "../child.ts";
-import { checkedAddress, parseNamedCluster } from "../cluster-list.ts";
 import type { Command } from "../command.ts";
-import { coreOptionSpecs, coreOptionsOf } from "../core-options.ts";
+import { checkedAddress, namedNodesOf, originsOf, transportOf } from "../connection.ts";
+import { coreOptionSpecs, coreOptionsOf, inFlagTerms } from "../core-options.ts";
 import { endProcess } from "../ending.ts";
 import { exitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
+import type { OptionSpecs } from "../option-spec.ts";
 import { teller, tellStory } from "../output/facts.ts";
 import type { Terminal } from "../output/terminal.ts";
+import { nodeTlsOptions, secretOptions, secretsOf } from "../security-options.ts";
+import { onSignals, signalCode } from "../signals.ts";
+
+const options: OptionSpecs = {
+  id: { type: "string", value: "ID", required: true, help: "this node's id" },
+  cluster: { type: "string", value: "LIST", required: true, help: "every node: a=ws://host:7001,b=…,c=…" },
+  data: { type: "string", value: "DIR", replaces: "memory", help: "store the data in DIR, one directory per node" },
+  memory: { type: "boolean", replaces: "data", help: "store the data in memory; a restarted node is empty" },
+  listen: { type: "string", value: "URL", help: "listen at URL (default: this node's address in --cluster)" },
+  advertise: {
+    type: "string",
+    value: "URL",
+    help: "the address at which others reach this node (default: its address in --cluster)",
+  },
+  config: { type: "string", value: "FILE", help: "read options from a JSON file" },
+  ...secretOptions,
+  "allow-anonymous": { type: "boolean", help: "also accept nodes and clients without proof, while adding a secret" },
+  ...nodeTlsOptions,
+  origins: {
+    type: "string",
+    value: "LIST",
+    help: "web origins that may connect: https://app.example,…, localhost or * (default none)",
+  },
+  json: { type: "boolean", help: "log each event as a line of JSON on standard output" },
+  "with-parent": { type: "boolean", help: "also stop when standard input closes" },
+  "max-clients": {
+    type: "string",
+    value: "N",
+    help: "the most client connections at once; the open file limit may lower it (default 10000)",
+  },
+  ...coreOptionSpecs,
+};
 
 export const serve: Command = {
   name: "serve",
-  summary: "Run one node with the built-in machines (locks and kv) until SIGTERM or SIGINT",
+  summary: "Run one node of a cluster, with the lock service and the key-value store",
   positionals: [],
-  options: {
-    id: { type: "string", value: "ID", required: true, help: "this node's name" },
-    cluster: {
-      type: "string",
-      value: "LIST",
-      required: true,
-      help: "every node of the cluster: a=ws://host:7001,b=…,c=…",
-    },
-    data: { type: "string", value: "DIR", help: "keep the data here; one node per directory" },
-    memory: { type: "boolean", help: "keep the data in memory: a stopped node comes back empty" },
-    listen: { type: "string", value: "URL", help: "take connections here (default: this node's address in --cluster)" },
-    advertise: {
-      type: "string",
-      value: "URL",
-      help: "where others reach this node (default: its address in --cluster)",
-    },
-    origins: {
-      type: "string",
-      value: "LIST",
-      help: "web pages that may connect: https://app.example,… or * for any (default none)",
-    },
-    json: { type: "boolean", help: "write one line of JSON to standard output for each thing that happens" },
-    "with-parent": { type: "boolean", help: "stop also when standard input ends" },
-    ...coreOptionSpecs,
-  },
+  options: Object.fromEntries(Object.entries(options).map(([name, spec]) => [name, { environment: true, ...spec }])),
   details: [
-    "The first SIGTERM or SIGINT hands over and stops; a second one stops at once.",
-    "A fresh cluster starts once every node in --cluster has been seen.",
+    "A flag wins over an environment variable, which wins over the config file. The file's keys are the flags' names, " +
+      "and its paths are relative to the file:",
+    '  {"id": "a", "cluster": "a=ws://10.0.0.1:7001,b=…", "data": "data", "secret-file": "secret"}',
+    "A new cluster starts once every node in --cluster is running. Changed --tls-* files are used without a restart.",
+    "On the first SIGTERM or SIGINT the node hands over its role and stops. A second one stops it at once.",
   ],
-  run,
+  run: (args, terminal) =>
+    run(args, terminal).catch((error: unknown) => {
+      throw inFlagTerms(error, args, options);
+    }),
 };
+
+/** How long a start may take before the node explains the delay. */
+const SLOW_START_MS = 3000;
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const id = args.text("id");
-  const cluster = parseNamedCluster(args.text("cluster"));
+  const cluster = namedNodesOf(args);
+  const listen = listenAddress(args, id, cluster);
+  const secret = secretsOf(args);
+  if (secret === undefined && args.has("allow-anonymous"))
+    throw new UsageError(`${args.label("allow-anonymous")} needs a secret; give --secret-file or set VIEWSTAMP_SECRET`);
+  const transport = transportOf(args, originsOf(args));
   const isJson = args.has("json");
-  // Also while it starts, which may take long: in a container nobody else heeds a signal.
+  const observer = teller(id, isJson, terminal);
+  const say = (text: string): void => {
+    if (isJson) terminal.news(JSON.stringify({ event: "waiting", id, text }));
+    else tellStory(id, terminal.messageStyle.yellow(text), terminal);
+  };
   const stopping = new Stopping();
-  let patience: ReturnType<typeof setTimeout> | undefined;
+  let slow = setTimeout(() => say("still starting: reading its data, or waiting for the disk or DNS"), SLOW_START_MS);
   try {
-    const say = (text: string): void => {
-      if (isJson) terminal.news(JSON.stringify({ event: "waiting", id, text }));
-      else tellStory(id, terminal.messageStyle.yellow(text), terminal);
-    };
-    patience = setTimeout(() => say("is still reading its data, or waits for its disk"), PATIENCE_MS);
     const replica = await startReplica({
       id,
       cluster,
-      listen: listenAddress(args, id, cluster),
-      ...(args.has("advertise") && { advertise: checkedAddress(args.text("advertise"), "--advertise") }),
+      listen,
+      ...(args.has("advertise") && { advertise: checkedAddress(args.text("advertise"), args.label("advertise")) }),
       machines: builtInMachines,
       storage: storageFor(args),
-      transport: webSocket(args.has("origins") ? { origins: listOf(args.text("origins")) } : {}),
+      transport,
+      ...(secret !== undefined && { secret, allowAnonymous: args.has("allow-anonymous") }),
+      ...(args.has("max-clients") && { maxClients: args.number("max-clients", undefined, Number.NEGATIVE_INFINITY) }),
       ...coreOptionsOf(args),
-      observer: teller(id, isJson, terminal),
+      observer,
     });
-    clearTimeout(patience);
-    patience = setTimeout(() => void tellWhyItWaits(replica, cluster, say), PATIENCE_MS);
+    clearTimeout(slow);
+    const text = args.has("data") ? flushWarning(process) : undefined;
+    if (text !== undefined) observer({ event: "warning", text });
+    slow = setTimeout(async () => {
+      const credential = await statusCredential(id, secret);
+      const answers = await clusterStatus(cluster, systemEnvironment, transport, undefined, credential).catch(() => []);
+      // There are no answers if an address cannot be dialled, such as one with port 0.
+      const why = answers.length > 0 ? whyWaiting(id, cluster, answers) : undefined;
+      if (why !== undefined) say(why);
+    }, SLOW_START_MS);
     return await Promise.race([endOf(replica), stopping.of(replica, args.has("with-parent"))]);
   } finally {
-    clearTimeout(patience);
+    clearTimeout(slow);
     stopping.unwatch();
   }
 }
 
-/** So long a fresh cluster may take to come together before anyone wonders. */
-const PATIENCE_MS = 3000;
-
-/** A fresh node would else wait for the others without a word. */
-async function tellWhyItWaits(
-  replica: Replica,
-  cluster: Readonly<Record<string, string>>,
-  say: (text: string) => void,
-): Promise<void> {
-  const answers = await clusterStatus(cluster, systemEnvironment, webSocket());
-  const statuses = answers.flatMap(({ status }) => status ?? []);
-  const troubles = statuses.filter(({ trouble }) => trouble !== "");
-  // One that has set its own data aside says so by itself, as does one that a cluster does not admit.
-  if (troubles.some(({ id }) => id === replica.id) || statuses.some(({ vid }) => vid > 0)) return;
-  const missing = Object.entries(cluster).filter(
-    ([id, url]) => id !== replica.id && answers.some((one) => one.url === url && one.status === undefined),
+/** `undefined` if a flush reaches the drive on this runtime. */
+export function flushWarning({
+  platform,
+  versions,
+}: Pick<NodeJS.Process, "platform" | "versions">): string | undefined {
+  if (platform !== "darwin" || versions["bun"] === undefined) return undefined;
+  return (
+    "Bun on macOS does not flush the drive's cache, so a power failure can lose acknowledged writes; " +
+    "run the node on Node.js if that matters"
   );
-  if (troubles.length > 0) {
-    const reasons = troubles.map(({ id, trouble }) => `${id}: ${trouble}`).join("; ");
-    say(`waits for a node with healthy data: the cluster is not a fresh one (${reasons})`);
-  } else if (missing.length > 0) {
-    const names = missing.map(([id, url]) => `${id} (${url})`).join(" and ");
-    say(`waits for ${names}: a fresh cluster begins once every node of it runs`);
-  } else say("waits, though all nodes run: see that --cluster names the same nodes on each of them");
 }
 
-/** What stopped it has been told as an event. */
+/** It has no rights and a short life, because it is sent to addresses that have not proved anything. */
+async function statusCredential(id: string, secret: Secrets | undefined): Promise<string | undefined> {
+  return secret && (await issueCredential({ secret, subject: `node ${id}`, rights: [], ttlMs: 60_000 }));
+}
+
+/** Why a new cluster has not formed; `undefined` if it has, or if this node has already logged the reason. */
+function whyWaiting(
+  self: string,
+  cluster: Readonly<Record<string, string>>,
+  answers: readonly StatusAnswer[],
+): string | undefined {
+  const statuses = answers.flatMap(({ status }) => status ?? []);
+  const troubles = statuses.filter(({ trouble }) => trouble !== "");
+  if (troubles.some(({ id }) => id === self) || statuses.some(({ vid }) => vid > 0)) return undefined;
+  if (troubles.length > 0) {
+    const reasons = troubles.map(({ id, trouble }) => `${id}: ${trouble}`).join("; ");
+    return `waiting for a node with healthy data, because this is not a new cluster (${reasons})`;
+  }
+  const failed = Object.entries(cluster).flatMap(([id, url]) => {
+    const error = id === self ? undefined : answers.find((one) => one.url === url)?.error;
+    return error === undefined ? [] : [{ name: `${id} (${url})`, error }];
+  });
+  if (failed.length === 0) return "waiting although all nodes are running; check that they all have the same --cluster";
+  const names = failed.map(({ name }) => name).join(" and ");
+  if (failed.some(({ error }) => error.code === "Unauthorized"))
+    return `waiting for ${names}; check that all nodes have the same secret`;
+  const reasons = failed.map(({ error }) => error.message).join("; ");
+  return `waiting for ${names}: a new cluster starts once all its nodes are running (${reasons})`;
+}
+
+/** The reason for the stop has already been logged as an event. */
 async function endOf(replica: Replica): Promise<number> {
   const error = await replica.stopped;
   return error === undefined ? exitCode.ok : exitCodeOf(error);
@@ -125,12 +173,10 @@ async function endOf(replica: Replica): Promise<number> {
 function listenAddress(args: Arguments, id: string, cluster: Readonly<Record<string, string>>): string {
   const own = Object.hasOwn(cluster, id) ? cluster[id] : undefined;
   if (own === undefined && !args.has("listen"))
-    throw new UsageError(`--cluster has no node "${id}": name it there, or give --listen for a node added later`);
-  return checkedAddress(args.text("listen", own), "--listen");
-}
-
-function listOf(text: string): string[] {
-  return text.split(",").map((part) => part.trim());
+    throw new UsageError(
+      `${args.label("cluster")} has no node "${id}"; add it there, or give --listen if it joins with "members add"`,
+    );
+  return checkedAddress(args.text("listen", own), args.label("listen"));
 }
 
 function storageFor(args: Arguments): Storage {
@@ -139,8 +185,8 @@ function storageFor(args: Arguments): Storage {
 }
 
 /**
- * What SIGTERM and SIGINT do. While a node starts they end the program, which the system does by itself, but for the first process
- * of a container; then the first one has it stop in good order.
+ * Handles SIGTERM and SIGINT. During the start they end the process; the system does that by default, except for process 1
+ * of a container. After the start, the first one stops the node in good order.
  */
 class Stopping {
   #stop: (signal?: NodeJS.Signals) => void = (signal) => void endProcess(signalCode(signal ?? null));
@@ -172,10 +218,6 @@ class Stopping {
   }
 
   #watch(): void {
-    const heard = (signal: NodeJS.Signals): void => this.#stop(signal);
-    for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, heard);
-    this.#unwatch = () => {
-      for (const signal of ["SIGTERM", "SIGINT"] as const) process.off(signal, heard);
-    };
+    this.#unwatch = onSignals(["SIGTERM", "SIGINT"], (signal) => this.#stop(signal));
   }
 }

@@ -5,9 +5,7 @@
 
 import { stat } from "node:fs/promises";
 import { basename, dirname, resolve, sep } from "node:path";
-import { webSocket } from "../../../transports/websocket.ts";
 import { type CopiedState, copyState } from "../../client/backup.ts";
-import { MAX_TIMEOUT_MS } from "../../client/options.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import { type Backup, BackupWriter, readBackup, readBackupChunk } from "../../offline/backup.ts";
 import { clusterOfCopy, type NewCluster, type SavedState } from "../../offline/new-cluster.ts";
@@ -18,8 +16,8 @@ import type { DiskReader } from "../../storage/disk.ts";
 import { asStorageError, Damage, OtherKind } from "../../storage/faults.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import type { Arguments } from "../arguments.ts";
-import { parseClusterList, parseNamedCluster } from "../cluster-list.ts";
-import { type Command, clusterOption, DEFAULT_TIMEOUT_MS, timeoutOption } from "../command.ts";
+import { type Command, jsonOption } from "../command.ts";
+import { accessOf, clientOptions, clusterOption, namedNodesOf, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
 import { interruptible } from "../interruption.ts";
 import { checkPlaces, makeAll, newClusterId, newIncarnation, skipSince, vacantPlace } from "../new-data.ts";
@@ -30,51 +28,47 @@ import { existingDirectory } from "./log.ts";
 
 export const snapshot: Command = {
   name: "snapshot",
-  summary: "Save the whole state of a running cluster to a file, or make a new cluster from one",
+  summary: "Save a running cluster's state to a backup file, or create a new cluster from one",
   positionals: ["save|restore", "FILE"],
-  options: {
-    cluster: {
-      ...clusterOption,
-      help: "save: addresses of nodes; restore: every node of the new cluster, a=URL,b=URL,…",
-    },
-    data: { type: "string", value: "LIST", help: "restore: new data directories, a=DIR,b=DIR,…; one is enough" },
+  options: clientOptions({
+    cluster: { ...clusterOption, help: "save: node addresses; restore: every node of the new cluster, a=URL,b=URL,…" },
+    data: { type: "string", value: "LIST", help: "restore: the new data directories, a=DIR,b=DIR,…; one is enough" },
     skip: {
       type: "string",
       value: "N",
-      help: "restore: go on N places later (default: 2^32, and 1000 a second since)",
+      help:
+        "restore: skip N log indexes so that fencing tokens are not reused " +
+        "(default: 2^32 plus 1000 per second since the backup)",
     },
     "timeout-ms": timeoutOption,
-    json: { type: "boolean", help: "as one JSON object" },
-  },
+    json: jsonOption,
+  }),
   details: [
-    "save asks the primary for a copy: of the state after everything that was acknowledged before it began. Commands",
-    "go on meanwhile. FILE appears when it is complete; it must not exist.",
-    "restore makes a cluster with an id of its own: nodes and clients of the old one are refused. The nodes in --data",
-    "begin with the state; those that only --cluster names are started with empty directories and are caught up.",
-    "Run it once, also for nodes on several machines: each run makes another cluster.",
-    "Fencing tokens and session ids come from places in the log. So that none is given twice, the new cluster goes on",
-    "N places later: more than were committed since FILE was saved. What an earlier cluster of the same FILE has used is",
-    "skipped, too, if that committed fewer than 1000 entries a second on average. If not, or if the cluster that you",
-    "replace was itself restored, from a newer FILE, give N: more than its place in `viewstamp status` less that of FILE.",
-    "Sessions of the old cluster, and the locks they held, end when their TTL is over. Stop the old cluster first: its",
-    "clients know nothing of the new one.",
-    "The exit code is 6 if FILE is damaged.",
+    "save copies the state from the primary while the cluster keeps serving. The backup includes every write that was " +
+      "acknowledged before the command began. FILE must not exist; it appears once it is complete, with mode 0600.",
+    "restore creates a cluster with a new id, which refuses the old cluster's nodes and clients. Stop the old cluster " +
+      "first. The nodes in --data start with the state; start the others with empty directories and they catch up. " +
+      "Run restore only once, even for nodes on several machines, because each run creates a different cluster. " +
+      "Restored sessions and their locks end when their TTL expires. The exit code is 6 if FILE is corrupt.",
+    "Fencing tokens and session ids are derived from log indexes, so --skip must exceed the number of entries " +
+      "committed since the backup. The default also covers an earlier restore of the same FILE, if that cluster " +
+      "averaged fewer than 1000 entries per second. If it did not, or if the cluster that you replace was restored " +
+      "from a newer backup, set N above that cluster's log index (see viewstamp status) minus the index of FILE.",
   ],
   run,
 };
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const [action, file = ""] = args.positionals;
-  if (file === "") throw new UsageError("FILE is empty: name a file");
-  if (action === "save") return await save(file, args, terminal);
-  if (action === "restore") return await restore(file, args, terminal);
-  throw new UsageError(`snapshot ${action}: there are save and restore`);
+  if (file === "") throw new UsageError("FILE is an empty string; give a file name");
+  return await (action === "save" ? save : restore)(file, args, terminal);
 }
 
 async function save(file: string, args: Arguments, terminal: Terminal): Promise<number> {
-  for (const name of ["data", "skip"]) if (args.has(name)) throw new UsageError(`--${name} goes with restore`);
-  if ((await sizeOf(file)) !== undefined) throw new UsageError(`${file} is there already`);
-  if (file.endsWith("/") || file.endsWith(sep)) throw new UsageError(`${file} is a directory's name: name a file`);
+  for (const name of ["data", "skip"])
+    if (args.has(name)) throw new UsageError(`--${name} applies only to snapshot restore`);
+  if ((await sizeOf(file)) !== undefined) throw new UsageError(`${file} already exists; choose another name`);
+  if (file.endsWith("/") || file.endsWith(sep)) throw new UsageError(`${file} names a directory; give a file name`);
   await existingDirectory(dirname(file));
   const { at, chunks, clusterId } = await interruptible((interrupted) => saveTo(file, args, interrupted));
   const bytes = await sizeOf(file);
@@ -98,10 +92,9 @@ async function saveTo(file: string, args: Arguments, interrupted: AbortSignal): 
   try {
     await written((begun) => writer.begin(begun));
     const copied = await copyState({
-      cluster: parseClusterList(args.text("cluster")).map(({ url }) => url),
+      ...accessOf(args),
       environment: systemEnvironment,
-      transport: webSocket(),
-      timeoutMs: args.number("timeout-ms", DEFAULT_TIMEOUT_MS, 1, MAX_TIMEOUT_MS),
+      timeoutMs: timeoutOf(args),
       take,
       signal: interrupted,
     });
@@ -117,8 +110,8 @@ async function saveTo(file: string, args: Arguments, interrupted: AbortSignal): 
 }
 
 async function restore(file: string, args: Arguments, terminal: Terminal): Promise<number> {
-  if (args.has("timeout-ms")) throw new UsageError("--timeout-ms goes with save");
-  const urls = parseNamedCluster(args.text("cluster"));
+  if (args.has("timeout-ms")) throw new UsageError("--timeout-ms applies only to snapshot save");
+  const urls = namedNodesOf(args);
   const named = directoriesOf(args.text("data"), urls);
   const bytes = await sizeOf(file);
   if (bytes === undefined) throw new UsageError(`there is no file ${file}`);
@@ -126,13 +119,12 @@ async function restore(file: string, args: Arguments, terminal: Terminal): Promi
   const backup = await got<Backup>((read) => readBackup(disk, basename(file), bytes, read)).catch((error: unknown) => {
     if (error instanceof OtherKind) throw new ViewstampError("InvalidInput", whatElse(file, error.kind));
     if (!(error instanceof Damage)) throw asStorageError(error, file);
-    terminal.message(`viewstamp: ${file} is damaged: ${error.message}`);
+    terminal.message(`viewstamp: ${file} is corrupt: ${error.message}`);
     return undefined;
   });
   if (backup === undefined) return exitCode.damaged;
   const { at, savedAt } = backup.info;
-  const skip = args.number("skip", skipSince(savedAt));
-  if (!Number.isInteger(skip)) throw new UsageError("--skip must be a whole number");
+  const skip = args.integer("skip", skipSince(savedAt));
   checkPlaces(at.seqno, skip);
   const directories: [id: string, directory: string][] = [];
   for (const [id, directory] of named) directories.push([id, await vacantPlace(directory)]);
@@ -168,7 +160,7 @@ function tell(
   }
   const saved = new Date(info.savedAt).toISOString();
   terminal.data(`cluster ${clusterId}: the state of cluster ${info.clusterId} at ${placeOf(info.at)}, saved ${saved}`);
-  terminal.data(`it goes on at ${placeOf(at)}`);
+  terminal.data(`the log continues at ${placeOf(at)}`);
   for (const [id, directory] of directories) terminal.data(`${id}: ${directory}`);
   const others = ids.filter((id) => !directories.some(([one]) => one === id));
   if (others.length > 0) terminal.data(`start ${others.join(" ")} with empty directories`);
@@ -178,8 +170,8 @@ function tell(
 function directoriesOf(list: string, urls: Readonly<Record<string, string>>): [id: string, directory: string][] {
   const directories = list.split(",").map((part): [string, string] => {
     const [, id = "", directory = ""] = /^([^=]+)=(.+)$/.exec(part.trim()) ?? [];
-    if (id === "") throw new UsageError(`--data holds "${part}": it looks like a=DIR`);
-    if (!Object.hasOwn(urls, id)) throw new UsageError(`--data names ${id}, and --cluster does not`);
+    if (id === "") throw new UsageError(`--data has "${part}"; write each entry as ID=DIR`);
+    if (!Object.hasOwn(urls, id)) throw new UsageError(`--data names node ${id}, which is not in --cluster`);
     return [id, directory];
   });
   const twice = directories.find(([id, directory], index) =>
@@ -190,7 +182,7 @@ function directoriesOf(list: string, urls: Readonly<Record<string, string>>): [i
 }
 
 function whatElse(file: string, kind: string): string {
-  return `${file} is a ${kind} of a data directory, not a file of \`viewstamp snapshot save\``;
+  return `${file} is a ${kind} file from a data directory, not a backup from "viewstamp snapshot save"`;
 }
 
 /** Each is made by itself and then renamed. @throws {UsageError} if one would be in another */
@@ -198,7 +190,7 @@ function checkApart(directories: readonly (readonly [id: string, directory: stri
   for (const [index, [id, inner]] of directories.entries()) {
     const isAround = (outer: string): boolean => inner === outer || inner.startsWith(outer + sep);
     const around = directories.find((one, at) => at !== index && isAround(one[1]));
-    if (around !== undefined) throw new UsageError(`the directory of ${id} is in the directory of ${around[0]}`);
+    if (around !== undefined) throw new UsageError(`the directory of ${id} is inside the directory of ${around[0]}`);
   }
 }
 
@@ -207,6 +199,6 @@ async function sizeOf(file: string): Promise<number | undefined> {
     if (error.code === "ENOENT" || error.code === "ENOTDIR") return undefined;
     throw error;
   });
-  if (found !== undefined && !found.isFile()) throw new ViewstampError("InvalidInput", `${file} is no file`);
+  if (found !== undefined && !found.isFile()) throw new ViewstampError("InvalidInput", `${file} is not a regular file`);
   return found?.size;
 }

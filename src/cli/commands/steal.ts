@@ -1,32 +1,30 @@
 /**
- * `viewstamp steal NAME`: takes a lock from whoever holds it, and gives it to the next in line.
+ * `viewstamp steal NAME`: takes a lock from its holder and passes it to the next waiter.
  * @module
  */
-import { MAX_TIMEOUT_MS } from "../../client/options.ts";
 import { connectLocks } from "../../entry/locks.ts";
-import { type Command, clusterOption, DEFAULT_TIMEOUT_MS, timeoutOption } from "../command.ts";
+import type { Command } from "../command.ts";
+import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode } from "../exit-codes.ts";
-import { clusterOf } from "../lock-options.ts";
 import { holderText, plain } from "../output/locks-report.ts";
 
 export const steal: Command = {
   name: "steal",
-  summary: "Take a lock from whoever holds it, so that the next in line gets it",
+  summary: "Take a lock from its holder, so that the next waiter gets it",
   positionals: ["NAME"],
-  options: {
-    cluster: clusterOption,
+  options: clientOptions({
     "timeout-ms": timeoutOption,
-    json: { type: "boolean", help: "as one JSON object, tokens as strings" },
-  },
+    json: { type: "boolean", help: "print one JSON object, with tokens as strings" },
+  }),
   details: [
-    "The robbed holder is told, but may still act for a moment: only fencing tokens stop it.",
-    "Prints who held it just before. Exit code 5: nobody held the lock.",
+    "Prints the previous holder. That holder is notified but may keep working for a moment; only fencing tokens stop " +
+      "it. The exit code is 5 if the lock is not held.",
   ],
   run: async (args, terminal) => {
     const [name = ""] = args.positionals;
-    const timeoutMs = args.number("timeout-ms", DEFAULT_TIMEOUT_MS, 1, MAX_TIMEOUT_MS);
-    await using locks = await connectLocks({ cluster: clusterOf(args), owner: "viewstamp steal", timeoutMs });
-    const named = (await locks.query({ timeoutMs })).held.filter((one) => one.name === name);
+    const timeoutMs = timeoutOf(args);
+    await using locks = await connectLocks({ ...accessOf(args), owner: "viewstamp steal", timeoutMs });
+    const named = (await locks.query({ names: [name], timeoutMs })).held;
     const held = named.filter(({ permits }) => permits === undefined);
     if (held.length === 0) {
       const hint = named.length > 0 ? " as a lock; the permits of a semaphore cannot be stolen" : "";

@@ -51,29 +51,29 @@ export function storyOf(event: ReplicaEvent, style: Style): string | undefined {
     case "view":
       return `view ${event.view.vid}: members ${idsOf(event.view.members).join(" ")}, primary ${event.view.primary}`;
     case "active":
-      return style.green(`primary, taking requests in view ${event.vid}`);
+      return style.green(`primary in view ${event.vid}, serving requests`);
     case "following":
-      return style.green(`backup in view ${event.vid}, level with its primary`);
+      return style.green(`backup in view ${event.vid}, caught up with the primary`);
     case "joining":
       return `not a member of view ${event.vid}, asking to join`;
     case "removed":
       return style.yellow(`removed from view ${event.vid}`);
     case "upgraded":
-      return `after the upgrade: runs ${versionsText(event.machines)}`;
+      return `upgraded, now running ${versionsText(event.machines)}`;
     case "tooOld":
       return style.red(event.text);
     case "suspected":
-      return style.yellow(`suspects ${event.id}: ${event.reason}`);
+      return style.yellow(`suspects that ${event.id} has failed: ${event.reason}`);
     case "rejected":
       return style.red(
-        event.by === "us" ? `refuses ${event.who}: ${event.text}` : `refused by ${event.who}: ${event.text}`,
+        event.by === "us" ? `refused ${event.who}: ${event.text}` : `refused by ${event.who}: ${event.text}`,
       );
     case "cutOff":
-      return style.yellow(`cut off ${event.who}: ${event.reason}`);
+      return style.yellow(`disconnected ${event.who}: ${event.reason}`);
     case "setAside":
-      return style.red(`set its data aside: ${event.reason}`);
+      return style.red(`quarantined its data: ${event.reason}`);
     case "warning":
-      return style.yellow(event.text);
+      return style.yellow(`warning: ${event.text}`);
     case "stopped":
       return event.error === undefined ? "stopped" : style.red(`stopped: ${event.error.text}`);
     case "path":

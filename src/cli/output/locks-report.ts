@@ -15,9 +15,9 @@ export function beginningWith(prefix: string, { held, pending }: LockSnapshot): 
 export function locksTable(snapshot: LockSnapshot): string[] {
   const rows = byLock(snapshot).flatMap(({ held, pending }) => [
     ...held.map((one) => rowOf(one, stateOf(one), `${pending.length} waiting`)),
-    ...pending.map((one, index) => rowOf(one, `waits ${index + 1}`, "")),
+    ...pending.map((one, index) => rowOf(one, `waiting #${index + 1}`, "")),
   ]);
-  return columns([["NAME", "STATE", "MODE", "AGE", "TOKEN", "LINE", "CLIENT", "OWNER"], ...rows]);
+  return columns([["NAME", "STATE", "MODE", "AGE", "TOKEN", "QUEUE", "CLIENT", "OWNER"], ...rows]);
 }
 
 /** For each lock its own part; a lock and a semaphore of one name are two things. */
@@ -37,7 +37,7 @@ function byLock({ held, pending }: LockSnapshot): LockSnapshot[] {
 /** Whose session was lost holds nothing, and nobody else does for a while. */
 function stateOf({ availableInMs, isKept }: LockInfo): string {
   if (availableInMs !== undefined) return `lost, free in ${ageText(availableInMs)}`;
-  return isKept === true ? "kept" : "held";
+  return isKept === true ? "cached" : "held";
 }
 
 function rowOf(info: LockInfo, state: string, line: string): string[] {
@@ -81,22 +81,12 @@ export function fingerprint({ held, pending }: LockSnapshot): string {
 
 /** Names are any strings; those that would break a line or a column are quoted. */
 function shown(text: string): string {
-  return /^[\p{L}\p{N}\p{P}\p{S}]+$/u.test(text) ? text : quoted(text);
+  return /^[\p{L}\p{N}\p{P}\p{S}]+$/u.test(text) ? text : JSON.stringify(text);
 }
 
 /** The same for the last column, where a space breaks nothing. */
 export function inLine(text: string): string {
-  return /^[\p{L}\p{N}\p{P}\p{S} ]*$/u.test(text) ? text : quoted(text);
-}
-
-/** JSON leaves some of what could speak to the terminal as it is. */
-function quoted(text: string): string {
-  return escaped(JSON.stringify(text));
-}
-
-/** Without whatever could speak to the terminal, or break a line. */
-export function escaped(text: string): string {
-  return text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (one) => `\\u{${one.codePointAt(0)?.toString(16)}}`);
+  return /^[\p{L}\p{N}\p{P}\p{S} ]*$/u.test(text) ? text : JSON.stringify(text);
 }
 
 export function ageText(ageMs: number): string {

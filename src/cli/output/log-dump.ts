@@ -11,7 +11,6 @@ import type { MachineVersion } from "../../protocol/machine.ts";
 import type { View } from "../../protocol/view.ts";
 import { NOTE_NAME } from "../../storage/names.ts";
 import type { LogRecord } from "../../storage/records.ts";
-import { escaped } from "./locks-report.ts";
 import { placeOf } from "./log-report.ts";
 
 /** A line for each record, and one for each entry of an append. */
@@ -19,9 +18,9 @@ export function dumpLines(file: string, { offset, bytes, content }: Piece): stri
   const at = `${file} ${offset}`;
   switch (content.type) {
     case "bad":
-      return [`${at} ${bytes} bytes that are no block: ${content.why}`];
+      return [`${at} ${bytes} bytes that are not a valid block: ${content.why}`];
     case "unreadable":
-      return [`${at} ${bytes} bytes at or behind a place that cannot be read: ${content.why}`];
+      return [`${at} ${bytes} bytes at or after an unreadable position: ${content.why}`];
     case "checkpoint": {
       const { base, runs, facts } = content.checkpoint;
       const end = runs.at(-1);
@@ -32,10 +31,10 @@ export function dumpLines(file: string, { offset, bytes, content }: Piece): stri
       return [`${at} checkpoint: view ${facts.view?.vid ?? 0}, ${log}`];
     }
     case "block":
-      if (isMark(file)) return [`${at} mark of its log`];
-      if (file === NOTE_NAME) return [`${at} note that data was set aside`];
+      if (isMark(file)) return [`${at} durable watermark of the log`];
+      if (file === NOTE_NAME) return [`${at} note that data was quarantined`];
       if (!isLog(file)) return [`${at} chunk of ${bytes} bytes`];
-      if (content.records.length === 0) return [`${at} mark ${content.mark}`];
+      if (content.records.length === 0) return [`${at} watermark ${content.mark}`];
       return content.records.flatMap((record) => linesOf(record).map((line) => `${at} ${line}`));
   }
 }
@@ -57,7 +56,7 @@ function linesOf(record: LogRecord): string[] {
       const done = outcomes
         .map(({ seqno, isMigrated }) => `, ${isMigrated ? "" : "not "}migrated at ${seqno}`)
         .join("");
-      return [`machines: begun with ${textOfVersions(origin)}, promised to run ${textOfVersions(promised)}${done}`];
+      return [`machines: started with ${textOfVersions(origin)}, promised to run ${textOfVersions(promised)}${done}`];
     }
     case "view":
       return [`view ${textOfView(record.view)}`];
@@ -68,7 +67,7 @@ function linesOf(record: LogRecord): string[] {
       return [`accepted in instance ${record.instance}: ballot ${textOfBallot(ballot)}, view ${textOfView(value)}`];
     }
     case "level":
-      return [`promised to be level through ${placeOf(record.through)} in view ${record.vid}`];
+      return [`promised to catch up through ${placeOf(record.through)} in view ${record.vid}`];
     case "append":
       return record.entries.map(textOfEntry);
     case "truncate":
@@ -80,7 +79,7 @@ function linesOf(record: LogRecord): string[] {
       return [`snapshot ${number} at ${placeOf(at)}: ${chunks} chunks, ${bytes} bytes`];
     }
     case "seal":
-      return [`sealed: goes on in segment ${record.next}`];
+      return [`sealed: continues in segment ${record.next}`];
   }
 }
 
@@ -103,8 +102,7 @@ function textOfEntry({ kind, vid, seqno, time, session, number, body }: Entry): 
   const whose = session.seqno > 0 ? ` of session ${placeOf(session)}` : "";
   const which = number > 0 ? ` number ${number}` : "";
   const call = kind === "command" ? callIn(body) : undefined;
-  // Clients give what names and inputs they like.
-  const what = call && escaped(`: ${call.machine}.${call.name} ${inspect(call.input, SHORT)}`);
+  const what = call && `: ${call.machine}.${call.name} ${inspect(call.input, SHORT)}`;
   return `entry ${vid}.${seqno}: ${kind}${whose}${which}, time ${time}, ${body.length} bytes${what ?? ""}`;
 }
 

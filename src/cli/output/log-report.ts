@@ -44,21 +44,24 @@ function verdictLines(directory: string, verification: Verification, style: Styl
     case "sound":
       return [...asideLines(verification), `${directory}: ${style.green("sound")}: ${reason}`];
     case "torn":
-      return [...asideLines(verification), `${directory}: ${style.green("sound")}, with a torn end: ${reason}`];
+      return [
+        ...asideLines(verification),
+        `${directory}: ${style.green("sound")}, with an incomplete last write: ${reason}`,
+      ];
     case "empty":
       return [`${directory}: ${style.yellow("empty")}: ${reason}`];
     case "damaged":
       return [
         `${directory}: ${style.red("damaged")}: ${reason}`,
-        "A node that starts with it sets all of it aside, and is caught up by the others as a new incarnation.",
-        `If no node has healthy data any more: viewstamp recover ${directory} says what this copy still holds.`,
+        "A node that starts on this directory quarantines all of it, and gets a fresh copy from the other nodes.",
+        `If no node has healthy data, run viewstamp recover ${directory} to see what can be recovered.`,
       ];
     case "aside":
       return [
         `${directory}: ${style.red("set aside")}: ${reason}`,
-        "The node has not been caught up since: it waits for one that has a copy. Files set aside are never removed: if there",
-        "is no room for the state beside them, move them to another disk.",
-        `If no node has healthy data any more: viewstamp recover ${directory} says what they still hold.`,
+        "The data is quarantined, and the node is waiting for a fresh copy from another node.",
+        "Quarantined files are never deleted. If the disk has no room for a fresh copy, move them to another disk.",
+        `If no node has healthy data, run viewstamp recover ${directory} to see what can be recovered.`,
       ];
   }
 }
@@ -68,13 +71,12 @@ function asideLines({ files, summary, asideOf }: Verification): string[] {
   const aside = files.filter(({ state }) => state === "set aside");
   if (aside.length === 0) return [];
   const bytes = aside.reduce((sum, file) => sum + file.bytes, 0);
-  const what = `files set aside earlier (${aside.length}, ${bytes} bytes)`;
-  if (summary?.isMember !== true)
-    return [`${what}: keep them, for this node is not a member yet of a view that it knows`];
+  const what = `quarantined files (${aside.length}, ${bytes} bytes)`;
+  if (summary?.isMember !== true) return [`${what}: keep them, because this node has not rejoined the cluster yet`];
   // They may be all that is left of the cluster before this one.
   const unless =
-    asideOf === summary.clusterId ? "" : `, unless a new cluster was made since, as by "viewstamp recover"`;
-  return [`${what} are not needed by this node: they may be deleted, and "set-aside" with them${unless}`];
+    asideOf === summary.clusterId ? "" : `, unless the cluster was replaced since, for example by "viewstamp recover"`;
+  return [`${what} are no longer needed; you can delete them and the file "set-aside"${unless}`];
 }
 
 export function placeOf({ vid, seqno }: Viewstamp): string {
@@ -84,13 +86,13 @@ export function placeOf({ vid, seqno }: Viewstamp): string {
 /** One piece of a file, for `--blocks`. */
 export function blockLine(file: string, { offset, bytes, content }: Piece): string {
   const where = `${file} ${offset} +${bytes}`;
-  if (content.type === "bad") return `${where} no block: ${content.why}`;
+  if (content.type === "bad") return `${where} not a valid block: ${content.why}`;
   if (content.type === "unreadable") return `${where} unreadable: ${content.why}`;
   if (content.type === "checkpoint") return `${where} checkpoint`;
   const counts = new Map<string, number>();
   for (const { kind } of content.records) counts.set(kind, (counts.get(kind) ?? 0) + 1);
   const held = [...counts].map(([kind, count]) => `${kind} ${count}`).join(", ");
-  return `${where} mark ${content.mark}${held === "" ? "" : ` ${held}`}`;
+  return `${where} watermark ${content.mark}${held === "" ? "" : ` ${held}`}`;
 }
 
 export function blockObject(file: string, { offset, bytes, content }: Piece): unknown {

@@ -8,6 +8,9 @@ import type { NodeId } from "../../protocol/view.ts";
 import { columns } from "./table.ts";
 import { makeStyle, type Style } from "./terminal.ts";
 
+/** The `trouble` of a node that refused the credential. */
+export const ACCESS_DENIED = "access denied";
+
 /** What one node said, or why it said nothing. */
 export interface NodeAnswer {
   readonly url: string;
@@ -65,7 +68,7 @@ function problemsOf(picture: Picture): string[] {
     const parts = [trouble, isOutside ? "not in the view" : "", status?.trouble ?? ""].filter((part) => part !== "");
     return parts.length === 0 ? [] : [`${id ?? url}: ${parts.join(", ")}`];
   });
-  return [...stuck, ...clusters(picture), ...lostMajority(picture), ...missing];
+  return [...stuck, ...clusters(picture), ...lostMajority(picture), ...missing, ...limitsReached(picture)];
 }
 
 /** The report for people: a headline, and a line for each node. */
@@ -82,19 +85,20 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
     ...rows,
     ...pauses(report, style),
     ...reasons(report),
+    ...anonymous(report).map((line) => style.yellow(line)),
+    ...limitsReached(report).map((line) => style.red(line)),
     ...troubles(report, style),
   ];
 }
 
 function headline({ serving, vid, primary, members, nodes }: Picture, style: Style): string {
   if (vid === 0 && nodes.some(({ status }) => (status?.trouble ?? "") !== ""))
-    return style.red("no view is known: no node that answers has healthy data (see viewstamp log verify, recover)");
-  if (nodes.every(({ status }) => status === undefined)) return style.red("no node answers");
+    return style.red("no view is known: no node that answers has healthy data; see viewstamp log --help");
+  if (nodes.every(({ status }) => status === undefined))
+    return style.red(nodes.some(({ trouble }) => trouble === ACCESS_DENIED) ? ACCESS_DENIED : "no node answers");
   if (vid === 0 && nodes.length > 1 && nodes.every(({ status }) => status !== undefined))
-    return style.yellow(
-      "no view is known, though all nodes run: see that --cluster names the same ones on each of them",
-    );
-  if (vid === 0) return style.yellow("no view is known: the cluster is founded once every node of it runs");
+    return style.yellow("no view is known although all nodes are running; check that they all have the same --cluster");
+  if (vid === 0) return style.yellow("no view is known: a new cluster starts once all its nodes are running");
   const state = serving ? style.green("serving") : style.red("not serving");
   return `${style.bold(`view ${vid}`)}: members ${members.join(" ")}, primary ${primary}, ${state}`;
 }
@@ -106,8 +110,8 @@ function clusters({ nodes }: Picture): string[] {
   if (known.length < 2) return [];
   const nodesOf = (clusterId: string): string =>
     statuses.flatMap((status) => (status.clusterId === clusterId ? status.id : [])).join(" ");
-  const parts = known.map((clusterId) => `${nodesOf(clusterId)} of ${clusterId}`);
-  return [`these nodes are of different clusters, and refuse each other: ${parts.join(", ")}`];
+  const parts = known.map((clusterId) => `${nodesOf(clusterId)} in ${clusterId}`);
+  return [`these nodes belong to different clusters and refuse each other: ${parts.join(", ")}`];
 }
 
 /** Acceptors that have come back without their data do not count: with too many of them nobody can choose a next view. */
@@ -121,7 +125,34 @@ function lostMajority({ serving, nodes }: Picture): string[] {
   );
   if (serving || lost.length === 0 || 2 * (acceptors.length - lost.length) > acceptors.length) return [];
   const ids = lost.map(({ id }) => id).join(" ");
-  return [`the data of ${ids} is gone, and with it the majority: bring it back, or see viewstamp recover --help`];
+  return [
+    `there is no majority, because the data of ${ids} is gone; restore that data, or see viewstamp recover --help`,
+  ];
+}
+
+/** What happens at each limit, and what to do. A gauge that is not listed here is still reported. */
+const atLimit: Readonly<Record<string, string>> = {
+  sessions: "new sessions are refused; close idle clients or raise --max-sessions",
+  state_bytes: "writes that grow the state are refused; delete data, or raise --max-state-bytes and the heap limit",
+  retained_reply_bytes: "new commands wait until clients acknowledge their replies; see --max-retained-reply-bytes",
+  clients: "new clients are refused; close idle clients, or raise --max-clients and the open file limit",
+  "locks.once_claims": "new runOnce keys are refused until older claims expire",
+};
+
+function limitsReached({ nodes }: Picture): string[] {
+  return nodes.flatMap(({ id, status }) =>
+    (status?.gauges ?? []).flatMap(({ name, value, limit }) => {
+      if (limit === undefined || value < limit) return [];
+      const effect = Object.hasOwn(atLimit, name) ? `: ${atLimit[name]}` : "";
+      return [`${id}: ${name} is at its limit (${value} of ${limit})${effect}`];
+    }),
+  );
+}
+
+function anonymous({ nodes }: Picture): string[] {
+  return nodes.flatMap(({ id, status }) =>
+    (status?.anonymous ?? []).map((who) => `${id}: connected without proof (--allow-anonymous): ${who}`),
+  );
 }
 
 function troubles({ nodes }: ClusterReport, style: Style): string[] {
@@ -140,10 +171,10 @@ function pauses({ nodes }: ClusterReport, style: Style): string[] {
     const parts = [
       ...(snapshotPauseMs >= LONG_PAUSE_MS ? [`${Math.round(snapshotPauseMs)} ms to take a snapshot`] : []),
       ...(restorePauseMs >= LONG_PAUSE_MS
-        ? [`${Math.round(restorePauseMs)} ms to restore one or to try a migration`]
+        ? [`${Math.round(restorePauseMs)} ms to restore a snapshot or test a migration`]
         : []),
     ];
-    return parts.length === 0 ? [] : [style.yellow(`${id}: stood still for ${parts.join(", for ")}`)];
+    return parts.length === 0 ? [] : [style.yellow(`${id}: paused for ${parts.join(", and for ")}`)];
   });
 }
 
@@ -156,7 +187,11 @@ function membership({ acceptors, members, barred, invited }: ClusterReport): str
   const absent = acceptors.filter((id) => !members.includes(id));
   const named = (what: string, ids: readonly NodeId[]): string[] =>
     ids.length > 0 ? [`${what}: ${ids.join(" ")}`] : [];
-  return [...named("absent, counted for majorities", absent), ...named("barred", barred), ...named("invited", invited)];
+  return [
+    ...named("absent but still counted for majorities", absent),
+    ...named("barred", barred),
+    ...named("invited", invited),
+  ];
 }
 
 /** What runs, and who could run more: the cluster upgrades once all members can. */
@@ -169,7 +204,7 @@ function machines({ nodes, primary, members }: ClusterReport): string[] {
       return newest > version ? [{ id, newest }] : [];
     });
     if (version === 1 && newer.length === 0) return [];
-    const could = newer.map(({ id, newest }) => `${id} could run ${newest}`);
+    const could = newer.map(({ id, newest }) => `${id} supports version ${newest}`);
     const couldAll = members.every((id) => newer.some((one) => one.id === id));
     return [[`machine ${name}: version ${version}`, ...could].join(", "), ...(couldAll ? WHY_NOT_UPGRADED : [])];
   });
@@ -177,8 +212,8 @@ function machines({ nodes, primary, members }: ClusterReport): string[] {
 
 /** It takes a moment: this is only for whoever sees it again. */
 const WHY_NOT_UPGRADED: readonly string[] = [
-  "  all members could: if this stays so, migrate has failed, and each node's messages say why. Mend it, and restart each",
-  "  node with that program; those that have not been restarted since keep the cluster at the version before",
+  "  All members support a newer version. If no upgrade follows, the migration failed and the nodes' logs say why.",
+  "  Fix it and restart every node with the new build; the upgrade waits until all have been restarted.",
 ];
 
 function rowOf({ url, id, status, trouble }: NodeAnswer): string[] {

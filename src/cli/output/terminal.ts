@@ -1,27 +1,32 @@
 /**
- * Where a command writes: data to standard output, messages to standard error, colours only where they are welcome.
+ * Where a command writes: data to standard output, messages to standard error. Control characters in every line are
+ * escaped here, so no command has to do it.
  * @module
  */
-import { writeSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import type { Variables } from "../option-spec.ts";
+import { printable } from "./printable.ts";
+import { type Delivery, writeAll } from "./write-all.ts";
 
 export interface Terminal {
-  /** A line of data, to standard output. */
+  /** A line of data on standard output. The process ends quietly if the reader has gone (`| head`). */
   data(line: string): void;
-  /** The same, of a program that goes on when nobody can read it any more. */
+  /** A node's log line on standard output. It is dropped if nobody reads it. */
   news(line: string): void;
-  /** The same, of a program whose exit code is a verdict: it comes to that when nobody can read it any more. */
+  /** A line of data from a command whose exit code is the result. The command continues if the reader has gone. */
   finding(line: string): void;
-  /** Data as it is, to standard output. */
-  bytes(bytes: Uint8Array): void;
-  /** A line for people, to standard error. */
+  /** A stored value: exact in a pipe or a file, escaped on a terminal. Text gets a line end. */
+  value(value: string | Uint8Array): void;
+  clearScreen(): void;
+  /** A line for people, on standard error. */
   message(line: string): void;
-  /** The same, of a program that goes on when nobody reads it. */
+  /** A node's log line on standard error. It is dropped if nobody reads it. */
   story(line: string): void;
   readonly dataStyle: Style;
   readonly messageStyle: Style;
 }
 
-/** Each gives the text, in that colour or unchanged. */
+/** Each method marks text for a colour, or returns it unchanged. Only the terminal that owns the style can print it. */
 export interface Style {
   bold(text: string): string;
   dim(text: string): string;
@@ -31,16 +36,23 @@ export interface Style {
   cyan(text: string): string;
 }
 
-/** https://no-color.org; FORCE_COLOR, set and not "0", wins over a stream that is no terminal. */
-export function wantsColor(isTerminal: boolean, environment: Readonly<Record<string, string | undefined>>): boolean {
+/** The streams behind a terminal. */
+export interface Streams {
+  write(descriptor: 1 | 2, bytes: Uint8Array, delivery: Delivery): void;
+  isTerminal(descriptor: 1 | 2): boolean;
+}
+
+/** Follows https://no-color.org. FORCE_COLOR, unless it is "0", turns colour on for a pipe too. */
+export function wantsColor(isTerminal: boolean, environment: Variables): boolean {
   if ((environment["NO_COLOR"] ?? "") !== "") return false;
   const force = environment["FORCE_COLOR"] ?? "";
   if (force !== "") return force !== "0";
   return isTerminal && environment["TERM"] !== "dumb";
 }
 
-export function makeStyle(color: boolean): Style {
-  const paint = (on: number, off: number) => (text: string) => (color ? `\x1b[${on}m${text}\x1b[${off}m` : text);
+export function makeStyle(color: boolean, introducer = "\x1b"): Style {
+  const paint = (on: number, off: number) => (text: string) =>
+    color ? `${introducer}[${on}m${text}${introducer}[${off}m` : text;
   return {
     bold: paint(1, 22),
     dim: paint(2, 22),
@@ -51,60 +63,30 @@ export function makeStyle(color: boolean): Style {
   };
 }
 
-/**
- * The streams of this process. Lines are written at once, so that nothing is lost when the process exits; a reader
- * of data that has gone away (`| head`) ends the program quietly, and messages may be lost.
- */
-export function processTerminal(): Terminal {
-  const { env, stdout, stderr } = process;
+export function makeTerminal(streams: Streams, environment: Variables): Terminal {
+  // Styles write this in place of ESC. Users' text cannot contain it, so only our own colours survive the escaping.
+  const introducer = randomUUID();
+  const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
+  const lineTo = (descriptor: 1 | 2, delivery: Delivery) => (line: string) =>
+    streams.write(descriptor, encode(`${printable(line).replaceAll(introducer, "\x1b")}\n`), delivery);
+  const shown = (value: string | Uint8Array): Uint8Array => {
+    if (!streams.isTerminal(1)) return typeof value === "string" ? encode(`${value}\n`) : value;
+    return encode(`${printable(typeof value === "string" ? value : new TextDecoder().decode(value), "\n\t")}\n`);
+  };
   return {
-    data: (line) => writeAll(1, new TextEncoder().encode(`${line}\n`)),
-    news: (line) => writeAll(1, new TextEncoder().encode(`${line}\n`), "unread"),
-    finding: (line) => writeAll(1, new TextEncoder().encode(`${line}\n`), "unwanted"),
-    bytes: (bytes) => writeAll(1, bytes),
-    message: (line) => writeAll(2, new TextEncoder().encode(`${line}\n`), "gone"),
-    story: (line) => writeAll(2, new TextEncoder().encode(`${line}\n`), "unread"),
-    dataStyle: makeStyle(wantsColor(stdout.isTTY === true, env)),
-    messageStyle: makeStyle(wantsColor(stderr.isTTY === true, env)),
+    data: lineTo(1, "required"),
+    news: lineTo(1, "neverBlock"),
+    finding: lineTo(1, "whileRead"),
+    value: (value) => streams.write(1, shown(value), "required"),
+    clearScreen: () => streams.write(1, encode("\x1b[H\x1b[2J"), "required"),
+    message: lineTo(2, "ignoreErrors"),
+    story: lineTo(2, "neverBlock"),
+    dataStyle: makeStyle(wantsColor(streams.isTerminal(1), environment), introducer),
+    messageStyle: makeStyle(wantsColor(streams.isTerminal(2), environment), introducer),
   };
 }
 
-/** A pipe that is full is tried again after so long. */
-const FULL_PIPE_MS = 5;
-
-/**
- * A program that goes on waits for its reader for so long, and after that no more until there is one again. (On Deno the system
- * waits, without end.)
- */
-const PATIENCE_MS = 50;
-
-/** Readers that have left a pipe full. */
-const deaf = new Set<number>();
-
-/**
- * What may be lost: nothing; what a reader that has left did not want; what nobody can read, for a terminal that is gone, or a full
- * disk, is no reason to end; or also what nobody does read, for that is none to stand still.
- */
-function writeAll(descriptor: 1 | 2, bytes: Uint8Array, lost?: "unwanted" | "gone" | "unread"): void {
-  let rest = bytes;
-  let waitedMs = 0;
-  while (rest.length > 0) {
-    try {
-      rest = rest.subarray(writeSync(descriptor, rest));
-      deaf.delete(descriptor);
-    } catch (error) {
-      const { code } = error as { code?: string };
-      if (code === "EAGAIN" && !(lost === "unread" && (deaf.has(descriptor) || waitedMs >= PATIENCE_MS))) {
-        // A slow reader: a loop without this would keep a processor busy.
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, FULL_PIPE_MS);
-        waitedMs += FULL_PIPE_MS;
-        continue;
-      }
-      if (code === "EAGAIN") deaf.add(descriptor);
-      if (lost === "gone" || lost === "unread") return;
-      if (code !== "EPIPE") throw error;
-      if (lost === "unwanted") return;
-      process.exit(0);
-    }
-  }
+export function processTerminal(): Terminal {
+  const isTerminal = (descriptor: 1 | 2): boolean => process[descriptor === 1 ? "stdout" : "stderr"].isTTY === true;
+  return makeTerminal({ write: writeAll, isTerminal }, process.env);
 }

@@ -1,0 +1,51 @@
+/**
+ * Asks the listed nodes for their status, and then the other nodes that they know.
+ * @module
+ */
+import { clusterStatus, type StatusAnswer } from "../client/admin.ts";
+import type { GivenAddress } from "../client/cluster-list.ts";
+import { systemEnvironment } from "../entry/environment.ts";
+import type { ClusterAccess } from "./connection.ts";
+import { exitCode, exitCodeOf } from "./exit-codes.ts";
+import { ACCESS_DENIED, type ClusterReport, type NodeAnswer, reportOf } from "./output/status-report.ts";
+
+export interface AskedCluster {
+  readonly report: ClusterReport;
+  /** The exit code: 0 if any node answered. */
+  readonly code: number;
+}
+
+export async function askCluster(
+  listed: readonly GivenAddress[],
+  { transport, credential }: Omit<ClusterAccess, "cluster">,
+  timeoutMs: number,
+): Promise<AskedCluster> {
+  const ask = async (urls: readonly string[]): Promise<StatusAnswer[]> =>
+    urls.length === 0 ? [] : await clusterStatus(urls, systemEnvironment, transport, timeoutMs, credential);
+  const ids = new Map(listed.map(({ id, url }) => [url, id]));
+  const first = await ask([...ids.keys()]);
+  const known = first.flatMap(({ status }) =>
+    status === undefined ? [] : [...status.acceptors, ...status.members, ...status.invited],
+  );
+  const more = await ask([...new Set(known.map(({ url }) => url))].filter((url) => !ids.has(url)));
+  for (const { id, url } of known) ids.set(url, id);
+  return { report: reportOf([...first, ...more].map((answer) => nodeAnswer(answer, ids))), code: codeOf(first) };
+}
+
+function codeOf(answers: readonly StatusAnswer[]): number {
+  if (answers.some(({ status }) => status !== undefined)) return exitCode.ok;
+  return answers.some(({ error }) => exitCodeOf(error) === exitCode.denied) ? exitCode.denied : exitCode.unreachable;
+}
+
+function nodeAnswer({ url, status, error }: StatusAnswer, ids: ReadonlyMap<string, string | undefined>): NodeAnswer {
+  const trouble = troubleOf(error);
+  const reason = error === undefined || error.message === trouble ? "" : error.message;
+  return { url, id: status?.id ?? ids.get(url), status, trouble, reason };
+}
+
+function troubleOf(error: StatusAnswer["error"]): string {
+  if (error === undefined) return "";
+  if (error.code === "NoQuorum") return "unreachable";
+  if (exitCodeOf(error) === exitCode.denied) return ACCESS_DENIED;
+  return error.code === "Timeout" ? "no answer" : error.message;
+}

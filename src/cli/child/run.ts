@@ -1,0 +1,95 @@
+/**
+ * Runs the command of `lock` and `elect`. It shares our standard streams, receives our signals, and can be stopped.
+ * @module
+ */
+import type { ChildProcess, SpawnOptions } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import spawn from "cross-spawn";
+import { exitCode } from "../exit-codes.ts";
+import { catchableSignals, endSignals, onSignals, signalCode } from "../signals.ts";
+import { PosixSupervisor } from "./posix.ts";
+import type { Supervisor } from "./supervisor.ts";
+import { WindowsSupervisor } from "./windows.ts";
+
+export interface ChildOutcome {
+  /** As a shell reports it: 128 + N for signal N, 126 or 127 if the command did not start. */
+  readonly code: number;
+  /** Why the command did not start; empty if it did. */
+  readonly trouble: string;
+}
+
+export interface ChildOptions {
+  readonly env: Readonly<Record<string, string>>;
+  /** On abort, the command and its descendants get SIGTERM, and SIGKILL after `graceMs`. */
+  readonly signal: AbortSignal;
+  readonly graceMs: number;
+  /** Prints a message for the user. */
+  readonly tell: (line: string) => void;
+}
+
+/** Resolves when the command has ended and, if it was stopped, when its descendants have too. Never rejects. */
+export async function runChild(command: readonly string[], options: ChildOptions): Promise<ChildOutcome> {
+  const { env, signal, graceMs, tell } = options;
+  const isWindows = process.platform === "win32";
+  // Without a terminal the command gets its own process group. At a terminal it must stay in the foreground group.
+  const detached = !isWindows && !process.stdin.isTTY && !process.stdout.isTTY && !process.stderr.isTTY;
+  const mark = randomUUID();
+  let supervisor: Supervisor | undefined;
+  let isTold = false;
+  const refused = (): void => {
+    if (!isTold) tell(`viewstamp: cannot stop ${command[0]}: it or one of its child processes runs as another user`);
+    isTold = true;
+  };
+  const stop = (): void => supervisor?.stop();
+  // Listening begins first: a signal must never end this process while the command runs.
+  const stopPassing = onSignals(signalsToPass(isWindows, detached), (name) => supervisor?.pass(name));
+  try {
+    const child = start(command, { stdio: "inherit", env: { ...inherited(mark), ...env }, detached });
+    if (child instanceof Error) return notStarted(child);
+    const ended = new Promise<Error | [number | null, NodeJS.Signals | null]>((resolve) => {
+      child.on("error", resolve).on("exit", (...exit) => resolve(exit));
+    });
+    const { pid } = child;
+    if (pid !== undefined)
+      supervisor = isWindows
+        ? new WindowsSupervisor(pid, refused)
+        : new PosixSupervisor({ pid, detached, mark, graceMs, refused });
+    if (signal.aborted) stop();
+    else signal.addEventListener("abort", stop);
+    const exit = await ended;
+    await supervisor?.exited(exit instanceof Error ? null : exit[1]);
+    return exit instanceof Error ? notStarted(exit) : { code: exit[0] ?? signalCode(exit[1]), trouble: "" };
+  } finally {
+    stopPassing();
+    signal.removeEventListener("abort", stop);
+  }
+}
+
+function signalsToPass(isWindows: boolean, detached: boolean): readonly NodeJS.Signals[] {
+  if (isWindows) return endSignals;
+  // A terminal sends these two to a whole background group, and with a handler our own write would repeat for ever.
+  return catchableSignals.filter((name) => detached || (name !== "SIGTTIN" && name !== "SIGTTOU"));
+}
+
+/** The cluster's secret would let the command issue any credential, so it is left out. */
+function inherited(mark: string): NodeJS.ProcessEnv {
+  const variables = Object.entries(process.env).filter(([name]) => !/^VIEWSTAMP_SECRET(_FILE)?$/i.test(name));
+  // The marks accumulate, because one such command may run another.
+  return { ...Object.fromEntries(variables), VIEWSTAMP_RUN: `${process.env["VIEWSTAMP_RUN"] ?? ""} ${mark}`.trim() };
+}
+
+/** Depending on the system and the error, `spawn` throws or emits an event. */
+function start([file = "", ...args]: readonly string[], options: SpawnOptions): ChildProcess | Error {
+  try {
+    return spawn(file, args, options);
+  } catch (error) {
+    return error as Error;
+  }
+}
+
+function notStarted({ code, message }: NodeJS.ErrnoException): ChildOutcome {
+  // An empty name is an invalid argument.
+  if (code === "ENOENT" || code === "ERR_INVALID_ARG_VALUE")
+    return { code: exitCode.commandNotFound, trouble: "command not found" };
+  return { code: exitCode.notExecutable, trouble: code === "EACCES" ? "permission denied" : message };
+}

@@ -1,0 +1,85 @@
+/**
+ * The options with which every client command reaches a cluster.
+ * @module
+ */
+import { type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
+import { type GivenAddress, normalizeAddress, parseClusterList, parseNamedCluster } from "../client/cluster-list.ts";
+import { type ClientCredential, MAX_TIMEOUT_MS } from "../client/options.ts";
+import type { Transport } from "../protocol/transport.ts";
+import type { Arguments } from "./arguments.ts";
+import { UsageError } from "./exit-codes.ts";
+import type { OptionSpec, OptionSpecs } from "./option-spec.ts";
+import { clientTlsOptions, credentialOf, credentialOptions, tlsOf } from "./security-options.ts";
+
+export const clusterOption: OptionSpec = {
+  type: "string",
+  value: "LIST",
+  required: true,
+  environment: true,
+  help: "the addresses of one or more nodes: ws://host:7001,… or a=ws://host:7001,…",
+};
+
+const DEFAULT_TIMEOUT_MS = 10_000;
+
+export const timeoutOption: OptionSpec = {
+  type: "string",
+  value: "MS",
+  help: `give up if the cluster does not answer within MS (default ${DEFAULT_TIMEOUT_MS})`,
+};
+
+/** A command's own options, with those that reach the cluster. */
+export function clientOptions(own: OptionSpecs): OptionSpecs {
+  return { cluster: clusterOption, ...own, ...credentialOptions, ...clientTlsOptions };
+}
+
+/** What the library's clients take. */
+export interface ClusterAccess {
+  readonly cluster: readonly string[];
+  readonly transport: Transport;
+  readonly credential: ClientCredential | undefined;
+}
+
+export function accessOf(args: Arguments): ClusterAccess {
+  const cluster = nodesOf(args).map(({ url }) => url);
+  return { cluster, transport: transportOf(args), credential: credentialOf(args) };
+}
+
+export function transportOf(args: Arguments, origins: WebSocketOptions["origins"] = []): Transport {
+  const tls = tlsOf(args);
+  return webSocket({ origins, ...(tls !== undefined && { tls }) });
+}
+
+export function timeoutOf(args: Arguments, fallback: number = DEFAULT_TIMEOUT_MS): number {
+  return args.number("timeout-ms", fallback, 1, MAX_TIMEOUT_MS);
+}
+
+export function nodesOf(args: Arguments): GivenAddress[] {
+  const nodes = parseClusterList(args.text("cluster"), args.label("cluster"));
+  for (const { url } of nodes) checkedAddress(url, args.label("cluster"));
+  return nodes;
+}
+
+/** The same for a list that must name every node. */
+export function namedNodesOf(args: Arguments): Record<string, string> {
+  const nodes = parseNamedCluster(args.text("cluster"), args.label("cluster"));
+  for (const url of Object.values(nodes)) checkedAddress(url, args.label("cluster"));
+  return nodes;
+}
+
+/** Returns the address in its standard form. */
+export function checkedAddress(text: string, label: string): string {
+  const url = normalizeAddress(text, label);
+  const refusal = webSocket().refusal?.(url);
+  if (refusal !== undefined) throw new UsageError(`${label}: ${refusal}`);
+  return url;
+}
+
+export function checkedId(id: string, label: string): string {
+  if (/^[\w.-]{1,64}$/.test(id)) return id;
+  throw new UsageError(`${label} is ${JSON.stringify(id)}, but an id is 1 to 64 letters, digits, ".", "_" or "-"`);
+}
+
+/** The web pages that `--origins` admits. */
+export function originsOf(args: Arguments): string[] {
+  return args.text("origins", "").match(/[^\s,;"']+/g) ?? [];
+}

@@ -1,0 +1,16 @@
+/**
+ * Keeps users' text from controlling the terminal or forging log lines. `Terminal` applies this to every line.
+ * @module
+ */
+
+/** Control characters, line separators, marks that reorder text, and lone surrogates. */
+const UNSAFE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Cs}]/gu;
+
+const short: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
+
+/** The escapes are those of JSON, so a line of JSON still parses to the same value. `kept` lists exceptions. */
+export function printable(text: string, kept = ""): string {
+  return text.replace(UNSAFE, (one) =>
+    kept.includes(one) ? one : (short[one] ?? `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`),
+  );
+}

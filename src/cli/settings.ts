@@ -1,0 +1,48 @@
+/**
+ * Combines the sources of options. A flag wins over an environment variable, which wins over the config file.
+ * @module
+ */
+import { readConfigFile } from "./config-file.ts";
+import { UsageError } from "./exit-codes.ts";
+import { type OptionSpecs, type Setting, type Settings, type Variables, variableOf } from "./option-spec.ts";
+
+/** @throws {UsageError} */
+export function combineSettings(flags: Settings, specs: OptionSpecs, variables: Variables): Settings {
+  const unset = Object.keys(specs).filter((name) => !isDecided(name, flags, specs));
+  const direct = new Map([...fromEnvironment(unset, specs, variables), ...flags]);
+  const path = direct.get("config")?.value;
+  const file = typeof path === "string" ? [...readConfigFile(path, specs)] : [];
+  const all = [...file.filter(([name]) => !isDecided(name, direct, specs)), ...direct];
+  const settings = new Map(all.filter(([, { value }]) => value !== false));
+  for (const [name, { label }] of settings) {
+    const other = settings.get(specs[name]?.replaces ?? "");
+    if (other !== undefined) throw new UsageError(`${label} and ${other.label} cannot be used together; remove one`);
+  }
+  return settings;
+}
+
+function isDecided(name: string, settings: Settings, specs: OptionSpecs): boolean {
+  return [...settings].some(([one, { value }]) => one === name || (value !== false && specs[one]?.replaces === name));
+}
+
+function fromEnvironment(names: readonly string[], specs: OptionSpecs, variables: Variables): Settings {
+  const settings = new Map<string, Setting>();
+  for (const name of names) {
+    const label = variableOf(name);
+    // An environment file with Windows line ends leaves a carriage return in each value.
+    const text = variables[label]?.trim();
+    if (!specs[name]?.environment || text === undefined) continue;
+    // An empty variable counts as unset, except where a failed substitution would leave a cluster open.
+    if (text === "" && name.startsWith("secret"))
+      throw new UsageError(`${label} is set but empty; give it a value, or unset it`);
+    if (text === "") continue;
+    settings.set(name, { label, value: specs[name].type === "boolean" ? booleanOf(text, label) : text });
+  }
+  return settings;
+}
+
+function booleanOf(text: string, label: string): boolean {
+  if (/^(1|true|yes|on)$/i.test(text)) return true;
+  if (/^(0|false|no|off)$/i.test(text)) return false;
+  throw new UsageError(`${label} must be true or false (or 1 or 0), not ${JSON.stringify(text)}`);
+}

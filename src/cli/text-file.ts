@@ -1,0 +1,62 @@
+/**
+ * Reads the small text files that options name: configuration, secrets, credentials and certificates.
+ * @module
+ */
+import { closeSync, openSync, readSync } from "node:fs";
+import { UsageError } from "./exit-codes.ts";
+
+/** Several times the size of a system's CA bundle. The limit ends the read of a device or a wrongly named data file. */
+const MAX_BYTES = 4 * 1024 * 1024;
+
+const reasons: Readonly<Record<string, string>> = {
+  ENOENT: "it does not exist",
+  ENOTDIR: "it does not exist",
+  EACCES: "permission denied",
+  EISDIR: "it is a directory",
+  ENAMETOOLONG: "the name is too long",
+};
+
+/**
+ * Accepts UTF-8 and, as Windows PowerShell writes it, UTF-16 with a byte order mark. Lines end in `\n`.
+ * @param what how messages refer to the file
+ * @throws {UsageError} which never quotes the content
+ */
+export function readTextFile(path: string, what: string): string {
+  let bytes: Buffer;
+  try {
+    bytes = readAtMost(path, MAX_BYTES + 1);
+  } catch (error) {
+    const { code = "unknown error" } = error as NodeJS.ErrnoException;
+    throw new UsageError(`cannot read ${what}: ${reasons[code] ?? code}`);
+  }
+  if (bytes.length > MAX_BYTES) throw new UsageError(`cannot read ${what}: it is larger than ${MAX_BYTES} bytes`);
+  const text = decoded(bytes);
+  if (text === undefined || text.includes("\0"))
+    throw new UsageError(`cannot read ${what}: it is not UTF-8 text; save it with the encoding UTF-8`);
+  return text.replace(/^\uFEFF+/, "").replace(/\r+\n|\r/g, "\n");
+}
+
+function readAtMost(path: string, limit: number): Buffer {
+  const buffer = Buffer.allocUnsafe(limit);
+  const descriptor = openSync(path, "r");
+  try {
+    let length = 0;
+    for (let read = 1; read > 0 && length < limit; length += read)
+      read = readSync(descriptor, buffer, length, limit - length, null);
+    return buffer.subarray(0, length);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+function decoded(bytes: Buffer): string | undefined {
+  try {
+    const mark = bytes.toString("hex", 0, 2);
+    if (mark === "feff") bytes.swap16();
+    return mark === "fffe" || mark === "feff"
+      ? bytes.toString("utf16le")
+      : new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,70 @@
+// Process trees that take system programs (perl, setpriv) or Linux to set up.
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { runChild } from "../../src/cli/child/run.ts";
+import { within } from "../harness/within.ts";
+import { at, folder, isAlive, run, tell, written } from "./child-support.ts";
+
+/** Runs its arguments in a new process group of the same session. */
+const OWN_GROUP = "setpgrp; exec @ARGV";
+
+(process.platform === "linux" ? test : test.skip)(
+  "at a terminal also that ends with the command whose parent has ended, or that heeds no Ctrl-C",
+  async () => {
+    const orphan = `(sh -c 'echo $$ > "$FILE"; exec sleep 60' &); sleep 60`;
+    const { pid } = await at("stdout", () => run("orphan", orphan, 300));
+    assert.not(isAlive(pid), "the lock is lost");
+
+    const file = join(folder, "interrupted");
+    const never = new AbortController().signal;
+    // What a script has in the background ignores SIGINT.
+    const script = `sh -c 'trap "" INT; echo $$ > "$FILE"; exec sleep 60' & echo $$ > "$FILE.shell"; wait`;
+    await at("stdout", async () => {
+      const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 10_000, tell });
+      const worker = Number(await within(10_000, "the command runs", written(file)));
+      const shell = Number(await within(10_000, "its shell says who it is", written(`${file}.shell`)));
+      process.emit("SIGINT");
+      process.kill(shell, "SIGINT");
+      assert.is((await within(5000, "the command ends", ended)).code, 128 + 2);
+      assert.not(isAlive(worker));
+    });
+  },
+);
+
+test("what has made a process group of its own ends with the command, too", async () => {
+  const script = `perl -e '${OWN_GROUP}' sh -c 'echo $$ > "$FILE"; exec sleep 60'; echo never`;
+  const { pid } = await at(undefined, () => run("apart from it", script, 300));
+  const wasAlive = isAlive(pid);
+  if (wasAlive) process.kill(pid, "SIGKILL");
+  assert.not(wasAlive);
+});
+
+const isLinuxRoot = process.platform === "linux" && process.getuid?.() === 0;
+
+(isLinuxRoot ? test : test.skip)("what the command runs as another user ends with it at a terminal, too", async () => {
+  const script = `setpriv --reuid 65534 --clear-groups sh -c 'echo $$; exec sleep 60' > "$FILE"; echo never`;
+  const { pid } = await at("stdout", () => run("another user", script, 300));
+  const wasAlive = isAlive(pid);
+  if (wasAlive) process.kill(pid, "SIGKILL");
+  assert.not(wasAlive);
+});
+
+test("a command that has made a group of its own at the terminal gets the Ctrl-C from us", async () => {
+  const file = join(folder, "own group");
+  const script = `trap 'echo INT >> "$FILE"; exit 5' INT; echo ready > "$FILE"; while :; do sleep 0.02; done`;
+  await at("stdout", async () => {
+    const never = new AbortController().signal;
+    const command = ["perl", "-e", OWN_GROUP, "sh", "-c", script];
+    const ended = runChild(command, { env: { FILE: file }, signal: never, graceMs: 1000, tell });
+    await within(10_000, "the command runs", written(file));
+    process.emit("SIGINT");
+    assert.is((await within(10_000, "the command ends", ended)).code, 5);
+  });
+  assert.is(await written(file), "ready\nINT");
+});
+
+test.after(() => rmSync(folder, { recursive: true, force: true }));
+
+test.run();

@@ -1,0 +1,100 @@
+// The key-value commands, `members list` and `health` against a real node.
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connect } from "../../src/entry/client.ts";
+import { kv, MAX_VALUE_BYTES } from "../../src/kv/machine.ts";
+import { cleanUp, freeUrl, piped, saysOnly, serve, viewstamp, viewstampWith } from "./support.ts";
+
+let url = "";
+const run = (...args: string[]) => viewstampWith({ VIEWSTAMP_CLUSTER: url }, ...args);
+const stored = async (key: string) => JSON.parse((await run("get", key, "--json")).out).value;
+
+test.before(async () => {
+  [url] = await serve("--memory");
+});
+
+test("delete removes a key, and exits with 5 if there is none", async () => {
+  await run("put", "gone", "-");
+  assert.is(await stored("gone"), "-");
+  assert.equal(await run("delete", "gone"), { code: 0, out: "", err: "" });
+  saysOnly(await run("delete", "gone"), 5, /no key "gone"/);
+  assert.equal(JSON.parse((await run("delete", "gone", "--json")).out), { key: "gone", deleted: false });
+});
+
+test("list prints every key with the prefix, across pages, one per line", async () => {
+  const keys = Array.from({ length: 1005 }, (_, index) => `many/${String(index).padStart(4, "0")}`);
+  await using client = await connect({ cluster: url, machine: kv });
+  await Promise.all([...keys, "odd\n\x1b[2J"].map((key) => client.put({ key, value: "v" })));
+  assert.equal((await run("list", "many/")).out.split("\n"), keys);
+  assert.is((await run("list")).out.split("\n").at(-1), "odd\\n\\u001b[2J");
+  const { key, value } = JSON.parse((await run("list", "odd", "--json")).out);
+  assert.equal([key, value], ["odd\n\x1b[2J", "v"]);
+  assert.equal(await run("list", "none/"), { code: 0, out: "", err: "" });
+});
+
+test("put stores standard input exactly, and get writes it exactly into a pipe", async () => {
+  const put = (input: string | Uint8Array) => piped(input, "put", "in", "--cluster", url);
+  const text = "\uFEFFé\r\n\x1b[2J\n";
+  assert.is(put(text).code, 0);
+  assert.is(await stored("in"), text);
+  for (const [input, why] of [
+    ["", /VALUE is missing/],
+    ["x".repeat(MAX_VALUE_BYTES + 1), /longer than 131072 bytes/],
+  ] as const) {
+    const { code, err } = put(input);
+    assert.is(code, 2);
+    assert.match(err, why);
+  }
+  assert.is(await stored("in"), text);
+  const bytes = Buffer.from([0xff, 0, 0x1b, 10]);
+  assert.is(put(bytes).code, 0);
+  assert.equal(piped("", "get", "in", "--cluster", url).out, bytes);
+  await run("put", "in", "abc", "--bytes");
+  assert.equal(await stored("in"), { base64: "YWJj" });
+});
+
+test("members list shows each node's role", async () => {
+  assert.match((await run("members", "list")).out, new RegExp(`^ID +ROLE +ADDRESS\na +primary +${url}$`));
+  const { members } = JSON.parse((await run("members", "list", "--json")).out);
+  assert.equal(members, [{ id: "a", role: "primary", url }]);
+  saysOnly(await viewstamp("members", "list", "--cluster", await freeUrl()), 3, /no node answers/);
+  saysOnly(await run("members", "remove"), 2, /ID is missing/);
+});
+
+test("health exits with 0 if a listed node is ready, and otherwise with 3", async () => {
+  const nobody = await freeUrl();
+  assert.equal(await run("health"), { code: 0, out: `${url}: ready`, err: "" });
+  const mixed = await run("health", "--cluster", `${nobody},${url}`, "--json");
+  assert.equal(
+    [mixed.code, JSON.parse(mixed.out).nodes.map(({ ready }: { ready: boolean }) => ready)],
+    [0, [false, true]],
+  );
+  const other = createServer((request, response) => {
+    if (request.url === "/readyz") response.end("ok");
+    if (request.url === "/down/readyz") response.writeHead(503).end('{"ready":false,"reason":"no majority"}');
+  });
+  await once(other.listen(0, "127.0.0.1"), "listening");
+  const address = `ws://127.0.0.1:${(other.address() as AddressInfo).port}`;
+  try {
+    for (const [why, ...args] of [
+      ["not ready", nobody],
+      ["is not from a viewstamp node", address],
+      ["not ready: no majority", `${address}/down`],
+      ["no answer within 50 ms", `${address}/silent`, "--timeout-ms", "50"],
+    ] as const) {
+      const { code, out } = await run("health", "--cluster", ...args);
+      assert.is(code, 3);
+      assert.match(out, why);
+    }
+  } finally {
+    other.closeAllConnections();
+    other.close();
+  }
+});
+
+test.after(cleanUp);
+
+test.run();

@@ -1,0 +1,110 @@
+// Every client command against a node with a secret and TLS.
+import { readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connectLocks } from "../../src/entry/locks.ts";
+import type { Child } from "../harness/child.ts";
+import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { authority } from "../transports/certificates.ts";
+import { cleanUp, fileWith, folder, freeUrl, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
+
+const secret = "3d".repeat(32);
+const secretFile = fileWith("secret", `${secret}\n`);
+const backup = join(folder, "backup");
+let node: Child;
+let base: Record<string, string> = {};
+
+function install(ca: ReturnType<typeof authority>): string {
+  const { cert, key } = ca.issue();
+  fileWith("cert.pem", cert);
+  fileWith("key.pem", key);
+  return ca.pem;
+}
+
+async function as(right: string, ...args: string[]) {
+  const issued = await viewstamp("credential", "--secret-file", secretFile, "--subject", "ann", "--allow", right);
+  return await viewstampWith({ ...base, VIEWSTAMP_CREDENTIAL: issued.out }, ...args);
+}
+
+test.before(async () => {
+  const url = (await freeUrl()).replace("ws:", "wss:");
+  base = { VIEWSTAMP_CLUSTER: url, VIEWSTAMP_TLS_CA: fileWith("ca.pem", install(authority())) };
+  const files = { "secret-file": "secret", "tls-cert": "cert.pem", "tls-key": "key.pem", "tls-ca": "ca.pem" };
+  const config = fileWith("node.json", JSON.stringify({ id: "a", cluster: { a: url }, data: "data", ...files }));
+  node = start("serve", "--config", config, "--json", "--with-parent");
+  await within(
+    PROCESS_START_MS,
+    "the node serves",
+    node.waitFor(({ event }) => event === "active"),
+  );
+});
+
+test("each command exits with 9 without a credential, and works with one", async () => {
+  for (const [expected, ...args] of [
+    [0, "put", "k", "v"],
+    [0, "get", "k"],
+    [0, "list"],
+    [0, "delete", "k"],
+    [0, "status"],
+    [0, "members", "list"],
+    [0, "members", "lift", "z"],
+    [0, "locks"],
+    [0, "lock", "door", "--", "true"],
+    [0, "elect", "chief", "--", "true"],
+    [5, "steal", "door"],
+    [0, "snapshot", "save", backup],
+  ] as const) {
+    const refused = await viewstampWith(base, ...args);
+    assert.is(refused.code, 9, `${args.join(" ")}: ${refused.err}`);
+    assert.match(refused.out + refused.err, "VIEWSTAMP_CREDENTIAL");
+    const { code, err } = await as("admin", ...args);
+    assert.is(code, expected, `${args.join(" ")}: ${err}`);
+  }
+  const health = await viewstampWith(base, "health");
+  assert.is(health.code, 0, health.out);
+  assert.not.match(JSON.stringify(node.facts) + node.complaints, secret);
+});
+
+test("a missing right is named, and the right to one lock is enough to use it", async () => {
+  saysOnly(await as("kv:read:*", "put", "k", "v"), 9, /kv:write:k/);
+  for (const command of ["lock", "elect"]) {
+    saysOnly(await as("locks:write:door", command, "safe", "--", "true"), 9, /locks:write:safe/);
+    assert.is((await as("locks:write:door", command, "door", "--", "true")).code, 0);
+  }
+});
+
+(process.platform === "win32" ? test.skip : test)("a backup and a restored directory are private", async () => {
+  const directory = join(folder, "restored");
+  const restored = await viewstamp("snapshot", "restore", backup, "--cluster", "a=h:1", "--data", `a=${directory}`);
+  assert.is(restored.code, 0, restored.err);
+  const modeOf = (path: string): string => (statSync(path).mode & 0o777).toString(8);
+  assert.is(modeOf(directory), "700");
+  for (const file of [backup, ...readdirSync(directory).map((name) => join(directory, name))])
+    assert.is(modeOf(file), "600", file);
+});
+
+test("the certificate is verified, and a renewed one is served without a restart", async () => {
+  const next = authority();
+  const trustingNext = () => viewstampWith(base, "health", "--tls-ca", fileWith("next.pem", next.pem));
+  assert.match((await trustingNext()).out, /not ready: .*certificate/i);
+  install(next);
+  const served = async (): Promise<void> => {
+    while (!node.ended && (await trustingNext()).code !== 0) await new Promise((again) => setTimeout(again, 100));
+  };
+  await within(PROCESS_START_MS, "the new certificate is served", served());
+  assert.is((await as("admin", "status", "--tls-ca", join(folder, "next.pem"))).code, 0);
+  assert.is((await as("admin", "status")).code, 3);
+});
+
+test("status lists the clients that --allow-anonymous admits, and a limit that is reached", async () => {
+  const [url] = await serve("--memory", "--secret-file", secretFile, "--allow-anonymous", "--max-sessions", "1");
+  await using _locks = await connectLocks({ cluster: url });
+  const { out } = await viewstamp("status", "--cluster", url);
+  assert.match(out, /a: connected without proof .*client/);
+  assert.match(out, "a: sessions is at its limit (1 of 1)");
+});
+
+test.after(cleanUp);
+
+test.run();

@@ -1,0 +1,88 @@
+// What the CLI does only after seconds of waiting.
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { suite } from "uvu";
+import * as assert from "uvu/assert";
+import { connectLocks } from "../../src/entry/locks.ts";
+import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
+
+const program = suite("viewstamp after a wait");
+
+program(
+  "a node that waits for the others of a fresh cluster says for whom, and so does a lock that waits for it",
+  async () => {
+    const [url, other] = [await freeUrl(), await freeUrl()];
+    const node = start("serve", "--id", "a", "--cluster", `a=${url},b=${other}`, "--memory", "--with-parent");
+    while (!node.complaints.includes("waiting for")) await new Promise((resolve) => setTimeout(resolve, 50));
+    assert.match(node.complaints, `a waiting for b (${other}): a new cluster starts once all its nodes are running`);
+    const lock = await viewstamp("lock", "door", "--cluster", url, "--timeout-ms", "1500", "--", "true");
+    saysOnly(lock, 3, /no primary is to be found/);
+    const put = await viewstamp("put", "k", "v", "--cluster", url, "--timeout-ms", "1500");
+    saysOnly(put, 3, /no primary is to be found/);
+    assert.is(put.err.match(/no primary is to be found/g)?.length, 1, "a cause is said once");
+  },
+);
+
+program("an empty node says that the cluster is no fresh one, where the data of others was set aside", async () => {
+  const [url, other] = [await freeUrl(), await freeUrl()];
+  const data = join(folder, "rotten");
+  mkdirSync(data);
+  writeFileSync(join(data, "log-00000001"), "no log at all");
+  const [a, b] = ["a", "b"].map((id) =>
+    start("serve", "--id", id, "--cluster", `a=${url},b=${other}`, "--data", id === "a" ? data : join(folder, "empty")),
+  );
+  const heard = async (): Promise<void> => {
+    while (!b!.complaints.includes("waiting for")) await new Promise((resolve) => setTimeout(resolve, 50));
+  };
+  await within(PROCESS_START_MS, "it says for what it waits", heard());
+  assert.match(b!.complaints, /b.*waiting for a node with healthy data, .*a: its data was (set aside|quarantined)/);
+  for (const child of [a!, b!]) child.signal("SIGTERM");
+  await Promise.all([a!.exited, b!.exited]);
+});
+
+program("keeps a lock away for a while after its holder was killed", async () => {
+  const [url] = await serve("--memory");
+  const delay = ["--ttl-ms", "1000", "--lock-delay-ms", "60000"];
+  await using locks = await connectLocks({ cluster: [url] });
+  const killed = start("lock", "door", "--cluster", url, ...delay, "--", "sh", "-c", "kill -KILL $PPID");
+  await within(PROCESS_START_MS, "it is killed", killed.exited);
+  const whenLost = async (): Promise<number> => {
+    for (;;) {
+      const [holder] = (await locks.query()).held;
+      assert.ok(holder, "nobody else can have it");
+      if (holder.availableInMs !== undefined) return holder.availableInMs;
+    }
+  };
+  // While a busy machine gives a node no time its clock stands still, and so do its clients' sessions.
+  assert.ok((await within(2 * PROCESS_START_MS, "its session is lost", whenLost())) > 50_000);
+});
+
+program("says why, if nobody can be asked for whom a lock is waited", async () => {
+  const [url, node] = await serve("--memory");
+  const chief = start("elect", "chief", "--ttl-ms", "500", "--cluster", url, "--", "sleep", "60");
+  const said = async (words: string): Promise<void> => {
+    while (!chief.complaints.includes(words)) await new Promise((again) => setTimeout(again, 20));
+  };
+  await within(PROCESS_START_MS, "it is elected", said("elected"));
+  node.signal("SIGKILL");
+  await within(PROCESS_START_MS, "its trouble is told", said('waiting for the lock "chief": no node answers'));
+  chief.signal("SIGTERM");
+  await within(PROCESS_START_MS, "it ends", chief.exited);
+});
+
+program("a node on port 0 survives its check for a slow start", async () => {
+  const node = start("serve", "--id", "a", "--cluster", "a=ws://127.0.0.1:0", "--memory", "--json", "--with-parent");
+  await within(
+    PROCESS_START_MS,
+    "it serves",
+    node.waitFor(({ event }) => event === "active"),
+  );
+  // The check runs after three seconds and logs nothing.
+  await new Promise((resume) => setTimeout(resume, 4000));
+  assert.not(node.ended, node.complaints);
+});
+
+program.after(cleanUp);
+
+program.run();
