@@ -29,18 +29,15 @@ const NONCE_BYTES = 32;
 const MAC_BYTES = 32;
 export const MAX_SIGNATURE_BYTES: number = MAX_SECRETS * MAC_BYTES;
 
-/** Named outside the import, so that a bundler for browsers does not try to resolve it. */
-const cryptoModule: string = "node:crypto";
+/** Synchronous, unlike Web Crypto, because a ticket has to be checked before the message that follows it. */
+export interface Cryptography {
+  /** HMAC-SHA-256. */
+  hmac(key: string | Uint8Array, data: string | Uint8Array): Uint8Array;
+  timingSafeEqual(one: Uint8Array, other: Uint8Array): boolean;
+}
 
-/** Loads the cryptography that a node with a secret needs. */
-export async function loadSecurity(secrets: Secrets, allowAnonymous: boolean): Promise<Security> {
-  // Web Crypto is asynchronous; a ticket has to be checked before the message that follows it.
-  const [{ createHmac, timingSafeEqual }]: [typeof import("node:crypto"), unknown] = await Promise.all([
-    import(/* webpackIgnore: true */ /* @vite-ignore */ cryptoModule),
-    import("jose"),
-  ]);
-  const hmac = (key: string | Uint8Array, data: string | Uint8Array): Uint8Array =>
-    createHmac("sha256", key).update(data).digest();
+export function makeSecurity(secrets: Secrets, allowAnonymous: boolean, cryptography: Cryptography): Security {
+  const { hmac, timingSafeEqual } = cryptography;
   // The signed part of a JSON Web Token never contains a NUL, so no credential's signature equals a derived key.
   const macs = (purpose: Purpose, data: Uint8Array): Uint8Array[] =>
     secrets.map((secret) => hmac(hmac(secret, `viewstamp\0${purpose}`), data));

@@ -2,8 +2,9 @@
  * What a node needs from its runtime and has to load asynchronously: cryptography, and the limit on open files.
  * @module
  */
-import { parseSecrets } from "../auth/secrets.ts";
-import { loadSecurity, type Security } from "../auth/security.ts";
+import { builtin } from "../../transports/websocket-builtins.ts";
+import { parseSecrets, type Secrets } from "../auth/secrets.ts";
+import { makeSecurity, type Security } from "../auth/security.ts";
 import { maxOpenFiles } from "./open-files.ts";
 
 export interface Host {
@@ -20,4 +21,13 @@ export async function loadHost(options: { secret?: unknown; allowAnonymous?: unk
   const { secret, allowAnonymous } = options ?? {};
   const security = secret === undefined ? undefined : await loadSecurity(parseSecrets(secret), allowAnonymous === true);
   return { security, maxOpenFiles: await maxOpenFiles() };
+}
+
+/** Loads jose now, so that a broken installation fails at the start and not at the first client. */
+export async function loadSecurity(secrets: Secrets, allowAnonymous: boolean): Promise<Security> {
+  const [{ createHmac, timingSafeEqual }] = await Promise.all([builtin("crypto"), import("jose")]);
+  return makeSecurity(secrets, allowAnonymous, {
+    hmac: (key, data) => createHmac("sha256", key).update(data).digest(),
+    timingSafeEqual,
+  });
 }

@@ -7,7 +7,7 @@ import { verifyCredential } from "../../src/auth/credentials.ts";
 import { exposureWarning } from "../../src/auth/exposure.ts";
 import { forbiddenText, formatRight, missingRight, parseRight } from "../../src/auth/rights.ts";
 import { parseSecrets } from "../../src/auth/secrets.ts";
-import { loadSecurity } from "../../src/auth/security.ts";
+import { loadSecurity } from "../../src/entry/host.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { memory } from "../../transports/memory.ts";
 import { OTHER_SECRET, SECRET } from "./kit.ts";

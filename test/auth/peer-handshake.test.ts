@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Secrets } from "../../src/auth/secrets.ts";
-import { loadSecurity } from "../../src/auth/security.ts";
+import { loadSecurity } from "../../src/entry/host.ts";
 import {
   decodeChallenge,
   decodeHello,
