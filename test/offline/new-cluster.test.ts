@@ -84,7 +84,7 @@ for (const skip of [0, SKIP]) {
 }
 
 test("what a program executed before it met versions that it lacks is not executed twice", () => {
-  const [from, to] = [1, 2].map((version) => [{ name: "kv", version }]);
+  const [from, to] = [1, kv.version + 1].map((version) => [{ name: "kv", version }]);
   const body = encodeUpgrade({ from: from as MachineVersion[], to: to as MachineVersion[] });
   const { made } = recovered([kv], SKIP, [...ENTRIES, entry(4, { kind: "upgrade", body })]);
   assert.is(made?.isStampedAnew, true);
