@@ -3,6 +3,7 @@
  * @module
  */
 import { type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
+import { ADDRESS_FORM, parseAddress } from "../../transports/websocket-address.ts";
 import { type GivenAddress, normalizeAddress, parseClusterList, parseNamedCluster } from "../client/cluster-list.ts";
 import { type ClientCredential, MAX_TIMEOUT_MS } from "../client/options.ts";
 import type { Transport } from "../protocol/transport.ts";
@@ -66,12 +67,11 @@ export function namedNodesOf(args: Arguments): Record<string, string> {
   return nodes;
 }
 
-/** Returns the address in its standard form. */
+/** Returns the address in its standard form. Port 0 is allowed, because a node can listen there. */
 export function checkedAddress(text: string, label: string): string {
   const url = normalizeAddress(text, label);
-  const refusal = webSocket().refusal?.(url);
-  if (refusal !== undefined) throw new UsageError(`${label}: ${refusal}`);
-  return url;
+  if (parseAddress(url) !== undefined) return url;
+  throw new UsageError(`${label} has ${JSON.stringify(url)}, which is not an address of the form ${ADDRESS_FORM}`);
 }
 
 export function checkedId(id: string, label: string): string {

@@ -143,6 +143,10 @@ lists("gives the same nodes however it is typed", () => {
   ]);
 });
 
+lists("may have port 0, at which a node listens on any free port", () => {
+  assert.equal(namedNodesOf(listed("a=ws://h:0")), { a: "ws://h:0" });
+});
+
 lists("is refused if it is impossible, with the flag's name", () => {
   const why = (text: string): string => refusal(() => namedNodesOf(listed(text)));
   assert.is(why("a=ws://h:1,a=ws://h:2"), "--cluster names a twice");

@@ -170,9 +170,10 @@ places("what a newer version wrote is named as that by every tool", async () => 
   writeFileSync(backup, readFileSync(BACKUP));
   makeNewer(backup);
   const look = await viewstamp("recover", directory);
-  assert.match(look.err, `the data in ${directory} was written by a newer version: format 99; this version reads`);
+  assert.match(look.err, "format 99");
+  assert.match(look.err, `the data in ${directory} was written by a newer version of viewstamp (`);
   const restored = await restore(backup, `a=${fresh("new")}`);
-  assert.match(restored.err, `${backup} was written by a newer version: format 99; this version reads`);
+  assert.match(restored.err, `${backup} was written by a newer version of viewstamp (`);
 });
 
 function refusalOf(directory: string): Promise<ViewstampError | undefined> {
@@ -231,10 +232,10 @@ places("recover that was interrupted between its two renames says where the old 
   for (const name of [directory, link]) {
     const { code, err } = await viewstamp("recover", name, "--force");
     assert.is(code, 2);
-    assert.match(err, `rename ${directory}.before-recovery to ${directory}`);
+    assert.match(err, `Rename ${directory}.before-recovery to ${directory}`);
     const refusal = await refusalOf(name);
     assert.is(refusal?.code, "StorageFailed", "nor does a node begin with nothing");
-    assert.match(refusal?.message ?? "", `rename ${directory}.before-recovery to ${directory}`);
+    assert.match(refusal?.message ?? "", `Rename ${directory}.before-recovery to ${directory}`);
     assert.not(existsSync(directory));
   }
   mkdirSync(directory);
