@@ -115,8 +115,7 @@ export async function connectClient(
   refuseUnknown(options, optionNames, "a client");
   const { machine, machines, ...rest } = options;
   const all = checkMachines(machine, machines);
-  const versions = all.map(({ name, version }) => ({ name, version }));
-  const core = await connectCore({ ...rest, machines: versions });
+  const core = await connectCore({ ...rest, machines: all });
   return typedClient(core, machine ?? all);
 }
 

@@ -5,13 +5,14 @@
 import { decodeNotice, encodeCall, type MachineNotice } from "../protocol/calls.ts";
 import type { Change } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
-import { ViewstampError } from "../protocol/errors.ts";
+import { MachineError, ViewstampError } from "../protocol/errors.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Resolve } from "./call.ts";
 import type { CallOptions, ClientCore, CommandOptions, LiveSession, QueryOptions, SessionChange } from "./contract.ts";
 import { Engine, type EngineObserver } from "./engine.ts";
 import { Handlers } from "./handlers.ts";
 import {
+  type CalledMachine,
   type ClientOptions,
   type ClientSettings,
   checkCallOptions,
@@ -71,12 +72,12 @@ class Core implements AdminCore, EngineObserver {
   readonly #engine: Engine;
   readonly #sessionHandlers: Handlers<[SessionChange]>;
   readonly #noticeHandlers = new Map<string, Handlers<[unknown, SessionId]>>();
-  readonly #versions: ReadonlyMap<string, number>;
+  readonly #machines: ReadonlyMap<string, CalledMachine>;
   #closing: Promise<void> | undefined;
 
   constructor(options: ClientOptions, settings: ClientSettings) {
     this.environment = options.environment;
-    this.#versions = new Map(options.machines.map(({ name, version }) => [name, version]));
+    this.#machines = new Map(options.machines.map((machine) => [machine.name, machine]));
     this.#sessionHandlers = new Handlers(options.environment);
     this.#engine = new Engine(options, settings, this);
     this.#engine.start();
@@ -114,9 +115,9 @@ class Core implements AdminCore, EngineObserver {
   execute(machine: string, command: string, input: unknown, options: CommandOptions = {}): Promise<unknown> {
     return new Promise((resolve, reject) => {
       checkCommandOptions(options);
-      const body = encodeCall(machine, command, input, this.#versionOf(machine));
+      const body = this.#encode(machine, command, input);
       const what = `${machine}.${command}`;
-      const call = this.#engine.begin(what, options, resolver(what, true, resolve), reject);
+      const call = this.#engine.begin(what, options, this.#resolver(machine, what, true, resolve), reject);
       if (call !== undefined) this.#engine.execute(call, body, options.session);
     });
   }
@@ -125,9 +126,9 @@ class Core implements AdminCore, EngineObserver {
     return new Promise((resolve, reject) => {
       checkQueryOptions(options);
       const { consistency = "linearizable" } = options;
-      const body = encodeCall(machine, query, input, this.#versionOf(machine));
+      const body = this.#encode(machine, query, input);
       const what = `${machine}.${query}`;
-      const call = this.#engine.begin(what, options, resolver(what, false, resolve), reject);
+      const call = this.#engine.begin(what, options, this.#resolver(machine, what, false, resolve), reject);
       if (call !== undefined) this.#engine.ask(call, { type: "query", consistency, body });
     });
   }
@@ -164,8 +165,20 @@ class Core implements AdminCore, EngineObserver {
     return this.#closing;
   }
 
-  #versionOf(machine: string): number {
-    return this.#versions.get(machine) ?? 1;
+  #encode(machine: string, name: string, input: unknown): Uint8Array {
+    const called = this.#machines.get(machine);
+    const sent = called?.client?.lowestVersion?.(name, input) ?? { version: called?.version ?? 1, input };
+    return encodeCall(machine, name, sent.input, sent.version);
+  }
+
+  #resolver(machine: string, what: string, isCommand: boolean, resolve: (value: unknown) => void): Resolve {
+    return (answer, thrown) => {
+      try {
+        resolve(outcomeOf(what, answer as Uint8Array, isCommand, thrown));
+      } catch (error) {
+        throw error instanceof MachineError ? (this.#machines.get(machine)?.client?.errorOf?.(error) ?? error) : error;
+      }
+    };
   }
 
   sessionChanged(change: SessionChange): void {
@@ -188,8 +201,4 @@ function readNotice(body: Uint8Array): MachineNotice | undefined {
     if (error instanceof ViewstampError) return undefined;
     throw error;
   }
-}
-
-function resolver(what: string, isCommand: boolean, resolve: (value: unknown) => void): Resolve {
-  return (answer, thrown) => resolve(outcomeOf(what, answer as Uint8Array, isCommand, thrown));
 }

@@ -2,6 +2,7 @@
  * A client's options, their defaults and their validation. Times are in milliseconds.
  * @module
  */
+import type { ClientParts } from "../machine/definition.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
@@ -43,13 +44,18 @@ export interface ClientTuning {
 
 type NumberOption = Exclude<keyof ClientTuning, "credential">;
 
+/** What a client's core needs to know about a machine. */
+export interface CalledMachine extends MachineVersion {
+  readonly client?: ClientParts | undefined;
+}
+
 /** What a client's core is made from. */
 export interface ClientOptions extends ClientTuning {
   readonly cluster: ClusterAddresses;
   readonly transport: Transport;
   readonly environment: Environment;
   /** The machines it will call; a node without one of them refuses the client. */
-  readonly machines: readonly MachineVersion[];
+  readonly machines: readonly CalledMachine[];
 }
 
 /** The same with every default filled in. */
