@@ -19,7 +19,7 @@ import type { ReplicatedLog } from "../replicated-log.ts";
 
 /** What waits; the round does not care what for. */
 export type Waiting =
-  | ({ readonly kind: "query" } & PendingQuery)
+  | ({ readonly kind: "query"; readonly isDeferred?: true } & PendingQuery)
   | { readonly kind: "copy"; readonly client: number; readonly xid: number }
   | { readonly kind: "keepAlive"; readonly client: number; readonly xid: number; readonly seqno: number };
 
@@ -108,6 +108,12 @@ export class Confirmation {
     const read = this.#ready.shift();
     if (read !== undefined) this.backlog.remove(read.client, bytesOf(read));
     return read;
+  }
+
+  /** Puts back a query that was taken, until the log is executed through `through`. */
+  defer(query: Extract<Read, { kind: "query" }>, through: number): void {
+    this.backlog.add(query.client, bytesOf(query));
+    this.#confirmed.push({ through, reads: [{ ...query, isDeferred: true }] });
   }
 
   clientGone(client: number): void {

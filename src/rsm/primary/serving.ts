@@ -335,10 +335,26 @@ export class Serving {
     this.#replica.output.answer(client, { type: "notice", session: opened, body });
   }
 
-  /** Queries run at the present time, because the last entry may be old. Returns the bytes of query and answer. */
+  /** Returns the bytes of query and answer. */
   #answer(read: Read, now: number): number {
-    if (read.kind === "query") return answerQuery(this.#replica, read, this.#replica.time.at(now));
-    this.#copies.begin(read.client, read.xid);
+    if (read.kind === "copy") {
+      this.#copies.begin(read.client, read.xid);
+      return 0;
+    }
+    // Queries run at the present time, because the last entry may be old. But only the log's time survives a fail-over,
+    // so a query never runs past a machine's deadline before the log does. Otherwise an expired key could come back.
+    const { state, time, log, applied } = this.#replica;
+    const present = time.at(now);
+    const isPastDeadline = state.time < present && (state.machine.nextDeadline() ?? Infinity) <= present;
+    if (!isPastDeadline) return answerQuery(this.#replica, read, present);
+    if (read.isDeferred === true) return answerQuery(this.#replica, read, state.time);
+    if (!this.isTaking) {
+      this.#refuseAll([read]);
+      return 0;
+    }
+    if (log.end === applied || log.entry(log.end).time < present)
+      this.#tickStamped = this.#stamp("tick", ORIGIN, undefined, EMPTY, now).seqno;
+    this.#confirmation.defer(read, log.end);
     return 0;
   }
 
