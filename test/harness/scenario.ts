@@ -5,6 +5,9 @@ import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { Visitors } from "./visitors.ts";
 import { within } from "./within.ts";
 
+/** Caches a lock at its first use, so that a short scenario meets cached locks. */
+const EAGER_CACHE = { minReuses: 0, idleMs: 10_000 };
+
 const usualLimitMs = 60_000;
 
 /** `VIEWSTAMP_SCENARIO="24|27"` runs only the scenarios whose titles start with one of these prefixes. */
@@ -21,7 +24,7 @@ export function scenario(
   options: ClusterOptions,
   story: Story,
   limitMs: number = usualLimitMs,
-  cache: CacheOptions | false = {},
+  cache: CacheOptions | false = EAGER_CACHE,
 ): void {
   if (!chosen.some((prefix) => title.startsWith(prefix))) return;
   test(title, async () => {
@@ -57,13 +60,7 @@ export function oneWay(title: string, options: ClusterOptions, story: Story, lim
 
 function play(ways: readonly string[], title: string, options: ClusterOptions, story: Story, limitMs?: number): void {
   for (const way of ways)
-    scenario(
-      `${title} (cache ${way})`,
-      options,
-      story,
-      limitMs,
-      way === "on" ? { minReuses: 0, idleMs: 10_000 } : false,
-    );
+    scenario(`${title} (cache ${way})`, options, story, limitMs, way === "on" ? EAGER_CACHE : false);
 }
 
 /** uvu drops the rest of a suite when something that is no Error is thrown. */

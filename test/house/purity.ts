@@ -13,7 +13,13 @@ const outsideCore = [
 ];
 
 /** Where the name of a runtime may be written at all. */
-const hands = [/^src\/auth\/security/, /^transports\/websocket/, /^src\/storage\/file/, /^src\/(entry|cli)\//];
+const hands = [
+  /^transports\/builtin/,
+  /^src\/auth\/security/,
+  /^transports\/websocket/,
+  /^src\/storage\/file/,
+  /^src\/(entry|cli)\//,
+];
 
 const impureNames = new Set([
   "Date",
