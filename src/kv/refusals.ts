@@ -4,7 +4,6 @@
  * @module
  */
 import { MachineError, ViewstampError } from "../protocol/errors.ts";
-import { withJson } from "../util/with-json.ts";
 
 type Refusal =
   | { readonly code: "Fenced"; readonly key: string; readonly token: bigint; readonly greatest: bigint }
@@ -18,8 +17,12 @@ export function refusal({ code, ...data }: Refusal): MachineError {
 export function errorOf({ code, data }: MachineError): Error | undefined {
   const refused = { ...(data as object), code } as Refusal;
   const key = JSON.stringify(String(refused.key).slice(0, 80));
-  const error = (code: "Fenced" | "InvalidInput", message: string): Error =>
-    new ViewstampError(code, message, { data: withJson({ ...(data as object) }) });
+  const error = (code: "Fenced" | "InvalidInput", message: string): Error => {
+    const made = new ViewstampError(code, message, { data: { ...(data as object) } });
+    // As with the fences of the lock client, `JSON.stringify(error.data)` writes the tokens as strings.
+    Object.defineProperty(made.data, "toJSON", { value: () => made.toJSON()["data"] });
+    return made;
+  };
   switch (refused.code) {
     case "Fenced":
       return error(
