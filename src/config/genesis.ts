@@ -82,7 +82,7 @@ export class Founding {
   }
 
   /**
-   * The versions in which a cluster of all these nodes begins: the newest that all can run.
+   * The machines with which the cluster begins: those that all nodes have, in the newest versions that all can run.
    * @throws {ViewstampError} `WrongMachine` if there are none
    */
   origin(own: readonly MachineAbility[]): MachineVersion[] {

@@ -18,12 +18,13 @@ import type {
   ReplicatedMachine,
 } from "../protocol/machine.ts";
 import type { Measured } from "../protocol/machine-memory.ts";
+import { versionOf } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { compareIds } from "../protocol/view.ts";
-import { type CallKind, wholeMachine } from "./access.ts";
+import { accessOf, type CallKind } from "./access.ts";
 import { isMachine } from "./define.ts";
 import type { AnyMachine } from "./definition.ts";
-import type { MachineHooks } from "./parts.ts";
+import type { MachineHooks, Parts } from "./parts.ts";
 import { MachineRunner } from "./runner.ts";
 import { abandon, chunksOf, SnapshotRestoration, type StateStream } from "./snapshot.ts";
 
@@ -67,13 +68,15 @@ export function checkMachines(machines: AnyMachine | readonly AnyMachine[]): rea
 /** By name, so that every replica runs them in one order, whatever order it was given them in. */
 class Combination implements ReplicatedMachine {
   readonly able: readonly MachineAbility[];
-  readonly #runners: readonly MachineRunner[];
-  readonly #byName: ReadonlyMap<string, MachineRunner>;
+  /** Every machine of the program, also those that the cluster has not added yet. */
+  readonly #all: ReadonlyMap<string, MachineRunner>;
+  /** The machines that run. The others have no effect on replies or snapshots, as on a node that lacks them. */
+  #runners: readonly MachineRunner[];
 
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
     this.#runners = machines.map((machine) => new MachineRunner(machine, hooks));
     this.able = this.#runners.map(({ name, versions }) => ({ name, versions }));
-    this.#byName = new Map(this.#runners.map((runner) => [runner.name, runner]));
+    this.#all = new Map(this.#runners.map((runner) => [runner.name, runner]));
   }
 
   get versions(): readonly MachineVersion[] {
@@ -81,13 +84,16 @@ class Combination implements ReplicatedMachine {
   }
 
   begin(versions: readonly MachineVersion[]): void {
-    for (const { name, version } of versions) this.#byName.get(name)?.begin(version);
+    for (const { name, version } of versions) this.#all.get(name)?.begin(version);
+    this.#runOnly(versions);
   }
 
   upgrade(to: readonly MachineVersion[]): boolean {
     const changing = this.#runners.filter((runner) => to.some((one) => isAnotherVersion(runner, one)));
     const kept = changing.map((runner) => ({ runner, values: runner.kept() }));
-    const states = to.map(({ name, version }) => this.#byName.get(name)?.migrated(version));
+    const states = to.map(({ name, version }) =>
+      this.#running(name) ? this.#all.get(name)?.migrated(version) : this.#all.get(name)?.initial(version),
+    );
     const hasFailed = states.includes(undefined);
     for (const { runner, values } of kept) {
       if (values === undefined) continue;
@@ -95,20 +101,23 @@ class Combination implements ReplicatedMachine {
       abandon(values);
     }
     if (hasFailed) return false;
-    for (const [index, { name, version }] of to.entries())
-      this.#byName.get(name)?.replaceState(version, states[index]!);
+    for (const [index, { name, version }] of to.entries()) this.#all.get(name)?.replaceState(version, states[index]!);
+    this.#runOnly(to);
     return true;
   }
 
   *rehearse(): Generator<number, boolean> {
-    for (const runner of this.#runners) if (!(yield* runner.rehearsal())) return false;
+    for (const runner of this.#all.values()) {
+      const dryRun = this.#runners.includes(runner) ? runner.rehearsal() : runner.rehearsalOfStart();
+      if (!(yield* dryRun)) return false;
+    }
     return true;
   }
 
   apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied {
     const call = decoded(command);
     if (call === undefined) return { reply: NO_CALL, notices: [] };
-    const runner = this.#byName.get(call.machine);
+    const runner = this.#running(call.machine);
     if (runner === undefined) return { reply: unknownMachine(call.machine), notices: [] };
     return runner.execute(call, session, context);
   }
@@ -116,14 +125,14 @@ class Combination implements ReplicatedMachine {
   query(query: Uint8Array, now: number, scope?: ReadScope, onThrown?: (thrown: Exception) => void): Uint8Array {
     const call = decoded(query);
     if (call === undefined) return NO_CALL;
-    const runner = this.#byName.get(call.machine);
+    const runner = this.#running(call.machine);
     return runner === undefined ? unknownMachine(call.machine) : runner.ask(call, now, scope?.(call.machine), onThrown);
   }
 
   access(kind: CallKind, body: Uint8Array): CallAccess {
     const call = decoded(body);
     if (call === undefined) return { needs: ["admin"], grows: kind === "command" };
-    return this.#byName.get(call.machine)?.access(kind, call) ?? wholeMachine(kind, call.machine);
+    return accessOf(kind, call, this.#versionsFor(call));
   }
 
   gauges(): readonly Gauge[] {
@@ -177,7 +186,21 @@ class Combination implements ReplicatedMachine {
   }
 
   restore(): CheckedRestoration {
-    return new SnapshotRestoration(this.#runners);
+    return new SnapshotRestoration([...this.#all.values()], (versions) => this.#runOnly(versions));
+  }
+
+  #running(name: string): MachineRunner | undefined {
+    return this.#runners.find((runner) => runner.name === name);
+  }
+
+  #runOnly(versions: readonly MachineVersion[]): void {
+    this.#runners = [...this.#all.values()].filter(({ name }) => versionOf(versions, name) > 0);
+  }
+
+  /** The versions that may execute a call that is appended now: an upgrade may be executed before it. */
+  #versionsFor({ machine }: Call): readonly Parts[] {
+    const oldest = this.#running(machine)?.version ?? 0;
+    return this.#all.get(machine)?.chain.filter(({ version }) => version >= oldest) ?? [];
   }
 }
 
@@ -193,6 +216,7 @@ function decoded(bytes: Uint8Array): Call | undefined {
   }
 }
 
+/** The reply is hashed, and must be the same whether or not a node has the machine in its program. */
 function unknownMachine(name: string): Uint8Array {
   const text = `the cluster runs no machine ${JSON.stringify(name.slice(0, 80))}`;
   return encodeReply({ type: "failed", code: "UnknownCommand", text });

@@ -2,14 +2,14 @@
  * Runs one machine: its state, and every call into the user's code, none of which may throw out of here.
  * @module
  */
-import type { CallAccess, NamePattern } from "../protocol/access.ts";
+import type { NamePattern } from "../protocol/access.ts";
 import { type Call, encodeNotice, encodeReply } from "../protocol/calls.ts";
 import { assert, MachineError, ViewstampError } from "../protocol/errors.ts";
 import type { Applied, EntryContext, Exception, Gauge, Notice } from "../protocol/machine.ts";
 import { type Measured, measureValue } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
-import { accessOf, type CallKind, queryContext } from "./access.ts";
+import { queryContext } from "./access.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine, StateRestoration } from "./definition.ts";
 import { exceptionOf } from "./exception.ts";
@@ -31,7 +31,8 @@ export class MachineRunner {
   readonly name: string;
   /** The versions it can run, oldest first. */
   readonly versions: readonly number[];
-  readonly #chain: readonly Parts[];
+  /** Their definitions, in the same order. */
+  readonly chain: readonly Parts[];
   /** Those of the version that runs. */
   #parts: Parts;
   readonly #step: Step;
@@ -44,8 +45,8 @@ export class MachineRunner {
   /** @throws {ViewstampError} `InvalidOptions` if there is no usable empty state */
   constructor(machine: AnyMachine, hooks: MachineHooks) {
     this.name = machine.name;
-    this.#chain = chainOf(machine);
-    this.versions = this.#chain.map(({ version }) => version);
+    this.chain = chainOf(machine);
+    this.versions = this.chain.map(({ version }) => version);
     this.#parts = machine as unknown as Parts;
     this.#trace = hooks.trace;
     this.#maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
@@ -81,10 +82,6 @@ export class MachineRunner {
     const reply = this.#run(call, name, input, queryContext(now, readable), undefined);
     if (this.#thrown !== undefined) onThrown?.(this.#thrown);
     return reply;
-  }
-
-  access(kind: CallKind, call: Call): CallAccess {
-    return accessOf(kind, call, this.#chain.slice(this.#chain.indexOf(this.#parts)));
   }
 
   gauges(): readonly Gauge[] {
@@ -125,6 +122,18 @@ export class MachineRunner {
     this.#state = this.#guard("restore", undefined, () => stateOf(this.#parts, kept)) ?? this.#state;
   }
 
+  /** The state with which the machine is added to a running cluster; `undefined` if `init` fails. */
+  initial(version: number): object | undefined {
+    return this.#guard("init", undefined, () => emptyState(this.#partsOf(version)));
+  }
+
+  /** The dry run for a machine that is not added yet: whether its first state can be created, saved and restored. */
+  *rehearsalOfStart(): Generator<number, boolean> {
+    const newest = this.chain.at(-1) as Parts;
+    const state = this.initial(newest.version);
+    return state !== undefined && (yield* this.#copying(newest, state, "snapshot")) !== undefined;
+  }
+
   /** What the state is in this version, by one migration after another; `undefined` if one of them fails. */
   migrated(version: number): object | undefined {
     return this.#migrate(version, () => this.#state);
@@ -136,7 +145,7 @@ export class MachineRunner {
    */
   *rehearsal(): Generator<number, boolean> {
     const parts = this.#parts;
-    const newest = this.#chain.at(-1) as Parts;
+    const newest = this.chain.at(-1) as Parts;
     if (newest === parts) return true;
     const copy = yield* this.#copying(parts, this.#state);
     if (copy === undefined) return false;
@@ -154,24 +163,24 @@ export class MachineRunner {
     return (yield* this.#copying(newest, migrated)) !== undefined;
   }
 
-  *#copying(parts: Parts, state: object): Generator<number, object | undefined> {
+  *#copying(parts: Parts, state: object, where: string = "migrate"): Generator<number, object | undefined> {
     const copy = copying(parts, state);
     try {
       for (;;) {
-        const next = this.#guard("migrate", undefined, () => copy.next());
+        const next = this.#guard(where, undefined, () => copy.next());
         if (next === undefined) return undefined;
         if (next.done === true) return next.value;
         yield next.value;
       }
     } finally {
-      this.#guard("migrate", undefined, () => copy.return({}));
+      this.#guard(where, undefined, () => copy.return({}));
     }
   }
 
   #migrate(version: number, from: () => object): object | undefined {
     return this.#guard("migrate", undefined, () => {
       let state = from();
-      for (const { version: next, migrate } of this.#chain) {
+      for (const { version: next, migrate } of this.chain) {
         if (next <= this.version || next > version) continue;
         const migrated = migrate?.(state);
         if (!isState(migrated)) throw new TypeError(`migrate of version ${next} did not return a state`);
@@ -236,7 +245,7 @@ export class MachineRunner {
   }
 
   #partsOf(version: number): Parts {
-    const parts = this.#chain.find((one) => one.version === version);
+    const parts = this.chain.find((one) => one.version === version);
     if (parts === undefined) assert(false, `machine "${this.name}" is run in a version that it has`);
     return parts;
   }

@@ -110,12 +110,15 @@ export interface Restorable {
 /** Takes the chunks of `chunksOf`; the machines keep their states until `finish`. */
 export class SnapshotRestoration implements CheckedRestoration {
   readonly #machines: readonly Restorable[];
+  readonly #restored: (versions: readonly MachineVersion[]) => void;
   readonly #incoming: Incoming[] = [];
   #counts: readonly number[] | undefined;
   #states: readonly object[] | undefined;
 
-  constructor(machines: readonly Restorable[]) {
+  /** `restored` is told which of the machines the snapshot holds. */
+  constructor(machines: readonly Restorable[], restored: (versions: readonly MachineVersion[]) => void) {
     this.#machines = machines;
+    this.#restored = restored;
   }
 
   chunk(bytes: Uint8Array): void {
@@ -137,6 +140,7 @@ export class SnapshotRestoration implements CheckedRestoration {
   finish(): void {
     const states = this.#states ?? this.#made();
     for (const [index, { machine, version }] of this.#incoming.entries()) machine.replaceState(version, states[index]!);
+    this.#restored(this.#incoming.map(({ machine, version }) => ({ name: machine.name, version })));
   }
 
   #made(): readonly object[] {

@@ -4,26 +4,44 @@
  */
 import { ViewstampError } from "./errors.ts";
 import type { MachineAbility, MachineVersion } from "./machine.ts";
+import { compareIds } from "./view.ts";
 
-/** Whether a program that can do `able` can run exactly these machines in these versions; both in the order of the names. */
+/** Whether a program has every one of these machines in its version. It may have further machines, which then do not run. */
 export function canRun(able: readonly MachineAbility[], versions: readonly MachineVersion[]): boolean {
-  if (able.length !== versions.length) return false;
-  return versions.every(({ name, version }, at) => able[at]?.name === name && able[at].versions.includes(version));
+  return versions.length > 0 && versions.every(({ name, version }) => versionsOf(able, name).includes(version));
 }
 
-/** The newest version of each machine that all programs can run; `undefined` if there is none for one of them. */
+/** The versions of one machine that a program can run; empty if it lacks the machine. */
+export function versionsOf(able: readonly MachineAbility[], name: string): readonly number[] {
+  return able.find((one) => one.name === name)?.versions ?? [];
+}
+
+/** The version of one machine in a list; 0 if the machine is not in it. */
+export function versionOf(versions: readonly MachineVersion[], name: string): number {
+  return versions.find((one) => one.name === name)?.version ?? 0;
+}
+
+/**
+ * The machines that all programs have, each in the newest version that all can run. `undefined` if the programs share no
+ * machine, or no version of a machine that they share.
+ */
 export function newestCommon(programs: readonly (readonly MachineAbility[])[]): MachineVersion[] | undefined {
   const [first = [], ...others] = programs;
   const common: MachineVersion[] = [];
   for (const { name, versions } of first) {
-    const shared = versions.filter((version) =>
-      others.every((able) => able.some((one) => one.name === name && one.versions.includes(version))),
-    );
-    const newest = shared.at(-1);
+    const theirs = others.map((able) => versionsOf(able, name));
+    if (theirs.some(({ length }) => length === 0)) continue;
+    const newest = versions.findLast((version) => theirs.every((each) => each.includes(version)));
     if (newest === undefined) return undefined;
     common.push({ name, version: newest });
   }
-  return others.every((able) => able.length === first.length) ? common : undefined;
+  return common.length > 0 ? common : undefined;
+}
+
+/** Every machine of either list in the newer of its versions, in the order of the names. */
+export function newestOfBoth(a: readonly MachineVersion[], b: readonly MachineVersion[]): MachineVersion[] {
+  const names = [...new Set([...a, ...b].map(({ name }) => name))].sort(compareIds);
+  return names.map((name) => ({ name, version: Math.max(versionOf(a, name), versionOf(b, name)) }));
 }
 
 /** The oldest versions that a program can run. */
@@ -37,9 +55,9 @@ export function sameVersions(a: readonly MachineVersion[], b: readonly MachineVe
   );
 }
 
-/** Whether any machine is in an older version in `a` than in `b`; both in the order of the names. */
+/** Whether a machine of `b` is missing from `a`, or is in an older version there. */
 export function isOlder(a: readonly MachineVersion[], b: readonly MachineVersion[]): boolean {
-  return a.some(({ version }, at) => version < (b[at]?.version ?? 0));
+  return b.some(({ name, version }) => versionOf(a, name) < version);
 }
 
 /** For people: `"kv" version 1 and "stock" version 2`. */
@@ -60,13 +78,12 @@ export function cannotRun(
   versions: readonly MachineVersion[],
   what: string,
 ): ViewstampError {
-  const names = (machines: readonly { readonly name: string }[]): string => machines.map(({ name }) => name).join();
-  const isOfOthers = names(able) !== names(versions);
+  const missing = versions.filter(({ name }) => versionsOf(able, name).length === 0).map(({ name }) => `"${name}"`);
   return new ViewstampError(
     "WrongMachine",
     `${what} ${versionsText(versions)}, this program can run ${abilitiesText(able)}: ` +
-      (isOfOthers
-        ? "machines cannot be added to or removed from a cluster after it is bootstrapped"
+      (missing.length > 0
+        ? `a machine cannot be removed from a cluster, so start this node with ${missing.join(" and ")} too`
         : "start this node with a build that has that version, either as the machine or as its `previous`"),
   );
 }

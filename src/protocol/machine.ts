@@ -80,12 +80,12 @@ export interface CheckedRestoration extends Restoration {
 export interface ReplicatedMachine {
   /** What it runs now, in the order of the names. */
   readonly versions: readonly MachineVersion[];
-  /** What it can run, in the same order: a snapshot, `begin` and `upgrade` choose. */
+  /** What it can run, in the same order. A snapshot, `begin` and `upgrade` choose the machines and their versions from it. */
   readonly able: readonly MachineAbility[];
   /** The empty state of these versions, where a log begins. The caller has asked `canRun`. */
   begin(versions: readonly MachineVersion[]): void;
   /**
-   * Makes the state that of newer versions, all machines or none: `false` if one could not, and then nothing has changed.
+   * Migrates machines to newer versions and starts added ones, all or none: `false` if one failed, and then nothing has changed.
    * Never throws. The caller has asked `canRun`.
    */
   upgrade(to: readonly MachineVersion[]): boolean;

@@ -7,7 +7,7 @@ import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
-import { cannotRun, canRun, oldestOf } from "../protocol/machine-versions.ts";
+import { cannotRun, canRun, oldestOf, versionOf } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 
 /**
@@ -43,5 +43,5 @@ export function refuseData(
  */
 function stillBinding(promised: readonly MachineVersion[], able: readonly MachineAbility[]): MachineVersion[] {
   const oldest = oldestOf(able);
-  return promised.map(({ name, version }, at) => ({ name, version: Math.max(version, oldest[at]?.version ?? 0) }));
+  return promised.map(({ name, version }) => ({ name, version: Math.max(version, versionOf(oldest, name)) }));
 }

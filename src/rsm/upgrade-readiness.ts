@@ -4,7 +4,7 @@
  * @module
  */
 import type { MachineAbility, MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
-import { canRun } from "../protocol/machine-versions.ts";
+import { canRun, versionsOf } from "../protocol/machine-versions.ts";
 import type { Output } from "./output.ts";
 import type { Slice } from "./slice.ts";
 import type { ReplicatedState } from "./state/state.ts";
@@ -49,10 +49,10 @@ export class UpgradeReadiness {
   get willing(): readonly MachineAbility[] {
     const { versions: running, machine } = this.#setup.state;
     if (!this.isUnwilling) return machine.able;
-    return machine.able.map(({ name, versions }) => {
-      const newest = running.find((one) => one.name === name)?.version ?? 0;
-      return { name, versions: versions.filter((version) => version <= newest) };
-    });
+    return running.map(({ name, version: newest }) => ({
+      name,
+      versions: versionsOf(machine.able, name).filter((version) => version <= newest),
+    }));
   }
 
   /** Whether this node may promise to run these versions, which it never does before a dry run. */

@@ -1,9 +1,11 @@
 /**
- * The body of an `upgrade` entry: the encoded value `[[name, from, to], …]`, in the order of the names.
+ * The body of an `upgrade` entry: the encoded value `[[name, from, to], …]`, in the order of the names. For a machine that
+ * the entry adds, `from` is `ABSENT`.
  * @module
  */
 import * as v from "valibot";
 import type { MachineVersion } from "../machine.ts";
+import { versionOf } from "../machine-versions.ts";
 import { decodeValue, encodeValue } from "./values.ts";
 import { name, parse, positive, type Schema } from "./wire-schemas.ts";
 
@@ -13,17 +15,23 @@ export interface UpgradeBody {
   readonly to: readonly MachineVersion[];
 }
 
+/**
+ * Not 0, because the first release accepts only positive numbers here. It must be able to read a log with this entry, so
+ * that it refuses to start for lack of the machine and does not take the log for corrupt.
+ */
+const ABSENT = Number.MAX_SAFE_INTEGER;
+
 const schema: Schema<[string, number, number][]> = v.array(v.strictTuple([name, positive, positive]));
 
 export function encodeUpgrade({ from, to }: UpgradeBody): Uint8Array {
-  return encodeValue(from.map((one, index) => [one.name, one.version, to[index]!.version]));
+  return encodeValue(to.map((one) => [one.name, versionOf(from, one.name) || ABSENT, one.version]));
 }
 
 /** @throws {ViewstampError} `BadMessage` */
 export function decodeUpgrade(body: Uint8Array): UpgradeBody {
   const machines = parse(schema, decodeValue(body), "upgrade");
   return {
-    from: machines.map(([of, from]) => ({ name: of, version: from })),
+    from: machines.filter(([, from]) => from !== ABSENT).map(([of, from]) => ({ name: of, version: from })),
     to: machines.map(([of, , to]) => ({ name: of, version: to })),
   };
 }

@@ -13,8 +13,8 @@ import {
   type Rejection,
   type Welcome,
 } from "../../protocol/hello.ts";
-import type { MachineAbility } from "../../protocol/machine.ts";
-import { abilitiesText, newestCommon } from "../../protocol/machine-versions.ts";
+import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
+import { abilitiesText, newestCommon, versionsOf } from "../../protocol/machine-versions.ts";
 import { type ClusterId, compareIds, type Member, type NodeId } from "../../protocol/view.ts";
 
 /** This node, as it presents itself in a handshake. */
@@ -22,6 +22,8 @@ export interface LocalNode {
   readonly self: Member;
   /** The machine versions that its build supports. */
   readonly machines: readonly MachineAbility[];
+  /** The machines that run here now; all of `machines` until the node knows its cluster. */
+  running?(): readonly MachineVersion[];
   readonly options: AgreedOptions;
   /** This node's quota on state, which may differ between nodes. */
   readonly maxStateBytes?: number | undefined;
@@ -31,13 +33,25 @@ export interface LocalNode {
   clusterId(mustBeDurable: boolean): ClusterId | undefined;
 }
 
-export function peerHello(own: LocalNode): Hello {
+/**
+ * The machines to list in a hello to a peer. A peer of protocol 1 accepts exactly its own machines: `theirs`, if it has
+ * dialed this node, and otherwise most likely those that run. Later peers learn of further machines from `located` and `fresh`.
+ */
+export function machinesToList(
+  own: LocalNode,
+  theirs: readonly MachineAbility[] | undefined,
+): readonly MachineAbility[] {
+  const wanted = theirs ?? own.running?.() ?? own.machines;
+  return own.machines.filter(({ name }) => wanted.some((one) => one.name === name));
+}
+
+export function peerHello(own: LocalNode, machines: readonly MachineAbility[]): Hello {
   return {
     protocol: { least: PROTOCOL_LEAST, newest: PROTOCOL_NEWEST },
     role: "peer",
     clusterId: own.clusterId(true),
     node: own.self,
-    machines: own.machines,
+    machines,
     options: own.options,
     authentication: own.security?.nonce(),
     ...(own.maxStateBytes === undefined ? {} : { maxStateBytes: own.maxStateBytes }),
@@ -126,8 +140,20 @@ function refuseOldClient(own: LocalNode, theirs: ClusterId | undefined): Rejecti
   );
 }
 
-function refusePeerMachines(own: LocalNode, { machines }: Hello): Rejection | undefined {
-  if (newestCommon([own.machines, machines]) !== undefined) return undefined;
+/** Nodes may differ in machines while one is added. But a peer of protocol 1 cannot leave any of its machines unused. */
+function refusePeerMachines(own: LocalNode, { machines, protocol }: Hello): Rejection | undefined {
+  if (newestCommon([own.machines, machines]) === undefined) return noCommonMachines(own, machines);
+  const running = machinesToList(own, undefined);
+  const unused = machines.filter(({ name }) => versionsOf(running, name).length === 0);
+  if (protocol.newest > 1 || unused.length === 0) return undefined;
+  return rejection(
+    "WrongMachine",
+    `the other side has ${listed(unused)}, which node "${own.self.id}" does not run, and its release of viewstamp cannot add ` +
+      "machines: upgrade viewstamp there, or start it with the cluster's machines only",
+  );
+}
+
+function noCommonMachines(own: LocalNode, machines: readonly MachineAbility[]): Rejection {
   return rejection(
     "WrongMachine",
     `the other side can run ${listed(machines)}, but node "${own.self.id}" can run ${listed(own.machines)}: ` +

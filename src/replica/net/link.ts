@@ -7,17 +7,21 @@
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Rejection, Welcome } from "../../protocol/hello.ts";
+import type { MachineAbility } from "../../protocol/machine.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
 import type { Closed, Connection, ConnectionHandler, Transport } from "../../protocol/transport.ts";
 import type { ClusterId, Identity, NodeId } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import type { Address } from "../contract.ts";
-import { type LocalNode, refuseCluster } from "./handshake.ts";
+import { forOldPeer } from "./downgrade.ts";
+import { type LocalNode, machinesToList, refuseCluster } from "./handshake.ts";
 import { Outbox, type Outgoing, type Sink } from "./outbox.ts";
 import { DialerHandshake, type DialerStep } from "./peer-proof.ts";
 
 /** What happens to a link. */
 export interface LinkOwner {
+  /** The machines of a peer of protocol 1, while it is connected to this node. */
+  machinesOfOldPeer(id: NodeId): readonly MachineAbility[] | undefined;
   linkUp(peer: Identity): void;
   linkDown(id: NodeId, refused: boolean): void;
   linkRejected(link: Link, by: "us" | "them", rejection: Rejection): void;
@@ -64,6 +68,8 @@ export class Link implements Address {
   #connection: Connection | undefined;
   /** The peer's, as it said in answer to the hello. */
   #clusterId: ClusterId | undefined;
+  /** In the newest hello. */
+  #listedMachines: readonly MachineAbility[] = [];
   /** Made when the hellos agree. */
   #outbox: Outbox<PeerMessage> | undefined;
   /** The next dial, the deadline of the one under way, or the next probe. */
@@ -138,7 +144,8 @@ export class Link implements Address {
       opened: () => {
         if (this.#handler !== handler) return;
         if (wasSlow) armDeadline();
-        this.#connection?.send(handshake.hello());
+        this.#listedMachines = machinesToList(credentials, this.#owner.machinesOfOldPeer(this.id));
+        this.#connection?.send(handshake.hello(this.#listedMachines));
       },
       received: (frame) => {
         if (this.#handler === handler) this.#received(frame, handshake);
@@ -172,13 +179,15 @@ export class Link implements Address {
     else this.#up(step.welcome, step.isProven);
   }
 
-  #up({ node, clusterId }: Welcome, isProven: boolean): void {
+  #up({ node, clusterId, protocol }: Welcome, isProven: boolean): void {
     this.#isProven = isProven;
     const connection = this.#connection as Connection;
+    const { encode } = this.#setup;
+    const known = this.#listedMachines;
     this.#outbox = new Outbox({
       connection,
       outgoing: this.#setup.outgoing,
-      encode: this.#setup.encode,
+      encode: protocol > 1 ? encode : (messages) => encode(messages.map((message) => forOldPeer(known, message))),
       cutOff: (reason) => this.#misbehaved(reason),
     });
     this.#upSince = this.#setup.environment.now();

@@ -7,6 +7,7 @@
 import { quoted } from "../../auth/rights.ts";
 import { decodePeerFrame } from "../../protocol/codec/wire.ts";
 import type { Hello, Rejection } from "../../protocol/hello.ts";
+import type { MachineAbility } from "../../protocol/machine.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import { findById, type Identity, type Member, type NodeId } from "../../protocol/view.ts";
@@ -60,7 +61,7 @@ export class Mesh implements LinkOwner {
   /** A peer has dialed this node. A newer connection replaces an older one, whatever that still says. */
   admit(hello: Hello, connection: Connection, seat: Seat): Guest {
     const { id, incarnation, url } = hello.node as Member;
-    const peer = new HeardPeer(this, { id, incarnation }, connection, seat);
+    const peer = new HeardPeer(this, { id, incarnation }, hello, connection, seat);
     const older = this.#heard.get(id);
     this.#heard.set(id, peer);
     older?.replace();
@@ -85,6 +86,11 @@ export class Mesh implements LinkOwner {
   close(reason: string, abrupt: boolean): void {
     for (const link of this.#links.values()) link.close(reason, abrupt);
     this.#links.clear();
+  }
+
+  machinesOfOldPeer(id: NodeId): readonly MachineAbility[] | undefined {
+    const hello = this.#heard.get(id)?.hello;
+    return hello?.protocol.newest === 1 ? hello.machines : undefined;
   }
 
   linkUp(peer: Identity): void {
@@ -122,13 +128,15 @@ function nameOf({ id, url }: Address): string {
 class HeardPeer implements Guest {
   readonly name: string;
   readonly identity: Identity;
+  readonly hello: Hello;
   readonly #mesh: Mesh;
   readonly #connection: Connection;
   readonly #seat: Seat;
 
-  constructor(mesh: Mesh, identity: Identity, connection: Connection, seat: Seat) {
+  constructor(mesh: Mesh, identity: Identity, hello: Hello, connection: Connection, seat: Seat) {
     this.name = `node ${quoted(identity.id)}`;
     this.identity = identity;
+    this.hello = hello;
     this.#mesh = mesh;
     this.#connection = connection;
     this.#seat = seat;

@@ -18,6 +18,7 @@ import type { Security } from "../../auth/security.ts";
 import { decodeChallenge, decodeHelloReply, encodeHello, encodeProof } from "../../protocol/codec/hello-codec.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Rejection, Welcome } from "../../protocol/hello.ts";
+import type { MachineAbility } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { type LocalNode, peerHello, refuseWelcome, rejection } from "./handshake.ts";
 
@@ -78,8 +79,8 @@ export class DialerHandshake {
     this.#listener = listener;
   }
 
-  hello(): Uint8Array {
-    this.#hello = encodeHello(peerHello(this.#own));
+  hello(machines: readonly MachineAbility[]): Uint8Array {
+    this.#hello = encodeHello(peerHello(this.#own, machines));
     return this.#hello;
   }
 

@@ -1,6 +1,6 @@
 /**
- * How the primary of one view brings the cluster to newer machine versions: once the program of every member can run them
- * it asks each for a durable promise, and when it has all it may stamp the `upgrade` entry (ARCHITECTURE.md).
+ * How the primary switches the cluster to newer machine versions and adds machines. Once every member can run them, it asks
+ * each for a durable promise; with all promises it appends the `upgrade` entry (docs/internals/machine-upgrades.md).
  * @module
  */
 import type { MachineVersion } from "../../protocol/machine.ts";
@@ -73,7 +73,8 @@ export class Upgrade {
     const { readiness, switches, applied, state } = this.#replica;
     const { willing } = readiness;
     // Asked at every tick, and nearly always this program knows nothing newer.
-    if (willing.every(({ versions }) => versions.length === 1)) return undefined;
+    if (willing.every(({ versions }) => versions.length === 1) && willing.length === state.versions.length)
+      return undefined;
     // One at a time: an entry that is stamped and not executed may still be lost.
     if (switches.firstAfter(applied) !== undefined) return undefined;
     const programs = this.#members().map((member) => (member.located ? member.able : undefined));
