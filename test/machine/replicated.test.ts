@@ -259,7 +259,7 @@ test("several machines run side by side, in the order of their names", () => {
   const one = new Host([odd, kv]);
   const two = new Host([kv, odd]);
   assert.equal(one.machine.versions, [
-    { name: "kv", version: 1 },
+    { name: "kv", version: kv.version },
     { name: "odd", version: 1 },
   ]);
   assert.equal(two.machine.versions, one.machine.versions);

@@ -322,7 +322,7 @@ test("the head names the machines and their versions", () => {
   assert.equal(decodeValue(head!.slice(1)), [
     1,
     [
-      ["kv", 1],
+      ["kv", kv.version],
       ["notes", 3],
     ],
   ]);
