@@ -60,6 +60,20 @@ function modeOf(kind: CallKind): "read" | "write" {
 
 const UNRESTRICTED: readonly NamePattern[] = Object.freeze([Object.freeze({ ...EVERY_NAME })]);
 
-export function queryContext(now: number, readable: readonly NamePattern[] = UNRESTRICTED): QueryContext {
-  return { now, readable, mayRead: (name) => readable.some((granted) => covers(granted, { name, isPrefix: false })) };
+/** `onTimeRead` tells a subscription that its result can change without a log entry. */
+export function queryContext(
+  now: number,
+  readable: readonly NamePattern[] = UNRESTRICTED,
+  onTimeRead?: () => void,
+): QueryContext {
+  const mayRead = (name: string): boolean => readable.some((granted) => covers(granted, { name, isPrefix: false }));
+  if (onTimeRead === undefined) return { now, readable, mayRead };
+  return {
+    get now() {
+      onTimeRead();
+      return now;
+    },
+    readable,
+    mayRead,
+  };
 }

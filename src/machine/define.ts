@@ -133,6 +133,7 @@ const optionalFunctions = [
   "deadline",
   "tick",
   "gauges",
+  "changedNames",
   "snapshot",
   "restore",
   "migrate",
@@ -212,7 +213,7 @@ function checkDefinition(definition: unknown): void {
 
 function checkClientParts(of: string, parts: unknown): void {
   const isKnown = ([field, part]: [string, unknown]): boolean =>
-    ["lowestVersion", "errorOf"].includes(field) && (part === undefined || typeof part === "function");
+    ["lowestVersion", "errorOf", "methods"].includes(field) && (part === undefined || typeof part === "function");
   demand(
     isRecord(parts) && Object.entries(parts).every(isKnown),
     `client of ${of} must be an object with the functions lowestVersion or errorOf`,

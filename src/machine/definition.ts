@@ -181,6 +181,8 @@ export interface ClientParts {
   readonly lowestVersion?: (name: string, input: unknown) => VersionedInput;
   /** The error with which a refused call rejects, or `undefined` for the `MachineError` itself. */
   readonly errorOf?: (refusal: MachineError) => Error | undefined;
+  /** Further methods of the machine's clients, such as `watch` of `kv`. Only for built-in machines: its argument is internal. */
+  readonly methods?: (core: never) => object;
 }
 
 /** The parts of a machine other than its name, version and calls. */
@@ -205,6 +207,13 @@ export interface MachineParts<State, Notice, Previous> {
   readonly tick?: (state: State, ctx: StepContext) => void;
   /** Figures for `status` and `/metrics`, such as the size of a table and its limit. Must be quick and change nothing. */
   readonly gauges?: (state: State) => readonly Gauge[];
+  /**
+   * Returns every name whose data has changed after the log index `after`, or `undefined` if that is not known. A live
+   * query then runs again only when one of its `names` has changed, so it must read nothing else. This function must be
+   * fast and change nothing. It needs no new machine version.
+   * @default every live query of the machine runs again after each change
+   */
+  readonly changedNames?: (state: State, after: number) => readonly string[] | undefined;
   /**
    * Returns the state as an iterator of encodable values, ideally about 32 KiB each. The values must show the state at
    * the time of the call, even though commands keep changing it; `VersionedMap` does this. The first `next` is called
@@ -296,6 +305,8 @@ export interface AnyMachine {
   readonly tick?: (state: never, ctx: StepContext) => void;
   /** Figures for monitoring. */
   readonly gauges?: (state: never) => readonly Gauge[];
+  /** The names that have changed after a log index. */
+  readonly changedNames?: (state: never, after: number) => readonly string[] | undefined;
   /** The state in slices. */
   readonly snapshot?: (state: never) => Iterator<unknown>;
   /** Begins to build a state from slices. */

@@ -122,11 +122,22 @@ class Combination implements ReplicatedMachine {
     return runner.execute(call, session, context);
   }
 
-  query(query: Uint8Array, now: number, scope?: ReadScope, onThrown?: (thrown: Exception) => void): Uint8Array {
+  query(
+    query: Uint8Array,
+    now: number,
+    scope?: ReadScope,
+    onThrown?: (thrown: Exception) => void,
+    onTimeRead?: () => void,
+  ): Uint8Array {
     const call = decoded(query);
     if (call === undefined) return NO_CALL;
     const runner = this.#running(call.machine);
-    return runner === undefined ? unknownMachine(call.machine) : runner.ask(call, now, scope?.(call.machine), onThrown);
+    if (runner === undefined) return unknownMachine(call.machine);
+    return runner.ask(call, now, scope?.(call.machine), onThrown, onTimeRead);
+  }
+
+  changedNames(machine: string, after: number): readonly string[] | undefined {
+    return this.#running(machine)?.changedNames(after);
   }
 
   access(kind: CallKind, body: Uint8Array): CallAccess {

@@ -74,14 +74,25 @@ export class MachineRunner {
     now: number,
     readable?: readonly NamePattern[],
     onThrown?: (thrown: Exception) => void,
+    onTimeRead?: () => void,
   ): Uint8Array {
     const { queries } = this.#parts;
     if (version > this.version) return this.#tooNew(version);
     const call = Object.hasOwn(queries, name) ? queries[name] : undefined;
     if (call === undefined) return unknownCall("query", this.#parts, name);
-    const reply = this.#run(call, name, input, queryContext(now, readable), undefined);
+    const reply = this.#run(call, name, input, queryContext(now, readable, onTimeRead), undefined);
     if (this.#thrown !== undefined) onThrown?.(this.#thrown);
     return reply;
+  }
+
+  changedNames(after: number): readonly string[] | undefined {
+    if (this.#step.viewstamp.seqno <= after) return [];
+    const names = (): readonly string[] | undefined => {
+      const changed = this.#parts.changedNames?.(this.#state, after);
+      if (changed === undefined || changed.every((name) => typeof name === "string")) return changed;
+      throw new TypeError("changedNames must return an array of strings, or undefined");
+    };
+    return this.#guard("changedNames", undefined, names);
   }
 
   gauges(): readonly Gauge[] {

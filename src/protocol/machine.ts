@@ -96,8 +96,22 @@ export interface ReplicatedMachine {
   rehearse(): Iterator<number, boolean>;
   /** Never throws: a refusal or failure is an encoded reply. */
   apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied;
-  /** Never throws, changes nothing. Without `scope` the caller may read everything. */
-  query(query: Uint8Array, now: number, scope?: ReadScope, onThrown?: (thrown: Exception) => void): Uint8Array;
+  /**
+   * Never throws, changes nothing. Without `scope` the caller may read everything. `onTimeRead` is called if the query
+   * reads `now`.
+   */
+  query(
+    query: Uint8Array,
+    now: number,
+    scope?: ReadScope,
+    onThrown?: (thrown: Exception) => void,
+    onTimeRead?: () => void,
+  ): Uint8Array;
+  /**
+   * The names of a machine's data that commands, ticks and ended sessions have changed after a log index, or `undefined`
+   * if anything may have changed. Never throws, changes nothing.
+   */
+  changedNames?(machine: string, after: number): readonly string[] | undefined;
   /** What a call needs under the running version and every later one. Never throws, changes nothing. */
   access(kind: "command" | "query", body: Uint8Array): CallAccess;
   /** The machines' figures, each named `MACHINE.NAME`. Never throws, changes nothing. */
