@@ -4,6 +4,7 @@
  */
 import { startCore } from "../client/core.ts";
 import { kv } from "../kv/machine.ts";
+import { kvVersion1 } from "../kv/v1.ts";
 import { locks } from "../locks/machine/machine.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { replicated } from "../machine/replicated.ts";
@@ -16,9 +17,11 @@ import { testerOf } from "./workload/tester-machine.ts";
 
 export const REAL_PARTS: Parts = (plan) => {
   let watched: AnyMachine | undefined;
+  // A run with upgrades takes kv from version 1 to 2 with its second program.
+  const kvOf = (program: number): AnyMachine => (program === 1 && plan.newestProgram > 1 ? kvVersion1 : kv);
   return {
     machine: (violated, _node, program) =>
-      tryingFor(plan.trialSlices, replicated([testerOf(program), (watched ??= watchedLocks(violated)), kv])),
+      tryingFor(plan.trialSlices, replicated([testerOf(program), (watched ??= watchedLocks(violated)), kvOf(program)])),
     replay: () => replicated([testerOf(plan.newestProgram), locks, kv]),
     makeBrain: realBrain,
     connect: (transport, life, urls) =>
@@ -27,7 +30,7 @@ export const REAL_PARTS: Parts = (plan) => {
         transport,
         environment: life,
         machines: [
-          { name: "kv", version: kv.version },
+          kv,
           { name: "locks", version: locks.version },
           {
             name: "tester",

@@ -26,3 +26,12 @@ export interface HistoryEntry<Op> {
   /** An operation without an end has the answer it would give if it happened with success. */
   readonly op: Op;
 }
+
+/** Records operations on registers. `begin` returns a number, by which one of the other methods ends the operation. */
+export interface HistoryRecorder {
+  begin(client: number, key: string, op: RegisterOp): number;
+  close(number: number, op: RegisterOp): void;
+  failed(number: number, error: unknown): void;
+  /** The reply says nothing about the register. */
+  drop(number: number): void;
+}

@@ -8,6 +8,7 @@ import { durableBeforeSent } from "./rules/durable-before-sent.ts";
 import { equalStates } from "./rules/equal-states.ts";
 import { exactlyOnce } from "./rules/exactly-once.ts";
 import { exclusion } from "./rules/exclusion.ts";
+import { expiry } from "./rules/expiry.ts";
 import { freshReads } from "./rules/fresh-reads.ts";
 import { goodEnd } from "./rules/good-end.ts";
 import { inSync } from "./rules/in-sync.ts";
@@ -35,4 +36,5 @@ export const RULES: readonly Rule[] = [
   tokens,
   wakeUps,
   goodEnd,
+  expiry,
 ];

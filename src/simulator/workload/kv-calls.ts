@@ -5,18 +5,10 @@
  */
 import type { ClientCore } from "../../client/contract.ts";
 import type { KvCompared, KvEntry, KvPage, KvVersioned } from "../../kv/machine.ts";
-import type { RegisterOp } from "../checkers/history.ts";
+import type { HistoryRecorder } from "../checkers/history.ts";
 import type { Random } from "../world/random.ts";
+import { KvVersion2Calls } from "./kv-version-2.ts";
 import type { Violated } from "./lock-checks.ts";
-
-/** Writes down operations of registers: `begin` gives a number, `close` takes what came out, `failed` an error. */
-export interface KvBook {
-  begin(client: number, key: string, op: RegisterOp): number;
-  close(number: number, op: RegisterOp): void;
-  failed(number: number, error: unknown): void;
-  /** Nothing was said about it. */
-  drop(number: number): void;
-}
 
 interface Known {
   /** By version. */
@@ -33,15 +25,17 @@ const MOST_PAGE = 3;
 
 export class KvCalls {
   readonly #keys: readonly string[];
-  readonly #book: KvBook;
+  readonly #book: HistoryRecorder;
   readonly #violated: Violated;
   readonly #known: Map<string, Known> = new Map();
+  readonly #version2: KvVersion2Calls;
   #values = 0;
 
-  constructor(keys: readonly string[], book: KvBook, violated: Violated) {
+  constructor(keys: readonly string[], book: HistoryRecorder, violated: Violated) {
     this.#keys = keys;
     this.#book = book;
     this.#violated = violated;
+    this.#version2 = new KvVersion2Calls(Math.ceil(keys.length / 2), book, violated);
   }
 
   /** Pages go by the order of texts. */
@@ -51,6 +45,7 @@ export class KvCalls {
   }
 
   async call(client: number, core: ClientCore, random: Random, timeoutMs: number): Promise<void> {
+    if (random.chance(0.5)) return this.#version2.call(client, core, random, timeoutMs);
     const key = random.pick(this.#keys);
     const options = { timeoutMs };
     switch (random.integer(0, 5)) {
