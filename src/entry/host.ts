@@ -2,7 +2,7 @@
  * What a node needs from its runtime and has to load asynchronously: cryptography, and the limit on open files.
  * @module
  */
-import { builtin } from "../../transports/websocket-builtins.ts";
+import { builtin } from "../../transports/builtin.ts";
 import { parseSecrets, type Secrets } from "../auth/secrets.ts";
 import { makeSecurity, type Security } from "../auth/security.ts";
 import { maxOpenFiles } from "./open-files.ts";

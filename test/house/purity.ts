@@ -13,13 +13,7 @@ const outsideCore = [
 ];
 
 /** Where the name of a runtime may be written at all. */
-const hands = [
-  /^transports\/builtin/,
-  /^src\/auth\/security/,
-  /^transports\/websocket/,
-  /^src\/storage\/file/,
-  /^src\/(entry|cli)\//,
-];
+const hands = [/^transports\/builtin/, /^transports\/websocket/, /^src\/storage\/file/, /^src\/(entry|cli)\//];
 
 const impureNames = new Set([
   "Date",
