@@ -27,7 +27,7 @@ test("what a user leaves out has a default", () => {
   assert.is(setup.advertise, "memory://a");
   assert.is(setup.options.minCopies, 2);
   assert.is(setup.options.suspectMs, 500);
-  assert.equal(setup.machine().versions, [{ name: "kv", version: 1 }]);
+  assert.equal(setup.machine().versions, [{ name: "kv", version: 2 }]);
   assert.match(setup.runtime, /^(node|bun|deno) \d+\.\d+/);
 });
 
