@@ -43,6 +43,32 @@ export interface Query {
   readonly scope?: ReadScope | undefined;
 }
 
+/**
+ * Protocol 2. A linearizable query that the primary holds back while its result is the one that the client has. It is
+ * answered once, by `published` (docs/internals/subscriptions.md).
+ */
+export interface Subscribe {
+  readonly type: "subscribe";
+  readonly xid: number;
+  /** The fingerprint of the result that the client has; empty if it has none. */
+  readonly known: string;
+  readonly body: Uint8Array;
+  /** As in `Query`. */
+  readonly scope?: ReadScope | undefined;
+}
+
+/** Protocol 2. Withdraws the `subscribe` with this number. It has no answer. */
+export interface Unsubscribe {
+  readonly type: "unsubscribe";
+  readonly xid: number;
+}
+
+/** Protocol 2. A subscriber's heartbeat. A primary that is serving answers with `pong`. */
+export interface Ping {
+  readonly type: "ping";
+  readonly xid: number;
+}
+
 /** Keeps a session alive, and attaches this connection to it: notices go here, outstanding ones at once. */
 export interface KeepAlive {
   readonly type: "keepAlive";
@@ -95,7 +121,9 @@ export interface SessionTicket {
 }
 
 /** The messages that the core handles. */
-export type ClientMessage = Request | Open | End | Query | KeepAlive | AskStatus | Change | Copy;
+export type ClientMessage = Request | Open | End | Query | KeepAlive | AskStatus | Change | Copy | SubscriberMessage;
+
+export type SubscriberMessage = Subscribe | Unsubscribe | Ping;
 
 /** The messages that concern the connection itself and never reach the core. */
 export type ConnectionMessage = Authenticate | SessionTicket;
@@ -181,6 +209,25 @@ export interface Answer {
   readonly type: "answer";
   readonly xid: number;
   readonly body: Uint8Array;
+}
+
+/** Protocol 2. The result of a `subscribe`. */
+export interface Published {
+  readonly type: "published";
+  readonly xid: number;
+  /** The log index at which the query gave this result. */
+  readonly at: number;
+  /** The last log index at which the primary saw the result that the client has; 0 if it never did. */
+  readonly unchangedAt: number;
+  readonly body: Uint8Array;
+}
+
+/** Protocol 2. At log index `at`, the subscriptions in `unchanged` still had the results that the client has. */
+export interface Pong {
+  readonly type: "pong";
+  readonly xid: number;
+  readonly at: number;
+  readonly unchanged: readonly number[];
 }
 
 /** A keep-alive, confirmed by a majority: the session lives for its TTL from when the client sent it. */
@@ -301,4 +348,6 @@ export type ServerMessage =
   | StatusMessage
   | Authenticated
   | SessionTicket
+  | Published
+  | Pong
   | Thrown;

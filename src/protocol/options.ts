@@ -82,6 +82,11 @@ export interface CoreOptions {
    */
   readonly maxSessions: number;
   /**
+   * The most watches and live queries that may wait at the primary. Starting another fails with `QuotaExceeded`.
+   * @default 50_000
+   */
+  readonly maxSubscriptions: number;
+  /**
    * The shortest `sessionTtlMs` that a client may ask for.
    * @default 500
    */
@@ -119,6 +124,7 @@ export const CORE_DEFAULTS: CoreOptions = {
   maxRetainedReplyBytes: 64 * 1024 * 1024,
   maxStateBytes: undefined,
   maxSessions: 100_000,
+  maxSubscriptions: 50_000,
   minSessionTtlMs: 500,
   maxSessionTtlMs: 600_000,
   snapshotEveryBytes: 32 * 1024 * 1024,

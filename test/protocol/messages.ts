@@ -178,6 +178,9 @@ const clientMessages: OneOfEach<ClientMessage | ConnectionMessage> = {
   authenticate: record({ xid: count, credential: text }),
   sessionTicket: record({ session: viewstamp, ticket: bytes }),
   request: record({ session: viewstamp, number: positive, acknowledgedThrough: count, skip: flag, body: bytes }),
+  subscribe: record({ xid: count, known: fc.string({ maxLength: 24 }), body: bytes }),
+  unsubscribe: record({ xid: count }),
+  ping: record({ xid: count }),
   open: record({ xid: count, ttlMs: positive }),
   end: record({ xid: count, session: viewstamp }),
   query: record({
@@ -258,6 +261,8 @@ const serverMessages: OneOfEach<ServerMessage> = {
   authenticated: record({ xid: count, expiresInMs: fc.option(count, { nil: undefined }) }),
   sessionTicket: record({ session: viewstamp, ticket: bytes }),
   thrown: record({ name: text, message: text }),
+  published: record({ xid: count, at: count, unchangedAt: count, body: bytes }),
+  pong: record({ xid: count, at: count, unchanged: fc.array(count, { maxLength: 8 }) }),
 };
 
 function anyOf<M extends { readonly type: string }>(table: OneOfEach<M>): fc.Arbitrary<M> {

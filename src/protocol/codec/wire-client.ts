@@ -25,6 +25,7 @@ import {
   id,
   idOrEmpty,
   invitation,
+  MAX_ID_LENGTH,
   MAX_TEXT_LENGTH,
   member,
   name,
@@ -98,6 +99,30 @@ export const clientCodecs: CodecTable<ClientMessage | ConnectionMessage> = {
   sessionTicket: checked(86, "sessionTicket", sessionTicket),
   request,
   query,
+  subscribe: {
+    code: 67,
+    write(writer, { xid, known, body }) {
+      writer.varuint(xid);
+      writer.text(known);
+      writer.block(body);
+    },
+    read(reader) {
+      const xid = reader.varuint();
+      const known = reader.text();
+      if (known.length > MAX_ID_LENGTH) throw badMessage(`a fingerprint of ${known.length} characters`);
+      return { type: "subscribe", xid, known, body: reader.block() };
+    },
+  },
+  unsubscribe: {
+    code: 68,
+    write: (writer, { xid }) => writer.varuint(xid),
+    read: (reader) => ({ type: "unsubscribe", xid: reader.varuint() }),
+  },
+  ping: {
+    code: 69,
+    write: (writer, { xid }) => writer.varuint(xid),
+    read: (reader) => ({ type: "ping", xid: reader.varuint() }),
+  },
   keepAlive: {
     code: 66,
     write(writer, { xid, session }) {
@@ -198,6 +223,37 @@ export const serverCodecs: CodecTable<ServerMessage> = {
       writer.block(body);
     },
     read: (reader) => ({ type: "answer", xid: reader.varuint(), body: reader.block() }),
+  },
+  published: {
+    code: 134,
+    write(writer, { xid, at, unchangedAt, body }) {
+      writer.varuint(xid);
+      writer.varuint(at);
+      writer.varuint(unchangedAt);
+      writer.block(body);
+    },
+    read: (reader) => ({
+      type: "published",
+      xid: reader.varuint(),
+      at: reader.varuint(),
+      unchangedAt: reader.varuint(),
+      body: reader.block(),
+    }),
+  },
+  pong: {
+    code: 135,
+    write(writer, { xid, at, unchanged }) {
+      writer.varuint(xid);
+      writer.varuint(at);
+      for (const one of unchanged) writer.varuint(one);
+    },
+    read(reader) {
+      const xid = reader.varuint();
+      const at = reader.varuint();
+      const unchanged: number[] = [];
+      while (reader.left > 0) unchanged.push(reader.varuint());
+      return { type: "pong", xid, at, unchanged };
+    },
   },
   keptAlive: {
     code: 131,
