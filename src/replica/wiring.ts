@@ -4,7 +4,7 @@
  */
 import type { ServerMessage } from "../protocol/client-messages.ts";
 import { encodePeerFrames } from "../protocol/codec/wire.ts";
-import type { MachineAbility, ReplicatedMachine } from "../protocol/machine.ts";
+import type { ReplicatedMachine } from "../protocol/machine.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
 import type { ClusterId, Member } from "../protocol/view.ts";
 import type { CoreEvent } from "../rsm/events.ts";
@@ -45,7 +45,7 @@ export class Rooms {
 
   constructor(setup: ReplicaSetup, core: CoreLike, self: Member, machine: ReplicatedMachine, owner: RoomsOwner) {
     const { environment, storage, limits } = setup;
-    const credentials = localNodeOf(setup, core, self, machine.able);
+    const credentials = localNodeOf(setup, core, self, machine);
     const tell = (event: ReplicaEvent): void => owner.tell(event);
     const accept = (event: CoreEvent): void => this.#stepper.accept(event);
     const failed = (error: unknown): void => owner.failed(brokenInvariant(error));
@@ -115,11 +115,19 @@ function localNodeOf(
   { options, security }: ReplicaSetup,
   core: CoreLike,
   self: Member,
-  machines: readonly MachineAbility[],
+  machine: ReplicatedMachine,
 ): LocalNode {
   const { minCopies, maxBodyBytes, driftPercent, maxStateBytes } = options;
   const clusterId = (mustBeDurable: boolean): ClusterId | undefined => core.clusterId(mustBeDurable);
-  return { self, machines, options: { minCopies, maxBodyBytes, driftPercent }, maxStateBytes, security, clusterId };
+  return {
+    self,
+    machines: machine.able,
+    running: () => machine.versions,
+    options: { minCopies, maxBodyBytes, driftPercent },
+    maxStateBytes,
+    security,
+    clusterId,
+  };
 }
 
 type Accept = (event: CoreEvent) => void;
