@@ -1,5 +1,5 @@
 /**
- * Mutants of the machines and the lock client, more of them: kv, steals, groups, refills.
+ * Mutants of the machines and the lock client, more of them: steals, groups, refills.
  * @module
  */
 import type { Mutant } from "./mutant.ts";
@@ -115,72 +115,6 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
         file: "src/locks/machine/keeping.ts",
         find: "=== undefined ? null : wholeBlock(at);",
         replace: "=== undefined ? null : { ...wholeBlock(at), token: tenure.token };",
-      },
-    ],
-  },
-  {
-    name: "kv: an older version is good enough to compare",
-    rules: [8],
-    patches: [
-      {
-        file: "src/kv/machine.ts",
-        find: "if (current !== wanted.version) return",
-        replace: "if (current < wanted.version) return",
-      },
-    ],
-  },
-  {
-    name: "kv: versions are missing from the snapshot",
-    rules: [10],
-    patches: [
-      {
-        file: "src/kv/machine.ts",
-        find: "this.#add(key, value, version);",
-        replace: "this.#add(key, value, version > 0 ? 1 : 0);",
-      },
-    ],
-  },
-  {
-    name: "kv: a page begins too far behind the one before",
-    rules: [8],
-    patches: [
-      {
-        file: "src/kv/ranges.ts",
-        find: "`${after}\\0`",
-        replace: "`${after}~`",
-      },
-    ],
-  },
-  {
-    name: "kv: a deleted key is still there",
-    rules: [8],
-    patches: [
-      {
-        file: "src/kv/machine.ts",
-        find: "(state, name) => state.delete(name)",
-        replace: "(state, name) => state.has(name)",
-      },
-    ],
-  },
-  {
-    name: "kv: a key that was not there is said to be deleted",
-    rules: [8],
-    patches: [
-      {
-        file: "src/kv/machine.ts",
-        find: "(state, name) => state.delete(name)",
-        replace: "(state, name) => state.delete(name) || true",
-      },
-    ],
-  },
-  {
-    name: "kv: whoever may not set a key is told a version that it never had",
-    rules: [8],
-    patches: [
-      {
-        file: "src/kv/machine.ts",
-        find: "if (current !== wanted.version) return { done: false, version: current };",
-        replace: "if (current !== wanted.version) return { done: false, version: current + 1 };",
       },
     ],
   },

@@ -2,6 +2,7 @@
  * All mutants, by layer.
  * @module
  */
+import { KV_MUTANTS } from "./kv-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { CACHE_MUTANTS } from "./table-cache.ts";
 import { CLIENT_MUTANTS } from "./table-client.ts";
@@ -37,4 +38,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...VIEW_MUTANTS,
   ...HAND_MUTANTS,
   ...MACHINE_MUTANTS,
+  ...KV_MUTANTS,
 ];
