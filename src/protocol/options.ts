@@ -85,7 +85,7 @@ export interface CoreOptions {
    * The most watches and live queries that may wait at the primary. Starting another fails with `QuotaExceeded`.
    * @default 50_000
    */
-  readonly maxSubscriptions: number;
+  readonly maxSubscriptions?: number | undefined;
   /**
    * The shortest `sessionTtlMs` that a client may ask for.
    * @default 500
