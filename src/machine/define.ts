@@ -19,8 +19,9 @@ import type {
   Schema,
   Synchronous,
 } from "./definition.ts";
-import { hasMemory, isSynchronousSchema } from "./input.ts";
+import { isSynchronousSchema } from "./input.ts";
 import { checkName } from "./names.ts";
+import { hasMemory, isValibot } from "./valibot-parts.ts";
 
 /**
  * Defines a command from the schema of its input and its handler. The handler changes the state and returns the reply,
@@ -44,7 +45,7 @@ import { checkName } from "./names.ts";
  * }),
  * ```
  *
- * @throws {ViewstampError} `InvalidOptions` for something other than a synchronous valibot schema and a function
+ * @throws {ViewstampError} `InvalidOptions` for something other than a synchronous Standard Schema and a function
  */
 export function command<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed>,
@@ -67,7 +68,7 @@ export function command<State, Input, Parsed, Output>(
  * count: query(v.string(), (state, sku) => state.get(sku) ?? 0),
  * ```
  *
- * @throws {ViewstampError} `InvalidOptions` for something other than a synchronous valibot schema and a function
+ * @throws {ViewstampError} `InvalidOptions` for something other than a synchronous Standard Schema and a function
  */
 export function query<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed>,
@@ -164,10 +165,10 @@ function demand(condition: boolean, message: string): asserts condition {
 function checkCall(kind: "command" | "query", schema: unknown, handler: unknown): void {
   demand(
     isSynchronousSchema(schema),
-    `the first argument of ${kind} must be a valibot schema without async parts (valibot 1)`,
+    `the first argument of ${kind} must be a valibot schema without async parts, or another synchronous Standard Schema (zod, arktype)`,
   );
   demand(
-    !hasMemory(schema),
+    !isValibot(schema) || !hasMemory(schema),
     `a pattern in the schema of a ${kind} must have no flag g or y, because it would remember earlier inputs`,
   );
   demand(typeof handler === "function", `the second argument of ${kind} must be a function (state, input, ctx)`);

@@ -15,13 +15,20 @@ export type { Gauge, NamePattern };
 export type Synchronous<Value> =
   Value extends PromiseLike<unknown> ? Refused<"a machine is synchronous: no async function, no promise"> : Value;
 
-/** A synchronous valibot schema, with the type that it accepts and the type that it produces. */
+/**
+ * A synchronous Standard Schema (https://standardschema.dev), as valibot, zod and arktype make them, with the type that it
+ * accepts and the type that it produces.
+ */
 export interface Schema<Input = unknown, Parsed = Input> {
-  /** Valibot's mark of a schema. */
-  readonly kind: "schema";
-  /** Asynchronous schemas are not allowed. */
-  readonly async: false;
-  /** Exists only at compile time. */
+  /** The interface that these libraries share. */
+  readonly "~standard": {
+    readonly version: 1;
+    readonly validate: (value: unknown) => unknown;
+    readonly types?: { readonly input: Input; readonly output: Parsed } | undefined;
+  };
+  /** Valibot marks its asynchronous schemas, which are not allowed. */
+  readonly async?: false;
+  /** Valibot's name for `types`. Exists only at compile time. */
   readonly "~types"?: { readonly input: Input; readonly output: Parsed } | undefined;
 }
 
@@ -147,7 +154,7 @@ export interface AnyQuery<State = never> {
 }
 
 /** The input type of a command or query. */
-export type InputOf<Call extends AnyCommand | AnyQuery> = NonNullable<Call["schema"]["~types"]>["input"];
+export type InputOf<Call extends AnyCommand | AnyQuery> = NonNullable<Call["schema"]["~standard"]["types"]>["input"];
 
 /** The result type of a command or query. */
 export type OutputOf<Call extends AnyCommand | AnyQuery> = ReturnType<Call>;

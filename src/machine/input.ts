@@ -6,26 +6,89 @@ import { type GenericSchema, safeParse } from "valibot";
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { AnyMachine, Schema } from "./definition.ts";
+import { isThenable } from "./parts.ts";
+import { hasAsyncPart, isValibot, reachesPromise } from "./valibot-parts.ts";
 
 /** Why an input is none. */
 export interface InputIssue {
   /** Where: `sku`, `items[2].by`; empty for the input itself. */
   readonly path: string;
-  /** What the schema was looking for, as valibot names it (`string`, `min_value`); depends on nothing else. */
+  /** What the schema was looking for, as valibot names it (`string`, `min_value`); `schema` for other libraries. */
   readonly type: string;
-  /** For people; depends on valibot's version and language. */
+  /** For people; depends on the library's version and language. */
   readonly text: string;
 }
 
 /** An input after its schema, or why not. */
 export type ParsedInput = { readonly value: unknown } | { readonly issue: InputIssue };
 
-/** Never throws unless a schema's own function does. */
+/** What `validate` of a Standard Schema returns. */
+interface StandardResult {
+  readonly value?: unknown;
+  readonly issues?: readonly { readonly message: string; readonly path?: readonly unknown[] }[];
+}
+
+const ASYNCHRONOUS: InputIssue = {
+  path: "",
+  type: "async",
+  text:
+    "its schema returned a promise, but machines must be synchronous; do asynchronous checks in the client " +
+    "(zod also returns a promise when a refinement throws)",
+};
+
+/**
+ * Parses as a replica does when it executes a command. An asynchronous callback in a valibot schema passes here, because
+ * logged commands must replay as they were answered. Never throws unless a schema's own function does.
+ */
 export function parseInput(schema: Schema, input: unknown): ParsedInput {
+  if (!isValibot(schema)) return parseStandard(schema, input);
   const result = safeParse(schema as GenericSchema, input, { abortEarly: true, abortPipeEarly: true });
   if (result.success) return { value: result.output };
   const [issue] = result.issues;
   return { issue: { path: pathOf(issue.path ?? []), type: issue.type, text: issue.message } };
+}
+
+function parseStandard(schema: Schema, input: unknown): ParsedInput {
+  const result = schema["~standard"].validate(input);
+  if (isThenable(result)) return { issue: ASYNCHRONOUS };
+  const { value, issues } = result as StandardResult;
+  if (!issues) return isThenable(value) ? { issue: ASYNCHRONOUS } : { value };
+  const { message = "the schema refuses it", path = [] } = issues[0] ?? {};
+  const keys = Array.from(path, (step) =>
+    typeof step === "object" && step !== null && "key" in step ? step : { key: step },
+  );
+  return { issue: { path: pathOf(keys), type: "schema", text: message } };
+}
+
+/** Parses input that is not in the log, and so also refuses it where a valibot schema turns out to be asynchronous. */
+export function parseNewInput(schema: Schema, input: unknown): ParsedInput {
+  return isValibot(schema) && reachesPromise(schema, input) ? { issue: ASYNCHRONOUS } : parseInput(schema, input);
+}
+
+/** The issue if the schema turns out to be asynchronous for this input. Never throws. */
+export function asynchronousIssue(schema: Schema, input: unknown): InputIssue | undefined {
+  if (isValibot(schema)) return reachesPromise(schema, input) ? ASYNCHRONOUS : undefined;
+  try {
+    const parsed = parseStandard(schema, input);
+    return "issue" in parsed && parsed.issue === ASYNCHRONOUS ? ASYNCHRONOUS : undefined;
+  } catch {
+    // Execution throws the same error, and reports it.
+    return undefined;
+  }
+}
+
+/** The message for people. It has the library's own words, so it must not enter a replicated reply. */
+export function issueText(call: string, { path, text }: InputIssue): string {
+  return `input of ${call}${path === "" ? "" : ` at ${path}`}: ${text}`;
+}
+
+/**
+ * The text of a replicated reply. It is hashed, so it is part of the format. Only valibot's path and type are in it: which
+ * issue another library reports first may change with its version.
+ */
+export function replicatedIssueText(call: string, schema: Schema, issue: InputIssue): string {
+  if (!isValibot(schema)) return `input of ${call}: the schema refuses it`;
+  return issueText(call, { ...issue, text: `the schema's "${issue.type}" refuses it` });
 }
 
 function pathOf(items: readonly { readonly key: unknown }[]): string {
@@ -49,11 +112,10 @@ export function checkInput(machine: AnyMachine, kind: "command" | "query", name:
   if (call === undefined) {
     throw new ViewstampError("UnknownCommand", `machine "${machine.name}" has no ${kind} "${name}"`);
   }
-  const parsed = parseInput(call.schema, input);
+  const parsed = parseNewInput(call.schema, input);
   if (!("issue" in parsed) || isValidOnceSent(call.schema, input)) return;
-  const { path, text, type } = parsed.issue;
-  const place = path === "" ? "" : ` at ${path}`;
-  throw new ViewstampError("InvalidInput", `input of ${machine.name}.${name}${place}: ${text}`, {
+  const { path, type } = parsed.issue;
+  throw new ViewstampError("InvalidInput", issueText(`${machine.name}.${name}`, parsed.issue), {
     data: { path, type },
   });
 }
@@ -61,42 +123,15 @@ export function checkInput(machine: AnyMachine, kind: "command" | "query", name:
 /** A Map, Date or byte array from another realm fails `instanceof` here, but the replicas see a decoded copy. */
 function isValidOnceSent(schema: Schema, input: unknown): boolean {
   try {
-    return "value" in parseInput(schema, decodeValue(encodeValue(input)));
+    return "value" in parseNewInput(schema, decodeValue(encodeValue(input)));
   } catch {
     return false;
   }
 }
 
-/** Whether this is a valibot schema with no asynchronous part in sight (a lazy one is not looked into). */
+/** Whether this is a Standard Schema that is not known to be asynchronous. Only valibot says so in advance. */
 export function isSynchronousSchema(value: unknown): value is Schema {
-  const isAsync = (part: Record<string, unknown>): boolean => part["async"] === true;
-  return isObject(value) && value["kind"] === "schema" && "~run" in value && !hasPart(value, isAsync);
-}
-
-/** Whether a pattern of the schema begins where its last match has ended: each replica would have another verdict. */
-export function hasMemory(schema: Schema): boolean {
-  return hasPart(schema, ({ requirement }) => requirement instanceof RegExp && /[gy]/.test(requirement.flags));
-}
-
-/** Looks into everything that is made of schemas: entries, items, options, pipes. */
-function hasPart(
-  part: unknown,
-  isWanted: (part: Record<string, unknown>) => boolean,
-  seen: Set<object> = new Set(),
-): boolean {
-  if (!isObject(part) || seen.has(part)) return false;
-  seen.add(part);
-  if (isWanted(part)) return true;
-  const has = (one: unknown): boolean => hasPart(one, isWanted, seen);
-  if (Array.isArray(part)) return part.some(has);
-  const { entries } = part;
-  if (isObject(entries) && Object.values(entries).some(has)) return true;
-  return STRUCTURE.some((key) => has(part[key]));
-}
-
-/** Where a schema has others, beside its entries. */
-const STRUCTURE = ["item", "items", "key", "options", "pipe", "rest", "value", "wrapped"] as const;
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null;
+  if (isValibot(value)) return !hasAsyncPart(value);
+  const standard = (value as Partial<Schema> | null | undefined)?.["~standard"];
+  return standard?.version === 1 && typeof standard.validate === "function";
 }

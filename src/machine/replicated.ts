@@ -24,6 +24,7 @@ import { compareIds } from "../protocol/view.ts";
 import { accessOf, type CallKind } from "./access.ts";
 import { isMachine } from "./define.ts";
 import type { AnyMachine } from "./definition.ts";
+import { asynchronousIssue, issueText } from "./input.ts";
 import type { MachineHooks, Parts } from "./parts.ts";
 import { MachineRunner } from "./runner.ts";
 import { abandon, chunksOf, SnapshotRestoration, type StateStream } from "./snapshot.ts";
@@ -144,6 +145,17 @@ class Combination implements ReplicatedMachine {
     const call = decoded(body);
     if (call === undefined) return { needs: ["admin"], grows: kind === "command" };
     return accessOf(kind, call, this.#versionsFor(call));
+  }
+
+  refusal(command: Uint8Array): string | undefined {
+    const call = decoded(command);
+    if (call === undefined) return undefined;
+    for (const { commands } of this.#versionsFor(call)) {
+      const handler = Object.hasOwn(commands, call.name) ? commands[call.name] : undefined;
+      const issue = handler && asynchronousIssue(handler.schema, call.input);
+      if (issue !== undefined) return issueText(`${call.machine}.${call.name}`, issue);
+    }
+    return undefined;
   }
 
   gauges(): readonly Gauge[] {

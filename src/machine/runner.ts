@@ -13,7 +13,7 @@ import { queryContext } from "./access.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine, StateRestoration } from "./definition.ts";
 import { exceptionOf } from "./exception.ts";
-import { type InputIssue, parseInput } from "./input.ts";
+import { issueText, parseInput, parseNewInput, replicatedIssueText } from "./input.ts";
 import { type Handler, isThenable, type MachineFault, type MachineHooks, type Parts } from "./parts.ts";
 import { copying, emptyState, encodedState, isState, restorationOf, snapshotUnderWay, stateOf } from "./state.ts";
 import { Step } from "./step.ts";
@@ -277,8 +277,13 @@ export class MachineRunner {
   ): Uint8Array {
     this.#thrown = undefined;
     try {
-      const parsed = parseInput(call.schema, input);
-      if ("issue" in parsed) return this.#invalid(name, parsed.issue, viewstamp);
+      const isLogged = viewstamp !== undefined;
+      const parsed = isLogged ? parseInput(call.schema, input) : parseNewInput(call.schema, input);
+      if ("issue" in parsed) {
+        const what = `${this.name}.${name}`;
+        const text = isLogged ? replicatedIssueText(what, call.schema, parsed.issue) : issueText(what, parsed.issue);
+        return encodeReply({ type: "failed", code: "InvalidInput", text });
+      }
       const value = call(this.#state, parsed.value, ctx);
       if (isThenable(value))
         throw new TypeError(
@@ -302,16 +307,6 @@ export class MachineRunner {
     this.#report(name, viewstamp, fault);
     this.#thrown = exceptionOf(fault);
     return FAILED;
-  }
-
-  /**
-   * The reply to a command is part of the replicated state, so valibot's text, which depends on its version and
-   * language, stays out of it.
-   */
-  #invalid(name: string, issue: InputIssue, viewstamp: Viewstamp | undefined): Uint8Array {
-    const place = issue.path === "" ? "" : ` at ${issue.path}`;
-    const why = viewstamp === undefined ? issue.text : `the schema's "${issue.type}" refuses it`;
-    return encodeReply({ type: "failed", code: "InvalidInput", text: `input of ${this.name}.${name}${place}: ${why}` });
   }
 
   #bounded(reply: Uint8Array): Uint8Array {

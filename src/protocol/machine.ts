@@ -114,6 +114,8 @@ export interface ReplicatedMachine {
   changedNames?(machine: string, after: number): readonly string[] | undefined;
   /** What a call needs under the running version and every later one. Never throws, changes nothing. */
   access(kind: "command" | "query", body: Uint8Array): CallAccess;
+  /** Why a command must not be appended: its schema is asynchronous for this input. Never throws, changes nothing. */
+  refusal?(command: Uint8Array): string | undefined;
   /** The machines' figures, each named `MACHINE.NAME`. Never throws, changes nothing. */
   gauges(): readonly Gauge[];
   /**

@@ -102,6 +102,10 @@ export class WatchedMachine implements ReplicatedMachine {
     return this.#machine.access(kind, body);
   }
 
+  refusal(command: Uint8Array): string | undefined {
+    return this.#machine.refusal?.(command);
+  }
+
   gauges(): readonly Gauge[] {
     return this.#machine.gauges();
   }

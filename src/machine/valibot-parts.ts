@@ -1,0 +1,109 @@
+/**
+ * Looks inside valibot schemas. Valibot treats the promise of an asynchronous callback as "valid", so such a callback has to
+ * be found from outside.
+ * @module
+ */
+import { type GenericSchema, pipe, safeParse } from "valibot";
+import { isThenable } from "./parts.ts";
+
+type Part = Readonly<Record<string, unknown>>;
+type Callback = (...given: unknown[]) => unknown;
+
+/** The fields in which a schema holds other schemas, beside `entries`. */
+const STRUCTURE = ["item", "items", "key", "options", "pipe", "rest", "value", "wrapped"] as const;
+
+/** The field that holds the user's function, by the type of the schema or action. */
+const CALLBACKS: ReadonlyMap<unknown, string> = new Map([
+  ...["check", "check_items", "every_item", "some_item", "partial_check", "guard"].map(
+    (type) => [type, "requirement"] as const,
+  ),
+  ...["transform", "map_items", "filter_items", "find_item"].map((type) => [type, "operation"] as const),
+  ["custom", "check"],
+  ["lazy", "getter"],
+]);
+
+export function isValibot(value: unknown): boolean {
+  return isObject(value) && value["kind"] === "schema" && "~run" in value;
+}
+
+/** Whether a part is one of valibot's asynchronous ones. Lazy schemas are not entered. */
+export function hasAsyncPart(schema: unknown): boolean {
+  return hasPart(schema, (part) => part["async"] === true);
+}
+
+/** Whether a pattern begins where its last match ended, so that each replica would have another verdict. */
+export function hasMemory(schema: unknown): boolean {
+  return hasPart(schema, ({ requirement }) => requirement instanceof RegExp && /[gy]/.test(requirement.flags));
+}
+
+function hasPart(part: unknown, isWanted: (part: Part) => boolean, seen: Set<object> = new Set()): boolean {
+  if (!isObject(part) || seen.has(part)) return false;
+  seen.add(part);
+  if (isWanted(part)) return true;
+  const has = (one: unknown): boolean => hasPart(one, isWanted, seen);
+  if (Array.isArray(part)) return part.some(has);
+  const { entries } = part;
+  if (isObject(entries) && Object.values(entries).some(has)) return true;
+  return STRUCTURE.some((key) => has(part[key]));
+}
+
+/** Set by a probe. Parsing is synchronous, so one flag serves all. */
+let sawPromise = false;
+const probes: WeakMap<object, unknown> = new WeakMap();
+
+/** Whether checking this input reaches an asynchronous function. Never throws. */
+export function reachesPromise(schema: unknown, input: unknown): boolean {
+  const probe = probeOf(schema);
+  if (probe === schema) return false;
+  sawPromise = false;
+  try {
+    safeParse(probe as GenericSchema, input, { abortEarly: true, abortPipeEarly: true });
+  } catch {
+    // The real parse throws the same error, and reports it.
+  }
+  return sawPromise;
+}
+
+/** A copy that sets `sawPromise`, or the part itself if it has no function of the user. The original is never changed. */
+function probeOf(part: unknown): unknown {
+  if (!isObject(part)) return part;
+  if (!probes.has(part)) {
+    probes.set(part, part);
+    if (hasPart(part, ({ type, async }) => async === true || CALLBACKS.has(type))) probes.set(part, newProbe(part));
+  }
+  return probes.get(part);
+}
+
+function newProbe(part: Part): unknown {
+  if (Array.isArray(part)) return part.map(probeOf);
+  const field = CALLBACKS.get(part["type"]) ?? "";
+  const callback = part[field];
+  // The `~run` of a pipe, like that of `forward`, is a closure over the original parts.
+  if (part["async"] !== true && Array.isArray(part["pipe"])) return (pipe as Callback)(...part["pipe"].map(probeOf));
+  if (part["async"] === true || isAsyncFunction(callback)) return { ...part, "~run": notePromise };
+  const copy: Record<string, unknown> = { ...part };
+  for (const key of STRUCTURE) if (key in part) copy[key] = probeOf(part[key]);
+  const { entries } = part;
+  if (isObject(entries))
+    copy["entries"] = Object.fromEntries(Object.entries(entries).map(([key, entry]) => [key, probeOf(entry)]));
+  if (typeof callback !== "function") return copy;
+  copy[field] = (...given: unknown[]): unknown => {
+    const result: unknown = callback(...given);
+    if (isThenable(result)) sawPromise = true;
+    return field === "getter" ? probeOf(result) : result;
+  };
+  return copy;
+}
+
+function notePromise(dataset: unknown): unknown {
+  sawPromise = true;
+  return dataset;
+}
+
+function isAsyncFunction(value: unknown): boolean {
+  return Object.prototype.toString.call(value) === "[object AsyncFunction]";
+}
+
+function isObject(value: unknown): value is Part {
+  return typeof value === "object" && value !== null;
+}
