@@ -181,6 +181,9 @@ const reads: Readonly<Record<string, () => unknown>> = {
   "new Date(text without a time zone)": () => new Date("2020-01-01T00:00").getTime(),
   "Date.parse(text without a time zone)": () => Date.parse("1 January 2020"),
   "Intl.Collator()": () => ["b", "a"].sort(new Intl.Collator().compare),
+  "Intl.Locale()": () => new Intl.Locale("en").maximize().region,
+  "Intl.supportedValuesOf()": () => Intl.supportedValuesOf("currency").length,
+  "Math.log()": () => Math.log(3) > 0,
   "Math.sin()": () => Math.sin(1) > 0,
   "Math.pow()": () => [1.05].map((rate) => Reflect.apply(Math.pow, Math, [rate, 10]) > 1),
 };

@@ -4,6 +4,7 @@
  */
 import { ViewstampError } from "../../protocol/errors.ts";
 import { checkRegisters } from "../checkers/linearizability.ts";
+import { AddedCalls } from "./added-machine.ts";
 import type { Inside } from "./believers.ts";
 import type { AskState, ClientLife, Question, Witness, Workload } from "./contract.ts";
 import { KvCalls } from "./kv-calls.ts";
@@ -18,6 +19,8 @@ export interface TesterOptions {
   readonly leading: LeadingOptions;
   /** Calls that one client has under way at once. */
   readonly lanes: number;
+  /** Set if a newer program adds a machine. */
+  readonly addingProgram?: number | undefined;
 }
 
 /** So many of a client's lanes take locks: one holds a lock, and two wait for it. */
@@ -28,6 +31,7 @@ export class TesterWorkload implements Workload {
   readonly #load: Load;
   readonly #locking: Locking;
   readonly #leading: Leading;
+  readonly #added: AddedCalls | undefined;
   readonly #lanes: number;
   readonly #violated: Violated;
   #probes = 0;
@@ -36,6 +40,7 @@ export class TesterWorkload implements Workload {
     this.#load = new Load(options.load, now, violated, witness);
     this.#locking = new Locking(options.locking, now, violated, witness);
     this.#leading = new Leading(options.leading, now, violated, witness);
+    this.#added = options.addingProgram === undefined ? undefined : new AddedCalls(violated);
     this.#lanes = options.lanes;
     this.#violated = violated;
   }
@@ -57,6 +62,7 @@ export class TesterWorkload implements Workload {
       work.push(this.#load.lane(number, core, own, sleep));
       if (lane < LOCKING_LANES) work.push(this.#locking.lane(tester, own.fork("locks")));
     }
+    if (this.#added !== undefined) work.push(this.#added.lane(life));
     return work;
   }
 

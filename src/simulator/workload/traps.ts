@@ -41,6 +41,7 @@ const CLOCK = "each replica would read a different time: use ctx.now, or let the
 const CHANCE = "each replica would get a different value: use ctx.random()";
 const OUTSIDE = "a machine must not wait or do I/O: do that in the client and send the result as input";
 const PLACE = "the result depends on the locale or time zone of the replica";
+const LOCALE_DATA = "the result differs between JavaScript engines and their versions";
 const DIGITS = "the last digits of the result differ between JavaScript engines";
 
 const localText = ["localeCompare", "toLocaleLowerCase", "toLocaleUpperCase"];
@@ -51,15 +52,18 @@ const localDate = [
 ];
 const localFormats = [
   ...["Collator", "DateTimeFormat", "DisplayNames", "ListFormat", "NumberFormat", "PluralRules"],
-  ...["RelativeTimeFormat", "Segmenter"],
+  ...["DurationFormat", "RelativeTimeFormat", "Segmenter"],
 ];
+/** Their results come from the engine's copy of the Unicode locale data. */
+const localeData = ["Locale", "getCanonicalLocales", "supportedValuesOf"];
 /** What such a format does, whoever made it and where. */
-const localMethods: readonly (readonly [keyof typeof Intl, readonly string[]])[] = [
-  ["DateTimeFormat", ["formatToParts", "formatRange"]],
-  ["NumberFormat", ["formatToParts"]],
+const localMethods: readonly (readonly [string, readonly string[]])[] = [
+  ["DateTimeFormat", ["formatToParts", "formatRange", "formatRangeToParts", "resolvedOptions"]],
+  ["NumberFormat", ["formatToParts", "formatRange", "formatRangeToParts", "resolvedOptions"]],
+  ["DurationFormat", ["format", "formatToParts"]],
   ["DisplayNames", ["of"]],
   ["ListFormat", ["format", "formatToParts"]],
-  ["PluralRules", ["select"]],
+  ["PluralRules", ["select", "selectRange"]],
   ["RelativeTimeFormat", ["format", "formatToParts"]],
   ["Segmenter", ["segment"]],
 ];
@@ -94,13 +98,14 @@ function allTraps(): Trap[] {
     ...trapsOn(Date.prototype, "Date.prototype", localDate, PLACE),
     ...localMethods.flatMap(([format, keys]) => trapsOn(prototypeOf(format), `Intl.${format}`, keys, PLACE)),
     ...trapsOn(Intl, "Intl", localFormats, PLACE),
+    ...trapsOn(Intl, "Intl", localeData, LOCALE_DATA),
     ...trapsOn(Math, "Math", inexact, DIGITS),
   ];
 }
 
 /** Not every runtime has all formats. */
-function prototypeOf(format: keyof typeof Intl): object {
-  return (Intl[format] as { readonly prototype?: object } | undefined)?.prototype ?? {};
+function prototypeOf(format: string): object {
+  return (Reflect.get(Intl, format) as { readonly prototype?: object } | undefined)?.prototype ?? {};
 }
 
 /** Not every runtime has a `process`. */
