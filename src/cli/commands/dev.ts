@@ -6,17 +6,18 @@ import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { setupOf } from "../../entry/replica-setup.ts";
 import { httpRoutes } from "../../http/app.ts";
+import type { AnyMachine } from "../../machine/definition.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { launch, type Replica } from "../../replica/replica.ts";
 import { fileStorage } from "../../storage/file.ts";
 import { memoryStorage } from "../../storage/memory.ts";
 import type { Arguments } from "../arguments.ts";
-import { builtInMachines } from "../built-in.ts";
 import type { Command } from "../command.ts";
 import { originsOf, transportOf } from "../connection.ts";
 import { exitCode, exitCodeOf } from "../exit-codes.ts";
 import { onInterruption } from "../interruption.ts";
+import { machineOption, machinesOf } from "../machine-option.ts";
 import { teller } from "../output/facts.ts";
 import type { Terminal } from "../output/terminal.ts";
 
@@ -34,6 +35,7 @@ export const dev: Command = {
       help: "the first node's port; the others use the next ones; 0 picks free ports (default 7001)",
     },
     data: { type: "string", value: "DIR", help: "store the data in DIR/a, DIR/b, … (default: in memory)" },
+    machine: machineOption,
     origins: {
       type: "string",
       value: "LIST",
@@ -50,6 +52,7 @@ export const dev: Command = {
 };
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
+  const machines = await machinesOf(args);
   const cluster = await clusterOf(args);
   const list = Object.entries(cluster).map((node) => node.join("="));
   const isJson = args.has("json");
@@ -59,7 +62,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   });
   const replicas: Replica[] = [];
   try {
-    for (const id of Object.keys(cluster)) replicas.push(await startOne(id, cluster, args, terminal));
+    for (const id of Object.keys(cluster)) replicas.push(await startOne(id, cluster, machines, args, terminal));
     if (!isJson) terminal.data(list.join(","));
     return await Promise.race([ended, ...replicas.map(failureOf)]);
   } finally {
@@ -88,6 +91,7 @@ async function freePorts(count: number): Promise<number[]> {
 function startOne(
   id: NodeId,
   cluster: Readonly<Record<NodeId, string>>,
+  machines: readonly AnyMachine[],
   args: Arguments,
   terminal: Terminal,
 ): Promise<Replica> {
@@ -95,7 +99,7 @@ function startOne(
   const observer = teller(id, args.has("json"), terminal);
   const transport = transportOf(args, ["localhost", ...originsOf(args)]);
   return launch({
-    ...setupOf({ id, cluster, machines: builtInMachines, storage, transport, observer }),
+    ...setupOf({ id, cluster, machines, storage, transport, observer }),
     http: httpRoutes,
   });
 }

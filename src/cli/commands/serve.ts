@@ -1,5 +1,5 @@
 /**
- * `viewstamp serve`: runs one node with the built-in machines until it receives a signal.
+ * `viewstamp serve`: runs one node with the built-in machines and those of `--machine` until it receives a signal.
  * @module
  */
 
@@ -12,12 +12,12 @@ import type { Storage } from "../../protocol/storage.ts";
 import { fileStorage } from "../../storage/file.ts";
 import { memoryStorage } from "../../storage/memory.ts";
 import type { Arguments } from "../arguments.ts";
-import { builtInMachines } from "../built-in.ts";
 import type { Command } from "../command.ts";
 import { checkedAddress, namedNodesOf, originsOf, transportOf } from "../connection.ts";
 import { coreOptionSpecs, coreOptionsOf, inFlagTerms } from "../core-options.ts";
 import { endProcess } from "../ending.ts";
 import { exitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
+import { machineOption, machinesOf } from "../machine-option.ts";
 import type { OptionSpecs } from "../option-spec.ts";
 import { teller, tellStory } from "../output/facts.ts";
 import type { Terminal } from "../output/terminal.ts";
@@ -35,6 +35,7 @@ const options: OptionSpecs = {
     value: "URL",
     help: "the address at which others reach this node (default: its address in --cluster)",
   },
+  machine: machineOption,
   config: { type: "string", value: "FILE", help: "read options from a JSON file" },
   ...secretOptions,
   "allow-anonymous": { type: "boolean", help: "also accept nodes and clients without proof, while adding a secret" },
@@ -64,6 +65,7 @@ export const serve: Command = {
       "and its paths are relative to the file:",
     '  {"id": "a", "cluster": "a=ws://10.0.0.1:7001,b=…", "data": "data", "secret-file": "secret"}',
     "A new cluster starts once every node in --cluster is running. Changed --tls-* files are used without a restart.",
+    "A new --machine starts once every member has been restarted with it. It cannot be removed after that.",
     "On the first SIGTERM or SIGINT the node hands over its role and stops. A second one stops it at once.",
   ],
   run: (args, terminal) =>
@@ -89,6 +91,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     if (isJson) terminal.news(JSON.stringify({ event: "waiting", id, text }));
     else tellStory(id, terminal.messageStyle.yellow(text), terminal);
   };
+  const machines = await machinesOf(args);
   const stopping = new Stopping();
   let slow = setTimeout(() => say("still starting: reading its data, or waiting for the disk or DNS"), SLOW_START_MS);
   try {
@@ -97,7 +100,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
       cluster,
       listen,
       ...(args.has("advertise") && { advertise: checkedAddress(args.text("advertise"), args.label("advertise")) }),
-      machines: builtInMachines,
+      machines,
       storage: storageFor(args),
       transport,
       ...(secret !== undefined && { secret, allowAnonymous: args.has("allow-anonymous") }),
