@@ -11,9 +11,8 @@
  */
 import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
 import { decodeValue, encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
-import { ViewstampError } from "../protocol/errors.ts";
 import { type CheckedRestoration, MAX_CHUNK_BYTES, type MachineVersion } from "../protocol/machine.ts";
-import { abilitiesText, canRun, versionsText } from "../protocol/machine-versions.ts";
+import { cannotRun, canRun } from "../protocol/machine-versions.ts";
 import type { StateRestoration } from "./definition.ts";
 
 const FORMAT = 1;
@@ -154,10 +153,7 @@ export class SnapshotRestoration implements CheckedRestoration {
       throw badMessage("the snapshot has an unknown format");
     }
     const versions = (head[1] as [string, number][]).map(([name, version]) => ({ name, version }));
-    if (!canRun(this.#machines, versions)) {
-      const text = `the snapshot is of ${versionsText(versions)}, this program can run ${abilitiesText(this.#machines)}`;
-      throw new ViewstampError("WrongMachine", text);
-    }
+    if (!canRun(this.#machines, versions)) throw cannotRun(this.#machines, versions, "the snapshot is of");
     // A part of the snapshot is of the machine at its index in the head.
     for (const { name, version } of versions) {
       const machine = this.#machines.find((one) => one.name === name)!;

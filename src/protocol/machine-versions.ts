@@ -6,6 +6,19 @@ import { ViewstampError } from "./errors.ts";
 import type { MachineAbility, MachineVersion } from "./machine.ts";
 import { compareIds } from "./view.ts";
 
+/** The name of the machine that every replica has. It is no identifier, so no user's machine has it, and it sorts last. */
+export const SYSTEM_MACHINE = "~system";
+
+/** The cluster's feature level when it runs these versions; 0 while it may have members of the first release. */
+export function featureLevel(versions: readonly MachineVersion[]): number {
+  return versionOf(versions, SYSTEM_MACHINE);
+}
+
+/** The machines that users see. */
+export function withoutSystem<Named extends { readonly name: string }>(machines: readonly Named[]): Named[] {
+  return machines.filter(({ name }) => name !== SYSTEM_MACHINE);
+}
+
 /** Whether a program has every one of these machines in its version. It may have further machines, which then do not run. */
 export function canRun(able: readonly MachineAbility[], versions: readonly MachineVersion[]): boolean {
   return versions.length > 0 && versions.every(({ name, version }) => versionsOf(able, name).includes(version));
@@ -22,8 +35,8 @@ export function versionOf(versions: readonly MachineVersion[], name: string): nu
 }
 
 /**
- * The machines that all programs have, each in the newest version that all can run. `undefined` if the programs share no
- * machine, or no version of a machine that they share.
+ * The machines that all programs have, each in the newest version that all can run. `undefined` if the programs share none
+ * of the user's machines, or no version of a machine that they share.
  */
 export function newestCommon(programs: readonly (readonly MachineAbility[])[]): MachineVersion[] | undefined {
   const [first = [], ...others] = programs;
@@ -35,7 +48,7 @@ export function newestCommon(programs: readonly (readonly MachineAbility[])[]): 
     if (newest === undefined) return undefined;
     common.push({ name, version: newest });
   }
-  return common.length > 0 ? common : undefined;
+  return withoutSystem(common).length > 0 ? common : undefined;
 }
 
 /** Every machine of either list in the newer of its versions, in the order of the names. */
@@ -44,9 +57,9 @@ export function newestOfBoth(a: readonly MachineVersion[], b: readonly MachineVe
   return names.map((name) => ({ name, version: Math.max(versionOf(a, name), versionOf(b, name)) }));
 }
 
-/** The oldest versions that a program can run. */
+/** The oldest versions that a program can run. The oldest clusters have no system machine. */
 export function oldestOf(able: readonly MachineAbility[]): MachineVersion[] {
-  return able.map(({ name, versions }) => ({ name, version: versions[0] as number }));
+  return withoutSystem(able).map(({ name, versions }) => ({ name, version: versions[0] as number }));
 }
 
 export function sameVersions(a: readonly MachineVersion[], b: readonly MachineVersion[]): boolean {
@@ -63,13 +76,17 @@ export function isOlder(a: readonly MachineVersion[], b: readonly MachineVersion
 /** For people: `"kv" version 1 and "stock" version 2`. */
 export function versionsText(versions: readonly MachineVersion[]): string {
   if (versions.length === 0) return "no machine";
-  return versions.map(({ name, version }) => `"${name}" version ${version}`).join(" and ");
+  return withoutSystem(versions)
+    .map(({ name, version }) => `"${name}" version ${version}`)
+    .join(" and ");
 }
 
 /** For people: `"kv" version 1 and "stock" version 1 or 2`. */
 export function abilitiesText(able: readonly MachineAbility[]): string {
   if (able.length === 0) return "no machine";
-  return able.map(({ name, versions }) => `"${name}" version ${versions.join(" or ")}`).join(" and ");
+  return withoutSystem(able)
+    .map(({ name, versions }) => `"${name}" version ${versions.join(" or ")}`)
+    .join(" and ");
 }
 
 /** What a program that is too old, or too new, must be told. */
@@ -78,12 +95,16 @@ export function cannotRun(
   versions: readonly MachineVersion[],
   what: string,
 ): ViewstampError {
-  const missing = versions.filter(({ name }) => versionsOf(able, name).length === 0).map(({ name }) => `"${name}"`);
-  return new ViewstampError(
-    "WrongMachine",
-    `${what} ${versionsText(versions)}, this program can run ${abilitiesText(able)}: ` +
-      (missing.length > 0
-        ? `a machine cannot be removed from a cluster, so start this node with ${missing.join(" and ")} too`
-        : "start this node with a build that has that version, either as the machine or as its `previous`"),
-  );
+  const text = `${what} ${versionsText(versions)}, this program can run ${abilitiesText(able)}`;
+  return new ViewstampError("WrongMachine", `${text}: ${remedy(able, versions)}`);
+}
+
+function remedy(able: readonly MachineAbility[], versions: readonly MachineVersion[]): string {
+  const own = withoutSystem(versions);
+  if (canRun(able, own))
+    return `the cluster is at feature level ${featureLevel(versions)}, so start this node with the release of viewstamp that the others have`;
+  const missing = own.filter(({ name }) => versionsOf(able, name).length === 0).map(({ name }) => `"${name}"`);
+  return missing.length > 0
+    ? `a machine cannot be removed from a cluster, so start this node with ${missing.join(" and ")} too`
+    : "start this node with a build that has that version, either as the machine or as its `previous`";
 }

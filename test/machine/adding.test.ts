@@ -6,10 +6,11 @@ import { command, defineMachine, query } from "../../src/machine/define.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
 import type { MachineFault } from "../../src/machine/parts.ts";
 import { replicated } from "../../src/machine/replicated.ts";
+import { system, withSystem } from "../../src/machine/system.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { decodeUpgrade, encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
 import type { ReplicatedMachine } from "../../src/protocol/machine.ts";
-import { isOlder, newestCommon } from "../../src/protocol/machine-versions.ts";
+import { featureLevel, isOlder, newestCommon, versionsText } from "../../src/protocol/machine-versions.ts";
 import { drain, throwsCode } from "./support.ts";
 
 type Count = { count: number };
@@ -128,6 +129,17 @@ test("programs have in common what all of them have, and losing a machine is goi
   assert.is(newestCommon([able("added"), able("old")]), undefined);
   assert.ok(isOlder(BEFORE, AFTER));
   assert.not.ok(isOlder(AFTER, BEFORE));
+});
+
+test("the system machine is added like any other, and is not enough in common for a cluster", () => {
+  const machine = begun([...withSystem(old)]);
+  assert.is(featureLevel(machine.versions), 0);
+  assert.ok(machine.upgrade(newestCommon([machine.able])!));
+  assert.is(featureLevel(machine.versions), system.version);
+  assert.is(versionsText(machine.versions), '"old" version 1');
+  assert.is(newestCommon([machine.able, replicated(withSystem(added)).able]), undefined);
+  throwsCode(() => restore(begun([old]), machine), "WrongMachine", /feature level/);
+  throwsCode(() => counter(system.name), "InvalidOptions");
 });
 
 test("the entry says which machine it adds", () => {

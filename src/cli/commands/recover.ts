@@ -7,12 +7,13 @@ import { lstat, readdir, readFile, realpath, writeFile } from "node:fs/promises"
 import { join } from "node:path";
 import type { AnyMachine } from "../../machine/definition.ts";
 import { replicated } from "../../machine/replicated.ts";
+import { withSystem } from "../../machine/system.ts";
 import { clusterOfRemains, machinesKnown, type NewCluster } from "../../offline/new-cluster.ts";
 import { type Salvaged, salvage } from "../../offline/salvage.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
-import { sameVersions, versionsText } from "../../protocol/machine-versions.ts";
+import { sameVersions, versionsText, withoutSystem } from "../../protocol/machine-versions.ts";
 import { compareIds, type Member, type Viewstamp } from "../../protocol/view.ts";
 import { placeOfState } from "../../rsm/state/state-chunks.ts";
 import { asStorageError, Damage } from "../../storage/faults.ts";
@@ -120,7 +121,7 @@ function beginningWith(origin: readonly MachineVersion[] | undefined, found: Sal
   const machines = machinesKnown(found);
   if (origin === undefined) return found;
   if (machines === undefined) return { ...found, facts: { ...found.facts, machines: { origin, promised: [] } } };
-  if (sameVersions(origin, machines.origin)) return found;
+  if (sameVersions(origin, withoutSystem(machines.origin))) return found;
   throw new UsageError(`--machines contradicts the data, whose log begins with ${versionsText(machines.origin)}`);
 }
 
@@ -167,13 +168,12 @@ async function renew(
   const member = memberOf(found, args);
   const kept = keptBeforeRecovery(directory);
   if (existsSync(kept)) throw new ViewstampError("InvalidInput", `${kept} already exists; move it away first`);
-  const machines = machinesOf(found);
-  const namesake = machines.find((one) => isNamesake(one, found.entries));
+  const namesake = builtInMachines.find((one) => isNamesake(one, found.entries));
   if (namesake !== undefined)
     terminal.message(
       `viewstamp: the log calls no command of the built-in ${namesake.name}, so it is treated as a custom machine of that name`,
     );
-  const machine = namesake === undefined ? replicated(machines) : undefined;
+  const machine = namesake === undefined ? replicated(withSystem(builtInMachines)) : undefined;
   const cluster = await got<Made>((made) =>
     clusterOfRemains({ clusterId: newClusterId(), found, member, skip, machine }, made),
   );
@@ -205,13 +205,6 @@ const EXECUTED =
 const WHAT_NEXT =
   "viewstamp: start this node, and the others with empty directories; a cluster of several nodes serves requests once " +
   "a second node has caught up";
-
-/** Those of this program that the data is of, by their names; a program of its own may have had some of them only. */
-function machinesOf({ facts }: Salvaged): readonly AnyMachine[] {
-  const names = (facts.machines?.origin ?? []).map(({ name }) => name);
-  const known = builtInMachines.filter(({ name }) => names.includes(name));
-  return known.length === names.length && known.length > 0 ? known : builtInMachines;
-}
 
 /** Nothing that the log asks of it is a command of this machine: it was written for another of the same name. */
 function isNamesake({ name, commands }: AnyMachine, entries: readonly Entry[]): boolean {

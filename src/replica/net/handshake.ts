@@ -14,7 +14,7 @@ import {
   type Welcome,
 } from "../../protocol/hello.ts";
 import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
-import { abilitiesText, newestCommon, versionsOf } from "../../protocol/machine-versions.ts";
+import { abilitiesText, newestCommon, versionsOf, withoutSystem } from "../../protocol/machine-versions.ts";
 import { type ClusterId, compareIds, type Member, type NodeId } from "../../protocol/view.ts";
 
 /** This node, as it presents itself in a handshake. */
@@ -42,7 +42,7 @@ export function machinesToList(
   theirs: readonly MachineAbility[] | undefined,
 ): readonly MachineAbility[] {
   const wanted = theirs ?? own.running?.() ?? own.machines;
-  return own.machines.filter(({ name }) => wanted.some((one) => one.name === name));
+  return withoutSystem(own.machines).filter(({ name }) => wanted.some((one) => one.name === name));
 }
 
 export function peerHello(own: LocalNode, machines: readonly MachineAbility[]): Hello {

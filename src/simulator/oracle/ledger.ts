@@ -5,7 +5,7 @@
 import type { AcceptedValue } from "../../protocol/ballot.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import type { MachineVersion, ReplicatedMachine } from "../../protocol/machine.ts";
-import { sameVersions } from "../../protocol/machine-versions.ts";
+import { sameVersions, withoutSystem } from "../../protocol/machine-versions.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
 import type { DurableState, SnapshotInfo, StorageRecord } from "../../protocol/storage.ts";
 import type { NodeId, View, Viewstamp } from "../../protocol/view.ts";
@@ -211,7 +211,7 @@ export class Ledger {
       this.violated(10, `a copy of the state at ${at.seqno} is none: ${String(error)}`);
       return undefined;
     }
-    if (!sameVersions(machines, state.versions))
+    if (!sameVersions(withoutSystem(machines), withoutSystem(state.versions)))
       this.violated(10, `a copy at ${at.seqno} is said to be of other machine versions than it is`);
     const copy = { at, askedThrough, digest: digestOf(chunks.values()), state };
     for (const look of this.#moments.copied) look(copy);

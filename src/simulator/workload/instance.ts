@@ -7,6 +7,7 @@ import type { AnyMachine } from "../../machine/definition.ts";
 import type { MachineFault, Parts } from "../../machine/parts.ts";
 import { replicated } from "../../machine/replicated.ts";
 import { restorationOf } from "../../machine/state.ts";
+import { withSystem } from "../../machine/system.ts";
 import type { ReplicatedMachine } from "../../protocol/machine.ts";
 
 export class Instance {
@@ -16,10 +17,7 @@ export class Instance {
 
   constructor(definitions: readonly AnyMachine[], trace: (fault: MachineFault) => void) {
     this.#definitions = definitions;
-    this.machine = replicated(
-      definitions.map((definition) => this.#open(definition)),
-      { trace },
-    );
+    this.machine = replicated(withSystem(definitions.map((definition) => this.#open(definition))), { trace });
   }
 
   /** What a snapshot of each machine holds. */
