@@ -2,7 +2,7 @@
  * One life of a node: it opens its data, listens, wakes its core, and at its end closes everything.
  * @module
  */
-import type { NodeStatus, ServerMessage } from "../protocol/client-messages.ts";
+import type { AskStatus, NodeStatus, Query, ServerMessage } from "../protocol/client-messages.ts";
 import type { Timer } from "../protocol/environment.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { ReplicatedMachine } from "../protocol/machine.ts";
@@ -13,7 +13,7 @@ import { type Booted, boot } from "./boot.ts";
 import { closeDown } from "./closing.ts";
 import type { Brain, CoreLike, ReplicaEvent, ReplicaSetup } from "./contract.ts";
 import { brokenInvariant, haltReason, listenFailure, storageFailure } from "./failures.ts";
-import { Monitor } from "./monitor.ts";
+import { type LocalState, Monitor } from "./monitor.ts";
 import { OWN_CLIENT } from "./net/clients.ts";
 import { handshakeLimits } from "./net/connection-limits.ts";
 import type { LastEffect } from "./performer.ts";
@@ -42,7 +42,7 @@ export class Life {
   readonly #owner: LifeOwner;
   readonly #machine: ReplicatedMachine;
   readonly #brain: Brain;
-  readonly #asked: Map<number, (status: NodeStatus | undefined) => void> = new Map();
+  readonly #asked: Map<number, (message: ServerMessage | undefined) => void> = new Map();
   /** Aborted at the end, because the listener may still be waiting for its name to resolve. */
   readonly #ending = new AbortController();
   #lastAsked = 0;
@@ -88,13 +88,26 @@ export class Life {
 
   /** `undefined` if it ends before it can answer. */
   askStatus(answer: (status: NodeStatus | undefined) => void): void {
+    this.#ask({ type: "askStatus" }, (message) => answer(message?.type === "status" ? message.status : undefined));
+  }
+
+  readonly local: LocalState = {
+    query: (body, scope) =>
+      new Promise((resolve) => this.#ask({ type: "query", consistency: "local", body, scope }, resolve)),
+    sessions: (from) => this.#rooms?.core.state?.sessions.from(from) ?? [],
+  };
+
+  #ask(
+    question: Omit<AskStatus, "xid"> | Omit<Query, "xid">,
+    answer: (message: ServerMessage | undefined) => void,
+  ): void {
     if (this.#over || this.#rooms === undefined) {
       answer(undefined);
       return;
     }
     const xid = ++this.#lastAsked;
     this.#asked.set(xid, answer);
-    this.#rooms.accept({ type: "client", client: OWN_CLIENT, message: { type: "askStatus", xid } });
+    this.#rooms.accept({ type: "client", client: OWN_CLIENT, message: { ...question, xid } });
   }
 
   #open(): void {
@@ -198,10 +211,10 @@ export class Life {
   }
 
   #answered(message: ServerMessage): void {
-    if (message.type !== "status") return;
+    if (!("xid" in message)) return;
     const answer = this.#asked.get(message.xid);
     this.#asked.delete(message.xid);
-    answer?.(message.status);
+    answer?.(message);
   }
 
   #last(effect: LastEffect): void {

@@ -3,13 +3,18 @@
  * @module
  */
 import type { Security } from "../auth/security.ts";
-import type { NodeStatus } from "../protocol/client-messages.ts";
+import type { ReadScope } from "../protocol/access.ts";
+import type { NodeStatus, ServerMessage } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
+import type { Gauge } from "../protocol/machine.ts";
 import type { CoreOptions } from "../protocol/options.ts";
-import type { ListenOptions } from "../protocol/transport.ts";
+import type { ListenOptions, Transport } from "../protocol/transport.ts";
+import type { NodeId } from "../protocol/view.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
+import type { Session } from "../rsm/state/sessions.ts";
 import { type CoreProgress, Metrics } from "./metrics.ts";
 import { Readiness } from "./readiness.ts";
+import { type PastView, ViewHistory } from "./view-history.ts";
 
 /** A node at one moment. */
 export interface Inspection {
@@ -17,6 +22,15 @@ export interface Inspection {
   readonly metrics: Metrics;
   /** Why a request through this node would not be served; `undefined` if the node is ready. */
   readonly obstacle: string | undefined;
+  readonly views: readonly PastView[];
+}
+
+/** Reads of the node's own applied state. They send nothing to other nodes, and may be out of date. */
+export interface LocalState {
+  /** Resolves to the core's `answer` or `declined`, or to `undefined` while the node starts or stops. */
+  query(body: Uint8Array, scope: ReadScope | undefined): Promise<ServerMessage | undefined>;
+  /** The sessions that were opened at log index `from` or later. The caller must not wait while it iterates. */
+  sessions(from: number): Iterable<Session>;
 }
 
 /** What the HTTP routes need of their node. */
@@ -26,6 +40,10 @@ export interface HttpNode {
   /** `undefined` on a node without a secret. */
   readonly security: Security | undefined;
   readonly environment: Environment;
+  readonly transport: Transport;
+  /** The nodes of the `cluster` option. */
+  readonly cluster: readonly { readonly id: NodeId; readonly url: string }[];
+  readonly local: LocalState;
   /** Counts a refused request. */
   readonly refused: Metrics["refused"];
   /** Resolves to `undefined` while the node starts or stops. */
@@ -38,6 +56,7 @@ export type HttpRoutes = (node: HttpNode) => NonNullable<ListenOptions["fetch"]>
 export class Monitor {
   readonly metrics: Metrics = new Metrics();
   readonly #readiness: Readiness;
+  readonly #views: ViewHistory = new ViewHistory();
 
   constructor(options: CoreOptions) {
     this.#readiness = new Readiness(options);
@@ -46,10 +65,23 @@ export class Monitor {
   stepped(core: CoreProgress, event: CoreEvent, effects: readonly Effect[], now: number): void {
     this.metrics.stepped(core, event, effects, now);
     this.#readiness.stepped(event, now);
+    for (const effect of effects) if (effect.type === "happened") this.#views.record(effect.what, now);
+  }
+
+  /** The commit latency, for `status`: only a primary measures it, and the dashboard of any node shows it. */
+  gauges(): Gauge[] {
+    const { buckets, sumMs, count } = this.metrics.commitLatency;
+    if (count === 0) return [];
+    return [
+      ...buckets.map(([boundMs, value]) => ({ name: `commit_ms.le.${boundMs}`, value })),
+      { name: "commit_ms.sum", value: sumMs },
+      { name: "commit_ms.count", value: count },
+    ];
   }
 
   inspect(status: NodeStatus, now: number): Inspection {
     const { metrics } = this;
-    return { status, metrics, obstacle: this.#readiness.obstacle(status, metrics.uncommittedSince, now) };
+    const obstacle = this.#readiness.obstacle(status, metrics.uncommittedSince, now);
+    return { status, metrics, obstacle, views: this.#views.list(now) };
   }
 }

@@ -104,14 +104,18 @@ export class Replica implements LifeOwner {
   }
 
   #httpNode(): HttpNode {
-    const { listen, security, environment } = this.#setup;
+    const { listen, security, environment, transport, cluster } = this.#setup;
     const refused: HttpNode["refused"] = (code) => this.#life.monitor.metrics.refused(code);
     const inspect = (): Promise<Inspection | undefined> =>
       new Promise((resolve) => {
         const life = this.#life;
         life.askStatus((status) => resolve(status && life.monitor.inspect(status, environment.now())));
       });
-    return { url: listen, security, environment, refused, inspect };
+    const local: HttpNode["local"] = {
+      query: (body, scope) => this.#life.local.query(body, scope),
+      sessions: (from) => this.#life.local.sessions(from),
+    };
+    return { url: listen, security, environment, transport, cluster, local, refused, inspect };
   }
 
   #start(error: ViewstampError | undefined): void {
