@@ -33,6 +33,7 @@ import {
   type KvState,
   type KvVersioned,
   keySchema as key,
+  MAX_TTL_MS,
   unpacked,
   valueSchema as value,
   versionSchema as version,
@@ -50,9 +51,6 @@ const MAX_BATCH = 1000;
 
 /** Leaves room for the versions of a full batch within the default limit on a reply. */
 const MAX_GET_MANY_BYTES = 224 * 1024;
-
-/** A century, which keeps every expiry time a safe integer. */
-const MAX_TTL_MS = 100 * 365 * 24 * 3_600_000;
 
 const ttlMs = v.optional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(MAX_TTL_MS)));
 const fence = v.optional(

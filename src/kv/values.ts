@@ -57,6 +57,9 @@ export const MAX_KEY_LENGTH: number = 4096;
 /** The maximum size of a value in bytes. A string counts two bytes for each UTF-16 code unit. */
 export const MAX_VALUE_BYTES: number = 128 * 1024;
 
+/** A century, which keeps every expiry time a safe integer. */
+export const MAX_TTL_MS: number = 100 * 365 * 24 * 3_600_000;
+
 /** A value of more bytes or code units is long. For a shorter one, a byte array of its own costs more than it saves. */
 export const SHORT_VALUE: number = 1024;
 

@@ -24,6 +24,14 @@ test("delete removes a key, and exits with 5 if there is none", async () => {
   assert.equal(JSON.parse((await run("delete", "gone", "--json")).out), { key: "gone", deleted: false });
 });
 
+test("put --ttl-ms gives the key a TTL, and refuses one that is not a positive whole number", async () => {
+  assert.is((await run("put", "brief", "v", "--ttl-ms", "600000")).code, 0);
+  saysOnly(await run("put", "brief", "w", "--ttl-ms", "0"), 2, /--ttl-ms/);
+  await using client = await connect({ cluster: url, machine: kv });
+  const { value, expiresInMs } = (await client.getWithTtl("brief"))!;
+  assert.ok(value === "v" && expiresInMs! <= 600_000);
+});
+
 test("list prints every key with the prefix, across pages, one per line", async () => {
   const keys = Array.from({ length: 1005 }, (_, index) => `many/${String(index).padStart(4, "0")}`);
   await using client = await connect({ cluster: url, machine: kv });

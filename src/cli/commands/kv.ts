@@ -4,6 +4,7 @@
  */
 import { connect } from "../../entry/client.ts";
 import { type KvEntry, type KvValue, kv, MAX_VALUE_BYTES } from "../../kv/machine.ts";
+import { MAX_TTL_MS } from "../../kv/values.ts";
 import type { Arguments } from "../arguments.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
@@ -21,6 +22,7 @@ export const put: Command = {
   positionals: ["KEY", "[VALUE]"],
   options: clientOptions({
     "timeout-ms": timeoutOption,
+    "ttl-ms": { type: "string", value: "MS", help: "delete the key after MS (default: keep it)" },
     bytes: { type: "boolean", help: "store the value as bytes, which get prints without a line end" },
     json: jsonOption,
   }),
@@ -31,6 +33,7 @@ export const put: Command = {
   ],
   run: async (args, terminal) => {
     const [key = "", given] = args.positionals;
+    const ttlMs = args.has("ttl-ms") ? args.integer("ttl-ms", undefined, 1, MAX_TTL_MS) : undefined;
     const input = given ?? (await standardInput());
     const value = args.has("bytes") ? new Uint8Array(Buffer.from(input)) : textIfValid(input);
     if (typeof value === "string" && value.length > MAX_VALUE_BYTES / 2)
@@ -39,7 +42,7 @@ export const put: Command = {
           `with --bytes it is ${MAX_VALUE_BYTES} bytes`,
       );
     await using client = await connectFor(args);
-    const { version } = await client.put({ key, value }, { timeoutMs: timeoutOf(args) });
+    const { version } = await client.put({ key, value, ttlMs }, { timeoutMs: timeoutOf(args) });
     terminal.data(args.has("json") ? JSON.stringify({ key, version }) : String(version));
     return exitCode.ok;
   },
