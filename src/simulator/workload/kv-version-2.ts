@@ -43,7 +43,7 @@ export class KvVersion2Calls {
   #highestCount = 0;
   #increments = 0;
   #highestFence = 0n;
-  #fences = 0;
+  #lastFence = 0n;
   #expiring = 0;
   #values = 0;
 
@@ -62,7 +62,7 @@ export class KvVersion2Calls {
       () => this.#transact(caller, pair),
       () => this.#transact(caller, pair),
       () => (random.chance(0.5) ? this.#deletePair(caller, pair) : this.#failOneCheck(caller, pair)),
-      () => (random.chance(0.5) ? this.#increment(caller) : this.#putFenced(caller)),
+      () => (random.chance(0.5) ? this.#increment(caller) : this.#putWithTwoTokens(caller)),
       () => this.#putExpiring(caller),
       () => this.#readExpiring(caller, this.#expiring - random.integer(0, RECENT_KEYS)),
     ])();
@@ -143,10 +143,15 @@ export class KvVersion2Calls {
     });
   }
 
-  /** The key expires at once, and must still remember its token. */
-  #putFenced(caller: Caller): Promise<void> {
+  /** The key expires at once, and must still refuse the older token. */
+  async #putWithTwoTokens(caller: Caller): Promise<void> {
+    const fence = (this.#lastFence += 2n);
+    await this.#putFenced(caller, fence);
+    await this.#putFenced(caller, fence - 1n);
+  }
+
+  #putFenced(caller: Caller, fence: bigint): Promise<void> {
     const before = this.#highestFence;
-    const fence = BigInt(Math.max(1, ++this.#fences - caller.random.integer(0, 3)));
     return this.#record(caller, "fenced", NO_OP, async () => {
       try {
         await caller.core.execute("kv", "put", { key: "fenced", value: "", fence, ttlMs: 1 }, caller.options);

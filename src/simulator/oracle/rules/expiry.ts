@@ -25,13 +25,20 @@ interface Read {
 export const expiry: Rule = {
   number: 16,
   statement: "A key is read until its TTL or its session ends in the log, and never afterwards.",
-  watch(_facts, violated) {
+  watch(facts, violated) {
     const writes = new Map<string, Write>();
     const sessionEnds = new Map<SessionId, number>();
     const reads = new Map<string, Read>();
+    const ended = (session: SessionId, seqno: number): void => {
+      sessionEnds.set(session, seqno);
+      // Clients seldom happen to read such a key, so the oracle's own replica is asked.
+      for (const [key, { owner }] of writes)
+        if (owner === session && facts.replay?.ask("kv", "get", key) !== undefined)
+          violated(`${key} outlives its session ${session}`);
+    };
     return {
       applied(entry, { reply, duplicate }) {
-        if (entry.kind === "end") sessionEnds.set(sessionIdOf(entry.session), entry.seqno);
+        if (entry.kind === "end") ended(sessionIdOf(entry.session), entry.seqno);
         if (entry.kind !== "command" || duplicate || reply === undefined) return;
         const put = inputOf(entry.body, "put") as KvPut | undefined;
         if (put === undefined || !isExpiring(put.key) || decodeReply(reply).type !== "ok") return;
