@@ -23,6 +23,8 @@ export interface Shape {
    * `["NAME", "[NAME …]"]`. A first argument such as `"save|restore"` must be one of these words.
    */
   readonly positionals: readonly string[];
+  /** How many arguments the usual form of the command has, given the first one. Default: the required ones. */
+  readonly expects?: (first: string) => number;
   /** Whether `-- COMMAND` must follow. */
   readonly takesCommand?: boolean;
 }
@@ -54,17 +56,18 @@ export function parseArguments(args: readonly string[], shape: Shape, variables:
   const flags = new Map<string, Setting>();
   const positionals: string[] = [];
   const end = tokens.find((token) => token.kind === "option-terminator")?.index ?? args.length;
-  for (const [index, token] of tokens.entries()) {
+  for (const token of tokens) {
     if (token.index >= end) break;
     if (token.kind === "positional") positionals.push(token.value);
-    if (token.kind !== "option") continue;
-    flags.set(token.name, flagOf(token, flags.get(token.name), shape));
-    const next = tokens[index + 1];
-    if (token.name === "cluster" && next?.kind === "positional") refuseStrayAddress(token.value ?? "", next.value);
+    if (token.kind === "option") flags.set(token.name, flagOf(token, flags.get(token.name), shape));
   }
   const rest = args.slice(end + 1);
   const command = shape.takesCommand === true ? rest : [];
   if (shape.takesCommand !== true) positionals.push(...rest);
+  const at = tokens.findIndex((token) => token.kind === "option" && token.name === "cluster" && token.index < end);
+  const [list, next] = [tokens[at], tokens[at + 1]];
+  if (list?.kind === "option" && next?.kind === "positional" && hasSpareArgument(positionals, shape))
+    refuseStrayAddress(list.value ?? "", next.value);
   checkPositionals(positionals, shape);
   const settings = combineSettings(flags, shape.options, variables);
   for (const [name, { required }] of Object.entries(shape.options))
@@ -103,6 +106,11 @@ function flagOf(token: OptionToken, earlier: Setting | undefined, shape: Shape):
   if (value === undefined || value === "" || (inlineValue !== true && value.startsWith("-")))
     throw new UsageError(`${label} needs a value: ${label} ${spec.value ?? "VALUE"}`);
   return { label, value: spec.repeats === true ? [...listOf(earlier), value] : value };
+}
+
+/** If not, an address after `--cluster LIST` is the command's own argument, as in `members add d --cluster LIST URL`. */
+function hasSpareArgument(given: readonly string[], { positionals, expects }: Shape): boolean {
+  return given.length > (expects?.(given[0] ?? "") ?? positionals.filter((name) => !name.startsWith("[")).length);
 }
 
 /**

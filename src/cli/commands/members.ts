@@ -26,6 +26,7 @@ export const members: Command = {
   name: "members",
   summary: "List the nodes, add one, remove one, or let a removed one join again",
   positionals: ["list|add|remove|lift", "[ID]", "[URL]"],
+  expects: (action) => (action === "list" ? 1 : action === "add" ? 3 : 2),
   options: clientOptions({ "timeout-ms": timeoutOption, json: jsonOption }),
   details: [
     "Actions:",
