@@ -28,11 +28,13 @@ export type {
   CallsOf,
   ClientMembers,
   CommandCaller,
+  LiveCaller,
   MachineClient,
   MachinesClient,
+  MethodsOf,
   QueryCaller,
 } from "./src/client/connect.ts";
-export type { CallOptions, LiveSession, QueryOptions, SessionChange } from "./src/client/contract.ts";
+export type { CallOptions, LiveOptions, LiveSession, QueryOptions, SessionChange } from "./src/client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "./src/client/options.ts";
 export { type ClusterConnection, type ConnectManyOptions, type ConnectOptions, connect } from "./src/entry/client.ts";
 export {
