@@ -134,6 +134,8 @@ export class Serving {
     // Checked before the order, so that a pipeline of commands fails in one round trip.
     const refusal = this.#limits.refusal(live, message);
     if (refusal !== undefined) return this.#refuse(client, message, refusal.code, refusal.text);
+    const invalid = message.skip ? undefined : this.#replica.state.machine.refusal?.(message.body);
+    if (invalid !== undefined) return this.#refuse(client, message, "INVALID", invalid);
     if (message.number !== live.stamped + 1) {
       return this.#refuse(client, message, "BUSY", `request ${live.stamped + 1} of the session must arrive first`);
     }
