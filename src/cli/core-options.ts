@@ -24,6 +24,7 @@ const meanings: Readonly<Record<Name, readonly [help: string, fallback?: string]
   maxPendingBytes: ["refuse requests while N bytes wait to be applied"],
   maxSessionReplies: ["the most unacknowledged replies retained for one session"],
   maxSessions: ["the most sessions open at once"],
+  maxSubscriptions: ["the most watches and live queries at once"],
   minSessionTtlMs: ["the shortest session TTL that a client may request"],
   maxSessionTtlMs: ["the longest session TTL that a client may request"],
   maxStateBytes: ["refuse commands that grow the state once it takes N bytes of memory", "a quarter of the heap limit"],

@@ -10,6 +10,7 @@ import type { WaitingCalls } from "./call.ts";
 import { FINAL_REFUSALS, refusedError } from "./explain.ts";
 import type { Questions } from "./questions.ts";
 import type { SessionKeeper } from "./session-keeper.ts";
+import type { Subscriptions } from "./subscriptions.ts";
 
 export interface AnswerOwner {
   /** The primary did what it was asked. */
@@ -24,14 +25,22 @@ export interface AnswerOwner {
 export class Answers {
   readonly #keeper: SessionKeeper;
   readonly #questions: Questions;
+  readonly #subscriptions: Subscriptions;
   readonly #opening: WaitingCalls;
   readonly #owner: AnswerOwner;
   /** Belongs to the message that directly follows it. */
   #thrown: Thrown | undefined;
 
-  constructor(keeper: SessionKeeper, questions: Questions, opening: WaitingCalls, owner: AnswerOwner) {
+  constructor(
+    keeper: SessionKeeper,
+    questions: Questions,
+    subscriptions: Subscriptions,
+    opening: WaitingCalls,
+    owner: AnswerOwner,
+  ) {
     this.#keeper = keeper;
     this.#questions = questions;
+    this.#subscriptions = subscriptions;
     this.#opening = opening;
     this.#owner = owner;
   }
@@ -52,6 +61,14 @@ export class Answers {
       case "answer":
         this.#answered(message.xid, message.body, thrown);
         return;
+      case "published":
+        this.#owner.progress();
+        this.#subscriptions.published(message, thrown);
+        return;
+      case "pong":
+        this.#owner.progress();
+        this.#subscriptions.pong(message);
+        return;
       case "changed":
         this.#answered(message.xid, message.vid);
         return;
@@ -63,6 +80,7 @@ export class Answers {
         return;
       case "declined":
         if (this.#isAsking(message.xid)) this.#sessionDeclined(message);
+        else if (this.#subscriptions.declined(message)) this.#owner.refused(message.code, message.text);
         else this.#questionDeclined(message);
         return;
       case "notice":

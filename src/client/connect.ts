@@ -8,8 +8,9 @@ import { checkInput } from "../machine/input.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Transport } from "../protocol/transport.ts";
-import type { CallOptions, ClientCore, QueryOptions, SessionChange } from "./contract.ts";
+import type { CallOptions, ClientCore, LiveOptions, QueryOptions, SessionChange } from "./contract.ts";
 import { connectCore } from "./core.ts";
+import { liveQuery } from "./live.ts";
 import {
   type ClientTuning,
   type ClusterAddresses,
@@ -28,14 +29,36 @@ export type Caller<Input, Options, Output> = undefined extends Input
 export type CommandCaller<Of extends AnyCommand> = Caller<InputOf<Of>, CallOptions, OutputOf<Of>>;
 
 /** How a client calls a query. */
-export type QueryCaller<Of extends AnyQuery> = Caller<InputOf<Of>, QueryOptions, OutputOf<Of>>;
+export type QueryCaller<Of extends AnyQuery> = Caller<InputOf<Of>, QueryOptions, OutputOf<Of>> & {
+  /**
+   * Yields the query's result now, and again whenever it differs. It may skip intermediate results, never goes back to an
+   * earlier state, and always reaches the latest. The iteration ends when the signal aborts or the client closes, and
+   * throws what the query would throw.
+   *
+   * @example
+   * ```ts
+   * for await (const count of client.count.live("bolt")) console.log(count);
+   * ```
+   */
+  readonly live: LiveCaller<InputOf<Of>, OutputOf<Of>>;
+};
+
+/** The `live` method of a query. Its input is optional if the schema allows `undefined`. */
+export type LiveCaller<Input, Output> = undefined extends Input
+  ? (input?: Input, options?: LiveOptions) => AsyncGenerator<Output, void, undefined>
+  : (input: Input, options?: LiveOptions) => AsyncGenerator<Output, void, undefined>;
+
+/** The further methods that a built-in machine gives its clients, such as `watch` of `kv`. */
+export type MethodsOf<Of> = Of extends { readonly client: { readonly methods: (core: never) => infer Methods } }
+  ? Methods
+  : unknown;
 
 /** The commands and queries of a machine, as a client calls them. */
 export type CallsOf<Of extends AnyMachine> = {
   readonly [Name in keyof Of["commands"]]: CommandCaller<Of["commands"][Name]>;
 } & {
   readonly [Name in keyof Of["queries"]]: QueryCaller<Of["queries"][Name]>;
-};
+} & MethodsOf<Of>;
 
 /** The members that every typed client has in addition to the commands and queries of its machines. */
 export interface ClientMembers {
@@ -186,15 +209,21 @@ function clientOfMany(core: ClientCore, machines: readonly AnyMachine[]): Client
 
 type UntypedCaller = (input: unknown, options?: QueryOptions) => Promise<unknown>;
 
-function callsOf(core: ClientCore, machine: AnyMachine): Record<string, UntypedCaller> {
-  const calls: Record<string, UntypedCaller> = {};
+function callsOf(core: ClientCore, machine: AnyMachine): Record<string, unknown> {
+  // A command or query hides a further method of the same name.
+  const calls: Record<string, unknown> = { ...machine.client?.methods?.(core as never) };
   for (const name of Object.keys(machine.commands)) {
     calls[name] = checked(machine, "command", name, (input, options) =>
       core.execute(machine.name, name, input, options),
     );
   }
   for (const name of Object.keys(machine.queries)) {
-    calls[name] = checked(machine, "query", name, (input, options) => core.ask(machine.name, name, input, options));
+    const ask = checked(machine, "query", name, (input, options) => core.ask(machine.name, name, input, options));
+    const live = (input: unknown, options?: LiveOptions): AsyncGenerator<unknown, void, undefined> => {
+      checkInput(machine, "query", name, input);
+      return liveQuery(core, machine.name, name, input, options);
+    };
+    calls[name] = Object.assign(ask, { live });
   }
   return calls;
 }

@@ -2,6 +2,7 @@
  * What typed clients and the lock client build on: one session that follows the primary.
  * @module
  */
+import type { Published } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { SessionId } from "../protocol/session.ts";
@@ -28,6 +29,36 @@ export interface QueryOptions extends CallOptions {
    * @default "linearizable"
    */
   readonly consistency?: "linearizable" | "local";
+}
+
+/** The options of a live query or a watch. */
+export interface LiveOptions {
+  /** Ends the iteration, without an error, when it aborts. */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * The iteration throws `Timeout` when no primary has answered for this many milliseconds. A result that stays the same
+   * is not a timeout. Default: the client's `timeoutMs` for the first result, and `Infinity` after that.
+   */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * Called with the cause when no primary has answered for a few heartbeats, so the last result may be out of date.
+   * Called with `undefined` when a primary answers again.
+   */
+  readonly onTrouble?: ((trouble: ViewstampError | undefined) => void) | undefined;
+}
+
+/** The options of `pull`. They are not validated, and the callbacks must not throw. */
+export interface PullOptions extends LiveOptions {
+  /** The fingerprint of a result that is not wanted. Default: any result is. */
+  readonly known?: string | undefined;
+  /** Called now and then with a log index at which the query still had the known result. */
+  readonly onUnchanged?: ((at: number) => void) | undefined;
+}
+
+/** The result of `pull`. */
+export interface Pulled extends Pick<Published, "at" | "unchangedAt"> {
+  readonly value: unknown;
+  readonly fingerprint: string;
 }
 
 /** A client's open session. */
@@ -70,6 +101,8 @@ export interface ClientCore {
    */
   execute(machine: string, command: string, input: unknown, options?: CommandOptions): Promise<unknown>;
   ask(machine: string, query: string, input: unknown, options?: QueryOptions): Promise<unknown>;
+  /** A linearizable query that waits until its result is not the known one. Live queries and watches are built on it. */
+  pull(machine: string, query: string, input: unknown, options: PullOptions): Promise<Pulled>;
   /** Calls `handler` for each notification from `machine`, possibly twice. Returns a function that removes the handler. */
   onNotice(machine: string, handler: (notice: unknown, session: SessionId) => void): () => void;
   onSession(handler: (change: SessionChange) => void): () => void;

@@ -3,12 +3,22 @@
  * @module
  */
 import { decodeNotice, encodeCall, type MachineNotice } from "../protocol/calls.ts";
-import type { Change } from "../protocol/client-messages.ts";
+import type { Change, Published, Thrown } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { MachineError, ViewstampError } from "../protocol/errors.ts";
+import { fingerprintOf } from "../protocol/fingerprint.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Resolve } from "./call.ts";
-import type { CallOptions, ClientCore, CommandOptions, LiveSession, QueryOptions, SessionChange } from "./contract.ts";
+import type {
+  CallOptions,
+  ClientCore,
+  CommandOptions,
+  LiveSession,
+  Pulled,
+  PullOptions,
+  QueryOptions,
+  SessionChange,
+} from "./contract.ts";
 import { Engine, type EngineObserver } from "./engine.ts";
 import { Handlers } from "./handlers.ts";
 import {
@@ -73,11 +83,13 @@ class Core implements AdminCore, EngineObserver {
   readonly #sessionHandlers: Handlers<[SessionChange]>;
   readonly #noticeHandlers = new Map<string, Handlers<[unknown, SessionId]>>();
   readonly #machines: ReadonlyMap<string, CalledMachine>;
+  readonly #timeoutMs: number;
   #closing: Promise<void> | undefined;
 
   constructor(options: ClientOptions, settings: ClientSettings) {
     this.environment = options.environment;
     this.#machines = new Map(options.machines.map((machine) => [machine.name, machine]));
+    this.#timeoutMs = settings.timeoutMs;
     this.#sessionHandlers = new Handlers(options.environment);
     this.#engine = new Engine(options, settings, this);
     this.#engine.start();
@@ -130,6 +142,23 @@ class Core implements AdminCore, EngineObserver {
       const what = `${machine}.${query}`;
       const call = this.#engine.begin(what, options, this.#resolver(machine, what, false, resolve), reject);
       if (call !== undefined) this.#engine.ask(call, { type: "query", consistency, body });
+    });
+  }
+
+  pull(machine: string, query: string, input: unknown, options: PullOptions): Promise<Pulled> {
+    return new Promise((resolve, reject) => {
+      const what = `${machine}.${query}`;
+      const published = ({ body, at, unchangedAt }: Published, thrown: Thrown | undefined): void => {
+        const pulled = (value: unknown): void => resolve({ value, fingerprint: fingerprintOf(body), at, unchangedAt });
+        try {
+          this.#resolver(machine, what, false, pulled)(body, thrown);
+        } catch (error) {
+          reject(error);
+        }
+      };
+      const { known = "", timeoutMs = this.#timeoutMs } = options;
+      const body = this.#encode(machine, query, input);
+      this.#engine.pull({ ...options, what, body, known, timeoutMs, resolve: published, reject });
     });
   }
 

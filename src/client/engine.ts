@@ -34,6 +34,7 @@ import { PrimaryFinder, type PrimaryFinderOwner } from "./primary-finder.ts";
 import { type Asked, Questions } from "./questions.ts";
 import { ReplyWindow } from "./reply-window.ts";
 import { SessionKeeper } from "./session-keeper.ts";
+import { type Pull, Subscriptions } from "./subscriptions.ts";
 
 export interface EngineObserver {
   /** A loss is told before anything else is done because of it. */
@@ -69,6 +70,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   readonly #deadlines: Deadlines;
   readonly #hold: Hold;
   readonly #questions: Questions = new Questions();
+  readonly #subscriptions: Subscriptions;
   readonly #connecting: WaitingCalls = new WaitingCalls();
   readonly #opening: WaitingCalls = new WaitingCalls();
   readonly #window: ReplyWindow = new ReplyWindow();
@@ -104,7 +106,15 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
       changed: (change) => observer.sessionChanged(change),
       due: () => this.#pump(),
     });
-    this.#answers = new Answers(this.#keeper, this.#questions, this.#opening, this);
+    this.#subscriptions = new Subscriptions({
+      environment,
+      silenceMs,
+      nextXid: this.#nextXid,
+      due: () => this.#pump(),
+      trouble: () => this.trouble ?? this.unanswered(),
+      timeout: (what, timeoutMs) => timeoutError(what, timeoutMs, false, this.#situation),
+    });
+    this.#answers = new Answers(this.#keeper, this.#questions, this.#subscriptions, this.#opening, this);
     this.#deadlines = new Deadlines(environment, () => {
       this.#keeper.check();
       this.#deadlines.expire();
@@ -189,6 +199,15 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#pump();
   }
 
+  /** Pulls do not count towards `maxOutstanding`, because they may wait for ever. */
+  pull(pull: Pull): void {
+    const refusal = this.#closed ? closedError(false) : this.#sizeError(pull.what, pull.body);
+    if (pull.signal?.aborted === true) return pull.reject(pull.signal.reason);
+    if (refusal !== undefined) return pull.reject(refusal);
+    this.#subscriptions.add(pull);
+    this.#pump();
+  }
+
   /** Ends the session in good order, then every connection; `done` is called within `closeMs`. Only once. */
   close(done: () => void): void {
     this.#keeper.check();
@@ -247,6 +266,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#keeper.check();
     this.#keeper.current?.resendAll();
     this.#questions.resendAll();
+    this.#subscriptions.resendAll();
     if (this.#ending !== undefined) this.#ending.xid = undefined;
   }
 
@@ -258,7 +278,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   }
 
   isWaiting(): boolean {
-    const inFlight = (this.#keeper.current?.inFlight ?? 0) + this.#questions.inFlight;
+    const inFlight = (this.#keeper.current?.inFlight ?? 0) + this.#questions.inFlight + this.#subscriptions.inFlight;
     return inFlight > 0 || this.#ending?.xid !== undefined || this.#authentication.isWaiting;
   }
 
@@ -279,7 +299,8 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     if (!this.#inFrame) this.#keeper.check();
     this.#inFrame = true;
     if (this.#authentication.received(message)) return;
-    if (message.type === "reply" || message.type === "answer") this.#window.received(message.body.length);
+    if (message.type === "reply" || message.type === "answer" || message.type === "published")
+      this.#window.received(message.body.length);
     if (message.type === "sessionTicket") this.#ticketedLink = this.#finder.home;
     const ending = this.#ending;
     if (ending === undefined) this.#answers.received(message, this.#finder.home?.welcome);
@@ -333,11 +354,16 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   }
 
   #isTooLarge(call: Call, body: Uint8Array): boolean {
+    const error = this.#sizeError(call.what, body);
+    if (error !== undefined) call.failed(error);
+    return error !== undefined;
+  }
+
+  #sizeError(what: string, body: Uint8Array): ViewstampError | undefined {
     const most = Math.min(MAX_BODY_BYTES, this.#finder.home?.welcome?.maxBodyBytes ?? MAX_BODY_BYTES);
-    if (body.length <= most) return false;
-    const message = `${call.what} is ${body.length} bytes when encoded, and the limit is ${most}; send less, or raise maxBodyBytes on all nodes`;
-    call.failed(new ViewstampError("InvalidInput", message, { data: { bytes: body.length, most } }));
-    return true;
+    if (body.length <= most) return undefined;
+    const message = `${what} is ${body.length} bytes when encoded, and the limit is ${most}; send less, or raise maxBodyBytes on all nodes`;
+    return new ViewstampError("InvalidInput", message, { data: { bytes: body.length, most } });
   }
 
   /** Sends what can be sent. It leaves at the end of this turn, in one frame. */
@@ -354,6 +380,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     const session = this.#keeper.current;
     if (session?.at !== undefined) session.requests.sendUnsent(session.at, this.#send, maxInFlight);
     this.#questions.sendToPrimary(this.#send, maxInFlight);
+    this.#subscriptions.send(home, maxInFlight);
     const ending = this.#ending;
     if (ending === undefined || ending.xid !== undefined) return;
     ending.xid = this.#nextXid();
@@ -385,6 +412,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
 
   #failOthers(reason: (outcomeUnknown: boolean) => Error): void {
     this.#questions.failAll(reason);
+    this.#subscriptions.failAll(reason);
     this.#opening.failAll(reason);
     this.#connecting.failAll(reason);
   }

@@ -199,7 +199,7 @@ export class Link implements ConnectionHandler {
     if (messages.length === 0) return;
     this.#outbox = [];
     // From here on, not from `send`: the turn may have been a long one.
-    this.#quietSince ??= this.#environment.now();
+    if (messages.some(isAnsweredAtOnce)) this.#quietSince ??= this.#environment.now();
     if (this.#silenceTimer === undefined) this.#watch(this.#options.silenceMs);
     for (const frame of encodeClientFrames(messages)) this.#connection.send(frame);
   }
@@ -233,4 +233,9 @@ export class Link implements ConnectionHandler {
     this.#silenceTimer?.cancel();
     this.#silenceTimer = undefined;
   }
+}
+
+/** Silence after any other message says nothing about the node. */
+function isAnsweredAtOnce(message: ClientMessage | ConnectionMessage): boolean {
+  return message.type === "subscribe" ? message.known === "" : message.type !== "unsubscribe";
 }

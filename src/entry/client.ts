@@ -76,11 +76,13 @@ export type {
   CallsOf,
   ClientMembers,
   CommandCaller,
+  LiveCaller,
   MachineClient,
   MachinesClient,
+  MethodsOf,
   QueryCaller,
 } from "../client/connect.ts";
-export type { CallOptions, LiveSession, QueryOptions, SessionChange } from "../client/contract.ts";
+export type { CallOptions, LiveOptions, LiveSession, QueryOptions, SessionChange } from "../client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
 export type * from "../machine/definition.ts";
 export type {

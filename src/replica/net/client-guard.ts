@@ -32,6 +32,8 @@ export interface GuardOptions {
 export interface Guarded {
   send(message: ServerMessage): void;
   close(reason: string): void;
+  /** A new credential has replaced the connection's rights with different ones. */
+  rightsChanged(): void;
 }
 
 export interface Refusal {
@@ -73,6 +75,11 @@ export class ClientGuard {
 
   get isAnonymous(): boolean {
     return this.#caller === undefined;
+  }
+
+  get isExpired(): boolean {
+    const caller = this.#caller;
+    return caller !== undefined && expiredText(caller.principal, this.#options.environment.wallNow()) !== undefined;
   }
 
   /** What the client may read; `undefined` means everything. */
@@ -134,11 +141,13 @@ export class ClientGuard {
       case "request":
         return message.skip ? NOTHING : machine.access("command", message.body).needs;
       case "query":
+      case "subscribe":
         return machine.access("query", message.body).needs;
       case "open":
       case "keepAlive":
       case "end":
       case "askStatus":
+      case "ping":
         return NOTHING;
       // Membership changes, backups, and every message that is added later without a rule here.
       default:
@@ -171,8 +180,13 @@ export class ClientGuard {
   #verified(principal: Principal, xid: number): void {
     this.#isVerifying = false;
     if (this.#isClosed) return;
-    const before = this.#caller?.principal.subject ?? principal.subject;
-    if (before === principal.subject) return this.#become(principal, xid);
+    const former = this.#caller?.principal;
+    const before = former?.subject ?? principal.subject;
+    if (before === principal.subject) {
+      this.#become(principal, xid);
+      if (JSON.stringify(former?.rights) !== JSON.stringify(principal.rights)) this.#connection.rightsChanged();
+      return;
+    }
     const text = `the new credential is for ${quoted(principal.subject)}, but this client is ${quoted(before)}`;
     this.#decline(xid, "UNAUTHORIZED", `${text}: connect a new client to change the subject`);
   }

@@ -9,6 +9,7 @@ import type {
   ConnectionMessage,
   News,
   NodeStatus,
+  Published,
   RefusalCode,
   Reply,
   ServerMessage,
@@ -19,6 +20,7 @@ import { type Hello, PROTOCOL_NEWEST, type Rejection } from "../../protocol/hell
 import type { Connection } from "../../protocol/transport.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
 import { ClientGuard, type GuardOptions, type Refusal } from "./client-guard.ts";
+import { ClientSubscriptions } from "./client-subscriptions.ts";
 import { messageFor } from "./downgrade.ts";
 import type { Guest, Seat } from "./inbound.ts";
 import { Outbox, type Outgoing, type Sink } from "./outbox.ts";
@@ -167,6 +169,7 @@ class Client implements Guest, Sink<ServerMessage> {
   readonly #outbox: Outbox<ServerMessage>;
   readonly #protocol: number;
   readonly #guard: ClientGuard | undefined;
+  readonly #subscriptions: ClientSubscriptions;
   readonly #clients: Clients;
   readonly #options: ClientsOptions;
 
@@ -184,9 +187,15 @@ class Client implements Guest, Sink<ServerMessage> {
       encode: encodeServerFrames,
       cutOff: (reason) => seat.cutOff(reason),
     });
+    const send = (message: ServerMessage): void => this.send(message);
+    this.#subscriptions = new ClientSubscriptions({
+      toCore: (message) => options.accept({ type: "client", client: number, message }),
+      toClient: send,
+    });
     if (options.guard !== undefined) {
-      const send = (message: ServerMessage): void => this.send(message);
-      this.#guard = new ClientGuard(options.guard, { send, close: (reason) => seat.end(reason, false) }, principal);
+      const close = (reason: string): void => seat.end(reason, false);
+      const rightsChanged = (): void => this.#subscriptions.revoke("the client's rights have changed");
+      this.#guard = new ClientGuard(options.guard, { send, close, rightsChanged }, principal);
     } else if (hello.authentication !== undefined) this.#ignoreCredential(0);
   }
 
@@ -218,8 +227,15 @@ class Client implements Guest, Sink<ServerMessage> {
   push(message: ServerMessage): void {
     this.#guard?.beforeAnswer(message);
     if (message.type === "status") return this.send(this.#clients.completed(message), STATUS_BYTES);
-    const bytes = message.type === "reply" || message.type === "answer" ? message.body.length : 0;
-    if (bytes > SHORT_BYTES && !this.#hasRoom(bytes)) this.#refuse(message as Reply | Answer, TOO_MUCH_UNREAD);
+    if (message.type === "declined") this.#subscriptions.answered(message.xid);
+    if (message.type === "published") {
+      this.#revokeIfExpired();
+      if (!this.#subscriptions.answered(message.xid)) return;
+    }
+    const isResult = message.type === "reply" || message.type === "answer" || message.type === "published";
+    const bytes = isResult ? message.body.length : 0;
+    if (bytes > SHORT_BYTES && !this.#hasRoom(bytes))
+      this.#refuse(message as Reply | Answer | Published, TOO_MUCH_UNREAD);
     else this.send(message, bytes);
   }
 
@@ -242,11 +258,17 @@ class Client implements Guest, Sink<ServerMessage> {
     if (message.type === "sessionTicket") return guard?.presentTicket(message);
     if (message.type === "authenticate")
       return guard === undefined ? this.#ignoreCredential(message.xid) : guard.authenticate(message);
-    const refusal = this.#checkLimits(message) ?? guard?.check(message);
+    if (message.type === "ping") this.#revokeIfExpired();
+    const refusal = message.type === "unsubscribe" ? undefined : (this.#checkLimits(message) ?? guard?.check(message));
     if (refusal !== undefined) return this.#refuse(message, refusal);
     const scope = guard?.scope;
-    const checked = message.type === "query" && scope !== undefined ? { ...message, scope } : message;
+    const checked = isRead(message) && scope !== undefined ? { ...message, scope } : message;
+    this.#subscriptions.passed(message);
     this.#options.accept({ type: "client", client: this.number, message: checked });
+  }
+
+  #revokeIfExpired(): void {
+    if (this.#guard?.isExpired === true) this.#subscriptions.revoke("the client's credential has expired");
   }
 
   /** A node without a secret cannot verify a credential and needs none. */
@@ -259,7 +281,7 @@ class Client implements Guest, Sink<ServerMessage> {
     const bytes = bodyBytesOf(message);
     if (bytes > maxBodyBytes)
       return { code: "INVALID", text: `the call has ${bytes} bytes, and the limit is ${maxBodyBytes} (maxBodyBytes)` };
-    return (message.type === "query" || message.type === "askStatus") && !this.#hasRoom(0)
+    return (isRead(message) || message.type === "askStatus" || message.type === "ping") && !this.#hasRoom(0)
       ? TOO_MUCH_UNREAD
       : undefined;
   }
@@ -271,7 +293,7 @@ class Client implements Guest, Sink<ServerMessage> {
     return queuedBytes === 0 || queuedBytes + bytes <= most;
   }
 
-  #refuse(of: ClientMessage | Reply | Answer, refusal: Refusal): void {
+  #refuse(of: ClientMessage | Reply | Answer | Published, refusal: Refusal): void {
     this.#options.refused?.(refusal.code);
     if (of.type !== "request" && of.type !== "reply")
       return this.send({ type: "declined", xid: of.xid, outcomeUnknown: false, ...refusal });
@@ -281,5 +303,9 @@ class Client implements Guest, Sink<ServerMessage> {
 }
 
 function bodyBytesOf(message: ClientMessage): number {
-  return message.type === "request" || message.type === "query" ? message.body.length : 0;
+  return message.type === "request" || isRead(message) ? message.body.length : 0;
+}
+
+function isRead(message: ClientMessage): message is Extract<ClientMessage, { type: "query" | "subscribe" }> {
+  return message.type === "query" || message.type === "subscribe";
 }

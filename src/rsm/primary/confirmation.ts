@@ -16,10 +16,11 @@ import {
 import { FairQueue } from "../fair-queue.ts";
 import { type PendingQuery, ReadBacklog } from "../queries.ts";
 import type { ReplicatedLog } from "../replicated-log.ts";
+import type { Subscriber } from "./subscriptions.ts";
 
 /** What waits; the round does not care what for. */
 export type Waiting =
-  | ({ readonly kind: "query"; readonly isDeferred?: true } & PendingQuery)
+  | ({ readonly kind: "query"; readonly isDeferred?: true; readonly subscriber?: Subscriber } & PendingQuery)
   | { readonly kind: "copy"; readonly client: number; readonly xid: number }
   | { readonly kind: "keepAlive"; readonly client: number; readonly xid: number; readonly seqno: number };
 

@@ -3,13 +3,13 @@
  * committed and executed, confirms queries and keep-alives, and ends silent sessions (docs/internals/replication.md).
  * @module
  */
-import type { ClientMessage, RefusalCode, Request } from "../../protocol/client-messages.ts";
+import type { ClientMessage, RefusalCode, Request, SubscriberMessage } from "../../protocol/client-messages.ts";
 import { makeEntry } from "../../protocol/codec/entry-codec.ts";
 import { encodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Entry, EntryKind } from "../../protocol/entry.ts";
 import { assert } from "../../protocol/errors.ts";
-import type { Notice } from "../../protocol/machine.ts";
+import type { Gauge, Notice } from "../../protocol/machine.ts";
 import type { Confirmed } from "../../protocol/messages.ts";
 import { parseSessionId } from "../../protocol/session.ts";
 import { type Identity, ORIGIN, type Viewstamp } from "../../protocol/view.ts";
@@ -18,10 +18,11 @@ import { answerQuery } from "../queries.ts";
 import type { ReplicatedLog } from "../replicated-log.ts";
 import type { Session } from "../state/sessions.ts";
 import type { AppliedEntry } from "../state/state.ts";
-import { Confirmation, type KeptAlive, type Read, type Waiting } from "./confirmation.ts";
+import { Confirmation, type KeptAlive, type Read } from "./confirmation.ts";
 import type { Leadership } from "./leadership.ts";
 import { type LiveSession, LiveSessions } from "./live-sessions.ts";
 import { MemoryLimits } from "./memory-limits.ts";
+import { type Subscriber, Subscriptions } from "./subscriptions.ts";
 
 const EMPTY = new Uint8Array(0);
 
@@ -47,6 +48,7 @@ export class Serving {
   readonly #replica: ReplicatedLog;
   readonly #leadership: Leadership;
   readonly #confirmation: Confirmation;
+  readonly #subscriptions: Subscriptions;
   readonly #copies: Copies;
   readonly #limits: MemoryLimits;
   readonly #live: LiveSessions;
@@ -65,6 +67,11 @@ export class Serving {
     this.#limits = new MemoryLimits(replica);
     this.#live = new LiveSessions(replica.sliceSessions);
     this.#confirmation = new Confirmation(replica, leadership.view);
+    this.#subscriptions = new Subscriptions(replica);
+  }
+
+  get subscriptionGauge(): Gauge {
+    return this.#subscriptions.gauge;
   }
 
   /** Whether requests are stamped now. */
@@ -82,7 +89,7 @@ export class Serving {
   refresh(now: number, impaired: boolean): void {
     const stalled = this.#leadership.isStalled(now);
     const taking = this.#leadership.isActive && !stalled && !impaired && !this.#leadership.admission.stopsStamping;
-    if (this.#taking && !taking) this.#refuseAll(this.#confirmation.cancel());
+    if (this.#taking && !taking) this.#cancelReads();
     const blocked = stalled || impaired;
     if (blocked && !this.#blocked) this.#refuseStamped();
     this.#blocked = blocked;
@@ -92,23 +99,31 @@ export class Serving {
   /** A step answers no more than it executes: many long answers are no long pause. */
   answerReads(now: number): void {
     const slice = this.#replica.newSlice();
-    while (this.#confirmation.hasReadable) {
-      if (slice.isFull) return this.#replica.goOn();
+    while (this.#confirmation.hasReadable && !slice.isFull) {
       slice.add(this.#answer(this.#confirmation.takeReadable() as Read, now));
     }
+    if (this.#confirmation.hasReadable) this.#replica.goOn();
+    this.#subscriptions.advance(now, this.#subscriptionTime);
   }
+
+  /** The present time, but before the machines' next deadline: only the log may pass that (see `#answer`). */
+  readonly #subscriptionTime = (now: number): number => {
+    const { state, time } = this.#replica;
+    return Math.max(state.time, Math.min(time.at(now), (state.machine.nextDeadline() ?? Infinity) - 1));
+  };
 
   /** This primary's view is over. */
   end(): void {
     this.#taking = false;
     this.#replica.time.end();
-    this.#refuseAll(this.#confirmation.cancel());
+    this.#cancelReads();
     this.#refuseStamped();
   }
 
   clientGone(client: number): void {
     this.#live.clientGone(client);
     this.#confirmation.clientGone(client);
+    this.#subscriptions.clientGone(client);
   }
 
   onRequest(client: number, message: Request, now: number): void {
@@ -217,6 +232,24 @@ export class Serving {
     return undefined;
   }
 
+  onSubscriber(client: number, message: SubscriberMessage): void {
+    const { xid } = message;
+    if (message.type === "unsubscribe") return this.#subscriptions.withdraw(client, xid);
+    if (!this.isTaking)
+      return this.#decline(client, xid, "BUSY", "the primary is not accepting requests at the moment");
+    if (message.type === "ping") {
+      const unchanged = this.#subscriptions.unchanged(client);
+      return this.#replica.output.answer(client, { type: "pong", xid, at: this.#replica.applied, unchanged });
+    }
+    const refusal = this.#subscriptions.refusal(message);
+    if (refusal !== undefined) return this.#decline(client, xid, "QUOTA_EXCEEDED", refusal);
+    const { backlog } = this.#confirmation;
+    if (!backlog.hasRoom(client, message.body.length)) return this.#decline(client, xid, "OVERLOADED", backlog.refusal);
+    const subscriber = this.#subscriptions.add(client, message);
+    this.#confirmation.add({ kind: "query", client, xid, body: subscriber.body, subscriber });
+    return undefined;
+  }
+
   /** A copy of the state begins where a query would be answered. */
   onCopy(client: number, { xid }: Copy): void {
     if (!this.isTaking)
@@ -289,6 +322,7 @@ export class Serving {
         break;
       case "upgrade":
         this.#leadership.upgrade.executed();
+        this.#subscriptions.upgraded();
         break;
     }
     for (const notice of applied.notices) this.#notify(notice);
@@ -348,6 +382,10 @@ export class Serving {
     const { state, time, log, applied } = this.#replica;
     const present = time.at(now);
     const isPastDeadline = state.time < present && (state.machine.nextDeadline() ?? Infinity) <= present;
+    if (read.subscriber !== undefined && (!isPastDeadline || read.isDeferred === true)) {
+      this.#subscriptions.confirmed(read.subscriber, now);
+      return read.body.length;
+    }
     if (!isPastDeadline) return answerQuery(this.#replica, read, present);
     if (read.isDeferred === true) return answerQuery(this.#replica, read, state.time);
     if (!this.isTaking) {
@@ -457,9 +495,17 @@ export class Serving {
     this.#stamp("upgrade", ORIGIN, undefined, encodeUpgrade({ from: this.#replica.versionsAfter(log.end), to }), now);
   }
 
-  #refuseAll(waiting: readonly Waiting[]): void {
-    for (const { client, xid } of waiting)
+  /** Subscribers are refused too, so that none waits at a primary that may have been replaced. */
+  #cancelReads(): void {
+    this.#refuseAll(this.#confirmation.cancel());
+    this.#refuseAll(this.#subscriptions.cancel());
+  }
+
+  #refuseAll(waiting: readonly (Asker & { readonly subscriber?: Subscriber })[]): void {
+    for (const { client, xid, subscriber } of waiting) {
+      if (subscriber !== undefined && !this.#subscriptions.remove(subscriber)) continue;
       this.#decline(client, xid, "BUSY", "the primary is not accepting requests at the moment");
+    }
   }
 
   /** Requests stamped and not committed are answered too: their outcome is not known yet. */

@@ -7,6 +7,8 @@ import type {
   ClientCore,
   CommandOptions,
   LiveSession,
+  Pulled,
+  PullOptions,
   QueryOptions,
   SessionChange,
 } from "../../client/contract.ts";
@@ -197,6 +199,11 @@ export class WrittenCore implements ClientCore {
     const made = this.#core.ask(machine, query, input, options);
     void this.#book.write(this.#client, machine, query, input, made);
     return made;
+  }
+
+  /** Not recorded: a pull has no moment at which it takes effect. */
+  pull(machine: string, query: string, input: unknown, options: PullOptions): Promise<Pulled> {
+    return this.#core.pull(machine, query, input, options);
   }
 
   onNotice(machine: string, handler: (notice: unknown, session: SessionId) => void): () => void {

@@ -1,0 +1,111 @@
+/**
+ * Subscriptions as async iterators: live queries, and the base of `watch` of `kv`.
+ * @module
+ */
+import { ViewstampError } from "../protocol/errors.ts";
+import { offAbort, onAbort } from "./aborts.ts";
+import type { ClientCore, LiveOptions, Pulled, PullOptions } from "./contract.ts";
+import { Handlers } from "./handlers.ts";
+import { invalid, isSignal, refuseUnknown, shownValue } from "./options.ts";
+
+/** Waits for one result of a query of the subscription's machine. */
+export type Puller = (
+  query: string,
+  input: unknown,
+  options?: Pick<PullOptions, "known" | "onUnchanged">,
+) => Promise<Pulled>;
+
+export const LIVE_OPTION_NAMES: readonly string[] = ["signal", "timeoutMs", "onTrouble"];
+
+/**
+ * Yields the result of a query now, and again whenever it differs.
+ * @throws {ViewstampError} `InvalidOptions`, at once
+ */
+export function liveQuery(
+  core: ClientCore,
+  machine: string,
+  query: string,
+  input: unknown,
+  options: LiveOptions = {},
+): AsyncGenerator<unknown, void, undefined> {
+  refuseUnknown(options, LIVE_OPTION_NAMES, "a live query");
+  return subscription(core, machine, options, async function* (pull) {
+    for (let known = ""; ; ) {
+      const { value, fingerprint } = await pull(query, input, { known });
+      known = fingerprint;
+      yield value;
+    }
+  });
+}
+
+/**
+ * Runs `produce` until the signal aborts, the client closes or the consumer leaves. These end the iteration without an
+ * error. Nothing is asked or held between two calls of `next`.
+ * @throws {ViewstampError} `InvalidOptions`, at once
+ */
+export function subscription<Item>(
+  core: ClientCore,
+  machine: string,
+  options: LiveOptions,
+  produce: (pull: Puller) => AsyncIterable<Item>,
+): AsyncGenerator<Item, void, undefined> {
+  checkLiveOptions(options);
+  const { signal, timeoutMs } = options;
+  const left = new AbortController();
+  const leave = (): void => left.abort();
+  const troubleHandlers = new Handlers<[ViewstampError | undefined]>(core.environment);
+  if (options.onTrouble !== undefined) troubleHandlers.add(options.onTrouble);
+  const onTrouble = (trouble: ViewstampError | undefined): void => troubleHandlers.call(trouble);
+  let hasStarted = false;
+
+  const pull: Puller = async (query, input, own) => {
+    if (signal?.aborted === true) leave();
+    else if (signal !== undefined) onAbort(signal, leave);
+    try {
+      const limit = timeoutMs ?? (hasStarted ? Number.POSITIVE_INFINITY : undefined);
+      const pulled = await core.pull(machine, query, input, {
+        ...own,
+        signal: left.signal,
+        timeoutMs: limit,
+        onTrouble,
+      });
+      hasStarted = true;
+      return pulled;
+    } finally {
+      if (signal !== undefined) offAbort(signal, leave);
+    }
+  };
+
+  const isOver = (): boolean => left.signal.aborted || signal?.aborted === true;
+  const items = (async function* (): AsyncGenerator<Item, void, undefined> {
+    try {
+      for await (const item of produce(pull)) {
+        if (isOver()) return;
+        yield item;
+      }
+    } catch (error) {
+      if (!isOver() && !(error instanceof ViewstampError && error.code === "Closed")) throw error;
+    }
+  })();
+
+  // A generator queues `return` and `throw` behind a pending `next`, which may wait for ever.
+  const { return: finish, throw: fail } = items;
+  items.return = (value) => {
+    leave();
+    return finish.call(items, value);
+  };
+  items.throw = (error) => {
+    leave();
+    return finish.call(items, undefined).then(() => fail.call(items, error));
+  };
+  return items;
+}
+
+function checkLiveOptions({ signal, timeoutMs, onTrouble }: LiveOptions): void {
+  if (signal !== undefined && !isSignal(signal))
+    throw invalid(`signal must be an AbortSignal, not ${shownValue(signal)}`, { option: "signal" });
+  if (timeoutMs !== undefined && !(typeof timeoutMs === "number" && timeoutMs > 0))
+    throw invalid(`timeoutMs must be a number above 0, not ${shownValue(timeoutMs)}`, { option: "timeoutMs" });
+  if (onTrouble !== undefined && typeof onTrouble !== "function")
+    throw invalid(`onTrouble must be a function, not ${shownValue(onTrouble)}`, { option: "onTrouble" });
+}
