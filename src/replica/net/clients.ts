@@ -17,6 +17,7 @@ import type {
 import { decodeClientFrame, encodeServerFrames } from "../../protocol/codec/wire.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { type Hello, PROTOCOL_NEWEST, type Rejection } from "../../protocol/hello.ts";
+import type { Gauge } from "../../protocol/machine.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
 import { ClientGuard, type GuardOptions, type Refusal } from "./client-guard.ts";
@@ -42,6 +43,8 @@ export interface ClientsOptions {
   readonly anonymousPeers: () => readonly string[];
   /** How many clients this node relays to the primary. */
   readonly relayed?: () => number;
+  /** Further gauges for `status` that the core does not know. */
+  readonly gauges?: () => readonly Gauge[];
   /** Counts a refusal that did not come from the core. */
   readonly refused?: ((code: RefusalCode) => void) | undefined;
 }
@@ -128,7 +131,8 @@ export class Clients {
   completed(message: ServerMessage): ServerMessage {
     if (message.type !== "status") return message;
     const { maxClients, guard } = this.#options;
-    const gauges = [...(message.status.gauges ?? []), { name: "clients", value: this.#load, limit: maxClients }];
+    const clients = { name: "clients", value: this.#load, limit: maxClients };
+    const gauges = [...(message.status.gauges ?? []), clients, ...(this.#options.gauges?.() ?? [])];
     const status: NodeStatus = { ...message.status, gauges };
     return { ...message, status: guard === undefined ? status : { ...status, anonymous: this.#anonymous() } };
   }
