@@ -9,6 +9,7 @@ import { canonicalUrl } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";
 import { checkMachines, replicated } from "../machine/replicated.ts";
+import { withSystem } from "../machine/system.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../protocol/options.ts";
 import type { Storage } from "../protocol/storage.ts";
@@ -168,7 +169,7 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
     advertise,
     storage,
     transport,
-    machine: () => replicated(all, { trace, maxReplyBytes: core.maxBodyBytes }),
+    machine: () => replicated(withSystem(all), { trace, maxReplyBytes: core.maxBodyBytes }),
     options: core,
     limits: {
       ...HAND_LIMITS,

@@ -8,9 +8,11 @@ import { kvVersion1 } from "../kv/v1.ts";
 import { locks } from "../locks/machine/machine.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { replicated } from "../machine/replicated.ts";
+import { withSystem } from "../machine/system.ts";
 import type { ReplicatedMachine } from "../protocol/machine.ts";
 import { realBrain } from "../replica/core-factory.ts";
 import type { Parts } from "./simulation.ts";
+import { added } from "./workload/added-machine.ts";
 import { watchedLocks } from "./workload/lock-checks.ts";
 import { TesterWorkload } from "./workload/tester.ts";
 import { testerOf } from "./workload/tester-machine.ts";
@@ -19,10 +21,19 @@ export const REAL_PARTS: Parts = (plan) => {
   let watched: AnyMachine | undefined;
   // A run with upgrades takes kv from version 1 to 2 with its second program.
   const kvOf = (program: number): AnyMachine => (program === 1 && plan.newestProgram > 1 ? kvVersion1 : kv);
+  const { addingProgram } = plan;
+  const adds = (program: number): boolean => addingProgram !== undefined && program >= addingProgram;
+  const testerVersion = (program: number): number => (adds(program) ? program - 1 : program);
+  // The programs before the one that adds a machine also lack the system machine, as the first release does.
+  const machineOf = (program: number, lockMachine: AnyMachine): ReplicatedMachine => {
+    const machines = [testerOf(testerVersion(program)), lockMachine, kvOf(program)];
+    if (addingProgram === undefined) return replicated(withSystem(machines));
+    return replicated(adds(program) ? withSystem([added, ...machines]) : machines);
+  };
   return {
     machine: (violated, _node, program) =>
-      tryingFor(plan.trialSlices, replicated([testerOf(program), (watched ??= watchedLocks(violated)), kvOf(program)])),
-    replay: () => replicated([testerOf(plan.newestProgram), locks, kv]),
+      tryingFor(plan.trialSlices, machineOf(program, (watched ??= watchedLocks(violated)))),
+    replay: () => machineOf(plan.newestProgram, locks),
     makeBrain: realBrain,
     connect: (transport, life, urls) =>
       startCore({
@@ -34,7 +45,7 @@ export const REAL_PARTS: Parts = (plan) => {
           { name: "locks", version: locks.version },
           {
             name: "tester",
-            version: plan.newestProgram === 1 ? 1 : 1 + Math.floor(life.random() * plan.newestProgram),
+            version: plan.newestProgram === 1 ? 1 : 1 + Math.floor(life.random() * testerVersion(plan.newestProgram)),
           },
         ],
         sessionTtlMs: plan.sessionTtlMs,

@@ -41,6 +41,8 @@ export interface Plan {
   readonly startMs: number;
   /** The newest machine version that there is; with 1 nothing is upgraded. */
   readonly newestProgram: number;
+  /** The program that adds a machine instead of raising the tester's version; `undefined` if none does. */
+  readonly addingProgram?: number | undefined;
   /** The newest machine version that each node's first program can run. */
   readonly programs: readonly number[];
   /** How many slices more than it needs a node takes to try whether it can migrate its state. */
@@ -94,6 +96,9 @@ const NEVER_MS = 3_600_000;
 const FAR_TTL_MS = 10_000;
 
 const RESTARTED_IN_UPGRADE = "restarted in an upgrade";
+
+/** The share of upgrades in which one program adds a machine. */
+const ADDS_MACHINE = 0.4;
 
 /** What else happens to programs. */
 const WITH_PROGRAMS: readonly (readonly string[])[] = [[], ["older program"], ["left behind"]];
@@ -151,6 +156,7 @@ function callsAlone(plan: Plan, calls: number): Plan {
     locking: { ...locking, rounds: 0 },
     leading: { ...leading, rounds: 0, runs: 0 },
     newestProgram: 1,
+    addingProgram: undefined,
     programs: programs.map(() => 1),
     faults: faults.filter((kind) => !(kind in PROGRAM_FAULTS)),
     founding: founding === OLDER_PROGRAM ? undefined : founding,
@@ -182,6 +188,8 @@ function drawWhole(random: Random, wishes: PlanWishes): Plan {
   const areTrialsLong = newestProgram > 1 && (isAskedFor ?? random.fork("rehearsals").chance(LONG_TRIALS));
   if (areTrialsLong) faults.push(RESTARTED_IN_UPGRADE);
   const programs = Array.from({ length: nodes }, () => upgrade.pick([1, 1, upgrade.integer(1, newestProgram)]));
+  const adding = random.fork("added machine");
+  const addsMachine = wishes.versions === undefined && newestProgram > 1 && adding.chance(ADDS_MACHINE);
   const valueBytes = random.fork("values").chance(LARGE_VALUES) ? LARGE_VALUE_BYTES : 0;
   return {
     nodes,
@@ -220,6 +228,7 @@ function drawWhole(random: Random, wishes: PlanWishes): Plan {
     segmentBytes: random.pick([1000, 30_000, 1 << 20]),
     drift: MOST_DRIFT,
     newestProgram,
+    addingProgram: addsMachine ? adding.integer(2, newestProgram) : undefined,
     // A cluster begins with what all can run.
     programs: founding === OLDER_PROGRAM ? programs.map(() => newestProgram) : programs,
     trialSlices: areTrialsLong ? LONG_TRIAL_SLICES : 0,
