@@ -61,9 +61,22 @@ for (const [order, signal] of [
         const current = await opened(connect({ ...options, machine: kv, transport: webSocket() }));
         const acknowledged = count;
         assert.ok(Number((await current.get("count"))?.value) >= acknowledged);
+        assert.ok((await current.put({ key: "current", value: "x", ttlMs: undefined })).version > 0);
         const locks = await opened(connectLocks(options));
         assert.is(await locks.request(held.name, { ifAvailable: true }, (lock) => lock), null);
         assert.ok((await locks.request("current", (lock) => lock.token)) > held.token);
+      };
+
+      const newer = await opened(connect({ ...options, machine: kv, transport: webSocket() }));
+      const putWithTtl = () =>
+        newer.put({ key: "expiring", value: "x", ttlMs: 600_000 }).then(
+          () => "done",
+          (error) => error.code,
+        );
+      const switched = async () => {
+        let outcome = await putWithTtl();
+        while (outcome === "WrongMachine") outcome = await putWithTtl();
+        return outcome;
       };
 
       await underLoad({ strangerWithLocks: () => old.connectLocks(options) }, async (load) => {
@@ -71,6 +84,7 @@ for (const [order, signal] of [
           await goesOn();
           await currentClientWorks();
           for (const id of order) {
+            assert.is(await putWithTtl(), "WrongMachine", "kv version 2 waits for the last released node");
             await stop(nodes.get(id)!, signal);
             nodes.set(id, serve(currentCli, id, urls, folder));
             await serving(nodes.get(id)!);
@@ -78,6 +92,9 @@ for (const [order, signal] of [
             await load.goesOn();
             await currentClientWorks();
           }
+          assert.is(await within(HANG_MS, "the cluster switches to kv version 2", switched()), "done");
+          assert.equal(Object.keys((await store.get("expiring"))!), ["value", "version"]);
+          await goesOn();
         });
       });
 
