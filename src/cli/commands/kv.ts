@@ -20,6 +20,7 @@ export const put: Command = {
   name: "put",
   summary: "Set a key and print its new version",
   positionals: ["KEY", "[VALUE]"],
+  expects: () => 2,
   options: clientOptions({
     "timeout-ms": timeoutOption,
     "ttl-ms": { type: "string", value: "MS", help: "delete the key after MS (default: keep it)" },
