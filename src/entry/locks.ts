@@ -98,8 +98,24 @@ export type {
   PermitOptions,
 } from "../locks/client/types.ts";
 export { ClusterLocks } from "../locks/cluster-locks.ts";
+export type {
+  FlightFinish,
+  FlightJoin,
+  FlightLeave,
+  FlightLookup,
+  FlightNotice,
+  FlightStatus,
+} from "../locks/machine/flight-messages.ts";
+export type { Flight, FlightCaller, FlightTable } from "../locks/machine/flights.ts";
 export type { GroupRow, GroupTable } from "../locks/machine/groups.ts";
-export { type LockCommands, type LockQueries, locks } from "../locks/machine/machine.ts";
+export {
+  type LockCommands,
+  type LockCommands2,
+  type LockMachine,
+  type LockQueries,
+  type LockQueries2,
+  locks,
+} from "../locks/machine/machine.ts";
 export type { OnceRow, OnceTable } from "../locks/machine/once.ts";
 export type { Queue as LockQueue } from "../locks/machine/queue.ts";
 export type { Bar, Lock as LockState, LockTable, Named, Tenure, Waiter } from "../locks/machine/state.ts";
@@ -108,6 +124,7 @@ export type {
   AcquireReply,
   Acquisition,
   CancelReply,
+  ExclusiveHolder,
   GroupAcquisition,
   KeptTenure,
   ListCursor,
@@ -125,6 +142,8 @@ export type {
 export { Election, type ElectOptions, type Leadership } from "../locks/recipes/election.ts";
 export { Fence, type FenceHolder, type FenceMark, fence } from "../locks/recipes/fence.ts";
 export { type FenceSqlOptions, fenceSql, type PlaceholderStyle, type SqlFence } from "../locks/recipes/fence-sql.ts";
+export type { FlightRun } from "../locks/recipes/flight-client.ts";
 export type { Leader, ObserveOptions } from "../locks/recipes/observer.ts";
 export type { OnceResult, RunOnceOptions } from "../locks/recipes/once.ts";
+export type { SingleFlightOptions } from "../locks/recipes/single-flight.ts";
 export { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * The lock client together with elections and `runOnce`.
+ * The lock client together with elections, `runOnce` and `singleFlight`.
  * @module
  */
 import type { ClientCore } from "../client/contract.ts";
@@ -7,16 +7,19 @@ import { refuseUnknown } from "../client/options.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { endWaits, LockClient, whenReturned } from "./client/client.ts";
+import { isClosed } from "./client/errors.ts";
 import { requested } from "./client/hold.ts";
 import { type LockClientOptions, readTerms } from "./client/options.ts";
 import { Election, type ElectOptions } from "./recipes/election.ts";
+import type { FlightRun } from "./recipes/flight-client.ts";
 import { type Leader, type ObserveOptions, observeLeader } from "./recipes/observer.ts";
 import { type OnceResult, type RunOnceOptions, runOnceWith } from "./recipes/once.ts";
+import { type SingleFlightOptions, SingleFlights } from "./recipes/single-flight.ts";
 
 let environmentIn: (locks: ClusterLocks) => Environment;
 
 /**
- * A lock client that also offers leader election and `runOnce`. Created by `connectLocks`.
+ * A lock client that also offers leader election, `runOnce` and `singleFlight`. Created by `connectLocks`.
  *
  * @example
  * ```ts
@@ -37,6 +40,7 @@ export class ClusterLocks extends LockClient {
 
   readonly #core: ClientCore;
   readonly #end: AbortController = new AbortController();
+  #flights: SingleFlights | undefined;
 
   /**
    * Wraps a client core and takes ownership of it: closing this client closes the core.
@@ -126,10 +130,40 @@ export class ClusterLocks extends LockClient {
    * `outcomeUnknown` is set the key may be claimed.
    */
   runOnce<T>(key: string, options: RunOnceOptions, callback: () => T): Promise<OnceResult<Awaited<T>>> {
+    return this.#quietOnClose(runOnceWith(this.#core, key, options, callback));
+  }
+
+  /**
+   * Runs the callback in one caller of the whole cluster. The other callers of the key wait and resolve to an equal
+   * value, as do those that call within `ttlMs` afterwards. The result is stored only if the runner still holds the
+   * key's lock, which is separate from the lock of the same name. If the runner throws or dies, the next caller runs
+   * its own callback, unless `retry` is `false`.
+   *
+   * The result may consist of plain objects, arrays, Map, Set, Uint8Array, Date and primitives, up to 128 KiB.
+   *
+   * @example
+   * ```ts
+   * const token = await locks.singleFlight("oauth/token", { ttlMs: 50 * 60_000 }, ({ signal }) => refresh(signal));
+   * ```
+   *
+   * @throws what this call's callback throws, or the signal's reason
+   * @throws {TypeError} for an invalid callback or signal
+   * @throws {ViewstampError} `FlightFailed` if another caller's run failed and is not retried; `LockLost` if this call
+   * lost the lock during its run; `WrongMachine` until the cluster runs version 2 of the lock machine; `InvalidInput`
+   * for a bad key or result; `InvalidOptions`, `Timeout`, `SessionExpired`, `Overloaded`, `Closed`, `Unauthorized`,
+   * `Forbidden`, `QuotaExceeded`
+   */
+  singleFlight<T>(key: string, options: SingleFlightOptions, callback: (run: FlightRun) => T): Promise<Awaited<T>> {
+    this.#flights ??= new SingleFlights(this.#core, this.#end.signal);
+    return this.#quietOnClose(this.#flights.call(key, options, callback));
+  }
+
+  /** A rejection that `close` causes is intended, so it is not reported as unhandled. */
+  #quietOnClose<T>(call: Promise<T>): Promise<T> {
     return requested(({ resolve, reject, excuse }) => {
-      runOnceWith(this.#core, key, options, callback).then(resolve, (error: unknown) => {
-        // That the client was closed is what its owner wanted.
-        if (this.#end.signal.aborted && error instanceof ViewstampError && error.code === "Closed") excuse();
+      call.then(resolve, (error: unknown) => {
+        const isClosing = error instanceof ViewstampError && (error.code === "Closed" || isClosed(error));
+        if (this.#end.signal.aborted && isClosing) excuse();
         reject(error);
       });
     });

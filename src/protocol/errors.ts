@@ -42,6 +42,8 @@ export type ErrorCode =
   | "SessionExpired"
   /** The lock is lost. */
   | "LockLost"
+  /** The caller that ran a `singleFlight` threw or died, and `retry` is false. */
+  | "FlightFailed"
   /** The resource has seen a greater fencing token, so the writer no longer holds the lock. */
   | "Fenced"
   /** A limit on outstanding work has been reached. */

@@ -7,7 +7,7 @@ import { covers, EVERY_NAME } from "../../protocol/access.ts";
 import { semaphoreName, shownName } from "./names.ts";
 import type { Queue } from "./queue.ts";
 import { type Bar, isThief, type Lock, type LockTable, type Tenure, type Waiter } from "./state.ts";
-import type { ListCursor, Listed, ListPage } from "./words.ts";
+import type { ExclusiveHolder, ListCursor, Listed, ListPage } from "./words.ts";
 
 /** A page holds requests worth about this many bytes on the wire. */
 const PAGE_BYTES = 96 * 1024;
@@ -30,6 +30,13 @@ export function listPage(table: LockTable, from: ListCursor, ctx: QueryContext):
     }
   }
   return { requests };
+}
+
+export function exclusiveHolder(table: LockTable, name: string): ExclusiveHolder | undefined {
+  const [holder] = table.get(name).holders;
+  if (holder?.mode !== "exclusive") return undefined;
+  const { session, owner, token, keep, xid } = holder;
+  return { session, owner, token, ...(keep > 0 && { kept: xid }) };
 }
 
 /** The locks that the caller may read, in name order. Seeks to each readable range instead of scanning the table. */

@@ -3,12 +3,23 @@
  * @module
  */
 
+import * as v from "valibot";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
 import { inquire } from "./asking.ts";
+import type {
+  FlightFinish,
+  FlightJoin,
+  FlightLeave,
+  FlightLookup,
+  FlightNotice,
+  FlightStatus,
+} from "./flight-messages.ts";
+import { finishSchema, joinSchema, leaveSchema, lookupSchema } from "./flight-schemas.ts";
+import { MAX_FLIGHTS } from "./flights.ts";
 import { acquire, acquireAll, cancel, endSession, release, timeIsUp } from "./grants.ts";
 import { outstandingNotices, refill, settle, survey } from "./keeping.ts";
-import { listPage } from "./list.ts";
+import { exclusiveHolder, listPage } from "./list.ts";
 import { shownName } from "./names.ts";
 import { MAX_CLAIMS, onceSchema } from "./once.ts";
 import { restoreTable, sliceTable } from "./snapshot.ts";
@@ -20,6 +31,7 @@ import {
   acquisitionSchema,
   type CancelReply,
   cursorSchema,
+  type ExclusiveHolder,
   type GroupAcquisition,
   groupAcquisitionSchema,
   type KeptTenure,
@@ -27,6 +39,7 @@ import {
   type ListPage,
   LOCK_MACHINE,
   type LockNotice,
+  nameSchema,
   type OnceClaim,
   type ReleaseReply,
   type Request,
@@ -69,6 +82,35 @@ export type LockQueries = {
   readonly list: Query<LockTable, ListCursor, ListPage>;
 };
 
+/** The commands that version 2 adds, for `singleFlight`. Each is idempotent. */
+export type LockCommands2 = {
+  /** Joins the flight of a key, or begins one. */
+  readonly joinFlight: Command<LockTable, FlightJoin, FlightStatus>;
+  /** Stores the result. Returns `false` if the caller is not the runner. */
+  readonly finishFlight: Command<LockTable, FlightFinish, boolean>;
+  /** Leaves a flight. If the runner leaves without a result, the next caller runs. */
+  readonly leaveFlight: Command<LockTable, FlightLeave, void>;
+};
+
+/** The queries that version 2 adds. */
+export type LockQueries2 = {
+  /** The encoded result of a key, or `undefined`. */
+  readonly flightResult: Query<LockTable, FlightLookup, Uint8Array | undefined>;
+  /** The exclusive holder of a lock, or `undefined`. `observe` subscribes to it. */
+  readonly leader: Query<LockTable, string, ExclusiveHolder | undefined>;
+  /** A number that differs after any lock has changed, and may differ between nodes. Subscribe to it to know when to list. */
+  readonly revision: Query<LockTable, undefined, number>;
+};
+
+/** The type of `locks`. */
+export type LockMachine = Machine<
+  "locks",
+  LockTable,
+  LockCommands & LockCommands2,
+  LockQueries & LockQueries2,
+  LockNotice | FlightNotice
+>;
+
 /** These commands only end the caller's own grants and requests, so they need no right and work at the quota. */
 const GIVES_BACK: CommandDeclaration<Request> = { names: () => [], grows: false };
 
@@ -83,12 +125,54 @@ const CONTINUES: CommandDeclaration<Request> = { names: ({ name }) => [shownName
  * const replica = await startReplica({ id: "a", cluster, machine: locks, storage, transport });
  * ```
  */
-export const locks: Machine<"locks", LockTable, LockCommands, LockQueries, LockNotice> = /* @__PURE__ */ defineLocks();
+export const locks: LockMachine = /* @__PURE__ */ defineVersion2();
 
 /** A function, so that bundlers can drop the machine from programs that only use the client. */
-function defineLocks(): Machine<"locks", LockTable, LockCommands, LockQueries, LockNotice> {
+function defineVersion2(): LockMachine {
+  const previous = defineVersion1();
+  const names = ({ name }: { readonly name: string }): string[] => [name];
   return defineMachine({
     ...LOCK_MACHINE,
+    previous,
+    migrate: (table) => table,
+    init: () => new LockTable(),
+    commands: {
+      ...previous.commands,
+      joinFlight: command(joinSchema, (table, join, ctx) => table.flights.join(join, ctx), { names }),
+      finishFlight: command(finishSchema, (table, finish, ctx) => table.flights.finish(finish, ctx), { names }),
+      leaveFlight: command(leaveSchema, (table, leave, ctx) => table.flights.leave(leave, ctx), GIVES_BACK),
+    },
+    queries: {
+      ...previous.queries,
+      leader: query(nameSchema, exclusiveHolder, { names: (name) => [shownName(name)] }),
+      revision: query(v.undefined(), (table) => table.revision, { names: () => [] }),
+      flightResult: query(lookupSchema, (table, lookup, { now }) => table.flights.result(lookup, now), { names }),
+    },
+    gauges: (table) => [
+      ...previous.gauges!(table),
+      { name: "flights", value: table.flights.size, limit: MAX_FLIGHTS },
+      { name: "flight_callers", value: table.flights.callers },
+    ],
+    notices: (table, session) => [...previous.notices!(table, session), ...table.flights.notices(session)],
+    sessionEnded: (table, session, ctx) => {
+      previous.sessionEnded!(table, session, ctx);
+      table.flights.endSession(session, ctx);
+    },
+    deadline: (table) => earlier(previous.deadline!(table), table.flights.deadline),
+    tick: (table, ctx) => {
+      previous.tick!(table, ctx);
+      table.flights.tick(ctx.now);
+    },
+    snapshot: sliceTable,
+    restore: restoreTable,
+  });
+}
+
+/** The released version. Its replies, notifications and snapshots must never change. */
+function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries, LockNotice> {
+  return defineMachine({
+    name: "locks",
+    version: 1,
     init: () => new LockTable(),
     commands: {
       acquire: command(acquisitionSchema, (table, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx)), {

@@ -6,6 +6,7 @@ import * as v from "valibot";
 import type { StateRestoration } from "../../machine/definition.ts";
 import { badMessage } from "../../protocol/codec/bytes.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
+import { flightSliceSchema } from "./flight-schemas.ts";
 import { groupSliceSchema } from "./groups.ts";
 import { onceSliceSchema } from "./once.ts";
 import { inSlices } from "./slices.ts";
@@ -54,9 +55,18 @@ const REQUESTS_PER_PART = 512;
 export function* sliceTable(table: LockTable): Generator<unknown, void> {
   const once = table.once.slices();
   const groups = table.groups.slices();
+  const { flights, callers } = table.flights.snapshot();
   yield* inSlices(allParts(table.snapshot()), bytesOf);
   yield* groups;
   yield* once;
+  for (const slice of inSlices(flights, ([, one]) => flightBytes(one.name) + (one.result?.value.length ?? 0)))
+    yield { flights: slice.map(([, flight]) => flight) };
+  for (const slice of inSlices(callers, ([, one]) => flightBytes(one.name)))
+    yield { callers: slice.map(([, caller]) => caller) };
+}
+
+function flightBytes(name: string): number {
+  return 3 * name.length + 4 * BYTES_PER_REQUEST;
 }
 
 export function restoreTable(): StateRestoration<LockTable> {
@@ -74,6 +84,9 @@ export function restoreTable(): StateRestoration<LockTable> {
           table.groups.put(...row);
           groups.delete(`${row[0]} ${row[1]}`);
         }
+      } else if (v.is(flightSliceSchema, slice)) {
+        if ("flights" in slice) for (const flight of slice.flights) table.flights.putFlight(flight);
+        else for (const caller of slice.callers) table.flights.putCaller(caller);
       } else for (const row of v.parse(onceSliceSchema, slice).once) table.once.put(row);
     },
     finish: () => {

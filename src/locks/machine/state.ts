@@ -5,6 +5,7 @@
 import type { SessionId } from "../../protocol/session.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
 import { Durations } from "./durations.ts";
+import { FlightTable } from "./flights.ts";
 import { GroupTable } from "./groups.ts";
 import { OnceTable } from "./once.ts";
 import { Queue, type Waiter } from "./queue.ts";
@@ -96,6 +97,8 @@ interface Part {
 export class LockTable {
   /** The `runOnce` claims, which are independent of locks. */
   readonly once: OnceTable = new OnceTable();
+  /** The `singleFlight` keys, which are independent of locks. Empty in version 1. */
+  readonly flights: FlightTable = new FlightTable();
   /** The waiting `acquireAll` groups. */
   readonly groups: GroupTable = new GroupTable();
   /** Time from request to grant. Not replicated. */
@@ -112,6 +115,12 @@ export class LockTable {
   readonly #crowds: SortedNames<number[]> = new SortedNames();
   #held = 0;
   #waiters = 0;
+  #revision = 0;
+
+  /** Grows with every change of a lock. Not replicated, so only the values of one replica can be compared. */
+  get revision(): number {
+    return this.#revision;
+  }
 
   /** The number of locks and semaphores that have a holder. Cached locks count. */
   get held(): number {
@@ -131,6 +140,7 @@ export class LockTable {
   /** Stores the lock, or deletes it if it is empty. */
   put(name: string, lock: Lock): void {
     const old = this.get(name);
+    this.#revision++;
     this.#held += Math.sign(lock.holders.length) - Math.sign(old.holders.length);
     this.#waiters += lock.queue.length - old.queue.length;
     const before = dueOf(old);

@@ -3,10 +3,24 @@
  * @module
  */
 import * as v from "valibot";
+import type { ClientParts } from "../../machine/definition.ts";
 import type { SessionId } from "../../protocol/session.ts";
 
-/** The name and version of the lock machine. Clients need them without importing the machine. */
-export const LOCK_MACHINE: { readonly name: "locks"; readonly version: 1 } = { name: "locks", version: 1 };
+const ADDED_IN_VERSION_2: readonly string[] = [
+  "joinFlight",
+  "finishFlight",
+  "leaveFlight",
+  "flightResult",
+  "leader",
+  "revision",
+];
+
+/** What clients need to know of the lock machine, without importing it. */
+export const LOCK_MACHINE: { readonly name: "locks"; readonly version: 2; readonly client: ClientParts } = {
+  name: "locks",
+  version: 2,
+  client: { lowestVersion: (name, input) => ({ version: ADDED_IN_VERSION_2.includes(name) ? 2 : 1, input }) },
+};
 
 /** An exclusive lock has one holder. A shared lock may have any number of shared holders. */
 export type LockMode = "exclusive" | "shared";
@@ -170,6 +184,9 @@ export interface ListPage {
   readonly next?: ListCursor | undefined;
 }
 
+/** The reply to `leader`: the exclusive holder of a lock. Unlike a listing it does not change as time passes. */
+export type ExclusiveHolder = Pick<Listed, "session" | "owner" | "kept"> & { readonly token: bigint };
+
 /** The input of `once`. */
 export interface OnceClaim {
   /** The `runOnce` key. */
@@ -204,7 +221,7 @@ export const MAX_LOCK_DELAY_MS = 60_000;
 export const MAX_OWNER_LENGTH = 256;
 
 export const modeSchema: v.GenericSchema<LockMode> = v.picklist(["exclusive", "shared"]);
-const nameSchema = v.pipe(v.string(), v.maxLength(MAX_NAME_LENGTH));
+export const nameSchema: v.GenericSchema<string> = v.pipe(v.string(), v.maxLength(MAX_NAME_LENGTH));
 const xidSchema = v.pipe(v.number(), v.safeInteger(), v.minValue(1));
 const tokenSchema = v.pipe(v.bigint(), v.minValue(0n));
 const indexSchema = v.pipe(v.number(), v.safeInteger(), v.minValue(0));

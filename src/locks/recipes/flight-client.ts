@@ -1,0 +1,216 @@
+/**
+ * One caller's exchange with the cluster for `singleFlight`: look for a result, join the flight, run or wait, leave.
+ * @module
+ */
+import { offAbort, onAbort } from "../../client/aborts.ts";
+import type { ClientCore } from "../../client/contract.ts";
+import { encodeValue } from "../../protocol/codec/values.ts";
+import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import type { SessionId } from "../../protocol/session.ts";
+import { backoffMs } from "../../util/backoff.ts";
+import { closedError, lossOf, quoted } from "../client/errors.ts";
+import {
+  type FlightNotice,
+  type FlightStatus,
+  MAX_FAILURE_LENGTH,
+  MAX_RESULT_BYTES,
+} from "../machine/flight-messages.ts";
+import { pause } from "./pause.ts";
+
+/** What the function of `singleFlight` receives. */
+export interface FlightRun {
+  /** Aborts with `LockLost` when the result can no longer be stored, and before another caller can run. */
+  readonly signal: AbortSignal;
+  /** A fencing token that is greater than that of every earlier run of the key. */
+  readonly token: bigint;
+}
+
+export interface FlightTerms {
+  readonly name: string;
+  readonly ttlMs: number;
+  readonly retry: boolean;
+  readonly maxHoldMs: number | undefined;
+  readonly run: (run: FlightRun) => unknown;
+}
+
+/** `failure` describes the error to other callers. It is present only if this caller's function has run. */
+export type FlightOutcome = { readonly value: Uint8Array } | { readonly error: unknown; readonly failure?: string };
+
+/** A caller's membership of a flight, which lasts no longer than one session. */
+interface Membership {
+  readonly request: { readonly name: string; readonly xid: number };
+  readonly session: SessionId;
+  /** Aborts when the session is lost or the client closes. */
+  readonly lost: AbortSignal;
+}
+
+/** Errors after which a command is sent again. The commands are idempotent. */
+const PASSING: readonly string[] = ["Timeout", "Overloaded", "Unauthorized"];
+
+export class FlightClient {
+  readonly #core: ClientCore;
+  readonly #ended: AbortSignal;
+  readonly #listeners: Map<number, (status: FlightStatus) => void> = new Map();
+  #lastXid = 0;
+
+  constructor(core: ClientCore, ended: AbortSignal) {
+    this.#core = core;
+    this.#ended = ended;
+    const stop = core.onNotice("locks", (value) => {
+      const notice = value as FlightNotice | undefined;
+      if (notice?.type === "flight") this.#listeners.get(notice.xid)?.(notice);
+    });
+    onAbort(ended, stop);
+  }
+
+  /** Never rejects. `signal` ends the wait, but not a run. */
+  async fly(terms: FlightTerms, signal: AbortSignal): Promise<FlightOutcome> {
+    const { name, retry } = terms;
+    try {
+      for (let hasJoined = false; ; hasJoined = true) {
+        const value = await this.#read({ name }, signal);
+        if (value !== undefined) return { value };
+        // While this caller had no session, it could not learn of a failed run.
+        if (hasJoined && !retry) {
+          const text = `the session ended while singleFlight waited for ${quoted(name)}, and retry is false`;
+          throw new ViewstampError("SessionExpired", text);
+        }
+        const outcome = await this.#inSession(terms, signal);
+        if (outcome !== undefined) return outcome;
+      }
+    } catch (error) {
+      return { error: explained(error, name) };
+    }
+  }
+
+  /** Returns `undefined` if the session ends before the caller has run or has a result. */
+  async #inSession(terms: FlightTerms, signal: AbortSignal): Promise<FlightOutcome | undefined> {
+    const { name } = terms;
+    const { id: session } = await this.#core.openSession({ signal });
+    const lost = new AbortController();
+    const lose = (): void => lost.abort(new ViewstampError("SessionExpired", "the session has ended"));
+    const stopWatching = this.#core.onSession((change) => change.type === "lost" && change.id === session && lose());
+    onAbort(this.#ended, lose);
+    const member: Membership = { request: { name, xid: ++this.#lastXid }, session, lost: lost.signal };
+    let outcome: FlightOutcome | undefined;
+    try {
+      const state = await this.#join(member, terms.retry, signal);
+      if (state.status === "failed") throw flightFailed(name, state.failure);
+      if (state.status === "done") {
+        const value = await this.#read({ name, flight: state.flight }, signal);
+        return value && { value };
+      }
+      signal.throwIfAborted();
+      // Reading the session checks its deadline, which matters in a process that has just been paused.
+      if (state.status === "running" && this.#core.session?.id === session)
+        outcome = await this.#run(member, terms, state.token);
+      return outcome;
+    } catch (error) {
+      if (error instanceof ViewstampError && error.code === "SessionExpired") return undefined;
+      throw error;
+    } finally {
+      stopWatching();
+      offAbort(this.#ended, lose);
+      this.#listeners.delete(member.request.xid);
+      this.#leave(member, outcome !== undefined && "error" in outcome ? outcome.failure : undefined);
+    }
+  }
+
+  /** Resolves once the caller no longer waits. */
+  #join(member: Membership, retry: boolean, signal: AbortSignal): Promise<FlightStatus> {
+    const told = new Promise<FlightStatus>((resolve, reject) => {
+      this.#listeners.set(member.request.xid, resolve);
+      // A refusal of a new caller is final, so this command is not repeated.
+      this.#core
+        .execute("locks", "joinFlight", { ...member.request, retry }, { session: member.session, signal })
+        .then((reply) => (reply as FlightStatus).status !== "waiting" && resolve(reply as FlightStatus), reject);
+    });
+    return unlessAborted(unlessAborted(told, member.lost), signal);
+  }
+
+  async #run(member: Membership, terms: FlightTerms, token: bigint): Promise<FlightOutcome> {
+    const { name, ttlMs, maxHoldMs, run } = terms;
+    const held = new AbortController();
+    const lose = (): void => held.abort(lossOf(name, token, this.#ended.aborted ? "closed" : "session"));
+    const expire = (): void => held.abort(lossOf(name, token, "maxHoldMs"));
+    onAbort(member.lost, lose);
+    const timer = maxHoldMs === undefined ? undefined : this.#core.environment.setTimer(maxHoldMs, expire);
+    try {
+      const running = new Promise((resolve) => resolve(run({ signal: held.signal, token })));
+      const value = encodeResult(name, await unlessAborted(running, held.signal));
+      timer?.cancel();
+      const isStored = await this.#insist(member, "finishFlight", { value, ttlMs });
+      if (isStored !== true) lose();
+      return isStored === true ? { value } : failed(held.signal.reason);
+    } catch (error) {
+      return failed(held.signal.aborted ? held.signal.reason : error);
+    } finally {
+      timer?.cancel();
+      offAbort(member.lost, lose);
+    }
+  }
+
+  /** If the command fails for good, the session is over, and the cluster removes the caller by itself. */
+  #leave(member: Membership, failure: string | undefined): void {
+    this.#insist(member, "leaveFlight", failure === undefined ? {} : { failure }).catch(() => {});
+  }
+
+  /** Repeats a command until it is done or the session ends, which bounds the attempts during an outage. */
+  async #insist({ request, session }: Membership, command: string, input: object): Promise<unknown> {
+    for (let attempts = 0; this.#core.session?.id === session && !this.#ended.aborted; attempts++) {
+      try {
+        return await this.#core.execute("locks", command, { ...request, ...input }, { session });
+      } catch (error) {
+        if (!(error instanceof ViewstampError && PASSING.includes(error.code))) throw error;
+        await pause(this.#core.environment, backoffMs(10, attempts, { maxMs: 1000 }), this.#ended);
+      }
+    }
+    return undefined;
+  }
+
+  async #read(lookup: { name: string; flight?: number }, signal: AbortSignal): Promise<Uint8Array | undefined> {
+    if (this.#ended.aborted) throw closedError();
+    return (await this.#core.ask("locks", "flightResult", lookup, { signal })) as Uint8Array | undefined;
+  }
+}
+
+/** The error of a caller whose runner failed. Without `failure`, the runner's session ended. */
+export function flightFailed(key: string, failure: string | undefined, cause?: unknown): ViewstampError {
+  const why = failure === undefined ? "lost its session" : `failed with ${JSON.stringify(failure)}`;
+  const text = `the caller that ran singleFlight for ${quoted(key)} ${why}, and retry is false`;
+  return new ViewstampError("FlightFailed", text, { data: { key, ...(failure !== undefined && { failure }) }, cause });
+}
+
+function failed(error: unknown): FlightOutcome {
+  const text =
+    error instanceof Error ? `${error.name}: ${error.message}` : typeof error === "string" ? error : "an error";
+  return { error, failure: text.slice(0, MAX_FAILURE_LENGTH) };
+}
+
+function encodeResult(key: string, result: unknown): Uint8Array {
+  const value = encodeValue(result);
+  if (value.length <= MAX_RESULT_BYTES) return value;
+  const text = `the result of singleFlight for ${quoted(key)} has ${value.length} bytes, but the limit is ${MAX_RESULT_BYTES}; store it elsewhere and return a reference`;
+  throw new ViewstampError("InvalidInput", text, { data: { key, limit: MAX_RESULT_BYTES } });
+}
+
+function explained(error: unknown, key: string): unknown {
+  if (!(error instanceof MachineError && error.code === "TooManyFlights")) return error;
+  const { scope, limit } = error.data as { readonly scope: "session" | "key" | "cluster"; readonly limit: number };
+  const texts = {
+    session: `this client already waits for ${limit} singleFlight keys; let some finish first`,
+    key: `${limit} clients already wait for the singleFlight key ${quoted(key)}; try again later`,
+    cluster: `the cluster already stores its maximum of ${limit} singleFlight keys; wait for some to expire, and use a smaller ttlMs`,
+  };
+  return new ViewstampError("Overloaded", texts[scope], { cause: error });
+}
+
+/** Settles as the promise does, or rejects with the signal's reason if that comes first. */
+function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    if (signal.aborted) abort();
+    else onAbort(signal, abort);
+    promise.then(resolve, reject).finally(() => offAbort(signal, abort));
+  });
+}

@@ -1,0 +1,146 @@
+/**
+ * `singleFlight`: its options, and the callers of one client. Concurrent callers of a key take turns, so that the
+ * cluster sees one caller however many there are.
+ * @module
+ */
+import { offAbort, onAbort } from "../../client/aborts.ts";
+import type { ClientCore } from "../../client/contract.ts";
+import { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../client/options.ts";
+import { decodeValue } from "../../protocol/codec/values.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { closedError, quoted } from "../client/errors.ts";
+import { lengthOrValue } from "../client/options.ts";
+import { MAX_NAME_LENGTH, MAX_ONCE_TTL_MS } from "../machine/words.ts";
+import { FlightClient, type FlightOutcome, type FlightRun, type FlightTerms, flightFailed } from "./flight-client.ts";
+
+/** Options of `singleFlight`. Times are milliseconds. */
+export interface SingleFlightOptions {
+  /** How long later callers get the result, at most 366 days. With 0, only the callers that waited for it get it. */
+  readonly ttlMs: number;
+  /**
+   * Whether the next caller runs its function if the runner throws or dies. With `false` this call rejects instead, and
+   * if this call is the runner, so do all that wait for it. Default `true`.
+   */
+  readonly retry?: boolean;
+  /** Ends the wait. Has no effect once this call's function runs. */
+  readonly signal?: AbortSignal;
+  /** The longest wait. Has no effect once this call's function runs. Default: no limit. */
+  readonly timeoutMs?: number;
+  /** The run counts as failed after this long, so that a function that hangs does not block the key. Default: no limit. */
+  readonly maxHoldMs?: number;
+}
+
+/** Gives a waiting caller the outcome, or its turn if there is none. */
+type Follower = (outcome: FlightOutcome | undefined) => void;
+
+export class SingleFlights {
+  readonly #core: ClientCore;
+  readonly #ended: AbortSignal;
+  readonly #client: FlightClient;
+  /** By `retry` and key: the callers behind the one whose turn it is. */
+  readonly #followers: Map<string, Set<Follower>> = new Map();
+
+  constructor(core: ClientCore, ended: AbortSignal) {
+    this.#core = core;
+    this.#ended = ended;
+    this.#client = new FlightClient(core, ended);
+  }
+
+  async call<T>(key: string, options: SingleFlightOptions, run: (run: FlightRun) => T): Promise<Awaited<T>> {
+    const terms = readTerms(key, options, run);
+    const wait = this.#beginWait(key, options);
+    const group = `${terms.retry} ${key}`;
+    try {
+      wait.signal.throwIfAborted();
+      const outcome = (await this.#follow(group, wait.signal)) ?? (await this.#lead(group, terms, wait.signal));
+      if ("error" in outcome) throw outcome.error;
+      // Each caller decodes its own copy, the runner too, so that all get equal values and none can change another's.
+      return decodeValue(outcome.value) as Awaited<T>;
+    } finally {
+      wait.end();
+    }
+  }
+
+  #follow(group: string, signal: AbortSignal): Promise<FlightOutcome | undefined> | undefined {
+    const followers = this.#followers.get(group);
+    if (followers === undefined) {
+      this.#followers.set(group, new Set());
+      return undefined;
+    }
+    return new Promise((resolve) => {
+      const follower: Follower = (outcome) => {
+        followers.delete(follower);
+        offAbort(signal, giveUp);
+        resolve(outcome);
+      };
+      const giveUp = (): void => follower({ error: signal.reason });
+      followers.add(follower);
+      onAbort(signal, giveUp);
+    });
+  }
+
+  async #lead(group: string, terms: FlightTerms, signal: AbortSignal): Promise<FlightOutcome> {
+    const outcome = await this.#client.fly(terms, signal);
+    const shared = sharedPart(outcome, terms, signal);
+    const followers = this.#followers.get(group)!;
+    const [next] = followers;
+    if (shared === undefined && next !== undefined) next(undefined);
+    else {
+      this.#followers.delete(group);
+      for (const follower of followers) follower(shared);
+    }
+    return outcome;
+  }
+
+  /** A signal that aborts with the error that ends the wait. */
+  #beginWait(key: string, { signal, timeoutMs }: SingleFlightOptions): { signal: AbortSignal; end: () => void } {
+    const controller = new AbortController();
+    const abort = (): void => controller.abort(this.#ended.aborted ? closedError() : signal?.reason);
+    const expire = (): void => {
+      const text = `singleFlight got no result for ${quoted(key)} within ${timeoutMs} ms`;
+      controller.abort(new ViewstampError("Timeout", text, { data: { timeoutMs }, cause: this.#core.trouble }));
+    };
+    const sources = signal === undefined ? [this.#ended] : [this.#ended, signal];
+    for (const source of sources) source.aborted ? abort() : onAbort(source, abort);
+    const timer = timeoutMs === undefined ? undefined : this.#core.environment.setTimer(timeoutMs, expire);
+    const end = (): void => {
+      timer?.cancel();
+      for (const source of sources) offAbort(source, abort);
+    };
+    return { signal: controller.signal, end };
+  }
+}
+
+/** The outcome for the callers behind this one, or `undefined` if the next of them must try. */
+function sharedPart(outcome: FlightOutcome, terms: FlightTerms, signal: AbortSignal): FlightOutcome | undefined {
+  if ("value" in outcome) return outcome;
+  if (outcome.failure === undefined) return signal.aborted && outcome.error === signal.reason ? undefined : outcome;
+  return terms.retry ? undefined : { error: flightFailed(terms.name, outcome.failure, outcome.error) };
+}
+
+function readTerms(key: string, options: SingleFlightOptions, run: FlightTerms["run"]): FlightTerms {
+  if (typeof key !== "string" || key.length > MAX_NAME_LENGTH) {
+    const text = `a singleFlight key must be a string of at most ${MAX_NAME_LENGTH} characters, not ${lengthOrValue(key)}`;
+    throw new ViewstampError("InvalidInput", text);
+  }
+  refuseUnknown(options, ["ttlMs", "retry", "signal", "timeoutMs", "maxHoldMs"], "singleFlight");
+  const { ttlMs, retry = true, signal, timeoutMs, maxHoldMs } = options;
+  checkRange("ttlMs", ttlMs, 0, MAX_ONCE_TTL_MS);
+  if (timeoutMs !== undefined) checkRange("timeoutMs", timeoutMs, 1, MAX_TIMEOUT_MS);
+  if (maxHoldMs !== undefined) checkRange("maxHoldMs", maxHoldMs, 1, MAX_TIMEOUT_MS);
+  if (typeof retry !== "boolean")
+    throw new ViewstampError("InvalidOptions", `retry must be true or false, not ${shownValue(retry)}`);
+  if (signal !== undefined && !isSignal(signal))
+    throw new TypeError(`signal must be an AbortSignal, not ${shownValue(signal)}`);
+  if (typeof run !== "function")
+    throw new TypeError(`the callback of singleFlight must be a function, not ${shownValue(run)}`);
+  return { name: key, ttlMs, retry, maxHoldMs, run };
+}
+
+function checkRange(option: string, ms: unknown, least: number, most: number): void {
+  if (typeof ms === "number" && ms >= least && ms <= most) return;
+  throw new ViewstampError(
+    "InvalidOptions",
+    `${option} must be a number from ${least} to ${most}, not ${shownValue(ms)}`,
+  );
+}
