@@ -123,7 +123,7 @@ export class LockModel {
     const call = callOf(entry.body);
     const reply = decodeReply(bytes);
     if (call?.machine !== "locks" || reply.type !== "ok") return undefined;
-    if (call.name === "survey" || call.name === "once") return this.#finish(result, undefined);
+    if (["survey", "once"].includes(call.name) || call.name.endsWith("Flight")) return this.#finish(result, undefined);
     const session = sessionIdOf(entry.session);
     if (call.name === "acquireAll") {
       this.#acquireAll(session, call.input as GroupWords, reply.value as GroupAnswer);
@@ -266,7 +266,7 @@ export class LockModel {
     for (const { session, body } of result.notices) {
       const notice = decodeNotice(body);
       const said = notice.value as Said;
-      if (notice.machine !== "locks") continue;
+      if (notice.machine !== "locks" || said.type === "flight") continue;
       const lock = this.#lock(said.name);
       if (said.type === "revoke") this.#revoke(lock, session, said);
       if (said.type === "declined") this.#decline(lock, session, said);

@@ -11,11 +11,12 @@ import type { Inside } from "./believers.ts";
 import type { Witness } from "./contract.ts";
 import type { Violated } from "./lock-checks.ts";
 import { isExpectedRefusal } from "./lock-refusals.ts";
+import { SingleFlightCalls } from "./single-flights.ts";
 
 export interface LeadingOptions {
   /** How often all clients together lead or look on, */
   readonly rounds: number;
-  /** and how often they would have something run. */
+  /** and how often they call `runOnce`, sometimes together with `singleFlight`. */
   readonly runs: number;
   readonly names: number;
   /** Milliseconds that a leader leads, at most. */
@@ -59,6 +60,7 @@ export class Leading {
   readonly #terms: Map<string, bigint> = new Map();
   readonly #seen: Map<string, bigint> = new Map();
   readonly #runs: Map<string, Run> = new Map();
+  readonly #flights: SingleFlightCalls;
   #left: number;
   #runsLeft: number;
 
@@ -66,6 +68,7 @@ export class Leading {
     this.options = options;
     this.#left = options.rounds;
     this.#runsLeft = options.runs;
+    this.#flights = new SingleFlightCalls(options.ttlMs, options.drift, now, violated, witness);
     this.#now = now;
     this.#violated = violated;
     this.#witness = witness;
@@ -88,9 +91,11 @@ export class Leading {
     random: Random,
     sleep: (ms: number) => Promise<void>,
   ): Promise<void> {
+    const flights = random.fork("flights");
+    const fly = (): Promise<void> => this.#flights.call(locks, flights, sleep);
     while (this.#runsLeft > 0) {
       this.#runsLeft--;
-      await this.#runOnce(client, locks, random);
+      await Promise.all([this.#runOnce(client, locks, random), ...(flights.chance(0.4) ? [fly(), fly()] : [])]);
       await sleep(random.between(0, Math.min(this.options.ttlMs, LONGEST_REST_MS)));
     }
   }

@@ -3,7 +3,7 @@
  * @module
  */
 
-import { type LockCommands, locks } from "../../locks/machine/machine.ts";
+import { type LockCommands, type LockMachine, locks } from "../../locks/machine/machine.ts";
 import type { LockTable } from "../../locks/machine/state.ts";
 import type { AnyMachine, Command, CommandContext, SessionEndContext, StepContext } from "../../machine/definition.ts";
 import { faultOfEnded, faultOfHolders } from "../oracle/rules/exclusion.ts";
@@ -11,29 +11,33 @@ import { faultOfQueue } from "../oracle/rules/wake-ups.ts";
 
 export type Violated = (rule: number, text: string) => void;
 
-/** The real lock machine, looked at after every step. */
+/** The real lock machine, checked after every step in both of its versions. */
 export function watchedLocks(violated: Violated): AnyMachine {
+  const previous = watchedVersion(locks.previous as unknown as LockMachine, violated);
+  return Object.freeze({ ...watchedVersion(locks, violated), previous });
+}
+
+function watchedVersion(machine: LockMachine, violated: Violated): AnyMachine {
   const watched = <Input, Output>(given: Command<LockTable, Input, Output>): Command<LockTable, Input, Output> =>
     Object.assign((table: LockTable, input: Input, ctx: CommandContext) => {
       const reply = given(table, input, ctx);
       checkAll(table, violated);
       return reply;
     }, given);
-  const { acquire, acquireAll, release, cancel, settle, refill, survey, inquire, once } = locks.commands;
+  const { acquire, acquireAll, release, cancel, settle, refill, inquire } = machine.commands;
   const commands: LockCommands = {
+    ...machine.commands,
     acquire: watched(acquire),
     acquireAll: watched(acquireAll),
     release: watched(release),
     cancel: watched(cancel),
     settle: watched(settle),
     refill: watched(refill),
-    survey,
     inquire: watched(inquire),
-    once,
   };
   const sessionEnded = (table: LockTable, session: string, ctx: SessionEndContext): void => {
     const names = table.namesOf(session);
-    locks.sessionEnded?.(table, session, ctx);
+    machine.sessionEnded?.(table, session, ctx);
     checkAll(table, violated);
     for (const name of names) {
       const left = faultOfEnded(session, name, table.get(name));
@@ -43,10 +47,10 @@ export function watchedLocks(violated: Violated): AnyMachine {
       violated(12, `session ${session} is over and a group of it still stands in line`);
   };
   const tick = (table: LockTable, ctx: StepContext): void => {
-    locks.tick?.(table, ctx);
+    machine.tick?.(table, ctx);
     checkAll(table, violated);
   };
-  return Object.freeze({ ...locks, commands, sessionEnded, tick }) as unknown as AnyMachine;
+  return Object.freeze({ ...machine, commands, sessionEnded, tick }) as unknown as AnyMachine;
 }
 
 /** A step may let somebody in at another lock than its own. */
