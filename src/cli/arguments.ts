@@ -160,7 +160,8 @@ function missing(name: string, specs: OptionSpecs): UsageError {
 }
 
 function listOf(setting: Setting | undefined): readonly string[] {
-  return typeof setting?.value === "object" ? setting.value : [];
+  const { value = [] } = setting ?? {};
+  return typeof value === "boolean" ? [] : [value].flat();
 }
 
 function readers(settings: Settings, specs: OptionSpecs): Omit<Arguments, "positionals" | "command"> {
