@@ -19,14 +19,15 @@ import { testerOf } from "./workload/tester-machine.ts";
 
 export const REAL_PARTS: Parts = (plan) => {
   let watched: AnyMachine | undefined;
-  // A run with upgrades takes kv from version 1 to 2 with its second program.
-  const kvOf = (program: number): AnyMachine => (program === 1 && plan.newestProgram > 1 ? kvVersion1 : kv);
+  // A run with upgrades takes kv and locks from version 1 to 2 with its second program.
+  const builtIn = (program: number, lockMachine: AnyMachine): AnyMachine[] =>
+    program === 1 && plan.newestProgram > 1 ? [lockMachine.previous!, kvVersion1] : [lockMachine, kv];
   const { addingProgram } = plan;
   const adds = (program: number): boolean => addingProgram !== undefined && program >= addingProgram;
   const testerVersion = (program: number): number => (adds(program) ? program - 1 : program);
   // The programs before the one that adds a machine also lack the system machine, as the first release does.
   const machineOf = (program: number, lockMachine: AnyMachine): ReplicatedMachine => {
-    const machines = [testerOf(testerVersion(program)), lockMachine, kvOf(program)];
+    const machines = [testerOf(testerVersion(program)), ...builtIn(program, lockMachine)];
     if (addingProgram === undefined) return replicated(withSystem(machines));
     return replicated(adds(program) ? withSystem([added, ...machines]) : machines);
   };
@@ -42,7 +43,7 @@ export const REAL_PARTS: Parts = (plan) => {
         environment: life,
         machines: [
           kv,
-          { name: "locks", version: locks.version },
+          locks,
           {
             name: "tester",
             version: plan.newestProgram === 1 ? 1 : 1 + Math.floor(life.random() * testerVersion(plan.newestProgram)),

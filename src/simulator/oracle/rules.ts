@@ -16,6 +16,7 @@ import { noAmnesia } from "./rules/no-amnesia.ts";
 import { noCorruption } from "./rules/no-corruption.ts";
 import { noOldCommits } from "./rules/no-old-commits.ts";
 import { onePrimary } from "./rules/one-primary.ts";
+import { oneResult } from "./rules/one-result.ts";
 import { oneValue } from "./rules/one-value.ts";
 import { tokens } from "./rules/tokens.ts";
 import { wakeUps } from "./rules/wake-ups.ts";
@@ -37,4 +38,5 @@ export const RULES: readonly Rule[] = [
   wakeUps,
   goodEnd,
   expiry,
+  oneResult,
 ];

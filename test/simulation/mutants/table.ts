@@ -2,6 +2,8 @@
  * All mutants, by layer.
  * @module
  */
+
+import { FLIGHT_MUTANTS } from "./flight-mutants.ts";
 import { KV_MUTANTS } from "./kv-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { CACHE_MUTANTS } from "./table-cache.ts";
@@ -37,6 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FOUND_MUTANTS,
   ...VIEW_MUTANTS,
   ...HAND_MUTANTS,
+  ...FLIGHT_MUTANTS,
   ...MACHINE_MUTANTS,
   ...KV_MUTANTS,
 ];
