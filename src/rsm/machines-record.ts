@@ -4,7 +4,7 @@
  */
 import type { Config } from "../config/config.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
-import { sameVersions } from "../protocol/machine-versions.ts";
+import { newestOfBoth, sameVersions } from "../protocol/machine-versions.ts";
 import type { DurableMachines } from "../protocol/storage.ts";
 import type { Output } from "./output.ts";
 
@@ -43,10 +43,7 @@ export class MachinesRecord {
    * promise durable. It never promises less than before.
    */
   promise(versions: readonly MachineVersion[]): number {
-    const promised = versions.map(({ name, version }) => {
-      const before = this.#promised.find((one) => one.name === name)?.version ?? 0;
-      return { name, version: Math.max(version, before) };
-    });
+    const promised = newestOfBoth(this.#promised, versions);
     if (sameVersions(promised, this.#promised)) return this.#promiseWrite;
     this.#promised = promised;
     this.#promiseWrite = this.#persist();
