@@ -4,7 +4,7 @@
  * @module
  */
 
-import { cannotRun, canRun, versionsText } from "../protocol/machine-versions.ts";
+import { cannotRun, canRun, versionsText, withoutSystem } from "../protocol/machine-versions.ts";
 import type { JoinRefused } from "../protocol/messages.ts";
 import type { Identity } from "../protocol/view.ts";
 import { backoffMs } from "../util/backoff.ts";
@@ -41,7 +41,7 @@ export class Attendance {
     const text = canRun(able, running)
       ? `${refused} ${versionsText(running)}, to which this node's old state cannot be migrated: start it with an empty directory`
       : cannotRun(able, running, refused).message;
-    output.happened({ event: "tooOld", running, text });
+    output.happened({ event: "tooOld", running: withoutSystem(running), text });
   }
 
   #sayWhy(by: Identity, reason: "barred" | "unknown"): void {

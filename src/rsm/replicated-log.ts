@@ -8,7 +8,7 @@ import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { assert, ViewstampError } from "../protocol/errors.ts";
 import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
-import { sameVersions } from "../protocol/machine-versions.ts";
+import { sameVersions, withoutSystem } from "../protocol/machine-versions.ts";
 import type { Heartbeat } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { DurableState, SnapshotInfo } from "../protocol/storage.ts";
@@ -265,10 +265,12 @@ export class ReplicatedLog {
   }
 
   #upgraded({ seqno, body }: Entry): void {
-    const isMigrated = sameVersions(decodeUpgrade(body).to, this.state.versions);
+    const { from, to } = decodeUpgrade(body);
+    const isMigrated = sameVersions(to, this.state.versions);
     const isNew = this.machinesRecord.note(seqno, isMigrated);
     this.readiness.upgraded(isMigrated, !isNew);
-    this.output.happened({ event: "upgraded", machines: this.state.versions });
+    if (!sameVersions(withoutSystem(from), withoutSystem(to)))
+      this.output.happened({ event: "upgraded", machines: withoutSystem(this.state.versions) });
     this.output.path("machineUpgraded");
   }
 

@@ -5,7 +5,7 @@
 import type { Config } from "../config/config.ts";
 import type { News, NodeStatus } from "../protocol/client-messages.ts";
 import type { Gauge } from "../protocol/machine.ts";
-import { versionsOf } from "../protocol/machine-versions.ts";
+import { versionsOf, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
 import type { ReplicatedLog } from "./replicated-log.ts";
@@ -49,7 +49,10 @@ export function statusOf(
     snapshotPauseMs: replica.snapshotPauseMs,
     restorePauseMs: replica.restorePauseMs,
     trouble: stateProblem(replica) || hangText(writingMs, replica.options.suspectMs) || lossOf(replica, durable),
-    machines: state.versions.map((running) => ({ ...running, able: versionsOf(replica.able, running.name) })),
+    machines: withoutSystem(state.versions).map((running) => ({
+      ...running,
+      able: versionsOf(replica.able, running.name),
+    })),
     gauges: gaugesOf(replica),
   };
 }
