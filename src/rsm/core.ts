@@ -161,7 +161,12 @@ export class Core {
   status(): NodeStatus {
     const active = this.#serving?.isTaking ?? this.#following?.isLevel ?? false;
     const status = statusOf(this.#replica, this.#setup, this.role, active, this.durability.waitedMs(this.#now));
-    return this.#leadership === undefined ? status : { ...status, lag: this.#leadership.lag };
+    if (this.#leadership === undefined || this.#serving === undefined) return status;
+    return {
+      ...status,
+      gauges: [...(status.gauges ?? []), this.#serving.subscriptionGauge],
+      lag: this.#leadership.lag,
+    };
   }
 
   /** Handles one event. A broken invariant stops the node: it neither votes nor replies any more. */
@@ -359,6 +364,10 @@ export class Core {
         return serving.onCopy(client, message);
       case "keepAlive":
         return serving.onKeepAlive(client, message, now);
+      case "subscribe":
+      case "unsubscribe":
+      case "ping":
+        return serving.onSubscriber(client, message);
       case "change":
         return this.#changes.onChange(client, message, now);
     }
