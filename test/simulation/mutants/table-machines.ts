@@ -142,7 +142,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/primary/serving.ts",
-        find: "answerQuery(this.#replica, read, this.#replica.time.at(now))",
+        find: "answerQuery(this.#replica, read, present)",
         replace: "answerQuery(this.#replica, read, 0)",
       },
     ],
