@@ -13,6 +13,7 @@
  * @module
  */
 
+export type { LiveOptions } from "../client/contract.ts";
 export * from "../kv/machine.ts";
 export type * from "../machine/definition.ts";
 export type {

@@ -125,6 +125,8 @@ export interface KvChangesAfter {
   readonly after: number;
   /** How many changes to leave out, after a `partial` page. Default: 0. */
   readonly skip?: number | undefined;
+  /** Whether a page without changes keeps `version` at `after`, so that the result does not depend on other keys. */
+  readonly steady?: boolean | undefined;
 }
 
 /** The commands of `kv`. */

@@ -26,7 +26,7 @@ import type {
 import { listSchema, MAX_PAGE_ENTRIES, pageOf } from "./pages.ts";
 import { readableEntries } from "./ranges.ts";
 import { errorOf, refusal } from "./refusals.ts";
-import { MAX_DELETES, type Store, storeOf } from "./state.ts";
+import { changedKeys, MAX_DELETES, type Store, storeOf } from "./state.ts";
 import { StoreRestoration, snapshotOf } from "./state-snapshot.ts";
 import { kvVersion1 } from "./v1.ts";
 import {
@@ -39,12 +39,21 @@ import {
   versionSchema as version,
   versionOf,
 } from "./values.ts";
+import { type KvClientParts, methodsOf } from "./watch.ts";
 
 export type * from "./calls.ts";
 export type { KvChange, KvChanges } from "./history.ts";
 export type { KvList, KvPage, KvWanted } from "./pages.ts";
 export type { KvEntry, KvKept, KvLongText, KvPack, KvState, KvValue, KvVersioned } from "./values.ts";
 export { MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "./values.ts";
+export type {
+  KvChangesBatch,
+  KvClientParts,
+  KvMethods,
+  KvSnapshotBatch,
+  KvWatchBatch,
+  KvWatchOptions,
+} from "./watch.ts";
 
 /** The maximum number of checks or writes in a transaction, and of keys in `getMany`. */
 const MAX_BATCH = 1000;
@@ -90,6 +99,7 @@ const changesSchema: v.GenericSchema<KvChangesAfter> = v.strictObject({
   prefix: key,
   after: version,
   skip: v.optional(version),
+  steady: v.optional(v.boolean()),
 });
 
 /**
@@ -105,7 +115,7 @@ const changesSchema: v.GenericSchema<KvChangesAfter> = v.strictObject({
  * const { entries, next } = await client.list({ prefix: "config/", limit: 50 });
  * ```
  */
-export const kv: Machine<"kv", KvState, KvCommands, KvQueries> = defineMachine({
+export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts = defineMachine({
   name: "kv",
   version: 2,
   previous: kvVersion1,
@@ -179,9 +189,10 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> = defineMachine({
     ),
     changes: query(
       changesSchema,
-      (state, { prefix, after, skip = 0 }) => {
+      (state, { prefix, after, skip = 0, steady }) => {
         const store = storeOf(state);
-        return store.history.page(prefix, after, skip, store.version);
+        const page = store.history.page(prefix, after, skip, store.version);
+        return steady === true && page?.changes.length === 0 ? { ...page, version: after } : page;
       },
       { names: ({ prefix }) => [{ prefix }] },
     ),
@@ -195,8 +206,9 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> = defineMachine({
   ],
   snapshot: (state) => snapshotOf(storeOf(state)),
   restore: () => new StoreRestoration(),
-  client: { lowestVersion, errorOf },
-});
+  changedNames: changedKeys,
+  client: { lowestVersion, errorOf, methods: methodsOf },
+}) as typeof kv;
 
 /** Version 1 refuses unknown fields even if they are `undefined`, so a plain `put` is sent without them. */
 function lowestVersion(name: string, input: unknown): VersionedInput {
