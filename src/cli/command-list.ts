@@ -18,6 +18,7 @@ import { serve } from "./commands/serve.ts";
 import { snapshot } from "./commands/snapshot.ts";
 import { status } from "./commands/status.ts";
 import { steal } from "./commands/steal.ts";
+import { watch } from "./commands/watch.ts";
 
 const main: readonly Command[] = [
   dev,
@@ -29,6 +30,7 @@ const main: readonly Command[] = [
   get,
   remove,
   list,
+  watch,
   locks,
   lock,
   elect,
