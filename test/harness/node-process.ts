@@ -36,6 +36,10 @@ export class NodeProcess {
     return this.#life !== undefined && !this.#life.ended;
   }
 
+  get pid(): number {
+    return this.#alive().pid;
+  }
+
   get url(): string {
     return this.#options().listen;
   }
