@@ -43,6 +43,8 @@ export interface ClientsOptions {
   readonly anonymousPeers: () => readonly string[];
   /** How many clients this node relays to the primary. */
   readonly relayed?: () => number;
+  /** How many requests of the HTTP API are in progress. Each holds a socket, as a client does. */
+  readonly httpRequests?: () => number;
   /** Further gauges for `status` that the core does not know. */
   readonly gauges?: () => readonly Gauge[];
   /** Counts a refusal that did not come from the core. */
@@ -139,7 +141,8 @@ export class Clients {
 
   /** A relayed client counts twice, because it takes two connections. */
   get #load(): number {
-    return this.#connected.size + 2 * (this.#options.relayed?.() ?? 0);
+    const { relayed, httpRequests } = this.#options;
+    return this.#connected.size + 2 * (relayed?.() ?? 0) + (httpRequests?.() ?? 0);
   }
 
   #anonymous(): string[] {
