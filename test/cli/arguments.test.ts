@@ -1,6 +1,11 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { parseArguments, type Shape } from "../../src/cli/arguments.ts";
+import { get, put } from "../../src/cli/commands/kv.ts";
+import { lock } from "../../src/cli/commands/lock.ts";
+import { locks } from "../../src/cli/commands/locks.ts";
+import { members } from "../../src/cli/commands/members.ts";
+import { status } from "../../src/cli/commands/status.ts";
 import { namedNodesOf, nodesOf } from "../../src/cli/connection.ts";
 import { exitCodeOf } from "../../src/cli/exit-codes.ts";
 
@@ -172,8 +177,37 @@ lists("refuses an address that a space has separated from it", () => {
       /follows the value of --cluster.*separate addresses with commas/,
     );
   for (const name of ["job", "job:17", "https://example.com/page"])
-    assert.equal(parse("--cluster", "ws://a:1", name), [name]);
+    assert.equal(parse("first", "--cluster", "ws://a:1", name), ["first", name]);
   assert.equal(parse("ws://b:1", "--cluster", "ws://a:1"), ["ws://b:1"]);
+});
+
+const parseLine = (command: Shape, line: string) =>
+  parseArguments(line.replace("LIST", "--cluster ws://a:1").split(" "), command).positionals;
+
+lists("may be followed by an address that the command needs as an argument", () => {
+  assert.equal(parseLine(members, "add d LIST ws://d:1"), ["add", "d", "ws://d:1"]);
+  assert.equal(parseLine(put, "key LIST ws://d:1"), ["key", "ws://d:1"]);
+  assert.equal(parseLine(put, "LIST 10.0.0.5:80 up"), ["10.0.0.5:80", "up"]);
+  assert.equal(parseLine(get, "LIST localhost:3000"), ["localhost:3000"]);
+  assert.equal(parseLine(lock, "LIST 10.0.0.5:5432 -- true"), ["10.0.0.5:5432"]);
+});
+
+lists("is not followed by an address that the command can do without", () => {
+  for (const [command, line] of [
+    [members, "add d ws://d:1 LIST ws://b:1"],
+    [members, "remove d LIST ws://b:1"],
+    [members, "list LIST ws://b:1"],
+    [put, "LIST ws://b:1 key value"],
+    [get, "key LIST ws://b:1"],
+    [lock, "LIST ws://b:1 job -- true"],
+    [locks, "LIST ws://b:1"],
+    [status, "LIST ws://b:1"],
+  ] as const)
+    assert.match(
+      refusal(() => parseLine(command, line)),
+      /ws:\/\/b:1 follows the value of --cluster/,
+      line,
+    );
 });
 
 lists.run();
