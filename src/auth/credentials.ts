@@ -82,8 +82,9 @@ function checkOptions(options: CredentialOptions): void {
     throw invalid("subject", `subject must be a string of 1 to ${MAX_SUBJECT_LENGTH} characters, such as "billing"`);
   if (!isTextList(rights)) throw invalid("rights", 'rights must be a list of strings, such as ["kv:read:config/*"]');
   for (const right of rights) parseRight(right);
-  if (ttlMs !== undefined && !(Number.isSafeInteger(ttlMs) && ttlMs > 0))
-    throw invalid("ttlMs", `ttlMs must be a whole number of milliseconds above 0, not ${String(ttlMs)}`);
+  if (ttlMs === undefined || (Number.isSafeInteger(ttlMs) && ttlMs > 0)) return;
+  const given = typeof ttlMs === "string" ? `${quoted(ttlMs)} (a string)` : String(ttlMs);
+  throw invalid("ttlMs", `ttlMs must be a whole number of milliseconds above 0, not ${given}`);
 }
 
 /**

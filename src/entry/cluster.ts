@@ -4,7 +4,7 @@
  */
 import { type MemoryNetwork, memory, memoryNetwork } from "../../transports/memory.ts";
 import type { MachineClient, MachinesClient } from "../client/connect.ts";
-import type { ClientTuning } from "../client/options.ts";
+import { type ClientTuning, shownValue } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { Timer } from "../protocol/environment.ts";
@@ -110,7 +110,10 @@ export async function startCluster(options: AnyClusterOptions): Promise<LocalClu
   checkOptionNames(options);
   const { nodes = 3 } = options;
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_NODES)
-    throw new ViewstampError("InvalidOptions", `nodes must be a whole number from 1 to ${MAX_NODES}, not ${nodes}`);
+    throw new ViewstampError(
+      "InvalidOptions",
+      `nodes must be a whole number from 1 to ${MAX_NODES}, not ${shownValue(nodes)}`,
+    );
   // Connections in memory use no file descriptors, so the limit on open files does not apply.
   const { security } = await loadHost(options);
   const cluster = new Cluster(options, nodes, { security });

@@ -141,6 +141,7 @@ for (const [what, changes, text] of [
     (right) => [`the right "${right}"`, { rights: [right] }, "is not a right"] as const,
   ),
   ["a negative lifetime", { ttlMs: -1 }, "ttlMs must be"],
+  ["a lifetime as text", { ttlMs: "5000" }, 'not "5000"'],
   ["a misspelled lifetime", { ttl: 1000 }, 'no option "ttl"'],
   ["too many rights", { rights: Array(1000).fill("kv:read:a") }, "the limit is 8192"],
 ] as const) {

@@ -103,6 +103,8 @@ test("one node is a cluster too", async () => {
 
 test("what cannot be is refused", async () => {
   assert.is(await codeOf(startCluster({ nodes: 0, machine: stock })), "InvalidOptions");
+  const text = await startCluster({ nodes: "3" as never, machine: stock }).catch((error) => error.message);
+  assert.is(text, 'nodes must be a whole number from 1 to 9, not "3" (a string)');
   assert.is(await codeOf(startCluster({ nodes: 3, machine: stock, suspectMs: 100 })), "InvalidOptions");
   const unknown = { nodes: 3, machine: stock, size: 3 };
   assert.is(await codeOf(startCluster(unknown)), "InvalidOptions");
