@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import { webSocket } from "../../transports/websocket.ts";
-import { parseNamedCluster } from "../client/cluster-list.ts";
+import { normalizeAddress, parseNamedCluster } from "../client/cluster-list.ts";
 import { canonicalUrl } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";
@@ -146,8 +146,7 @@ const schema = v.strictObject({
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host = {}): ReplicaSetup {
-  const isList = typeof given?.cluster === "string";
-  const options = (isList ? { ...given, cluster: parseNamedCluster(given.cluster) } : given) as Named;
+  const options = withStandardAddresses(given);
   checkShape(options);
   if (options.secret !== undefined && security === undefined)
     throw invalid("secret", "only startReplica takes a secret: an in-process cluster has no network to protect");
@@ -188,6 +187,29 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
     observer,
     tap: undefined,
   };
+}
+
+/** Nodes accept the same spellings as clients. Anything else is left for `checkShape`, which names the option. */
+function withStandardAddresses(given: ReplicaOptions): Named {
+  if (typeof given !== "object" || given === null) return given;
+  const { cluster, listen, advertise } = given;
+  const standard = (url: string): string => {
+    try {
+      const isAccepted =
+        canonicalUrl(url) !== undefined && (given.transport ?? webSocket()).refusal?.(url) === undefined;
+      return isAccepted ? url : normalizeAddress(url);
+    } catch {
+      return url;
+    }
+  };
+  const isRecord = typeof cluster === "object" && cluster !== null && !Array.isArray(cluster);
+  return {
+    ...given,
+    ...(typeof cluster === "string" && { cluster: parseNamedCluster(cluster) }),
+    ...(isRecord && { cluster: Object.fromEntries(Object.entries(cluster).map(([id, url]) => [id, standard(url)])) }),
+    ...(listen !== undefined && { listen: standard(listen) }),
+    ...(advertise !== undefined && { advertise: standard(advertise) }),
+  } as Named;
 }
 
 function checkShape(options: unknown): void {

@@ -42,6 +42,20 @@ test("how many clients it takes can be said", () => {
   assert.is(setupOf({ ...good, maxClients: 5 }).limits.maxClients, 5);
 });
 
+test("addresses in a record, listen and advertise may be spelled as for clients", () => {
+  const { cluster, listen, advertise } = setupOf({
+    ...good,
+    transport: undefined,
+    cluster: { a: "h:1", b: "http://h:2/", c: "https://h" },
+    listen: "0.0.0.0:1",
+    advertise: "http://h:1",
+  });
+  assert.equal(
+    [...cluster.map(({ url }) => url), listen, advertise],
+    ["ws://h:1", "ws://h:2", "wss://h", "ws://0.0.0.0:1", "ws://h:1"],
+  );
+});
+
 test("the cluster can be one string", () => {
   assert.equal(
     setupOf({ ...good, cluster: "a = memory://a; b=memory://b,c=memory://c," }).cluster,
