@@ -1,0 +1,116 @@
+/**
+ * The JSON between the dashboard's page and the node that served it. Both ship together, so this is not a public API.
+ * @module
+ */
+import type { ClusterReport, NodeAnswer } from "../../client/cluster-report.ts";
+import type { NodeId } from "../../protocol/view.ts";
+import type { PastView } from "../../replica/view-history.ts";
+
+export const PAGE_ROWS = 100;
+
+export interface NodeRow extends NodeAnswer {
+  /** When the answer arrived, in milliseconds on the serving node's monotonic clock. */
+  readonly at: number;
+}
+
+export interface Overview extends Omit<ClusterReport, "nodes"> {
+  /** The node that serves the page. */
+  readonly self: NodeId;
+  /** Whether that node follows a serving primary. Otherwise its listings may be out of date. */
+  readonly isCurrent: boolean;
+  readonly nodes: readonly NodeRow[];
+  /** What needs attention soon, but has not failed yet. */
+  readonly warnings: readonly string[];
+  readonly views: readonly PastView[];
+  /** Absent if the caller needed no credential. */
+  readonly subject?: string | undefined;
+  readonly isAdmin: boolean;
+}
+
+export interface Page<Row, Cursor> {
+  readonly rows: readonly Row[];
+  /** Where the listing continues. It may be present on a short or empty page. */
+  readonly next?: Cursor | undefined;
+}
+
+export interface LockSearch {
+  readonly text: string;
+  /** `prefix` seeks by name. `contains` scans names and holders' labels, and ignores case. */
+  readonly match: "prefix" | "contains";
+  readonly onlyContended: boolean;
+  /** Only the locks that this session holds or waits for; empty for all. */
+  readonly session: string;
+  /** The `next` of the previous page; empty for the first. */
+  readonly from: string;
+  readonly limit: number;
+}
+
+/** A holder or a waiter. */
+export interface LockRequest {
+  readonly owner: string;
+  readonly session: string;
+  readonly mode: "exclusive" | "shared";
+  readonly ageMs: number;
+  readonly token?: string | undefined;
+  readonly isCached: boolean;
+  /** Present during a lock delay. */
+  readonly availableInMs?: number | undefined;
+}
+
+export interface LockRow {
+  readonly name: string;
+  /** Present for a semaphore. */
+  readonly permits?: number | undefined;
+  /** The first few of `holderCount`. */
+  readonly holders: readonly LockRequest[];
+  readonly holderCount: number;
+  /** The first few of `waiterCount`. */
+  readonly waiters: readonly LockRequest[];
+  readonly waiterCount: number;
+}
+
+export interface SessionRow {
+  readonly id: string;
+  readonly ttlMs: number;
+  readonly commands: number;
+  readonly replyBytes: number;
+  /** The label on one of its locks. */
+  owner: string;
+  held: number;
+  waiting: number;
+}
+
+export interface SessionPage extends Page<SessionRow, number> {
+  /** Whether `held` and `waiting` cover every lock. Otherwise they are lower bounds. */
+  readonly isCounted: boolean;
+}
+
+export interface KeyRow {
+  readonly key: string;
+  readonly version: number;
+  readonly isText: boolean;
+  /** Characters of a text, or bytes. */
+  readonly length: number;
+  /** The text, or the bytes in hexadecimal. A listing has only the beginning. */
+  readonly value: string;
+  readonly expiresInMs?: number | undefined;
+}
+
+export interface Steal {
+  readonly name: string;
+  /** The session of the holder that the operator saw. */
+  readonly session: string;
+}
+
+/** The input and the result of each `POST /ui/api/NAME`. */
+export interface Calls {
+  readonly overview: [input: object, result: Overview];
+  readonly locks: [input: LockSearch, result: Page<LockRow, string>];
+  readonly sessions: [input: { readonly from: number }, result: SessionPage];
+  readonly keys: [
+    input: { readonly prefix: string; readonly after?: string | undefined },
+    result: Page<KeyRow, string>,
+  ];
+  readonly key: [input: { readonly key: string }, result: KeyRow | null];
+  readonly steal: [input: Steal, result: { readonly isStolen: boolean }];
+}

@@ -1,0 +1,69 @@
+/**
+ * One authenticated request of the dashboard: its rights, and its reads of the node's own state.
+ * @module
+ */
+import type { Principal } from "../../auth/credentials.ts";
+import { forbiddenText, missingRight, readScope } from "../../auth/rights.ts";
+import { outcomeOf } from "../../client/outcome.ts";
+import type { Need } from "../../protocol/access.ts";
+import { encodeCall } from "../../protocol/calls.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { HttpNode, Inspection } from "../../replica/monitor.ts";
+import { authenticate } from "../authentication.ts";
+
+export class Caller {
+  readonly node: HttpNode;
+  /** `undefined` if the node admitted the request without a credential, which gives every right. */
+  readonly principal: Principal | undefined;
+  /** The node passes it on when it asks other nodes for this caller. */
+  readonly credential: string | undefined;
+
+  /** @throws {ViewstampError} `Unauthorized` */
+  static async of(node: HttpNode, request: Request): Promise<Caller> {
+    const principal = await authenticate(node, request);
+    return new Caller(node, principal, request.headers.get("Authorization")?.split(" ").at(-1));
+  }
+
+  constructor(node: HttpNode, principal: Principal | undefined, credential: string | undefined) {
+    this.node = node;
+    this.principal = principal;
+    this.credential = credential;
+  }
+
+  /** @throws {ViewstampError} `Forbidden` */
+  require(need: Need): void {
+    const { principal } = this;
+    if (principal === undefined || missingRight(principal.rights, [need]) === undefined) return;
+    this.node.refused("FORBIDDEN");
+    throw new ViewstampError("Forbidden", forbiddenText(principal.subject, need));
+  }
+
+  async inspect(): Promise<Inspection> {
+    const inspection = await this.node.inspect();
+    if (inspection === undefined) throw notRunning();
+    return inspection;
+  }
+
+  /** The running version of a machine, or 0 if the cluster does not run it. */
+  async versionOf(machine: string): Promise<number> {
+    return (await this.inspect()).status.machines.find(({ name }) => name === machine)?.version ?? 0;
+  }
+
+  /**
+   * Runs a query on the node's own state, so it works without a majority and adds nothing to the log. A listing shows only
+   * what the caller may read. For any other query, call `require` first.
+   */
+  async query<Result>(machine: string, name: string, input: unknown, version = 1): Promise<Result> {
+    const { node, principal } = this;
+    // A long scan must leave the event loop to replication between its pages.
+    await new Promise<void>((resume) => node.environment.setTimer(0, resume));
+    const scope = principal && readScope(principal.rights);
+    const answer = await node.local.query(encodeCall(machine, name, input, version), scope);
+    if (answer?.type === "answer") return outcomeOf(`${machine}.${name}`, answer.body, false, undefined) as Result;
+    throw answer?.type === "declined" ? new ViewstampError("Busy", answer.text) : notRunning();
+  }
+}
+
+function notRunning(): ViewstampError {
+  return new ViewstampError("Closed", "this node is starting or stopping: try again, or ask another node");
+}

@@ -1,0 +1,96 @@
+/**
+ * The state of the cluster as one node sees it. The node asks the others, because the browser may not reach them.
+ * @module
+ */
+import { clusterStatus } from "../../client/admin.ts";
+import { nodeAnswer, reportOf } from "../../client/cluster-report.ts";
+import type { NodeStatus } from "../../protocol/client-messages.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { compareIds, type NodeId } from "../../protocol/view.ts";
+import type { HttpNode } from "../../replica/monitor.ts";
+import type { NodeRow, Overview } from "./api.ts";
+import type { Caller } from "./caller.ts";
+
+const ANSWER_MS = 1000;
+/** Pages with the same credential share the other nodes' answers for this long. */
+const SHARE_MS = 500;
+const NEAR_LIMIT = 0.8;
+
+export class Overviews {
+  readonly #recent: Map<string | undefined, { readonly at: number; readonly rows: Promise<NodeRow[]> }> = new Map();
+
+  async of(caller: Caller): Promise<Overview> {
+    const { node, principal } = caller;
+    const others = await this.#others(caller, (await caller.inspect()).status);
+    // Asked again, because the view may have changed while a node failed to answer.
+    const { status, obstacle, views } = await caller.inspect();
+    const url = addressesOf(node, status).get(status.id)?.[0] ?? node.url;
+    const own = { ...nodeAnswer({ url, status, error: undefined }, status.id), at: node.environment.now() };
+    const nodes = [own, ...others].sort((a, b) => compareIds(a.id ?? "", b.id ?? ""));
+    const report = reportOf(nodes);
+    return {
+      ...report,
+      problems: [...report.problems, ...(obstacle === undefined ? [] : [`${status.id} is not ready: ${obstacle}`])],
+      warnings: nodes.flatMap((row) => (row.status === undefined ? [] : warningsOf(row.status))),
+      self: status.id,
+      isCurrent: obstacle === undefined,
+      nodes,
+      views,
+      subject: principal?.subject,
+      isAdmin: principal?.rights.includes("admin") ?? true,
+    };
+  }
+
+  #others(caller: Caller, status: NodeStatus): Promise<NodeRow[]> {
+    const now = caller.node.environment.now();
+    for (const [credential, { at }] of this.#recent) if (now - at >= SHARE_MS) this.#recent.delete(credential);
+    const shared = this.#recent.get(caller.credential);
+    if (shared !== undefined) return shared.rows;
+    const others = [...addressesOf(caller.node, status)].filter(([id]) => id !== status.id);
+    const rows = Promise.all(others.map(([id, urls]) => askNode(caller, id, urls)));
+    this.#recent.set(caller.credential, { at: now, rows });
+    return rows;
+  }
+}
+
+/** Every known node with the address that it advertises, and then the one in this node's `cluster` option if that differs. */
+export function addressesOf({ cluster }: HttpNode, { acceptors, invited }: NodeStatus): Map<NodeId, string[]> {
+  const addresses = new Map<NodeId, string[]>();
+  for (const { id, url } of [...acceptors, ...invited, ...cluster])
+    addresses.set(id, [...new Set([...(addresses.get(id) ?? []), url])]);
+  return addresses;
+}
+
+/** Resolves with the first status, or else with the failure of the first address. */
+function askNode({ node, credential }: Caller, id: NodeId, urls: readonly string[]): Promise<NodeRow> {
+  const { environment, transport } = node;
+  const failure = (url: string, error: ViewstampError) => ({ url, status: undefined, error });
+  return new Promise((resolve) => {
+    const done = (answer: Parameters<typeof nodeAnswer>[0]): void => {
+      timer.cancel();
+      resolve({ ...nodeAnswer(answer, id), at: environment.now() });
+    };
+    // A probe waits longer than its time limit for a slow DNS look-up, and the page must not.
+    const timer = environment.setTimer(ANSWER_MS, () =>
+      done(failure(urls[0]!, new ViewstampError("Timeout", `${urls[0]} gave no answer within ${ANSWER_MS} ms`))),
+    );
+    const probes = urls.map(async (url) => {
+      const [answer] = await clusterStatus([url], environment, transport, ANSWER_MS, credential).catch(
+        (error: ViewstampError) => [failure(url, error)],
+      );
+      if (answer!.status !== undefined) done(answer!);
+      return answer!;
+    });
+    void Promise.all(probes).then(([first]) => done(first!));
+  });
+}
+
+function warningsOf({ id, gauges = [], anonymous = [] }: NodeStatus): string[] {
+  const nearLimits = gauges.flatMap(({ name, value, limit }) =>
+    limit !== undefined && value < limit && value >= NEAR_LIMIT * limit
+      ? [`${id}: ${name} is at ${Math.floor((100 * value) / limit)}% of its limit (${value} of ${limit})`]
+      : [],
+  );
+  const unproven = anonymous.length === 0 ? [] : [`${id}: connected without proof: ${anonymous.join(", ")}`];
+  return [...nearLimits, ...unproven];
+}

@@ -1,0 +1,49 @@
+/**
+ * Numbers, sizes and times as short text.
+ * @module
+ */
+
+export function count(value: number): string {
+  return value.toLocaleString("en-US", { maximumFractionDigits: value < 10 ? 1 : 0 });
+}
+
+export function plural(value: number, noun: string): string {
+  return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+}
+
+export function bytes(value: number): string {
+  const units = ["B", "KiB", "MiB", "GiB"];
+  const at = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, value)) / 10));
+  return `${count(value / 1024 ** at)} ${units[at]}`;
+}
+
+export function latency(ms: number): string {
+  return ms < 1000 ? `${Number(ms.toPrecision(ms < 100 ? 2 : 3))} ms` : `${count(ms / 1000)} s`;
+}
+
+export function duration(ms: number): string {
+  if (ms < 1000) return `${Math.floor(ms)} ms`;
+  const seconds = Math.floor(ms / 1000);
+  const [minutes, hours] = [Math.floor(seconds / 60), Math.floor(seconds / 3600)];
+  if (minutes === 0) return `${seconds} s`;
+  if (hours === 0) return `${minutes} min ${seconds % 60} s`;
+  return hours < 24 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
+}
+
+/** The local time of day, with the date unless it is today. */
+export function clock(wallMs: number): string {
+  const date = new Date(wallMs);
+  const time = date.toLocaleTimeString("en-GB");
+  if (date.toDateString() === new Date().toDateString()) return time;
+  return `${date.toLocaleDateString("en-US", { month: "short", day: "numeric" })} ${time}`;
+}
+
+/** Sixteen bytes a line: the offset, the bytes, and their printable ASCII. */
+export function hexDump(hex: string): string {
+  const lines = (hex.match(/.{1,32}/g) ?? []).map((line, at) => {
+    const pairs = line.match(/../g) ?? [];
+    const ascii = pairs.map((pair) => String.fromCharCode(Number.parseInt(pair, 16))).join("");
+    return `${(16 * at).toString(16).padStart(5, "0")}  ${pairs.join(" ").padEnd(47)}  ${ascii.replace(/[^ -~]/g, ".")}`;
+  });
+  return lines.join("\n");
+}

@@ -1,0 +1,158 @@
+/**
+ * The tab of locks: search, holders, waiters, and stealing.
+ * @module
+ */
+import { h } from "preact";
+import { useState } from "preact/hooks";
+import { type LockRequest, type LockRow, type LockSearch, PAGE_ROWS, type Page } from "../api.ts";
+import { call, usePoll } from "./api-client.ts";
+import { count, duration, plural } from "./format.ts";
+import { badge, button, el, elWith, NONE, notice, userBlock, userText, type View } from "./html.ts";
+import { holderText, StealDialog } from "./steal.ts";
+import { type Column, expander, listing, table, usePaging, useSearchBox } from "./table.ts";
+
+export interface LocksProps {
+  readonly isAdmin: boolean;
+  /** Shows only this session's locks; empty for all. */
+  readonly session: string;
+}
+
+export function LocksTab({ isAdmin, session }: LocksProps): View {
+  const [match, setMatch] = useState<LockSearch["match"]>("contains");
+  const [text, searchBox] = useSearchBox(match === "contains" ? "Search names and holders" : "Search names");
+  const [onlyContended, setOnlyContended] = useState(false);
+  const [opened, setOpened] = useState<string | undefined>(undefined);
+  const [target, setTarget] = useState<LockRow | undefined>(undefined);
+  const [stolen, setStolen] = useState<{ readonly name: string; readonly at: number } | undefined>(undefined);
+  const filter = { text, match, onlyContended, session };
+  const paging = usePaging<string>(filter);
+  const search = { ...filter, from: paging.cursor ?? "" };
+  const polled = usePoll("listing", [search, stolen], (isWanted) => fillPage(search, isWanted));
+
+  const stealButton = (row: LockRow): View => {
+    const [holder] = row.holders;
+    if (row.permits !== undefined || holder === undefined || holder.availableInMs !== undefined) return null;
+    const title = isAdmin ? undefined : "Stealing needs the admin right";
+    return button("Steal…", () => setTarget(row), { class: "quiet", disabled: !isAdmin, title });
+  };
+  const name = (row: LockRow): View =>
+    expander(row.name, opened === keyOf(row), () => setOpened(opened === keyOf(row) ? undefined : keyOf(row)));
+  const columns: Column<LockRow>[] = [
+    { label: "Name", style: ".mono", cell: name },
+    ...COLUMNS,
+    { label: "", style: ".action", width: "5.5rem", cell: stealButton },
+  ];
+  const isFiltered = text !== "" || onlyContended || session !== "";
+  const words = {
+    noun: "lock",
+    empty: isFiltered ? "No lock matches." : `No lock ${isAdmin ? "" : "that you may read "}is held.`,
+  };
+  const onMatch = ({ target }: Event): void => setMatch((target as HTMLSelectElement).value as LockSearch["match"]);
+  const onClose = (isStolen: boolean): void => {
+    if (isStolen) setStolen({ name: target!.name, at: Date.now() });
+    setTarget(undefined);
+  };
+  return [
+    stolen && notice("good", "Stole and released ", el("b.mono", userText(stolen.name)), "."),
+    el(
+      "section.panel",
+      el(
+        "div.toolbar",
+        searchBox,
+        elWith(
+          "select",
+          { "aria-label": "How to match", value: match, onChange: onMatch },
+          elWith("option", { value: "contains" }, "contains"),
+          elWith("option", { value: "prefix" }, "starts with"),
+        ),
+        el(
+          "label",
+          elWith("input", {
+            type: "checkbox",
+            checked: onlyContended,
+            onChange: () => setOnlyContended(!onlyContended),
+          }),
+          "With waiters",
+        ),
+        session !== "" &&
+          elWith("a.badge.accent", { href: "#locks", title: "Show all sessions" }, `session ${session} ×`),
+      ),
+      listing(polled, paging, words, (rows) =>
+        table(columns, rows, keyOf, (row) => opened === keyOf(row) && detailOf(row)),
+      ),
+    ),
+    target && h(StealDialog, { lock: target, onClose }),
+  ];
+}
+
+/** The node examines a bounded number of locks for each call, so a rare match takes several. */
+async function fillPage(search: Omit<LockSearch, "limit">, isWanted: () => boolean): Promise<Page<LockRow, string>> {
+  const rows: LockRow[] = [];
+  let next: string | undefined = search.from;
+  while (next !== undefined && rows.length < PAGE_ROWS && isWanted()) {
+    const page: Page<LockRow, string> = await call("locks", { ...search, from: next, limit: PAGE_ROWS - rows.length });
+    rows.push(...page.rows);
+    next = page.next;
+  }
+  return { rows, next };
+}
+
+/** A lock and a semaphore may have the same name. */
+function keyOf({ name, permits }: LockRow): string {
+  return `${permits === undefined ? "lock" : "semaphore"} ${name}`;
+}
+
+const COLUMNS: readonly Column<LockRow>[] = [
+  { label: "Mode", width: "8rem", cell: modeOf },
+  {
+    label: "Holder",
+    width: "20%",
+    cell: ({ holders: [first], holderCount }) =>
+      first === undefined
+        ? NONE
+        : [holderText(first), holderCount > 1 && el("span.dim", ` +${count(holderCount - 1)}`)],
+  },
+  { label: "Token", style: ".number.mono", width: "11.5rem", cell: ({ holders }) => holders[0]?.token ?? NONE },
+  {
+    label: "Age",
+    style: ".number",
+    width: "7.5rem",
+    cell: ({ holders: [first] }) => (first ? duration(first.ageMs) : NONE),
+  },
+  {
+    label: "Waiters",
+    style: ".number",
+    width: "5.5rem",
+    cell: ({ waiterCount }) => (waiterCount === 0 ? el("span.dim", "0") : badge("warn", count(waiterCount))),
+  },
+];
+
+function modeOf({ permits, holders: [first], holderCount }: LockRow): View {
+  if (permits !== undefined) return badge("plain", `${holderCount}/${permits} permits`, "A semaphore");
+  if (first === undefined) return NONE;
+  if (first.availableInMs !== undefined)
+    return badge(
+      "warn",
+      `free in ${duration(first.availableInMs)}`,
+      "The holder's session expired; a lock delay is running",
+    );
+  if (first.isCached) return badge("accent", "cached", "Only the client knows whether it is using the lock right now");
+  return el("span.dim", first.mode);
+}
+
+function detailOf({ name, holders, holderCount, waiters, waiterCount }: LockRow): View {
+  const list = (noun: string, requests: readonly LockRequest[], total: number): View =>
+    el(
+      "div",
+      el("h3", plural(total, noun)),
+      el(
+        "ol",
+        requests.map(({ owner, session, mode, token, ageMs }) => {
+          const facts = [`session ${session}`, mode, ...(token ? [`token ${token}`] : []), duration(ageMs)];
+          return el("li", owner !== "" && [userText(owner, 256), " "], el("span.dim", facts.join(" · ")));
+        }),
+      ),
+      total > requests.length && el("p.dim", `and ${count(total - requests.length)} more`),
+    );
+  return [userBlock(name), el("div.pair", list("holder", holders, holderCount), list("waiter", waiters, waiterCount))];
+}

@@ -1,0 +1,145 @@
+/**
+ * The dashboard's page. It runs in the browser only: `npm run dashboard` bundles this folder into page.generated.ts.
+ * @module
+ */
+import { h, render } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import type { Overview } from "../api.ts";
+import { type CallError, call, hasCredential, setCredential, setPaused, usePoll } from "./api-client.ts";
+import { clock, plural } from "./format.ts";
+import { badge, button, el, elWith, notice, type Tone, userText, type View } from "./html.ts";
+import { KeysTab } from "./keys.ts";
+import { LocksTab } from "./locks.ts";
+import { addressOf, type OverviewProps, OverviewTab, ownStatus, servingPrimary } from "./overview.ts";
+import { sampleOf } from "./samples.ts";
+import { SessionsTab } from "./sessions.ts";
+import { SignIn } from "./sign-in.ts";
+
+const HISTORY_MS = 10 * 60_000;
+
+/** A new credential gets a new `Dashboard`, so nothing that the previous one could read stays on the page. */
+function App(): View {
+  const [signIns, setSignIns] = useState(0);
+  const signIn = (credential: string): void => {
+    setCredential(credential);
+    setPaused(false);
+    setSignIns(signIns + 1);
+  };
+  return h(Dashboard, { key: signIns, signIn });
+}
+
+function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }): View {
+  const { data, error } = useOverview();
+  const [tab = "", query] = useHash().split("?");
+  const [isPaused, pause] = useState(false);
+  const [tone, health] = healthOf(data?.overview, error);
+  useEffect(() => {
+    document.title = `${tone === "good" || tone === "plain" ? "" : `${health} · `}viewstamp`;
+  }, [tone, health]);
+
+  if (error?.code === "Unauthorized")
+    return h(SignIn, { refusal: hasCredential() ? error.message : "", onSubmit: signIn });
+  if (data === undefined) return el("main", error ? notice("bad", error.message) : el("p.empty", "Loading…"));
+
+  const { overview } = data;
+  const { isAdmin, self, subject } = overview;
+  const runs = (machine: string): boolean =>
+    ownStatus(overview)?.machines.some(({ name }) => name === machine) ?? false;
+  const session = new URLSearchParams(query).get("session") ?? "";
+  const tabs = [
+    { label: "Overview", isOffered: true, view: h(OverviewTab, data) },
+    {
+      label: "Locks",
+      isOffered: runs("locks"),
+      view: h(LocksTab, { isAdmin, session: /^[\d.]{1,40}$/.test(session) ? session : "" }),
+    },
+    { label: "Sessions", isOffered: isAdmin, view: h(SessionsTab, { hasLocks: runs("locks") }) },
+    { label: "Keys", isOffered: runs("kv"), view: h(KeysTab, { isAdmin }) },
+  ].filter(({ isOffered }) => isOffered);
+  const shown = tabs.find(({ label }) => label.toLowerCase() === tab) ?? tabs[0]!;
+  const links = tabs.map(({ label }) =>
+    elWith("a", { href: `#${label.toLowerCase()}`, "aria-current": label === shown.label ? "page" : undefined }, label),
+  );
+  const togglePause = (): void => {
+    setPaused(!isPaused);
+    pause(!isPaused);
+  };
+  const isBehind = shown !== tabs[0] && !overview.isCurrent;
+  return [
+    el(
+      "header.top",
+      el("h1", "viewstamp"),
+      el("nav", links),
+      elWith(
+        "a.health",
+        { href: "#overview", "aria-live": "polite" },
+        isPaused ? badge("plain", `Paused at ${clock(data.wallMs)}`) : badge(tone, health),
+      ),
+      el(
+        "div.tools",
+        subject !== undefined && el("span.dim.subject", userText(subject)),
+        button(isPaused ? "Resume" : "Pause", togglePause, { class: "quiet" }),
+        hasCredential() && button("Sign out", () => signIn(""), { class: "quiet" }),
+      ),
+    ),
+    el(
+      "main",
+      error
+        ? disconnected(data, error)
+        : isBehind &&
+            notice(
+              "warn",
+              "Node ",
+              userText(self),
+              " is not in touch with a serving primary, so this list may be out of date.",
+            ),
+      el(error ? "div.tab.stale" : "div.tab", shown.view),
+    ),
+  ];
+}
+
+/** Polls the overview, and keeps the charts' history while other tabs are shown. */
+function useOverview(): { readonly data: OverviewProps | undefined; readonly error: CallError | undefined } {
+  const last = useRef<OverviewProps | undefined>(undefined);
+  return usePoll("status", "", async () => {
+    const before = last.current;
+    const overview = await call("overview", {}).catch((error) => {
+      // The chart shows a gap for the time without answers.
+      if (before) last.current = { ...before, overview: { ...before.overview, serving: false } };
+      throw error;
+    });
+    const sample = sampleOf(before && servingPrimary(before.overview), servingPrimary(overview), Date.now());
+    const samples = [...(before?.samples ?? []).filter((one) => sample.wallMs - one.wallMs < HISTORY_MS), sample];
+    last.current = { overview, wallMs: sample.wallMs, samples };
+    return last.current;
+  });
+}
+
+function useHash(): string {
+  const [hash, setHash] = useState(location.hash);
+  useEffect(() => {
+    const changed = (): void => setHash(location.hash);
+    addEventListener("hashchange", changed);
+    return () => removeEventListener("hashchange", changed);
+  }, []);
+  return hash.slice(1);
+}
+
+function healthOf(overview: Overview | undefined, error: CallError | undefined): [Tone, string] {
+  if (error?.code === "Unauthorized" || overview === undefined) return ["plain", ""];
+  if (error !== undefined) return ["bad", "Disconnected"];
+  if (!overview.serving) return ["bad", "Not serving"];
+  const problems = overview.problems.length + overview.warnings.length;
+  return problems === 0 ? ["good", "Healthy"] : ["warn", `Serving, ${plural(problems, "problem")}`];
+}
+
+function disconnected({ overview: { self, nodes }, wallMs }: OverviewProps, { message }: CallError): View {
+  const others = nodes.filter(({ id }) => id !== self).map((node) => [" ", addressOf(node)]);
+  return notice(
+    "bad",
+    ["No update from node ", userText(self), ` since ${clock(wallMs)}: ${message}. The page keeps trying.`],
+    others.length > 0 && [" Other nodes:", others],
+  );
+}
+
+render(h(App, {}), document.body);

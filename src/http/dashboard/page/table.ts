@@ -1,0 +1,102 @@
+/**
+ * Tables, and the paging of listings. On a narrow screen the style sheet turns each row into a labelled card.
+ * @module
+ */
+import { Fragment, h } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import type { Page } from "../api.ts";
+import type { Polled } from "./api-client.ts";
+import { plural } from "./format.ts";
+import { button, el, elWith, notice, userText, type View } from "./html.ts";
+
+export interface Column<Row> {
+  readonly label: string;
+  /** Classes of its cells, such as `.number`. */
+  readonly style?: string;
+  /** A CSS width. Columns without one share the rest, so live updates never move a column. */
+  readonly width?: string;
+  readonly cell: (row: Row) => View;
+}
+
+export function table<Row>(
+  columns: readonly Column<Row>[],
+  rows: readonly Row[],
+  keyOf: (row: Row, at: number) => string | number,
+  detailOf?: (row: Row) => View,
+): View {
+  const head = columns.map(({ label, style = "", width }) =>
+    elWith(`th${style}`, { scope: "col", style: { width } }, label),
+  );
+  const body = rows.map((row, at) => {
+    const cells = columns.map(({ label, style = "", cell }) =>
+      elWith(`td${style}`, { "data-label": label }, cell(row)),
+    );
+    const detail = detailOf?.(row);
+    const below = detail ? el("tr.detail", elWith("td", { colSpan: columns.length }, detail)) : null;
+    return h(Fragment, { key: keyOf(row, at) }, el("tr", cells), below);
+  });
+  return el("table", el("thead", el("tr", head)), el("tbody", body));
+}
+
+/** A name that opens the details of its row. */
+export function expander(name: string, isOpen: boolean, toggle: () => void): View {
+  return elWith("button.expander", { type: "button", "aria-expanded": isOpen, onClick: toggle }, userText(name));
+}
+
+export interface Paging<Cursor> {
+  /** `undefined` on the first page. */
+  readonly cursor: Cursor | undefined;
+  readonly number: number;
+  back(): void;
+  forward(next: Cursor): void;
+}
+
+/** Returns to the first page when `filter` changes. */
+export function usePaging<Cursor>(filter: unknown): Paging<Cursor> {
+  const key = JSON.stringify(filter);
+  const [state, setState] = useState<{ key: string; cursors: readonly Cursor[] }>({ key, cursors: [] });
+  if (state.key !== key) setState({ key, cursors: [] });
+  const cursors = state.key === key ? state.cursors : [];
+  return {
+    cursor: cursors.at(-1),
+    number: cursors.length + 1,
+    back: () => setState({ key, cursors: cursors.slice(0, -1) }),
+    forward: (next) => setState({ key, cursors: [...cursors, next] }),
+  };
+}
+
+/** One page of a listing with its controls, or the reason why there is nothing to show. */
+export function listing<Row, Cursor>(
+  { data, error, isLoading }: Polled<Page<Row, Cursor>>,
+  paging: Paging<Cursor>,
+  words: { readonly noun: string; readonly empty: string },
+  show: (rows: readonly Row[]) => View,
+): View {
+  const { rows = [], next } = data ?? {};
+  const empty = paging.number > 1 ? `No more ${words.noun}s.` : words.empty;
+  return elWith(
+    "div.listing",
+    { "aria-busy": isLoading },
+    error && error.code !== "Unreachable" && notice("bad", error.message),
+    rows.length > 0 ? show(rows) : !error && el("p.empty", isLoading ? "Loading…" : empty),
+    el(
+      "footer",
+      el("span.dim", isLoading ? "Loading…" : `${plural(rows.length, words.noun)} on page ${paging.number}`),
+      button("Previous", paging.back, { disabled: paging.number === 1 }),
+      button("Next", () => paging.forward(next!), { disabled: isLoading || next === undefined }),
+    ),
+  );
+}
+
+/** A search box, and its text once the user has stopped typing. */
+export function useSearchBox(label: string): [text: string, box: View] {
+  const [typed, setTyped] = useState("");
+  const [text, setText] = useState("");
+  useEffect(() => {
+    const timer = setTimeout(setText, 200, typed);
+    return () => clearTimeout(timer);
+  }, [typed]);
+  const onInput = (event: Event): void => setTyped((event.target as HTMLInputElement).value);
+  const props = { type: "search", placeholder: label, "aria-label": label, spellcheck: false, value: typed, onInput };
+  return [text, elWith("input", props)];
+}

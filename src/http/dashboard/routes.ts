@@ -1,0 +1,82 @@
+/**
+ * The dashboard's page and the calls that it makes (docs/operations/dashboard.md).
+ * @module
+ */
+import { Hono } from "hono";
+import { bodyLimit } from "hono/body-limit";
+import * as v from "valibot";
+import { keySchema } from "../../kv/values.ts";
+import { MAX_NAME_LENGTH } from "../../locks/machine/words.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { HttpNode } from "../../replica/monitor.ts";
+import { type Calls, PAGE_ROWS } from "./api.ts";
+import { Caller } from "./caller.ts";
+import { listKeys, readKey } from "./keys.ts";
+import { searchLocks } from "./locks.ts";
+import { Overviews } from "./overview.ts";
+import { listSessions } from "./sessions.ts";
+import { stealLock } from "./steal.ts";
+
+/** Room for a search text and a cursor of the longest length, with every character escaped. */
+const MAX_BODY_BYTES = 256 * 1024;
+
+export function dashboardRoutes(node: HttpNode): Hono {
+  const app = new Hono();
+  app.on("GET", ["/ui", "/ui/"], async (context) => {
+    const { HTML, POLICY } = await import("./page.generated.ts");
+    return context.html(HTML, 200, { "Content-Security-Policy": POLICY, "Referrer-Policy": "no-referrer" });
+  });
+
+  const limit = bodyLimit({
+    maxSize: MAX_BODY_BYTES,
+    onError: () => {
+      throw invalid(`the body is larger than ${MAX_BODY_BYTES} bytes`);
+    },
+  });
+  // Reads are POST requests too: a name may be too long for a URL, and need not be valid Unicode.
+  const call = <Name extends keyof Calls>(
+    name: Name,
+    schema: v.GenericSchema<Calls[Name][0]>,
+    run: (caller: Caller, input: Calls[Name][0]) => Promise<Calls[Name][1]>,
+  ): void => {
+    app.post(`/ui/api/${name}`, limit, async ({ req }) => {
+      const caller = await Caller.of(node, req.raw);
+      return Response.json(await run(caller, await inputOf(req.raw, schema)));
+    });
+  };
+
+  const name = v.pipe(v.string(), v.maxLength(MAX_NAME_LENGTH));
+  const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+  const search = v.object({
+    text: v.string(),
+    match: v.picklist(["prefix", "contains"]),
+    onlyContended: v.boolean(),
+    session: v.string(),
+    from: name,
+    limit: v.pipe(count, v.minValue(1), v.maxValue(PAGE_ROWS)),
+  });
+  const overviews = new Overviews();
+  call("overview", v.object({}), (caller) => overviews.of(caller));
+  call("locks", search, searchLocks);
+  call("sessions", v.object({ from: count }), (caller, { from }) => listSessions(caller, from));
+  call("keys", v.object({ prefix: keySchema, after: v.optional(keySchema) }), (caller, { prefix, after }) =>
+    listKeys(caller, prefix, after),
+  );
+  call("key", v.object({ key: keySchema }), (caller, { key }) => readKey(caller, key));
+  call("steal", v.object({ name, session: v.string() }), async (caller, steal) => ({
+    isStolen: await stealLock(caller, steal),
+  }));
+  return app;
+}
+
+async function inputOf<Input>(request: Request, schema: v.GenericSchema<Input>): Promise<Input> {
+  // A page of another origin cannot send this type without a preflight, so this backs up the origin check.
+  if (request.headers.get("Content-Type") !== "application/json") throw invalid("the body must be application/json");
+  const { success, output, issues } = v.safeParse(schema, await request.json().catch(() => undefined));
+  if (success) return output;
+  throw invalid(`the request has an invalid ${v.getDotPath(issues[0]) ?? "body"}`);
+}
+
+function invalid(text: string): ViewstampError {
+  return new ViewstampError("InvalidInput", text);
+}
