@@ -177,6 +177,7 @@ function makeClients(
       guard,
       anonymousPeers,
       relayed: () => relay.count,
+      gauges: () => monitor.gauges(),
       news: core.news(),
       refused: monitor.metrics.refused,
       accept,
