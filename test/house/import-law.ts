@@ -53,6 +53,8 @@ function whyNotFile(path: string, { target = "", specifier }: Import): string {
 
 function whyNotPackage(path: string, { specifier }: Import, dependencies: readonly string[]): string {
   if (specifier.startsWith("node:")) return "";
+  // The dashboard's page is bundled with its libraries before it is published.
+  if (path.startsWith("src/http/dashboard/page/") && /^(preact|uplot)(\/|$)/.test(specifier)) return "";
   if (!dependencies.some((name) => specifier === name || specifier.startsWith(`${name}/`)))
     return "not in dependencies";
   if (sockets.includes(specifier) && !path.startsWith("transports/websocket"))

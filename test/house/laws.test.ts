@@ -69,9 +69,12 @@ const exported: string[] = Object.values(JSON.parse(readFile("deno.json")).expor
 /** What `npm run sim` runs from test/simulation. */
 const campaigns: readonly string[] = ["src/simulator/campaign.ts", "src/simulator/parts.ts"];
 
+/** What `npm run dashboard` bundles. */
+const page = "src/http/dashboard/page/main.ts";
+
 function entries(sources: readonly Source[]): string[] {
   const programs = sources.map(({ path }) => path).filter((path) => /^src\/entry\/[^/]+$/.test(path));
-  return [...exported.map((path) => path.replace("./", "")), ...programs, "src/cli/main.ts", ...campaigns];
+  return [...exported.map((path) => path.replace("./", "")), ...programs, "src/cli/main.ts", page, ...campaigns];
 }
 
 life("are none: every file is reached from an entry point", () => {
