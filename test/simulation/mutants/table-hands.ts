@@ -100,8 +100,8 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/primary/serving.ts",
-        find: "this.#refuseAll(this.#confirmation.cancel());\n    this.#refuseStamped();\n  }",
-        replace: "this.#refuseAll(this.#confirmation.cancel());\n  }",
+        find: "this.#cancelReads();\n    this.#refuseStamped();\n  }",
+        replace: "this.#cancelReads();\n  }",
       },
     ],
   },
