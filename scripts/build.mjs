@@ -9,7 +9,7 @@ import { outputOf, readJson } from "./entries.mjs";
 const root = fileURLToPath(new URL("..", import.meta.url));
 process.chdir(root);
 
-const { bin, dependencies } = readJson("package.json");
+const { bin, dependencies, peerDependencies } = readJson("package.json");
 const entriesOf = (sources) => Object.fromEntries(sources.map((source) => [outputOf(source), source]));
 const publicEntries = entriesOf(Object.values(readJson("deno.json").exports));
 const serverOnly = entriesOf(["./transports/websocket-listener.ts", "./transports/builtin.ts"]);
@@ -43,7 +43,10 @@ function ownCode(entryPoints, bundled = []) {
   return {
     entryPoints,
     platform: "neutral",
-    external: ["node:*", ...Object.keys(dependencies).filter((name) => !bundled.includes(name))],
+    external: [
+      "node:*",
+      ...Object.keys({ ...dependencies, ...peerDependencies }).filter((name) => !bundled.includes(name)),
+    ],
     inject: ["./scripts/shims/async-dispose.js"],
     plugins: [byRuntime],
   };

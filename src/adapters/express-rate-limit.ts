@@ -1,0 +1,75 @@
+/**
+ * A store for express-rate-limit that counts hits in `kv`, in fixed windows.
+ * @module
+ */
+import type { CallsOf } from "../client/connect.ts";
+import type { kv } from "../kv/machine.ts";
+
+/** Options of `rateLimitStore`. */
+export interface RateLimitStoreOptions {
+  /** Precedes every key. Give each limiter its own. Default `"rate-limit/"`. */
+  readonly prefix?: string;
+}
+
+/** The hits of one client in its current window. */
+export interface RateLimitHits {
+  /** The number of hits. */
+  totalHits: number;
+  /** When the window ends, on this process's clock. */
+  resetTime: Date | undefined;
+}
+
+/** What express-rate-limit expects of a store. */
+export interface RateLimitStore {
+  /** The prefix of the keys. */
+  readonly prefix: string;
+  /** Receives the limiter's options. */
+  init(options: { readonly windowMs: number }): void;
+  /** Reads a client's hits. */
+  get(key: string): Promise<RateLimitHits | undefined>;
+  /** Counts a hit. The first one starts the window. */
+  increment(key: string): Promise<RateLimitHits>;
+  /** Takes a hit back. */
+  decrement(key: string): Promise<void>;
+  /** Forgets a client's hits. */
+  resetKey(key: string): Promise<void>;
+  /** Forgets all hits under the prefix. */
+  resetAll(): Promise<void>;
+}
+
+/** Returns a store for one limiter. */
+export function rateLimitStore(
+  client: Pick<CallsOf<typeof kv>, "increment" | "getWithTtl" | "delete" | "deletePrefix">,
+  { prefix = "rate-limit/" }: RateLimitStoreOptions = {},
+): RateLimitStore {
+  let ttlMs = 60_000;
+  const add = (key: string, by: number) => client.increment({ key: prefix + key, by, ttlMs });
+  return {
+    prefix,
+    init({ windowMs }) {
+      ttlMs = Math.max(1, Math.ceil(windowMs));
+    },
+    async get(key) {
+      const found = await client.getWithTtl(prefix + key);
+      return found && hits(Math.max(0, Number(found.value)), found.expiresInMs);
+    },
+    async increment(key) {
+      const { value, expiresInMs } = await add(key, 1);
+      return hits(Math.max(1, value), expiresInMs);
+    },
+    async decrement(key) {
+      // A hit from a window that has ended must not give credit in the next one.
+      if ((await add(key, -1)).value < 0) await add(key, 1);
+    },
+    async resetKey(key) {
+      await client.delete(prefix + key);
+    },
+    async resetAll() {
+      for (let more = true; more; ) ({ more } = await client.deletePrefix(prefix));
+    },
+  };
+}
+
+function hits(totalHits: number, expiresInMs: number | undefined): RateLimitHits {
+  return { totalHits, resetTime: expiresInMs === undefined ? undefined : new Date(Date.now() + expiresInMs) };
+}

@@ -1,0 +1,56 @@
+/**
+ * A lock driver for Verrou. Verrou's locks belong to an owner string and outlive their process, so they are expiring
+ * keys in `kv` rather than locks of a session.
+ * @module
+ */
+import type { CallsOf } from "../client/connect.ts";
+import type { KvDelete, KvPut, kv } from "../kv/machine.ts";
+
+/** Options of `verrouStore`. */
+export interface VerrouStoreOptions {
+  /** Precedes every key. Default `"verrou/"`. */
+  readonly prefix?: string;
+}
+
+/** What Verrou expects of a store. Times are milliseconds. */
+export interface VerrouStore {
+  /** Takes the lock if it is free. With a `ttl` of `null` it never expires. */
+  save(key: string, owner: string, ttl: number | null): Promise<boolean>;
+  /** Releases the lock, or rejects with `E_LOCK_NOT_OWNED`. */
+  delete(key: string, owner: string): Promise<void>;
+  /** Releases the lock, whoever owns it. */
+  forceDelete(key: string): Promise<void>;
+  /** Whether the lock is held. */
+  exists(key: string): Promise<boolean>;
+  /** Makes the lock expire `duration` from now, or rejects with `E_LOCK_NOT_OWNED`. */
+  extend(key: string, owner: string, duration: number): Promise<void>;
+}
+
+/** Returns a `driver` for `new Verrou`. Its `factory()` is the store for `new LockFactory`. */
+export function verrouStore(
+  client: Pick<CallsOf<typeof kv>, "get" | "delete" | "transact">,
+  { prefix = "verrou/" }: VerrouStoreOptions = {},
+): { readonly factory: () => VerrouStore } {
+  const writeAt = async (version: number, write: KvPut | KvDelete): Promise<boolean> =>
+    (await client.transact({ checks: [{ key: write.key, version }], writes: [write] })).done;
+  const writeAs = async (owner: string, write: KvPut | KvDelete): Promise<void> => {
+    // The write fails while the owner stays the same only if that owner extended the lock meanwhile.
+    for (let held = await client.get(write.key); held?.value === owner; held = await client.get(write.key)) {
+      if (await writeAt(held.version, write)) return;
+    }
+    // Loaded here, so that this module can be imported without the optional dependency.
+    const { E_LOCK_NOT_OWNED } = await import("@verrou/core");
+    throw new E_LOCK_NOT_OWNED();
+  };
+  const holding = (key: string, owner: string, ttl: number | null): KvPut => {
+    return { key: prefix + key, value: owner, ttlMs: ttl ? Math.ceil(ttl) : undefined };
+  };
+  const store: VerrouStore = {
+    save: (key, owner, ttl) => writeAt(0, holding(key, owner, ttl)),
+    delete: (key, owner) => writeAs(owner, { key: prefix + key, delete: true }),
+    forceDelete: async (key) => void (await client.delete(prefix + key)),
+    exists: async (key) => (await client.get(prefix + key)) !== undefined,
+    extend: (key, owner, duration) => writeAs(owner, holding(key, owner, duration)),
+  };
+  return { factory: () => store };
+}

@@ -1,0 +1,118 @@
+// Each adapter with its real library and a cluster in this process. The published suites are in suites.full.ts.
+import { once } from "node:events";
+import { E_LOCK_NOT_OWNED, Verrou } from "@verrou/core";
+import express from "express";
+import { rateLimit } from "express-rate-limit";
+import Keyv from "keyv";
+import cron from "node-cron";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { rateLimitStore } from "../../src/adapters/express-rate-limit.ts";
+import { keyvStore } from "../../src/adapters/keyv.ts";
+import { cronCoordinator } from "../../src/adapters/node-cron.ts";
+import { verrouStore } from "../../src/adapters/verrou.ts";
+import { startCluster } from "../../src/entry/cluster.ts";
+import { kv } from "../../src/entry/kv.ts";
+import { connectLocks, locks } from "../../src/entry/locks.ts";
+
+test("node-cron: of three instances one runs a scheduled time and two skip it", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: locks });
+  const clients = await Promise.all(
+    [1, 2, 3].map(() => connectLocks({ cluster: cluster.urls, transport: cluster.transport })),
+  );
+  const slots = new Map<number, string[]>();
+  const tasks = clients.map((client) =>
+    cron.createTask("* * * * * *", () => {}, {
+      name: "job",
+      distributed: true,
+      runCoordinator: cronCoordinator(client),
+      suppressMissedWarning: true,
+    }),
+  );
+  const outcomes = await new Promise<string[]>((resolve) => {
+    const note = ({ date, reason = "ran" }) => {
+      const seen = [...(slots.get(+date) ?? []), reason];
+      slots.set(+date, seen);
+      if (seen.length === 3) resolve(seen);
+    };
+    for (const task of tasks) {
+      task.on("execution:finished", note);
+      task.on("execution:skipped", note);
+      task.start();
+    }
+  });
+  for (const task of tasks) await task.destroy();
+  await Promise.all(clients.map((client) => client.close()));
+  assert.equal(outcomes.sort(), ["not-elected", "not-elected", "ran"]);
+});
+
+test("express-rate-limit: two limiters share one count", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const stores = [rateLimitStore(await cluster.connect()), rateLimitStore(await cluster.connect())];
+  const app = express();
+  for (const [n, store] of stores.entries())
+    app.get(`/${n}`, rateLimit({ windowMs: 600_000, limit: 3, store, keyGenerator: () => "user" }), (_, res) =>
+      res.end(),
+    );
+  const server = app.listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const hit = async (n) => {
+    const response = await fetch(`http://127.0.0.1:${server.address().port}/${n % 2}`, {
+      headers: { connection: "close" },
+    });
+    await response.text();
+    return response.status;
+  };
+  try {
+    assert.equal((await Promise.all([0, 1, 2, 3, 4].map(hit))).sort(), [200, 200, 200, 429, 429]);
+    await stores[0].decrement("user");
+    const { totalHits, resetTime } = await stores[1].get("user");
+    assert.is(totalHits, 4);
+    assert.ok(resetTime > Date.now() + 300_000 && resetTime <= Date.now() + 600_001);
+    await stores[0].resetKey("user");
+    await stores[0].decrement("user");
+    assert.is((await stores[1].increment("user")).totalHits, 1);
+    assert.is((await stores[1].increment("user")).totalHits, 2, "a decrement after the window gives no credit");
+    await stores[0].resetAll();
+    assert.is(await stores[1].get("user"), undefined);
+  } finally {
+    server.close();
+  }
+});
+
+test("keyv: namespaces stay apart over several pages, and the cluster gets the TTL", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const client = await cluster.connect();
+  const [one, other] = ["a", "a/b"].map(
+    (namespace) => new Keyv({ store: keyvStore(client), namespace, useKeyPrefix: false }),
+  );
+  await other.set("k", { n: 1 }, 600_000.5);
+  for (const half of [0, 1]) await Promise.all(Array.from({ length: 600 }, (_, n) => one.set(`b/${half}/${n}`, n)));
+  const keys = new Set();
+  for await (const [key] of one.iterator()) keys.add(key);
+  assert.is(keys.size, 1200);
+  await one.clear();
+  assert.equal(await other.get("k"), { n: 1 });
+  assert.equal(
+    (await client.list({})).entries.map(({ key }) => key),
+    ["keyv/a%2Fb/k"],
+  );
+  assert.ok((await client.getWithTtl("keyv/a%2Fb/k")).expiresInMs <= 600_001);
+});
+
+test("verrou: a lock has one owner, who can extend and release it from another client", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const open = async () =>
+    new Verrou({ default: "main", stores: { main: { driver: verrouStore(await cluster.connect()) } } });
+  const [here, there] = [await open(), await open()];
+  const [mine, theirs] = [here.createLock("x", "10m"), there.createLock("x", "10m")];
+  assert.equal([await mine.acquireImmediately(), await theirs.acquireImmediately()], [true, false]);
+  for (const refused of [theirs.release(), theirs.extend()].map((call) => call.catch((error) => error)))
+    assert.instance(await refused, E_LOCK_NOT_OWNED);
+  const restored = there.restoreLock(mine.serialize());
+  await Promise.all([mine.extend(), restored.extend()]);
+  await restored.release();
+  assert.is(await theirs.acquireImmediately(), true);
+});
+
+test.run();
