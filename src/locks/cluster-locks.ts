@@ -10,13 +10,14 @@ import { endWaits, LockClient, whenReturned } from "./client/client.ts";
 import { isClosed } from "./client/errors.ts";
 import { requested } from "./client/hold.ts";
 import { type LockClientOptions, readTerms } from "./client/options.ts";
+import { Changes, type ChangesOptions } from "./recipes/changes.ts";
 import { Election, type ElectOptions } from "./recipes/election.ts";
 import type { FlightRun } from "./recipes/flight-client.ts";
 import { type Leader, type ObserveOptions, observeLeader } from "./recipes/observer.ts";
 import { type OnceResult, type RunOnceOptions, runOnceWith } from "./recipes/once.ts";
 import { type SingleFlightOptions, SingleFlights } from "./recipes/single-flight.ts";
 
-let environmentIn: (locks: ClusterLocks) => Environment;
+let coreIn: (locks: ClusterLocks) => ClientCore;
 
 /**
  * A lock client that also offers leader election, `runOnce` and `singleFlight`. Created by `connectLocks`.
@@ -35,7 +36,7 @@ let environmentIn: (locks: ClusterLocks) => Environment;
  */
 export class ClusterLocks extends LockClient {
   static {
-    environmentIn = (locks) => locks.#core.environment;
+    coreIn = (locks) => locks.#core;
   }
 
   readonly #core: ClientCore;
@@ -90,10 +91,10 @@ export class ClusterLocks extends LockClient {
   }
 
   /**
-   * Yields the current leader of `name` (`undefined` if there is none), then each change. It polls every `intervalMs`
-   * while the caller waits for the next value, so it can miss short terms. During an outage it yields nothing and keeps
-   * polling. The iteration throws `WrongCluster` if the cluster was recreated, and `Unauthorized` or `Forbidden` if the
-   * credential is refused.
+   * Yields the current leader of `name` (`undefined` if there is none), then each change. The cluster reports changes while
+   * the caller waits for the next value; short terms can be missed. A cluster that has not upgraded is polled every
+   * `intervalMs`. During an outage nothing is yielded. The iteration throws `WrongCluster` if the cluster was recreated,
+   * and `Unauthorized` or `Forbidden` if the credential is refused.
    *
    * @example
    * ```ts
@@ -179,5 +180,10 @@ export class ClusterLocks extends LockClient {
 
 /** For what is built on these locks and has to tell the time. */
 export function environmentOf(locks: ClusterLocks): Environment {
-  return environmentIn(locks);
+  return coreIn(locks).environment;
+}
+
+/** Tells a program that lists the locks when to list them again. */
+export function lockChanges(locks: ClusterLocks, options: Pick<ChangesOptions, "signal" | "onTrouble">): Changes {
+  return new Changes(coreIn(locks), { ...options, query: "revision" });
 }

@@ -315,6 +315,11 @@ export class FakeCore implements ClientCore {
     return Promise.resolve(value);
   }
 
+  /** It stands for nodes without subscriptions. */
+  pull(): Promise<never> {
+    return Promise.reject(new ViewstampError("WrongProtocol", "no subscriptions"));
+  }
+
   onNotice(_machine: string, handler: (notice: unknown, session: SessionId) => void): () => void {
     this.#notices.add(handler);
     return () => this.#notices.delete(handler);

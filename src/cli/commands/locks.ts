@@ -6,10 +6,12 @@ import { MAX_TIMEOUT_MS } from "../../client/options.ts";
 import {
   type ClusterLocks,
   connectLocks,
+  type LockInfo,
   type LockQueryOptions,
   type LockSnapshot,
   ViewstampError,
 } from "../../entry/locks.ts";
+import { lockChanges } from "../../locks/cluster-locks.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
@@ -26,7 +28,11 @@ export const locks: Command = {
     "timeout-ms": timeoutOption,
     json: { type: "boolean", help: "print one JSON object, with tokens as strings; with --watch, one per change" },
     watch: { type: "boolean", help: "print the list again whenever it changes, until interrupted" },
-    "interval-ms": { type: "string", value: "MS", help: "with --watch, poll every MS (default 1000)" },
+    "interval-ms": {
+      type: "string",
+      value: "MS",
+      help: "with --watch, redraw the ages, or poll older nodes, every MS (default 1000)",
+    },
   }),
   details: [
     "Without --watch, clients that cache locks are asked which ones they use, and release the others. --watch does " +
@@ -59,9 +65,12 @@ interface Pace {
   readonly intervalMs: number;
 }
 
+/** A busy cluster changes all the time, so listings are at least this far apart, and take at most half of the time. */
+const LEAST_GAP_MS = 50;
+
 /**
- * Ends by a signal. A cluster that does not answer is asked again. What is drawn anew shows each look, for ages go on; to what
- * is appended only changes are added. Clients are not asked what they use: they would give back what they keep, each time.
+ * Runs until it is interrupted, also through outages. Caching clients are not asked what they use, because they would
+ * give up their cached locks each time.
  */
 async function watch(
   client: ClusterLocks,
@@ -72,23 +81,61 @@ async function watch(
   const interrupted = new AbortController();
   const stopWatching = onEndSignal(() => interrupted.abort());
   const redraws = process.stdout.isTTY === true && !args.has("json");
+  const { signal } = interrupted;
+  const report = (trouble: ViewstampError | undefined): void => {
+    if (trouble === undefined) return startRedrawing();
+    // Redrawing would erase the message, and make the old listing look current.
+    stopRedrawing();
+    terminal.message(`viewstamp: ${trouble.message}; retrying`);
+  };
+  const changes = lockChanges(client, { signal, onTrouble: report });
+  let redrawing: ReturnType<typeof setInterval> | undefined;
+  let redraw = (): void => {};
+  const startRedrawing = (): void => {
+    if (redraws) redrawing ??= setInterval(() => redraw(), intervalMs);
+  };
+  const stopRedrawing = (): void => {
+    clearInterval(redrawing);
+    redrawing = undefined;
+  };
+  const draw = (snapshot: LockSnapshot): void => {
+    if (redraws) terminal.clearScreen();
+    show(snapshot, args, terminal);
+  };
   try {
-    for (let last = ""; !interrupted.signal.aborted; await sleep(intervalMs, interrupted.signal)) {
+    for (let last: string | undefined; !signal.aborted; ) {
       try {
-        const snapshot = await look(client, args, { signal: interrupted.signal, timeoutMs, showsKept: true });
-        if (!redraws && fingerprint(snapshot) === last) continue;
+        await changes.next(intervalMs);
+        const began = performance.now();
+        const snapshot = await look(client, args, { signal, timeoutMs, showsKept: true });
+        const listedAt = performance.now();
+        if (fingerprint(snapshot) !== last) draw(snapshot);
         last = fingerprint(snapshot);
-        if (redraws) terminal.clearScreen();
-        show(snapshot, args, terminal);
+        redraw = () => draw(aged(snapshot, performance.now() - listedAt));
+        startRedrawing();
+        await sleep(Math.min(intervalMs, Math.max(LEAST_GAP_MS, listedAt - began)), signal);
       } catch (error) {
-        if (interrupted.signal.aborted) return;
+        if (signal.aborted) return;
         if (!(error instanceof ViewstampError) || exitCodeOf(error) === exitCode.denied) throw error;
-        terminal.message(`viewstamp: ${error.message}; retrying`);
+        report(error);
+        changes.forget();
+        await sleep(intervalMs, signal);
       }
     }
   } finally {
+    stopRedrawing();
     stopWatching();
   }
+}
+
+/** The same listing, `ms` later. */
+function aged({ held, pending }: LockSnapshot, ms: number): LockSnapshot {
+  const older = (info: LockInfo): LockInfo => ({
+    ...info,
+    ageMs: Math.round(info.ageMs + ms),
+    ...(info.availableInMs !== undefined && { availableInMs: Math.max(0, Math.round(info.availableInMs - ms)) }),
+  });
+  return { held: held.map(older), pending: pending.map(older) };
 }
 
 function sleep(ms: number, signal: AbortSignal): Promise<void> {

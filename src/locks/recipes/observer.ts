@@ -1,5 +1,5 @@
 /**
- * Who leads an election, seen from outside: read from the cluster again and again, told when it has changed.
+ * Follows the leader of an election without taking part in it.
  * @module
  */
 import * as v from "valibot";
@@ -8,12 +8,13 @@ import { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../clien
 import { ViewstampError } from "../../protocol/errors.ts";
 import { isDenied } from "../client/errors.ts";
 import { withJson } from "../client/shown.ts";
-import { type Listed, pageSchema } from "../machine/words.ts";
+import { type ExclusiveHolder, pageSchema } from "../machine/words.ts";
+import { Changes } from "./changes.ts";
 import { firstOf, pause } from "./pause.ts";
 
 /** Options of `observe`. Times are milliseconds. */
 export interface ObserveOptions {
-  /** The polling interval, and so the longest delay before a change is seen. Default 1000. */
+  /** The polling interval in a cluster that cannot report changes, such as one that has not upgraded. Default 1000. */
   readonly intervalMs?: number;
   /** Ends the iteration when it aborts. */
   readonly signal?: AbortSignal;
@@ -31,14 +32,17 @@ export interface Leader {
   readonly owner: string;
 }
 
-/** So long a client has to say whether it uses a lock that it keeps; the cluster is asked this often meanwhile. */
+/** A client has this long to say whether it uses a cached lock. A polling observer reads every `ASKING_MS` meanwhile. */
 const ANSWER_MS = 1000;
 const ASKING_MS = 20;
+/** The least time between two such questions, each of which is a log entry and takes the lock out of the cache. */
+const SURVEY_GAP_MS = 100;
+const RETRY_MS = 1000;
 const LEAST_INTERVAL_MS = 10;
 
 /**
- * Yields the leader of now (`undefined`: there is none), then each one that is found to be another. Asks only while
- * somebody waits for the next one. A cluster that does not answer changes nothing: it is asked again.
+ * Yields the current leader (`undefined` if there is none), then each different one. It is subscribed only while the
+ * caller waits for the next value, and outlasts outages.
  *
  * @throws {ViewstampError} `InvalidOptions`, at once
  * @throws {TypeError} for a signal that is none, at once
@@ -70,7 +74,9 @@ class Observer {
   readonly #name: string;
   readonly #intervalMs: number;
   readonly #end: ReturnType<typeof firstOf>;
-  /** The last tenure whose client was asked whether it uses it, and until when its answer is waited for. */
+  readonly #changes: Changes;
+  #nextSurveyAt = 0;
+  /** The last cached grant whose client was asked whether it uses it, and until when the answer is awaited. */
   #asked = { tenure: "", until: 0 };
 
   constructor(core: ClientCore, name: string, intervalMs: number, end: ReturnType<typeof firstOf>) {
@@ -78,6 +84,7 @@ class Observer {
     this.#name = name;
     this.#intervalMs = intervalMs;
     this.#end = end;
+    this.#changes = new Changes(core, { query: "leader", input: name, signal: end.signal });
   }
 
   async *leaders(): AsyncGenerator<Leader | undefined, void, undefined> {
@@ -92,7 +99,6 @@ class Observer {
           told = seen?.term;
           yield seen;
         }
-        await pause(this.#core.environment, this.#isAsking ? ASKING_MS : this.#intervalMs, signal);
       }
     } finally {
       this.#end.release();
@@ -109,31 +115,43 @@ class Observer {
       if (holder?.kept !== undefined) await this.#ask(holder, holder.kept);
       else this.#asked.until = 0;
       if (holder === undefined) return undefined;
-      const { name, session, owner, token = 0n } = holder;
-      return this.#isAsking ? "unknown" : withJson({ name, term: token, clientId: session, owner });
+      const { session, owner, token } = holder;
+      return this.#isAsking ? "unknown" : withJson({ name: this.#name, term: token, clientId: session, owner });
     } catch (error) {
       if (isOver(error)) this.#end.abort();
       if (isLasting(error)) throw error;
+      this.#changes.forget();
+      await pause(this.#core.environment, Math.min(this.#intervalMs, RETRY_MS), this.#end.signal);
       return "unknown";
     }
   }
 
-  async #holder(): Promise<Listed | undefined> {
+  async #holder(): Promise<ExclusiveHolder | undefined> {
+    const answerMs = this.#asked.until - this.#core.environment.now();
+    const pulled = await (answerMs > 0
+      ? this.#changes.next(ASKING_MS, answerMs)
+      : this.#changes.next(this.#intervalMs));
+    if (pulled !== undefined) return pulled.value as ExclusiveHolder | undefined;
+    this.#end.signal.throwIfAborted();
     const from = { name: this.#name, index: 0, limit: 1 };
     const page = v.parse(pageSchema, await this.#core.ask("locks", "list", from, { signal: this.#end.signal }));
     const [first] = page.requests;
     const isIt = first?.name === this.#name && first.token !== undefined && first.mode === "exclusive";
-    // Who is lost with its session leads no more, though nobody else can for a while.
-    return isIt && first.availableInMs === undefined ? first : undefined;
+    // During a lock delay the listing still shows the expired holder, which no longer leads.
+    return isIt && first.availableInMs === undefined ? (first as ExclusiveHolder) : undefined;
   }
 
-  /** Has the client of a kept tenure say whether it uses it. One that does not answer is taken to. */
-  async #ask({ name, session }: Listed, xid: number): Promise<void> {
+  /** Asks the client of a cached lock whether it uses it. A client that does not answer counts as using it. */
+  async #ask({ session }: ExclusiveHolder, xid: number): Promise<void> {
     const tenure = `${session} ${xid}`;
     if (this.#asked.tenure === tenure) return;
     const { signal } = this.#end;
+    const { environment } = this.#core;
+    if (environment.now() < this.#nextSurveyAt)
+      await pause(environment, this.#nextSurveyAt - environment.now(), signal);
     await this.#core.openSession({ signal });
-    await this.#core.execute("locks", "survey", [{ name, session, xid }], { signal });
+    await this.#core.execute("locks", "survey", [{ name: this.#name, session, xid }], { signal });
+    this.#nextSurveyAt = environment.now() + SURVEY_GAP_MS;
     this.#asked = { tenure, until: this.#core.environment.now() + ANSWER_MS };
   }
 }

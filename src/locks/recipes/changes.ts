@@ -1,0 +1,64 @@
+/**
+ * Waits for changes of a query of the lock machine, and paces polling where the cluster cannot report them.
+ * @module
+ */
+import type { ClientCore, LiveOptions, Pulled } from "../../client/contract.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { firstOf, pause } from "./pause.ts";
+
+/** The nodes have no subscriptions, the machine is at version 1, or there are too many subscriptions. */
+const CANNOT_SUBSCRIBE: readonly string[] = ["WrongProtocol", "WrongMachine", "QuotaExceeded"];
+/** After polling for this long, it tries to subscribe again: the cluster may have been upgraded. */
+const POLLING_MS = 30_000;
+
+export interface ChangesOptions extends Pick<LiveOptions, "onTrouble"> {
+  readonly query: "leader" | "revision";
+  readonly input?: string;
+  readonly signal: AbortSignal;
+}
+
+export class Changes {
+  readonly #core: ClientCore;
+  readonly #options: ChangesOptions;
+  /** The fingerprint of the result that the caller has. */
+  #known: string | undefined;
+  #pollsUntil = Number.NEGATIVE_INFINITY;
+
+  constructor(core: ClientCore, options: ChangesOptions) {
+    this.#core = core;
+    this.#options = options;
+  }
+
+  /**
+   * Resolves with the result once it differs from the last. Resolves with `undefined` if the caller must read the state
+   * itself: after `withinMs`, or after `pollMs` in a cluster that cannot report changes. Also if the signal aborts.
+   */
+  async next(pollMs: number, withinMs?: number): Promise<Pulled | undefined> {
+    const { environment } = this.#core;
+    const { query, input, signal, onTrouble } = this.#options;
+    const known = this.#known;
+    this.forget();
+    if (environment.now() < this.#pollsUntil) return void (await pause(environment, pollMs, signal));
+    const end = firstOf([signal]);
+    const timer = withinMs === undefined ? undefined : environment.setTimer(withinMs, end.abort);
+    try {
+      const options = { known, signal: end.signal, timeoutMs: Number.POSITIVE_INFINITY, onTrouble };
+      const pulled = await this.#core.pull("locks", query, input, options);
+      this.#known = pulled.fingerprint;
+      return pulled;
+    } catch (error) {
+      if (end.signal.aborted) return undefined;
+      if (!(error instanceof ViewstampError && CANNOT_SUBSCRIBE.includes(error.code))) throw error;
+      this.#pollsUntil = environment.now() + POLLING_MS;
+      return undefined;
+    } finally {
+      timer?.cancel();
+      end.release();
+    }
+  }
+
+  /** Makes `next` give the current result, for a caller that could not act on the last one. */
+  forget(): void {
+    this.#known = undefined;
+  }
+}
