@@ -5,6 +5,7 @@
 import type { AcceptedValue, Ballot } from "./ballot.ts";
 import type { Entry } from "./entry.ts";
 import type { MachineVersion } from "./machine.ts";
+import type { RecordedResult } from "./results.ts";
 import type { ClusterId, Incarnation, View, Viewstamp } from "./view.ts";
 
 /** Called once: with `undefined` when the operation has succeeded, or with its error. */
@@ -80,6 +81,8 @@ export interface DurableState {
   readonly base: Viewstamp;
   /** The entries after `base`, consecutive. */
   readonly entries: readonly Entry[];
+  /** The newest record that `recordResult` has stored, if it is readable. */
+  readonly result?: RecordedResult | undefined;
 }
 
 /** Writes one snapshot, chunk by chunk. The previous snapshot stays until `commit` has completed. */
@@ -114,6 +117,12 @@ export interface Storage {
   ): void;
   /** Appends records. Calls `done` once they and all earlier records are durable, in the order of the calls. */
   write(records: readonly StorageRecord[], done: Done): void;
+  /**
+   * Replaces the stored result, outside the stream of records and its rules. The record should survive a killed process,
+   * and with `sync` a power loss. `done` is skipped if a later call overtakes this one, and an error affects no other
+   * call. Without this method a node cannot check its replay against its own earlier results.
+   */
+  recordResult?(record: RecordedResult, sync: boolean, done: Done): void;
   /** Starts a snapshot of the state at `at`. Only one snapshot is written at a time. */
   writeSnapshot(at: Viewstamp): SnapshotWriter;
   /** Reads one chunk of the newest snapshot. Fails if the snapshot at `at` is no longer the newest. */

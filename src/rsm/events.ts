@@ -7,6 +7,7 @@ import type { ClientMessage, News, ServerMessage } from "../protocol/client-mess
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
+import type { RecordedResult } from "../protocol/results.ts";
 import type { SnapshotInfo, StorageRecord } from "../protocol/storage.ts";
 import type { Identity, Member, NodeId, View, Viewstamp } from "../protocol/view.ts";
 
@@ -66,6 +67,8 @@ export type Effect =
   | { readonly type: "answer"; readonly client: number; readonly message: ServerMessage; readonly after: number }
   /** Push to every connected client, and say to each that connects from now on, once `after` is durable. */
   | { readonly type: "announce"; readonly news: News; readonly after: number }
+  /** Give this to the storage's `recordResult`. Nothing waits for it. */
+  | { readonly type: "recordResult"; readonly record: RecordedResult; readonly sync: boolean }
   /** Keep a link to exactly these nodes (other than this one). */
   | { readonly type: "peers"; readonly peers: readonly { readonly id: NodeId; readonly url: string }[] }
   /** Drain the iterator in slices into a snapshot of the state at `at`, make it durable. One at a time. */

@@ -24,8 +24,8 @@ export const ID_BYTES = 8;
 /** A block that would be longer is not believed: memory is never taken by an unchecked length. */
 export const MAX_CONTENT_BYTES: number = 64 << 20;
 
-export type FileKind = "log" | "snapshot" | "note" | "backup" | "mark";
-const KINDS: Readonly<Record<FileKind, number>> = { log: 1, snapshot: 2, note: 3, backup: 4, mark: 5 };
+export type FileKind = "log" | "snapshot" | "note" | "backup" | "mark" | "result";
+const KINDS: Readonly<Record<FileKind, number>> = { log: 1, snapshot: 2, note: 3, backup: 4, mark: 5, result: 6 };
 
 /** Eight bytes, written as 16 hex digits. */
 export type FileId = Uint8Array;

@@ -4,6 +4,7 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
+import type { RecordedResult } from "../protocol/results.ts";
 import type { Done, DurableState, SnapshotWriter, Storage, StorageRecord } from "../protocol/storage.ts";
 import { type ClusterId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import type { Disk, Got } from "./disk.ts";
@@ -11,6 +12,7 @@ import { asStorageError } from "./faults.ts";
 import { LogWriter } from "./log-writer.ts";
 import { numberAbove, snapshotName, takeInventory } from "./names.ts";
 import { type Recovered, recover } from "./recovery.ts";
+import { ResultFile, readResult } from "./result-file.ts";
 import { isFull } from "./scarcity.ts";
 import { setFilesAside } from "./set-aside.ts";
 import { readChunk, type StoredSnapshot } from "./snapshot-reader.ts";
@@ -37,6 +39,7 @@ class LogStorage implements Storage {
   readonly #options: LogStorageOptions;
   #log: LogWriter | undefined;
   #snapshot: StoredSnapshot | undefined;
+  #resultFile: ResultFile | undefined;
   #nextSnapshot = 1;
   /** Snapshots being written or thrown away. */
   readonly #writers: Set<SnapshotFileWriter> = new Set();
@@ -69,7 +72,8 @@ class LogStorage implements Storage {
         const { segment, mark } = recovered;
         if (fault !== undefined) return segment.file.close(() => mark.close(refused));
         this.#begin(recovered);
-        done(undefined, recovered.state);
+        if (!recovered.hasResult) return done(undefined, recovered.state);
+        readResult(disk, (result) => done(undefined, { ...recovered.state, result }));
       });
     };
     disk.lock(locked, (error) => {
@@ -81,6 +85,12 @@ class LogStorage implements Storage {
   write(records: readonly StorageRecord[], done: Done): void {
     const refusal = this.#refusal;
     if (refusal === undefined) this.#log!.write(records, done);
+    else this.#options.defer(() => done(refusal));
+  }
+
+  recordResult(record: RecordedResult, sync: boolean, done: Done): void {
+    const refusal = this.#refusal;
+    if (refusal === undefined) this.#resultFile!.write(record, sync, done);
     else this.#options.defer(() => done(refusal));
   }
 
@@ -145,6 +155,7 @@ class LogStorage implements Storage {
     // Bytes that a former owner had under way end up in a segment that is closed, behind its end.
     const isClosed = disk.isSeized === true;
     this.#log = new LogWriter({ disk, remembered, segment, isClosed, mark, segmentBytes, randomId, defer, failed });
+    this.#resultFile = new ResultFile(disk, randomId);
     this.#snapshot = snapshot;
     this.#nextSnapshot = nextSnapshot;
     this.#refusal = undefined;
@@ -191,13 +202,14 @@ class LogStorage implements Storage {
     const hasFailed = this.#refusal !== undefined;
     this.#isClosing = true;
     this.#refusal ??= closed();
-    this.#whenNoWriters = () =>
+    const closeLog = (): void =>
       log.whenIdle(() =>
         log.close((error) => {
           this.#log = undefined;
           done(hasFailed ? undefined : error);
         }),
       );
+    this.#whenNoWriters = () => this.#resultFile!.close(closeLog);
     for (const writer of [...this.#writers]) writer.abort();
     this.#lookForWriters();
   }

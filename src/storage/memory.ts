@@ -3,6 +3,7 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
+import type { RecordedResult } from "../protocol/results.ts";
 import type { Done, DurableState, SnapshotWriter, Storage, StorageRecord } from "../protocol/storage.ts";
 import { type ClusterId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import { Remembered } from "./remembered.ts";
@@ -36,6 +37,7 @@ class MemoryStorage implements Storage {
   #remembered: Remembered = new Remembered();
   #snapshot: MemorySnapshot | undefined;
   #setAside: DurableState["setAside"];
+  #result: RecordedResult | undefined;
   #isOpen = false;
   #failure: Error | undefined;
 
@@ -48,12 +50,18 @@ class MemoryStorage implements Storage {
       return defer(() => done(error, undefined));
     }
     this.#isOpen = true;
-    defer(() => done(undefined, this.#load()));
+    defer(() => done(undefined, { ...this.#load(), ...(this.#result && { result: this.#result }) }));
   }
 
   write(records: readonly StorageRecord[], done: Done): void {
     this.#answer(done, () => {
       for (const record of records) this.#remembered.apply(record);
+    });
+  }
+
+  recordResult(record: RecordedResult, _sync: boolean, done: Done): void {
+    this.#answer(done, () => {
+      this.#result = record;
     });
   }
 

@@ -4,6 +4,7 @@
  */
 
 export const NOTE_NAME = "set-aside";
+export const RESULT_NAME = "result";
 const TEMPORARY = ".tmp";
 const NUMBERED = /^(log|snapshot|mark)-(\d{8,15})$/;
 const ASIDE = /^aside-(\d+)-(log|snapshot|mark)-\d{8,15}$/;
@@ -107,7 +108,8 @@ function numberOf(name: string, kind: Numbered): number | undefined {
 
 function isTemporary(name: string): boolean {
   const made = name.endsWith(TEMPORARY) ? name.slice(0, -TEMPORARY.length) : "";
-  return made === NOTE_NAME || numberOf(made, "log") !== undefined || numberOf(made, "mark") !== undefined;
+  if (made === NOTE_NAME || made === RESULT_NAME) return true;
+  return numberOf(made, "log") !== undefined || numberOf(made, "mark") !== undefined;
 }
 
 export function takeInventory(files: readonly { readonly name: string; readonly bytes: number }[]): Inventory {

@@ -9,7 +9,7 @@ import { blockOf } from "./blocks.ts";
 import type { Disk, DiskFile, Got } from "./disk.ts";
 import { examine, type Finding } from "./examination.ts";
 import { type MarkFile, makeMark } from "./mark.ts";
-import { type Inventory, markName, numberAbove, segmentName, snapshotName } from "./names.ts";
+import { type Inventory, markName, numberAbove, RESULT_NAME, segmentName, snapshotName } from "./names.ts";
 import { Remembered } from "./remembered.ts";
 import type { Replayed } from "./replay.ts";
 import { isFull } from "./scarcity.ts";
@@ -24,6 +24,7 @@ export interface Recovered {
   readonly segment: OpenSegment;
   readonly mark: MarkFile;
   readonly snapshot: StoredSnapshot | undefined;
+  readonly hasResult: boolean;
   /** The number of the next snapshot. */
   readonly nextSnapshot: number;
 }
@@ -191,6 +192,7 @@ class Recovery {
       segment,
       mark,
       snapshot,
+      hasResult: this.#inventory.bytesOf.has(RESULT_NAME),
       // Above those that could not be removed, too.
       nextSnapshot: Math.max(segment.number, ...this.#inventory.snapshots) + 1,
     });
