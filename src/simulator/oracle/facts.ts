@@ -40,6 +40,8 @@ export class NodeFacts {
   core: CoreEye | undefined;
   /** After the last step of this life. */
   position: Position | undefined;
+  /** A fault has changed one of its replies, and no snapshot has replaced its state since. */
+  hasMiscomputed = false;
   #identity: Identity | undefined;
 
   constructor(id: NodeId) {
