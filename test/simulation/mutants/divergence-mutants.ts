@@ -1,0 +1,63 @@
+/**
+ * Mutants of the check and the repair of a replica that computes other results.
+ * @module
+ */
+import type { Mutant } from "./mutant.ts";
+
+const wishes = { faults: ["other results", "other results in a replay"] };
+const why = "The default mix rarely has a difference at the moment that matters.";
+
+export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
+  {
+    name: "a primary whose replay differs activates its view and replies",
+    rules: [18],
+    patches: [
+      {
+        file: "src/rsm/primary/leadership.ts",
+        find: "    if (results.differs) return false;\n",
+        replace: "",
+      },
+    ],
+    wishes,
+    why,
+  },
+  {
+    name: "a replica that differs answers local reads",
+    rules: [18],
+    patches: [
+      {
+        file: "src/rsm/local-reads.ts",
+        find: "results.differs ? this.#refuse(read) : ",
+        replace: "",
+      },
+    ],
+    wishes,
+    why,
+  },
+  {
+    name: "a snapshot is taken of a state that differs",
+    rules: [18],
+    patches: [
+      {
+        file: "src/rsm/replicated-log.ts",
+        find: "    if (!this.results.isTrusted) return;\n",
+        replace: "",
+      },
+    ],
+    wishes,
+    why,
+  },
+  {
+    name: "a replica that differs never asks for a snapshot",
+    rules: [15],
+    patches: [
+      {
+        file: "src/rsm/backup/following.ts",
+        find: "this.#reception.isRepairDue(now) ? applied : undefined",
+        replace: "undefined",
+      },
+    ],
+    wishes,
+    why,
+  },
+];
