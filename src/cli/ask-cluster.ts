@@ -4,10 +4,10 @@
  */
 import { clusterStatus, type StatusAnswer } from "../client/admin.ts";
 import type { GivenAddress } from "../client/cluster-list.ts";
+import { type ClusterReport, nodeAnswer, reportOf } from "../client/cluster-report.ts";
 import { systemEnvironment } from "../entry/environment.ts";
 import type { ClusterAccess } from "./connection.ts";
 import { exitCode, exitCodeOf } from "./exit-codes.ts";
-import { ACCESS_DENIED, type ClusterReport, type NodeAnswer, reportOf } from "./output/status-report.ts";
 
 export interface AskedCluster {
   readonly report: ClusterReport;
@@ -29,23 +29,13 @@ export async function askCluster(
   );
   const more = await ask([...new Set(known.map(({ url }) => url))].filter((url) => !ids.has(url)));
   for (const { id, url } of known) ids.set(url, id);
-  return { report: reportOf([...first, ...more].map((answer) => nodeAnswer(answer, ids))), code: codeOf(first) };
+  return {
+    report: reportOf([...first, ...more].map((answer) => nodeAnswer(answer, ids.get(answer.url)))),
+    code: codeOf(first),
+  };
 }
 
 function codeOf(answers: readonly StatusAnswer[]): number {
   if (answers.some(({ status }) => status !== undefined)) return exitCode.ok;
   return answers.some(({ error }) => exitCodeOf(error) === exitCode.denied) ? exitCode.denied : exitCode.unreachable;
-}
-
-function nodeAnswer({ url, status, error }: StatusAnswer, ids: ReadonlyMap<string, string | undefined>): NodeAnswer {
-  const trouble = troubleOf(error);
-  const reason = error === undefined || error.message === trouble ? "" : error.message;
-  return { url, id: status?.id ?? ids.get(url), status, trouble, reason };
-}
-
-function troubleOf(error: StatusAnswer["error"]): string {
-  if (error === undefined) return "";
-  if (error.code === "NoQuorum") return "unreachable";
-  if (exitCodeOf(error) === exitCode.denied) return ACCESS_DENIED;
-  return error.code === "Timeout" ? "no answer" : error.message;
 }

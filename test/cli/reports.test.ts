@@ -1,8 +1,9 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { factOf, storyOf } from "../../src/cli/output/facts.ts";
-import { type NodeAnswer, reportLines, reportOf } from "../../src/cli/output/status-report.ts";
+import { reportLines } from "../../src/cli/output/status-report.ts";
 import { makeStyle } from "../../src/cli/output/terminal.ts";
+import { type NodeAnswer, reportOf } from "../../src/client/cluster-report.ts";
 import type { NodeStatus } from "../../src/protocol/client-messages.ts";
 import type { Member, View } from "../../src/protocol/view.ts";
 
