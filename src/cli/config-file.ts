@@ -34,6 +34,8 @@ function settingOf(value: unknown, spec: OptionSpec, label: string, directory: s
     throw new UsageError(`${label} must be ${expected}, not ${JSON.stringify(value)}`);
   };
   if (spec.type === "boolean") return typeof value === "boolean" ? value : refuse("true or false");
+  if (spec.repeats === true && Array.isArray(value))
+    return value.map((item) => String(settingOf(item, { ...spec, repeats: false }, label, directory)));
   if (spec.value === "LIST" && typeof value === "object" && value !== null) {
     const entries = Object.entries(value);
     if (entries.some(([, item]) => typeof item !== "string")) return refuse("a list of strings");

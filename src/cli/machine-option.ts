@@ -22,7 +22,7 @@ export const machineOption: OptionSpec = {
 /** The built-in machines and those of the given files. @throws {UsageError} */
 export async function machinesOf(args: Arguments): Promise<readonly AnyMachine[]> {
   const machines = [...builtInMachines];
-  for (const file of args.has("machine") ? args.list("machine") : []) {
+  for (const file of args.list("machine")) {
     const what = `${args.label("machine")} ${file}`;
     const exported = await defaultExportOf(file, what);
     if (!isMachine(exported))

@@ -47,10 +47,16 @@ export function listOf(urls: Readonly<Record<string, string>>): string {
 }
 
 /** Starts `viewstamp serve` of the released or the current program. */
-export function serve(cli: string, id: string, urls: Readonly<Record<string, string>>, folder: string): Child {
+export function serve(
+  cli: string,
+  id: string,
+  urls: Readonly<Record<string, string>>,
+  folder: string,
+  more: readonly string[] = [],
+): Child {
   const place = ["--id", id, "--cluster", listOf(urls), "--data", join(folder, id)];
   const flags = ["--json", "--with-parent", "--suspect-ms", "2000", "--snapshot-every-bytes", "8000"];
-  return new Child(id, getRuntime("node"), cli, ["serve", ...place, ...flags]);
+  return new Child(id, getRuntime("node"), cli, ["serve", ...place, ...flags, ...more]);
 }
 
 /** Waits until the node is the active primary or a backup that has caught up. */

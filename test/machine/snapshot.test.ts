@@ -4,6 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { kv } from "../../src/kv/machine.ts";
+import { locks } from "../../src/locks/machine/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
 import { MAX_CHUNK_BYTES } from "../../src/protocol/machine.ts";
@@ -313,7 +314,7 @@ test("nothing changes until a snapshot is whole", () => {
   refused([chunks[0]!, new Uint8Array([1, 9])]);
   refused([new Uint8Array([0, ...encodeValue([2, []])])]);
   refused([new Uint8Array([0, ...encodeValue([1, [["kv", 1n]]])])]);
-  refused(drain(new Host(kv).machine.snapshot()), "WrongMachine");
+  refused(drain(new Host([kv, locks]).machine.snapshot()), "WrongMachine");
 });
 
 test("the head names the machines and their versions", () => {
