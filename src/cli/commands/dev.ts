@@ -44,8 +44,9 @@ export const dev: Command = {
     json: { type: "boolean", help: "log each event as a line of JSON on standard output" },
   },
   details: [
-    "Prints the value for --cluster or VIEWSTAMP_CLUSTER. The nodes listen on 127.0.0.1 and have no secret. They " +
-      "share one process, so they fail together; in production run viewstamp serve on separate machines.",
+    "Prints the value for --cluster or VIEWSTAMP_CLUSTER, and the dashboard's address on standard error. The nodes " +
+      "listen on 127.0.0.1 and have no secret. They share one process, so they fail together; in production " +
+      "run viewstamp serve on separate machines.",
     "The first SIGTERM or SIGINT closes the nodes. A second one exits at once.",
   ],
   run,
@@ -63,7 +64,10 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const replicas: Replica[] = [];
   try {
     for (const id of Object.keys(cluster)) replicas.push(await startOne(id, cluster, machines, args, terminal));
-    if (!isJson) terminal.data(list.join(","));
+    if (!isJson) {
+      terminal.data(list.join(","));
+      terminal.message(`dashboard: ${replicas[0]!.url.replace(/^ws/, "http")}/ui`);
+    }
     return await Promise.race([ended, ...replicas.map(failureOf)]);
   } finally {
     await Promise.all(replicas.map((replica) => replica.kill()));
