@@ -13,6 +13,7 @@ import type {
   Exception,
   Gauge,
   MachineAbility,
+  MachineDigester,
   MachineVersion,
   Notice,
   ReplicatedMachine,
@@ -24,6 +25,7 @@ import { compareIds } from "../protocol/view.ts";
 import { accessOf, type CallKind } from "./access.ts";
 import { isMachine } from "./define.ts";
 import type { AnyMachine } from "./definition.ts";
+import { digester } from "./digest.ts";
 import { asynchronousIssue, issueText } from "./input.ts";
 import type { MachineHooks, Parts } from "./parts.ts";
 import { MachineRunner } from "./runner.ts";
@@ -210,6 +212,10 @@ class Combination implements ReplicatedMachine {
 
   restore(): CheckedRestoration {
     return new SnapshotRestoration([...this.#all.values()], (versions) => this.#runOnly(versions));
+  }
+
+  digester(): MachineDigester {
+    return digester(this.able);
   }
 
   #running(name: string): MachineRunner | undefined {

@@ -77,6 +77,13 @@ export interface CheckedRestoration extends Restoration {
   check(): void;
 }
 
+/** Turns the chunks of a snapshot into one digest for each machine. */
+export interface MachineDigester {
+  /** @throws if the bytes are no chunk of a snapshot */
+  chunk(bytes: Uint8Array): void;
+  finish(): readonly { readonly name: string; readonly digest: number }[];
+}
+
 export interface ReplicatedMachine {
   /** What it runs now, in the order of the names. */
   readonly versions: readonly MachineVersion[];
@@ -137,4 +144,6 @@ export interface ReplicatedMachine {
    */
   snapshot(): Iterator<Uint8Array>;
   restore(): CheckedRestoration;
+  /** Without it, only sessions and replies are compared between replicas. */
+  digester?(): MachineDigester;
 }

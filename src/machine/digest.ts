@@ -1,0 +1,33 @@
+/**
+ * A digest of each machine's state, made from the chunks of a snapshot. Two builds may cut one state differently, so
+ * neither chunk boundaries nor the grouping of items into top-level arrays count.
+ * @module
+ */
+import { encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
+import type { MachineAbility, MachineDigester } from "../protocol/machine.ts";
+import { crc32 } from "../util/crc32.ts";
+import { SnapshotRestoration } from "./snapshot.ts";
+
+export function digester(able: readonly MachineAbility[]): MachineDigester {
+  const digests = new Map<string, number>();
+  const add = (name: string, value: unknown): void => {
+    for (const item of Array.isArray(value) ? value : [value]) {
+      const bytes = encodeValue(item, STATE_DEPTH);
+      digests.set(name, crc32(bytes, 0, bytes.length, digests.get(name)));
+    }
+  };
+  const machines = able.map(({ name, versions }) => ({
+    name,
+    versions,
+    restoration: (version: number) => {
+      digests.set(name, version);
+      return { chunk: (value: unknown) => add(name, value), finish: () => ({}) };
+    },
+    replaceState: () => {},
+  }));
+  const restoration = new SnapshotRestoration(machines, () => {});
+  return {
+    chunk: (bytes) => restoration.chunk(bytes),
+    finish: () => [...digests].map(([name, digest]) => ({ name, digest })),
+  };
+}
