@@ -19,13 +19,15 @@ import type {
   ReplicatedMachine,
 } from "../protocol/machine.ts";
 import type { Measured } from "../protocol/machine-memory.ts";
-import { versionOf } from "../protocol/machine-versions.ts";
+import { SYSTEM_MACHINE, versionOf } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { compareIds } from "../protocol/view.ts";
 import { accessOf, type CallKind } from "./access.ts";
 import { isMachine } from "./define.ts";
 import type { AnyMachine } from "./definition.ts";
 import { digester } from "./digest.ts";
+import { Gateway } from "./gateway/gateway.ts";
+import type { GatewayState } from "./gateway/state.ts";
 import { asynchronousIssue, issueText } from "./input.ts";
 import type { MachineHooks, Parts } from "./parts.ts";
 import { MachineRunner } from "./runner.ts";
@@ -75,6 +77,13 @@ class Combination implements ReplicatedMachine {
   readonly #all: ReadonlyMap<string, MachineRunner>;
   /** The machines that run. The others have no effect on replies or snapshots, as on a node that lacks them. */
   #runners: readonly MachineRunner[];
+  readonly #gateway: Gateway = new Gateway(
+    {
+      apply: (command, session, context) => this.#execute(decoded(command), session, context),
+      endSession: (session, isLost, context) => this.#endSession(session, isLost, context),
+    },
+    () => this.#running(SYSTEM_MACHINE)?.state as GatewayState | undefined,
+  );
 
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
     this.#runners = machines.map((machine) => new MachineRunner(machine, hooks));
@@ -119,6 +128,14 @@ class Combination implements ReplicatedMachine {
 
   apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied {
     const call = decoded(command);
+    const own = call && this.#gateway.execute(call, session, context);
+    if (own !== undefined) return own;
+    const applied = this.#execute(call, session, context);
+    const notices = this.#gateway.routed(applied.notices, context);
+    return notices === applied.notices ? applied : { ...applied, notices };
+  }
+
+  #execute(call: Call | undefined, session: SessionId, context: EntryContext): Applied {
     if (call === undefined) return { reply: NO_CALL, notices: [] };
     const runner = this.#running(call.machine);
     if (runner === undefined) return { reply: unknownMachine(call.machine), notices: [] };
@@ -132,11 +149,13 @@ class Combination implements ReplicatedMachine {
     onThrown?: (thrown: Exception) => void,
     onTimeRead?: () => void,
   ): Uint8Array {
-    const call = decoded(query);
+    const outer = decoded(query);
+    const forwarded = outer && this.#gateway.queryIn(outer);
+    const call = forwarded === undefined ? outer : decoded(forwarded.body);
     if (call === undefined) return NO_CALL;
     const runner = this.#running(call.machine);
     if (runner === undefined) return unknownMachine(call.machine);
-    return runner.ask(call, now, scope?.(call.machine), onThrown, onTimeRead);
+    return runner.ask(call, now, forwarded?.readable ?? scope?.(call.machine), onThrown, onTimeRead);
   }
 
   changedNames(machine: string, after: number): readonly string[] | undefined {
@@ -146,11 +165,17 @@ class Combination implements ReplicatedMachine {
   access(kind: CallKind, body: Uint8Array): CallAccess {
     const call = decoded(body);
     if (call === undefined) return { needs: ["admin"], grows: kind === "command" };
-    return accessOf(kind, call, this.#versionsFor(call));
+    if (call.machine !== SYSTEM_MACHINE) return accessOf(kind, call, this.#versionsFor(call));
+    return this.#gateway.access(call, (inner) => {
+      const innerCall = decoded(inner);
+      return innerCall === undefined || accessOf(kind, innerCall, this.#versionsFor(innerCall)).grows;
+    });
   }
 
   refusal(command: Uint8Array): string | undefined {
-    const call = decoded(command);
+    const outer = decoded(command);
+    const inner = outer && this.#gateway.commandBodyIn(outer);
+    const call = inner === undefined ? outer : decoded(inner);
     if (call === undefined) return undefined;
     for (const { commands } of this.#versionsFor(call)) {
       const handler = Object.hasOwn(commands, call.name) ? commands[call.name] : undefined;
@@ -176,11 +201,16 @@ class Combination implements ReplicatedMachine {
   }
 
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
+    return this.#gateway.routed(this.#endSession(session, isLost, context), context, (step) => step.nodeGone(session));
+  }
+
+  #endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
     return this.#runners.flatMap((runner) => runner.endSession(session, isLost, context));
   }
 
   tick(context: EntryContext): readonly Notice[] {
-    return this.#runners.flatMap((runner) => runner.tick(context));
+    const notices = this.#runners.flatMap((runner) => runner.tick(context));
+    return this.#gateway.routed(notices, context, (step) => step.expire());
   }
 
   nextDeadline(): number | undefined {
@@ -193,7 +223,7 @@ class Combination implements ReplicatedMachine {
   }
 
   outstanding(session: SessionId): readonly Uint8Array[] {
-    return this.#runners.flatMap((runner) => runner.outstanding(session));
+    return [...this.#runners.flatMap((runner) => runner.outstanding(session)), ...this.#gateway.outstanding(session)];
   }
 
   snapshot(): Iterator<Uint8Array> {

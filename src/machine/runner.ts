@@ -54,6 +54,10 @@ export class MachineRunner {
     this.#state = emptyState(this.#parts);
   }
 
+  get state(): object {
+    return this.#state;
+  }
+
   /** The version that runs. */
   get version(): number {
     return this.#parts.version;

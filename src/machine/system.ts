@@ -6,10 +6,21 @@
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import { defineMachine } from "./define.ts";
 import type { AnyMachine } from "./definition.ts";
+import { GatewayState, restoration, slicesOf } from "./gateway/state.ts";
 import { checkMachines } from "./replicated.ts";
 
 export const system: AnyMachine = /* @__PURE__ */ renamed(
-  /* @__PURE__ */ defineMachine({ name: "system", version: 1, init: () => ({}), commands: {} }),
+  /* @__PURE__ */ defineMachine({
+    name: "system",
+    version: 1,
+    init: () => new GatewayState(),
+    // The gateway executes the commands and ticks, because they involve other machines.
+    commands: {},
+    deadline: (state) => state.next?.[0],
+    tick: () => {},
+    snapshot: slicesOf,
+    restore: restoration,
+  }),
 );
 
 /** The machines of a replica: the given ones and the system machine. */

@@ -45,9 +45,9 @@ async function newCluster() {
     return node;
   };
   const opened = <Client extends { close(): Promise<void> }>(client: Client) => {
- clients.push(client);
- return client;
-};
+    clients.push(client);
+    return client;
+  };
   return {
     folder,
     urls,

@@ -1,0 +1,181 @@
+/**
+ * The replicated state of the HTTP API: leases, and the answers that are stored under idempotency keys. Records are replaced
+ * and never changed, because a snapshot may be reading them.
+ * @module
+ */
+import type { SessionId } from "../../protocol/session.ts";
+import { VersionedMap } from "../../util/versioned-map.ts";
+import type { StateRestoration } from "../definition.ts";
+
+/** An HTTP request that waits for a lease, and the session of the node that serves it. */
+export interface Waiter {
+  readonly session: SessionId;
+  readonly ticket: string;
+}
+
+/** Invariant: a lease has either waiters or `expiresAt`, so it always ends, with its nodes' sessions or by time. */
+export interface Lease {
+  readonly id: string;
+  /** The session under which the lock machine knows the lease. It is not in the session table. */
+  readonly session: SessionId;
+  readonly subject: string;
+  readonly ttlMs: number;
+  /** Set once the lock is granted. */
+  readonly token?: bigint | undefined;
+  /** The request was declined, or the lock was stolen before a waiter collected it. */
+  readonly hasFailed?: boolean | undefined;
+  readonly waiters: readonly Waiter[];
+  readonly expiresAt?: number | undefined;
+  /** The id of the `Answer` that is pending for this lease. */
+  readonly answer?: string | undefined;
+}
+
+/** What is known under an idempotency key: a reply until `expiresAt`, or the lease that the request still waits for. */
+export interface Answer {
+  readonly id: string;
+  readonly subject: string;
+  readonly fingerprint: string;
+  readonly reply?: Uint8Array | undefined;
+  readonly expiresAt?: number | undefined;
+  readonly lease?: string | undefined;
+}
+
+type Due = readonly [time: number, kind: "lease" | "answer", id: string];
+
+const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
+const MAX_SUBJECT_BYTES = 32 * 1024 * 1024;
+const ANSWER_OVERHEAD_BYTES = 320;
+const SLICE_BYTES = 32 * 1024;
+
+export class GatewayState {
+  readonly leases: VersionedMap<string, Lease> = new VersionedMap();
+  readonly answers: VersionedMap<string, Answer> = new VersionedMap();
+  // The rest is derived from these two.
+  readonly #due: VersionedMap<Due, true> = new VersionedMap(compareDue);
+  readonly #leaseIds: Map<SessionId, string> = new Map();
+  readonly #awaited: Map<SessionId, Set<string>> = new Map();
+  readonly #subjectBytes: Map<string, number> = new Map();
+  #answerBytes = 0;
+  /** Cached, because the deadline is read after every step. */
+  #next: Due | undefined;
+
+  /** The record that expires first. */
+  get next(): Due | undefined {
+    return this.#next;
+  }
+
+  leaseOf(session: SessionId): Lease | undefined {
+    const id = this.#leaseIds.get(session);
+    return id === undefined ? undefined : this.leases.get(id);
+  }
+
+  /** The ids of the leases that a node's session waits for. Sorted, so that a restored replica gives the same order. */
+  awaitedBy(session: SessionId): string[] {
+    return [...(this.#awaited.get(session) ?? [])].sort();
+  }
+
+  hasRoomFor(subject: string): boolean {
+    return this.#answerBytes < MAX_ANSWER_BYTES && (this.#subjectBytes.get(subject) ?? 0) < MAX_SUBJECT_BYTES;
+  }
+
+  putLease(lease: Lease): void {
+    const { id, session, waiters, expiresAt } = lease;
+    this.deleteLease(id);
+    this.leases.set(id, lease);
+    this.#leaseIds.set(session, id);
+    for (const waiter of waiters)
+      this.#awaited.set(waiter.session, (this.#awaited.get(waiter.session) ?? new Set<string>()).add(id));
+    if (expiresAt !== undefined) this.#schedule([expiresAt, "lease", id], true);
+  }
+
+  deleteLease(id: string): void {
+    const lease = this.leases.get(id);
+    if (lease === undefined) return;
+    this.leases.delete(id);
+    this.#leaseIds.delete(lease.session);
+    for (const { session } of lease.waiters) {
+      const ids = this.#awaited.get(session);
+      if (ids?.delete(id) === true && ids.size === 0) this.#awaited.delete(session);
+    }
+    if (lease.expiresAt !== undefined) this.#schedule([lease.expiresAt, "lease", id], false);
+  }
+
+  putAnswer(answer: Answer): void {
+    this.deleteAnswer(answer.id);
+    this.answers.set(answer.id, answer);
+    this.#count(answer.subject, weightOf(answer));
+    if (answer.expiresAt !== undefined) this.#schedule([answer.expiresAt, "answer", answer.id], true);
+  }
+
+  deleteAnswer(id: string): void {
+    const answer = this.answers.get(id);
+    if (answer === undefined) return;
+    this.answers.delete(id);
+    this.#count(answer.subject, -weightOf(answer));
+    if (answer.expiresAt !== undefined) this.#schedule([answer.expiresAt, "answer", id], false);
+  }
+
+  #count(subject: string, bytes: number): void {
+    const total = (this.#subjectBytes.get(subject) ?? 0) + bytes;
+    if (total === 0) this.#subjectBytes.delete(subject);
+    else this.#subjectBytes.set(subject, total);
+    this.#answerBytes += bytes;
+  }
+
+  #schedule(due: Due, isAdded: boolean): void {
+    if (isAdded) this.#due.set(due, true);
+    else this.#due.delete(due);
+    const [first] = this.#due;
+    this.#next = first?.[0];
+  }
+}
+
+function compareDue([time, kind, id]: Due, [otherTime, otherKind, otherId]: Due): number {
+  if (time !== otherTime) return time - otherTime;
+  if (kind !== otherKind) return kind < otherKind ? -1 : 1;
+  return id < otherId ? -1 : id > otherId ? 1 : 0;
+}
+
+function weightOf({ id, reply }: Answer): number {
+  return ANSWER_OVERHEAD_BYTES + 2 * id.length + (reply?.length ?? 0);
+}
+
+interface Slice {
+  readonly leases: Lease[];
+  readonly answers: Answer[];
+}
+
+export function* slicesOf(state: GatewayState): Generator<Slice, void> {
+  const leases = state.leases.snapshot();
+  const answers = state.answers.snapshot();
+  let slice: Slice = { leases: [], answers: [] };
+  let bytes = 0;
+  function* added(weight: number): Generator<Slice, void> {
+    bytes += weight;
+    if (bytes < SLICE_BYTES) return;
+    yield slice;
+    slice = { leases: [], answers: [] };
+    bytes = 0;
+  }
+  for (const [, lease] of leases) {
+    slice.leases.push(lease);
+    yield* added(256 + 64 * lease.waiters.length);
+  }
+  for (const [, answer] of answers) {
+    slice.answers.push(answer);
+    yield* added(weightOf(answer));
+  }
+  yield slice;
+}
+
+export function restoration(): StateRestoration<GatewayState> {
+  const state = new GatewayState();
+  return {
+    chunk(value) {
+      const { leases, answers } = value as Slice;
+      for (const lease of leases) state.putLease(lease);
+      for (const answer of answers) state.putAnswer(answer);
+    },
+    finish: () => state,
+  };
+}

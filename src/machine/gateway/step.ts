@@ -1,0 +1,217 @@
+/**
+ * What one log entry does to leases and idempotency keys (docs/internals/http-gateway.md).
+ * @module
+ */
+import { decodeNotice, decodeReply, encodeCall, encodeNotice, encodeReply } from "../../protocol/calls.ts";
+import type { Applied, EntryContext, Exception, Notice, ReplicatedMachine } from "../../protocol/machine.ts";
+import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
+import { type SessionId, sessionIdOf } from "../../protocol/session.ts";
+import type { GatewayCommand, GatewayRefusal, LeaseReply, LeaseRequest, Origin } from "./calls.ts";
+import type { GatewayState, Lease, Waiter } from "./state.ts";
+
+/** The other machines, without the gateway in front of them. */
+export type Machines = Pick<ReplicatedMachine, "apply" | "endSession">;
+
+const LOCKS = "locks";
+/** Attempts under one key that may wait at once. A further one displaces the oldest. */
+const MAX_WAITERS = 16;
+const MAX_EXPIRIES_PER_TICK = 1024;
+/** Answers expire in batches, so that they cost at most one tick a second. */
+const EXPIRY_STEP_MS = 1000;
+
+export class GatewayStep {
+  /** For sessions of the session table. */
+  readonly notices: Notice[] = [];
+  readonly #state: GatewayState;
+  readonly #machines: Machines;
+  readonly #context: EntryContext;
+  #thrown: Exception | undefined;
+
+  constructor(state: GatewayState, machines: Machines, context: EntryContext) {
+    this.#state = state;
+    this.#machines = machines;
+    this.#context = context;
+  }
+
+  /** `node` is the session of the node that sent the command. */
+  execute(command: GatewayCommand, node: SessionId): Applied {
+    const reply = command.type === "leave" ? this.#leave(command) : (this.#known(command) ?? this.#run(command, node));
+    return { reply, notices: this.notices, ...(this.#thrown && { thrown: this.#thrown }) };
+  }
+
+  /** Acts on the notices that are addressed to leases, and passes the others on. */
+  route(notices: readonly Notice[]): void {
+    for (const notice of notices) {
+      const lease = this.#state.leaseOf(notice.session);
+      if (lease === undefined) this.notices.push(notice);
+      else this.#noticed(lease, notice);
+    }
+  }
+
+  /** The requests of a node that has gone leave their queues. */
+  nodeGone(node: SessionId): void {
+    for (const id of this.#state.awaitedBy(node)) this.#dropWaiters(id, ({ session }) => session === node);
+  }
+
+  expire(): void {
+    for (let count = 0; count < MAX_EXPIRIES_PER_TICK; count++) {
+      const [time, kind, id] = this.#state.next ?? [];
+      if (time === undefined || id === undefined || time > this.#context.now) return;
+      if (kind === "answer") this.#state.deleteAnswer(id);
+      else this.#end(id, true);
+    }
+  }
+
+  /** The reply, if the idempotency key already decides it. */
+  #known(origin: Origin): Uint8Array | undefined {
+    if (origin.key === undefined) return undefined;
+    const answer = this.#state.answers.get(answerId(origin));
+    if (answer === undefined) return this.#state.hasRoomFor(origin.subject) ? undefined : refused("~TooManyKeys");
+    return answer.fingerprint === origin.key.fingerprint ? answer.reply : refused("~KeyReused");
+  }
+
+  #run(command: Exclude<GatewayCommand, { readonly type: "leave" }>, node: SessionId): Uint8Array {
+    if (command.type === "acquire") return this.#acquire(command, node);
+    if (command.type === "call") return this.#call(command, command.body);
+    if ((this.#state.leases.get(command.lease)?.expiresAt ?? Infinity) <= this.#context.now)
+      this.#end(command.lease, true);
+    const lease = this.#state.leases.get(command.lease);
+    if (lease?.expiresAt === undefined) return refused("~NoLease");
+    if (lease.subject !== command.subject && lease.subject !== "" && command.subject !== "")
+      return refused("~OtherSubject");
+    if (command.type === "release") {
+      this.#end(lease.id, false);
+      return this.#stored(command, ok(true));
+    }
+    this.#state.putLease({ ...lease, expiresAt: this.#context.now + lease.ttlMs });
+    return ok({ token: lease.token, ttlMs: lease.ttlMs });
+  }
+
+  /** The id of this entry is the id of no other session, so callers share nothing through the node's session. */
+  #call(origin: Origin, body: Uint8Array): Uint8Array {
+    const session = sessionIdOf(this.#context.viewstamp);
+    const { reply, notices, thrown } = this.#machines.apply(body, session, this.#context);
+    this.#thrown = thrown;
+    this.route(notices);
+    this.route(this.#machines.endSession(session, false, this.#context));
+    return origin.key !== undefined && hasRun(reply) ? this.#stored(origin, reply) : reply;
+  }
+
+  #acquire(request: LeaseRequest, node: SessionId): Uint8Array {
+    const id = this.#leaseIdOf(request);
+    const earlier = this.#state.leases.get(id);
+    if (earlier?.hasFailed === true) {
+      this.#end(id, false);
+      if (request.how !== "wait") return this.#stored(request, ok("unavailable"));
+    }
+    const failure = this.#state.leases.has(id) ? undefined : this.#enqueue(id, request);
+    if (failure !== undefined) return failure;
+    const lease = this.#state.leases.get(id);
+    if (lease?.token !== undefined) return this.#collect(lease, lease.token, request);
+    if (lease === undefined || request.isLast) {
+      this.#end(id, false);
+      return this.#stored(request, ok("unavailable"));
+    }
+    const others = lease.waiters.filter(({ ticket }) => ticket !== request.ticket).slice(1 - MAX_WAITERS);
+    const { key, subject, ticket } = request;
+    const answer = key && answerId(request);
+    this.#state.putLease({ ...lease, waiters: [...others, { session: node, ticket }], answer });
+    if (key !== undefined)
+      this.#state.putAnswer({ id: answerId(request), subject, fingerprint: key.fingerprint, lease: id });
+    return ok("waiting");
+  }
+
+  /** Asks the lock machine, and creates the lease unless the lock is unavailable. Returns the reply if the call failed. */
+  #enqueue(id: string, { subject, name, mode, how, owner, ttlMs, maxLeases }: LeaseRequest): Uint8Array | undefined {
+    if (this.#state.leases.size >= maxLeases) return refused("~TooManyLeases");
+    const session = sessionIdOf(this.#context.viewstamp);
+    const body = encodeCall(LOCKS, "acquire", { name, xid: 1, mode, owner, how, keep: false, ageMs: 0 });
+    const { reply, notices } = this.#machines.apply(body, session, this.#context);
+    const outcome = decodeReply(reply);
+    const { status, token } = Object(outcome.type === "ok" && outcome.value) as { status?: unknown; token?: bigint };
+    if (status === "granted" || status === "queued")
+      this.#state.putLease({ id, session, subject, ttlMs, token, waiters: [] });
+    this.route(notices);
+    return outcome.type === "ok" ? undefined : reply;
+  }
+
+  /** The TTL starts when the grant is handed out, so a long wait takes nothing from it. */
+  #collect(lease: Lease, token: bigint, origin: Origin): Uint8Array {
+    const expiresAt = this.#context.now + lease.ttlMs;
+    this.#state.putLease({ ...lease, waiters: [], answer: undefined, expiresAt });
+    return this.#stored(origin, ok({ lease: lease.id, token } satisfies LeaseReply));
+  }
+
+  /** A grant that is stored under a key stays, because a retry may still collect it. */
+  #leave(request: Origin & { readonly ticket: string }): Uint8Array {
+    const id = this.#leaseIdOf(request);
+    const isHeld = this.#state.leases.get(id)?.expiresAt !== undefined;
+    if (!isHeld) this.#dropWaiters(id, ({ ticket }) => ticket === request.ticket);
+    else if (request.key === undefined) this.#end(id, false);
+    return ok(undefined);
+  }
+
+  #leaseIdOf(request: Origin & { readonly ticket: string }): string {
+    return (request.key && this.#state.answers.get(answerId(request))?.lease) ?? request.ticket;
+  }
+
+  #dropWaiters(id: string, isGone: (waiter: Waiter) => boolean): void {
+    const lease = this.#state.leases.get(id);
+    if (lease === undefined) return;
+    const waiters = lease.waiters.filter((waiter) => !isGone(waiter));
+    this.#state.putLease({ ...lease, waiters });
+    if (waiters.length === 0) this.#end(id, false);
+  }
+
+  #noticed(lease: Lease, { body }: Notice): void {
+    const { machine, value } = decodeNotice(body);
+    const { type, token } = Object(machine === LOCKS && value) as { type?: unknown; token?: bigint };
+    if (type === "granted") this.#state.putLease({ ...lease, token });
+    else if (type !== "stolen" && type !== "declined") return;
+    else if (lease.waiters.length === 0) this.#end(lease.id, false);
+    else this.#state.putLease({ ...lease, hasFailed: true });
+    this.#wake(lease);
+  }
+
+  #end(id: string, isLost: boolean): void {
+    const lease = this.#state.leases.get(id);
+    if (lease === undefined) return;
+    this.#state.deleteLease(id);
+    if (lease.answer !== undefined) this.#state.deleteAnswer(lease.answer);
+    this.#wake(lease);
+    this.route(this.#machines.endSession(lease.session, isLost, this.#context));
+  }
+
+  #wake({ waiters }: Lease): void {
+    for (const { session, ticket } of waiters)
+      this.notices.push({ session, body: encodeNotice(SYSTEM_MACHINE, ticket) });
+  }
+
+  #stored(origin: Origin, reply: Uint8Array): Uint8Array {
+    const { subject, key } = origin;
+    if (key === undefined) return reply;
+    const expiresAt = Math.ceil((this.#context.now + key.ttlMs) / EXPIRY_STEP_MS) * EXPIRY_STEP_MS;
+    // A copy, because the reply may be a view of a pooled buffer.
+    const answer = { id: answerId(origin), subject, fingerprint: key.fingerprint, reply: reply.slice(), expiresAt };
+    this.#state.putAnswer(answer);
+    return reply;
+  }
+}
+
+function answerId({ subject, key }: Origin): string {
+  return `${subject.length}:${subject}${key?.name}`;
+}
+
+/** Whether the command's handler was called. If not, the key stays unused. */
+function hasRun(reply: Uint8Array): boolean {
+  const outcome = decodeReply(reply);
+  return outcome.type !== "failed" || outcome.code === "MachineFailed";
+}
+
+function ok(value: unknown): Uint8Array {
+  return encodeReply({ type: "ok", value });
+}
+
+function refused(code: GatewayRefusal): Uint8Array {
+  return encodeReply({ type: "refused", code, data: undefined });
+}
