@@ -134,6 +134,7 @@ const schema = v.strictObject({
   maxRetainedReplyBytes: v.optional(whole(1024, Number.MAX_SAFE_INTEGER)),
   maxStateBytes: v.optional(whole(1024, Number.MAX_SAFE_INTEGER)),
   snapshotEveryEntries: v.optional(whole(16, Number.MAX_SAFE_INTEGER)),
+  acceptResultsThrough: v.optional(whole(1, Number.MAX_SAFE_INTEGER)),
   maxSessions: v.optional(whole(1, 10_000_000)),
   maxSubscriptions: v.optional(whole(0, 10_000_000)),
   minSessionTtlMs: v.optional(whole(50, LONGEST_MS)),

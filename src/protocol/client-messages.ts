@@ -4,6 +4,7 @@
  */
 import type { ReadScope } from "./access.ts";
 import type { Gauge } from "./machine.ts";
+import type { Divergence } from "./results.ts";
 import type { NodeId, Viewstamp } from "./view.ts";
 
 /** A command. Retried with the same number it runs once and gets the same reply. */
@@ -120,8 +121,35 @@ export interface SessionTicket {
   readonly ticket: Uint8Array;
 }
 
+/** Protocol 2. Asks any node for a digest of its state after the entry that ends session `endOf`; answered by `digest`. */
+export interface AskDigest {
+  readonly type: "askDigest";
+  readonly xid: number;
+  readonly endOf: Viewstamp;
+}
+
+/** Protocol 2. Replicas with equal states at `seqno` have equal digests. */
+export interface Digest {
+  readonly type: "digest";
+  readonly xid: number;
+  readonly seqno: number;
+  /** Of the sessions, the replicated time and the running hash. */
+  readonly sessions: number;
+  readonly machines: readonly { readonly name: string; readonly digest: number }[];
+}
+
 /** The messages that the core handles. */
-export type ClientMessage = Request | Open | End | Query | KeepAlive | AskStatus | Change | Copy | SubscriberMessage;
+export type ClientMessage =
+  | Request
+  | Open
+  | End
+  | Query
+  | KeepAlive
+  | AskStatus
+  | AskDigest
+  | Change
+  | Copy
+  | SubscriberMessage;
 
 export type SubscriberMessage = Subscribe | Unsubscribe | Ping;
 
@@ -325,6 +353,8 @@ export interface NodeStatus {
   readonly anonymous?: readonly string[] | undefined;
   /** On a primary: by how many entries each backup and learner is behind its log. */
   readonly lag?: readonly { readonly id: NodeId; readonly entries: number }[] | undefined;
+  /** Present if this process has computed other results than the cluster served, also after the repair. */
+  readonly divergence?: Divergence | undefined;
 }
 
 export interface StatusMessage {
@@ -346,6 +376,7 @@ export type ServerMessage =
   | News
   | NoticeMessage
   | StatusMessage
+  | Digest
   | Authenticated
   | SessionTicket
   | Published

@@ -107,6 +107,12 @@ export interface CoreOptions {
    * @default one entry for each 8 KiB of the heap limit
    */
   readonly snapshotEveryEntries?: number | undefined;
+  /**
+   * Accepts a replay whose results differ from those that clients were given, up to this log index. It is the last resort
+   * when no replica can compute the old results; the cluster's warning names the index. Later differences are still detected.
+   * @default undefined
+   */
+  readonly acceptResultsThrough?: number | undefined;
 }
 
 export const CORE_DEFAULTS: CoreOptions = {
@@ -129,4 +135,5 @@ export const CORE_DEFAULTS: CoreOptions = {
   maxSessionTtlMs: 600_000,
   snapshotEveryBytes: 32 * 1024 * 1024,
   snapshotEveryEntries: undefined,
+  acceptResultsThrough: undefined,
 };

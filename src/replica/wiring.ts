@@ -19,6 +19,7 @@ import { Mesh } from "./net/mesh.ts";
 import { Outgoing, type Sink } from "./net/outbox.ts";
 import { type LastEffect, performWith } from "./performer.ts";
 import { Relay } from "./relay.ts";
+import { resultRecorder } from "./result-recorder.ts";
 import { Snapshots } from "./snapshots.ts";
 import { Stepper } from "./stepper.ts";
 
@@ -72,6 +73,7 @@ export class Rooms {
       clients,
       durability: this.#durability,
       snapshots: this.#snapshots,
+      recordResult: resultRecorder(storage, (text) => tell({ event: "warning", text })),
       tell,
       measured: (work, ms) => accept({ type: "measured", work, ms }),
       goOn: () => this.#stepper.goOn(),

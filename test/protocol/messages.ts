@@ -148,6 +148,15 @@ const peerMessages: OneOfEach<PeerMessage> = {
   leaving: vidOnly,
   ready: record({ vid: count, versions }),
   readied: record({ vid: count, versions }),
+  results: record({
+    vid: count,
+    served: fc.option(record({ vid: count, seqno: count, hash: count, runtime: fc.constant("bun 1.4.5") }), {
+      nil: undefined,
+    }),
+    runtime: fc.string({ maxLength: 64 }),
+    differs: fc.boolean(),
+    needs: fc.option(count, { nil: undefined }),
+  }),
   locate: vidOnly,
   located,
   invoke,
@@ -190,6 +199,7 @@ const clientMessages: OneOfEach<ClientMessage | ConnectionMessage> = {
   }),
   keepAlive: record({ xid: count, session: viewstamp }),
   askStatus: xidOnly,
+  askDigest: record({ xid: count, endOf: viewstamp }),
   copy: record({ xid: count, next: count }),
   change: record({
     xid: count,
@@ -260,6 +270,12 @@ const serverMessages: OneOfEach<ServerMessage> = {
   status: record({ xid: count, status }),
   authenticated: record({ xid: count, expiresInMs: fc.option(count, { nil: undefined }) }),
   sessionTicket: record({ session: viewstamp, ticket: bytes }),
+  digest: record({
+    xid: count,
+    seqno: count,
+    sessions: count,
+    machines: fc.array(record({ name: fc.constant("kv"), digest: count })),
+  }),
   thrown: record({ name: text, message: text }),
   published: record({ xid: count, at: count, unchangedAt: count, body: bytes }),
   pong: record({ xid: count, at: count, unchanged: fc.array(count, { maxLength: 8 }) }),

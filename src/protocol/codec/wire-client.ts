@@ -133,6 +133,7 @@ export const clientCodecs: CodecTable<ClientMessage | ConnectionMessage> = {
   },
   open: checked(80, "open", v.strictObject({ xid: count, ttlMs: positive })),
   end: checked(81, "end", v.strictObject({ xid: count, session: viewstamp })),
+  askDigest: checked(95, "askDigest", v.strictObject({ xid: count, endOf: viewstamp })),
   askStatus: checked(82, "askStatus", xidOnly),
   copy: checked(84, "copy", v.strictObject({ xid: count, next: count })),
   change: checked(83, "change", v.strictObject({ xid: count, action: v.picklist(ACTIONS), id, url })),
@@ -205,6 +206,7 @@ const status: Schema<NodeStatus> = v.object({
   gauges: v.optional(v.array(v.object({ name: text, value: quantity, limit: v.optional(quantity) }))),
   anonymous: v.optional(v.array(text)),
   lag: v.optional(v.array(v.object({ id, entries: count }))),
+  divergence: v.optional(v.object({ seqno: count, runtime: text, expectedRuntime: text, repaired: flag, count })),
 });
 
 const toldStatus: MessageCodec<Extract<ServerMessage, { type: "status" }>> = checked(
@@ -294,6 +296,11 @@ export const serverCodecs: CodecTable<ServerMessage> = {
   authenticated: checked(150, "authenticated", v.strictObject({ xid: count, expiresInMs: v.undefinedable(quantity) })),
   sessionTicket: checked(151, "sessionTicket", sessionTicket),
   thrown: checked(152, "thrown", v.strictObject({ name: text, message: text })),
+  digest: checked(
+    165,
+    "digest",
+    v.object({ xid: count, seqno: count, sessions: count, machines: v.array(v.object({ name, digest: count })) }),
+  ),
   ended: checked(146, "ended", xidOnly),
   changed: checked(147, "changed", v.strictObject({ xid: count, vid: count })),
   news: checked(

@@ -18,6 +18,7 @@ import { noOldCommits } from "./rules/no-old-commits.ts";
 import { onePrimary } from "./rules/one-primary.ts";
 import { oneResult } from "./rules/one-result.ts";
 import { oneValue } from "./rules/one-value.ts";
+import { servedResults } from "./rules/served-results.ts";
 import { tokens } from "./rules/tokens.ts";
 import { wakeUps } from "./rules/wake-ups.ts";
 
@@ -39,4 +40,5 @@ export const RULES: readonly Rule[] = [
   goodEnd,
   expiry,
   oneResult,
+  servedResults,
 ];

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { DIVERGENCE_MUTANTS } from "./divergence-mutants.ts";
 import { FLIGHT_MUTANTS } from "./flight-mutants.ts";
 import { KV_MUTANTS } from "./kv-mutants.ts";
 import type { Mutant } from "./mutant.ts";
@@ -42,4 +43,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...FLIGHT_MUTANTS,
   ...MACHINE_MUTANTS,
   ...KV_MUTANTS,
+  ...DIVERGENCE_MUTANTS,
 ];
