@@ -27,7 +27,10 @@ test("what a user leaves out has a default", () => {
   assert.is(setup.advertise, "memory://a");
   assert.is(setup.options.minCopies, 2);
   assert.is(setup.options.suspectMs, 500);
-  assert.equal(setup.machine().versions, [{ name: "kv", version: 2 }]);
+  assert.equal(
+    setup.machine().versions.map(({ name }) => name),
+    ["kv", "~system"],
+  );
   assert.match(setup.runtime, /^(node|bun|deno) \d+\.\d+/);
 });
 
