@@ -72,8 +72,8 @@ const NAMED: ReadonlyMap<string, readonly [name: string, help: string, limit?: s
   ["locks.once_claims", ["run_once_claims", "Claims in the runOnce table.", "run_once_claims_limit"]],
 ]);
 
-/** The lock machine reports its histograms as the gauges `NAME.le.BOUND`, `NAME.sum` and `NAME.count`. */
-const HISTOGRAM_PART = /^locks\.(wait|hold)_ms\./;
+/** The lock machine and the node report histograms as the gauges `NAME.le.BOUND`, `NAME.sum` and `NAME.count`. */
+const HISTOGRAM_PART = /^(locks\.wait|locks\.hold|commit)_ms\./;
 
 function usageFamilies(reported: readonly Gauge[]): Family[] {
   // A machine may report one name twice, and Prometheus rejects duplicate series.
