@@ -3,10 +3,11 @@
  * @module
  */
 import { type Principal, verifyCredential } from "./credentials.ts";
+import { nodePrincipal } from "./node-credential.ts";
 import { MAX_SECRETS, type Secrets } from "./secrets.ts";
 
 /** Each purpose has its own derived key, so a signature made for one is useless for another. */
-export type Purpose = "dialer" | "listener" | "session";
+export type Purpose = "dialer" | "listener" | "session" | "node";
 
 /** The authentication settings of a node that has a secret. */
 export interface Security {
@@ -41,9 +42,11 @@ export function makeSecurity(secrets: Secrets, allowAnonymous: boolean, cryptogr
   // The signed part of a JSON Web Token never contains a NUL, so no credential's signature equals a derived key.
   const macs = (purpose: Purpose, data: Uint8Array): Uint8Array[] =>
     secrets.map((secret) => hmac(hmac(secret, `viewstamp\0${purpose}`), data));
-  return {
+  const security: Security = {
     allowAnonymous,
-    verify: (credential, wallNow) => verifyCredential(secrets, credential, wallNow),
+    verify: async (credential, wallNow) =>
+      nodePrincipal((data, signature) => security.isSigned("node", data, signature), credential, wallNow) ??
+      verifyCredential(secrets, credential, wallNow),
     sign: (purpose, data) => Uint8Array.from(macs(purpose, data).flatMap((mac) => [...mac])),
     isSigned(purpose, data, signature) {
       if (signature.length % MAC_BYTES !== 0 || signature.length > MAX_SIGNATURE_BYTES) return false;
@@ -55,4 +58,5 @@ export function makeSecurity(secrets: Secrets, allowAnonymous: boolean, cryptogr
     },
     nonce: () => crypto.getRandomValues(new Uint8Array(NONCE_BYTES)),
   };
+  return security;
 }

@@ -72,6 +72,8 @@ export interface ListenOptions {
   readonly handshake?: HandshakeLimits | undefined;
   /** Answers plain HTTP requests on the same port. */
   readonly fetch?: ((request: Request) => Response | Promise<Response>) | undefined;
+  /** Admits further web pages, such as those of the node's own origin. `host` is the request's `Host` header. */
+  readonly admitsOrigin?: ((origin: string, host: string) => boolean) | undefined;
   /** Receives what an operator should know, such as that the listener waits for its own name to resolve. */
   readonly warn?: ((text: string) => void) | undefined;
   /** With a signal, `listen` waits for a host name that does not resolve yet, and aborting the signal ends that wait. */
@@ -87,6 +89,8 @@ export interface Transport {
    * for a valid address. Without this method every address counts as valid.
    */
   refusal?(url: string): string | undefined;
+  /** The web pages that may connect. A node applies the same list to HTTP requests. Default: none. */
+  readonly origins?: { readonly listed: readonly string[]; admits(origin: string): boolean } | undefined;
   /**
    * Accepts connections at `url`. `accept` is called for each one before anything is received on it, and then `opened` is
    * called on the handler that it returns.

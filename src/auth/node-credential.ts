@@ -1,0 +1,35 @@
+/**
+ * The credential with which a node forwards HTTP requests to the primary. It is not a JSON Web Token, because that has one
+ * signature, and during a rotation the node cannot know which of its secrets the primary has.
+ * @module
+ */
+import { ViewstampError } from "../protocol/errors.ts";
+import { expiredText, type Principal } from "./credentials.ts";
+
+/** Long enough for clocks that differ by minutes. */
+const LIFETIME_MS = 600_000;
+const SHAPE = /^node\.(\d{1,15})\.((?:[\da-f]{2}){1,256})$/;
+
+export function nodeCredential(sign: (data: Uint8Array) => Uint8Array, wallNow: number): string {
+  const expiresAt = `${Math.floor(wallNow) + LIFETIME_MS}`;
+  const signature = sign(new TextEncoder().encode(expiresAt));
+  return `node.${expiresAt}.${Array.from(signature, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
+}
+
+/**
+ * `undefined` if the credential is not one that a node of this cluster has made.
+ * @throws {ViewstampError} `Unauthorized` if it has expired
+ */
+export function nodePrincipal(
+  isSigned: (data: Uint8Array, signature: Uint8Array) => boolean,
+  credential: string,
+  wallNow: number,
+): Principal | undefined {
+  const [, expiresAt, hex] = SHAPE.exec(credential) ?? [];
+  if (hex === undefined) return undefined;
+  const signature = Uint8Array.from(hex.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+  if (!isSigned(new TextEncoder().encode(expiresAt), signature)) return undefined;
+  const principal: Principal = { subject: "~node", rights: ["admin"], expiresAt: Number(expiresAt) };
+  if (expiredText(principal, wallNow) === undefined) return principal;
+  throw new ViewstampError("Unauthorized", "a node's own credential has expired: set the clocks of the nodes");
+}
