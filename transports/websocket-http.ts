@@ -12,16 +12,23 @@ type Fetch = NonNullable<ListenOptions["fetch"]>;
 
 /**
  * A socket counts as pending whenever the node waits for the client: for a request, for the rest of its body, or for room
- * to write. While the client waits for the handler, there is no deadline.
+ * to write. While the client waits for the handler, there is no deadline. Unless the node `ownsSockets`, an idle socket is
+ * left to the server that accepted it.
  */
-export function requestListener(fetch: Fetch, scheme: string, pending: PendingSockets): RequestListener {
+export function requestListener(
+  fetch: Fetch,
+  scheme: string,
+  pending: PendingSockets,
+  ownsSockets: boolean,
+): RequestListener {
   return (incoming, outgoing) => {
     // A pipelined request has no socket until the responses before it are written. Its handler starts then.
     if (outgoing.socket === null) outgoing.once("socket", () => queueMicrotask(run));
     else run();
 
     function run(): void {
-      new Exchange(incoming, outgoing, pending).run(fetch, scheme).catch(() => incoming.socket.destroy());
+      const { socket } = incoming;
+      new Exchange(incoming, outgoing, pending).run(fetch, scheme, ownsSockets).catch(() => socket.destroy());
     }
   };
 }
@@ -46,15 +53,17 @@ class Exchange {
     this.#pending = pending;
   }
 
-  async run(fetch: Fetch, scheme: string): Promise<void> {
+  async run(fetch: Fetch, scheme: string, ownsSocket: boolean): Promise<void> {
     const abort = (): void => this.#gone.abort();
     this.#socket.once("close", abort);
+    if (this.#socket.destroyed) abort();
     this.#pending.delete(this.#socket);
     try {
       await this.#write(await this.#respond(fetch, scheme));
     } finally {
       this.#socket.off("close", abort);
-      this.#pending.add(this.#socket);
+      if (ownsSocket) this.#pending.add(this.#socket);
+      else this.#pending.delete(this.#socket);
     }
   }
 

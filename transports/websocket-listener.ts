@@ -7,12 +7,13 @@ import type { AddressInfo, Socket } from "node:net";
 import type { Connection, ConnectionHandler, Listener, ListenOptions } from "../src/protocol/transport.ts";
 import { builtin } from "./builtin.ts";
 import { ADDRESS_FORM, formatAddress, parseAddress } from "./websocket-address.ts";
+import { attach } from "./websocket-attach.ts";
 import { bind } from "./websocket-bind.ts";
 import { requestListener, upgradeRequired } from "./websocket-http.ts";
 import { invalid, type Settings } from "./websocket-options.ts";
 import { PendingSockets } from "./websocket-pending.ts";
 import { tlsWrapper } from "./websocket-tls.ts";
-import { Upgrades } from "./websocket-upgrades.ts";
+import { declineUpgrade, Upgrades, wantsWebSocket } from "./websocket-upgrades.ts";
 
 /** Enough for a credential and a browser's cookies. */
 const MAX_HEADER_BYTES = 16 * 1024;
@@ -26,17 +27,21 @@ export async function listen(
 ): Promise<Listener> {
   const address = parseAddress(url);
   if (address === undefined) throw invalid(`cannot listen at ${url}: use an address of the form ${ADDRESS_FORM}`);
-  const { handshake, fetch = upgradeRequired, warn = () => {} } = options;
+  if (settings.server !== undefined) return attach(address, accept, settings, options);
+  const { handshake, admitsOrigin, fetch = upgradeRequired, warn = () => {} } = options;
   const wrap = address.isSecure ? await tlsWrapper(url, settings, warn) : undefined;
   if (!address.isSecure && settings.firstTls.cert !== undefined)
     warn(`the TLS certificate is not used, because ${url} is not encrypted: use wss:// addresses`);
 
   const pending = new PendingSockets(handshake);
   const maxHandshakeBytes = handshake?.maxBytes ?? Number.POSITIVE_INFINITY;
-  const upgrades = new Upgrades({ path: address.path, settings, accept, pending, maxHandshakeBytes });
-  const respond = requestListener(fetch, address.isSecure ? "https" : "http", pending);
+  const upgrades = new Upgrades({ path: address.path, settings, accept, pending, admitsOrigin, maxHandshakeBytes });
+  const respond = requestListener(fetch, address.isSecure ? "https" : "http", pending, true);
   const http = (await builtin("http")).createServer({ maxHeaderSize: MAX_HEADER_BYTES }, respond);
-  http.on("upgrade", (request, socket, head) => upgrades.handle(request, socket, head));
+  http.on("upgrade", (request, socket, head) => {
+    if (wantsWebSocket(request)) upgrades.handle(request, socket, head);
+    else declineUpgrade(http, request, socket, head);
+  });
   // Tells HTTP clients, in the Keep-Alive header, how long an idle socket stays open.
   if (handshake !== undefined) http.keepAliveTimeout = handshake.timeoutMs;
 

@@ -16,6 +16,14 @@ export interface TlsOptions {
   readonly ca?: string | undefined;
 }
 
+/** A server of `node:http` or `node:https`, described so that these declarations need no types of Node. */
+export interface HttpServer {
+  /** The server's bound address. */
+  address(): unknown;
+  /** Whether the server listens. */
+  readonly listening: boolean;
+}
+
 /** Options of `webSocket`. */
 export interface WebSocketOptions {
   /**
@@ -49,12 +57,19 @@ export interface WebSocketOptions {
    * If it throws or returns something invalid, the last valid result stays in use and the listener warns.
    */
   readonly tls?: TlsOptions | (() => TlsOptions) | undefined;
+  /**
+   * Your own `node:http` or `node:https` server, which the replica then uses instead of opening a port. The replica takes
+   * the upgrades and requests under the path of its address, and leaves all others to your handlers. If the address has no
+   * path, it takes only the upgrades at `/`. You start and close the server, and configure its TLS.
+   */
+  readonly server?: HttpServer | undefined;
 }
 
 /** The checked options. */
 export interface Settings {
   readonly limits: Limits;
   readonly origins: ReadonlySet<string>;
+  readonly server: HttpServer | undefined;
   /** The TLS options when the transport was created. */
   readonly firstTls: TlsOptions;
   /** The TLS options now. Throws if the user's function fails or returns something invalid. */
@@ -68,11 +83,19 @@ const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export function settingsOf(options: WebSocketOptions): Settings {
-  const { origins = [], tls = {}, ...limits } = options;
+  const { origins = [], tls = {}, server, ...limits } = options;
   const read = typeof tls === "function" ? (): TlsOptions => checkedTls(tls()) : undefined;
   const firstTls = read?.() ?? checkedTls(tls);
   const currentTls = read ?? ((): TlsOptions => firstTls);
-  return { limits: checkedLimits(limits), origins: checkedOrigins(origins), firstTls, currentTls };
+  if (server !== undefined) checkServer(server);
+  return { limits: checkedLimits(limits), origins: checkedOrigins(origins), server, firstTls, currentTls };
+}
+
+/** An Express app is an event emitter too, and is the likeliest mistake. */
+function checkServer(server: unknown): void {
+  const { emit, address, setTimeout } = Object(server) as Record<string, unknown>;
+  if (![emit, address, setTimeout].every((method) => typeof method === "function"))
+    throw invalid("server must be a server of node:http or node:https, as createServer() or app.listen() returns it");
 }
 
 function checkedLimits(options: Partial<Limits>): Limits {
@@ -80,7 +103,7 @@ function checkedLimits(options: Partial<Limits>): Limits {
   for (const [name, value] of Object.entries(options)) {
     if (!Object.hasOwn(limits, name))
       throw invalid(
-        `webSocket has no option "${name}"; its options are ${Object.keys(limits).join(", ")}, origins, tls`,
+        `webSocket has no option "${name}"; its options are ${Object.keys(limits).join(", ")}, origins, tls, server`,
       );
     if (value === undefined) continue;
     if (!Number.isInteger(value) || value < 1 || value > MAX_TIMEOUT_MS)

@@ -29,6 +29,10 @@ export class PendingSockets {
     );
   }
 
+  has(socket: Duplex): boolean {
+    return this.#deadlines.has(socket);
+  }
+
   delete(socket: Duplex): void {
     clearTimeout(this.#deadlines.get(socket));
     this.#deadlines.delete(socket);

@@ -2,10 +2,16 @@
  * Turns HTTP upgrade requests into connections. It does not depend on who owns the HTTP server.
  * @module
  */
+import type { EventEmitter } from "node:events";
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { type WebSocket, WebSocketServer } from "ws";
-import { type Connection, type ConnectionHandler, MAX_FRAME_BYTES } from "../src/protocol/transport.ts";
+import {
+  type Connection,
+  type ConnectionHandler,
+  type ListenOptions,
+  MAX_FRAME_BYTES,
+} from "../src/protocol/transport.ts";
 import { admitsOrigin } from "./websocket-address.ts";
 import { WebSocketConnection } from "./websocket-connection.ts";
 import type { Settings } from "./websocket-options.ts";
@@ -16,6 +22,7 @@ export interface UpgradeOptions {
   readonly settings: Settings;
   readonly accept: (connection: Connection) => ConnectionHandler;
   readonly pending: PendingSockets;
+  readonly admitsOrigin: ListenOptions["admitsOrigin"];
   /** The most bytes that a connection may send before `handshakeDone`. */
   readonly maxHandshakeBytes: number;
 }
@@ -36,6 +43,11 @@ export class Upgrades {
 
   handle(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const refusal = this.#refusal(request);
+    // The deadline of a socket that this listener has accepted is running already.
+    if (!this.#options.pending.has(socket)) {
+      this.#options.pending.add(socket);
+      socket.once("close", () => this.#options.pending.delete(socket));
+    }
     if (refusal !== undefined) socket.once("finish", () => socket.destroy()).end(refusal);
     else this.#webSockets.handleUpgrade(request, socket, head, (webSocket) => this.#take(webSocket, request));
   }
@@ -44,8 +56,9 @@ export class Upgrades {
     for (const connection of this.#connections) connection.close("the listener was closed", true);
   }
 
-  #refusal({ url = "/", headers: { origin } }: IncomingMessage): string | undefined {
-    if (origin !== undefined && !admitsOrigin(this.#options.settings.origins, origin)) return FORBIDDEN;
+  #refusal({ url = "/", headers: { origin, host = "" } }: IncomingMessage): string | undefined {
+    const isListed = origin === undefined || admitsOrigin(this.#options.settings.origins, origin);
+    if (!isListed && this.#options.admitsOrigin?.(origin, host) !== true) return FORBIDDEN;
     return url.split("?", 1)[0] === this.#options.path ? undefined : NOT_FOUND;
   }
 
@@ -69,6 +82,25 @@ export class Upgrades {
     this.#connections.add(connection);
     connection.take(webSocket);
   }
+}
+
+export function wantsWebSocket({ headers }: IncomingMessage): boolean {
+  return headers.upgrade?.toLowerCase() === "websocket";
+}
+
+/**
+ * Makes a server read an upgrade request again as a plain one. Java's HTTP client and `curl --http2` offer an upgrade to
+ * HTTP/2 with every request, and a server that has an `upgrade` listener would not answer them.
+ */
+export function declineUpgrade(server: EventEmitter, request: IncomingMessage, socket: Duplex, head: Buffer): void {
+  const { method, url, httpVersion, rawHeaders } = request;
+  const headers = rawHeaders.flatMap((name, at) =>
+    at % 2 === 1 || name.toLowerCase() === "upgrade" ? [] : `${name}: ${rawHeaders[at + 1]}\r\n`,
+  );
+  const text = `${method} ${url} HTTP/${httpVersion}\r\n${headers.join("")}\r\n`;
+  if (head.length > 0) socket.unshift(head);
+  socket.unshift(text, "latin1");
+  server.emit(server.listenerCount("secureConnection") > 0 ? "secureConnection" : "connection", socket);
 }
 
 const NOT_FOUND = answer("404 Not Found", "");

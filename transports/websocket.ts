@@ -13,6 +13,7 @@
  * @module
  */
 import type { Connection, ConnectionHandler, Listener, ListenOptions, Transport } from "../src/protocol/transport.ts";
+import { admitsOrigin } from "./websocket-address.ts";
 import { WebSocketDialer } from "./websocket-dialer.ts";
 import { type Settings, settingsOf, type WebSocketOptions } from "./websocket-options.ts";
 
@@ -25,7 +26,7 @@ export type {
   ListenOptions,
   Transport,
 } from "../src/protocol/transport.ts";
-export type { TlsOptions, WebSocketOptions } from "./websocket-options.ts";
+export type { HttpServer, TlsOptions, WebSocketOptions } from "./websocket-options.ts";
 
 /**
  * Creates a WebSocket transport. An address is `ws://host:port` or, with TLS, `wss://host:port`, where the port defaults to
@@ -42,11 +43,13 @@ export function webSocket(options: WebSocketOptions = {}): Transport {
 }
 
 class WebSocketTransport extends WebSocketDialer {
+  readonly origins: Transport["origins"];
   readonly #settings: Settings;
 
   constructor(settings: Settings) {
     super(settings);
     this.#settings = settings;
+    this.origins = { listed: [...settings.origins], admits: (origin) => admitsOrigin(settings.origins, origin) };
   }
 
   override async listen(

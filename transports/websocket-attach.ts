@@ -1,0 +1,118 @@
+/**
+ * Listens on the user's own HTTP server, under the path of an address.
+ * @module
+ */
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import type { Duplex } from "node:stream";
+import { ViewstampError } from "../src/protocol/errors.ts";
+import type { Connection, ConnectionHandler, Listener, ListenOptions } from "../src/protocol/transport.ts";
+import { type Address, formatAddress } from "./websocket-address.ts";
+import { requestListener, upgradeRequired } from "./websocket-http.ts";
+import { invalid, type Settings } from "./websocket-options.ts";
+import { PendingSockets } from "./websocket-pending.ts";
+import { declineUpgrade, Upgrades, wantsWebSocket } from "./websocket-upgrades.ts";
+
+interface Mount {
+  readonly upgrades: Upgrades;
+  readonly respond: (request: IncomingMessage, response: ServerResponse) => void;
+}
+
+/** The listeners on each server, by path. */
+const mountsByServer = new WeakMap<Server, Map<string, Mount>>();
+
+/** @throws {ViewstampError} `AddressInUse`, or `InvalidOptions` if the address has port 0 and the server no port yet */
+export function attach(
+  address: Address,
+  accept: (connection: Connection) => ConnectionHandler,
+  settings: Settings,
+  { handshake, admitsOrigin, fetch = upgradeRequired }: ListenOptions,
+): Listener {
+  const server = settings.server as Server;
+  const { path } = address;
+  const port = address.port || (server.address() as AddressInfo | null)?.port;
+  if (port === undefined)
+    throw invalid(`${formatAddress(address)} has port 0, but the server has no port yet: wait until it listens`);
+  const mounts = mountsOf(server);
+  if (mounts.has(path))
+    throw new ViewstampError("AddressInUse", `another replica uses the path ${path} of this server: choose another`);
+
+  const pending = new PendingSockets(handshake);
+  const maxHandshakeBytes = handshake?.maxBytes ?? Number.POSITIVE_INFINITY;
+  const upgrades = new Upgrades({ path, settings, accept, pending, admitsOrigin, maxHandshakeBytes });
+  const mount: Mount = {
+    upgrades,
+    respond: requestListener(fetch, address.isSecure ? "https" : "http", pending, false),
+  };
+  mounts.set(path, mount);
+  // A server reports upgrades only while it has a listener for them.
+  const listener = (): void => {};
+  ownListeners.add(listener);
+  server.on("upgrade", listener);
+  return {
+    url: formatAddress({ ...address, port }),
+    async close() {
+      if (mounts.get(path) === mount) mounts.delete(path);
+      server.off("upgrade", listener);
+      upgrades.close();
+    },
+  };
+}
+
+const ownListeners = new WeakSet<object>();
+
+/**
+ * Intercepts `emit`, because a listener cannot keep an event from other listeners, and those would answer too. The
+ * interception stays when the last replica has gone, since others may have wrapped it meanwhile. It then passes everything on.
+ */
+function mountsOf(server: Server): Map<string, Mount> {
+  const known = mountsByServer.get(server);
+  if (known !== undefined) return known;
+  const mounts = new Map<string, Mount>();
+  mountsByServer.set(server, mounts);
+  const emit = server.emit as (event: string, ...args: unknown[]) => boolean;
+  server.emit = (event: string, ...args: unknown[]): boolean => {
+    const isTaken =
+      (event === "request" && takeRequest(mounts, ...(args as [IncomingMessage, ServerResponse]))) ||
+      (event === "upgrade" && takeUpgrade(server, mounts, ...(args as [IncomingMessage, Duplex, Buffer])));
+    return isTaken || emit.call(server, event, ...args);
+  };
+  return mounts;
+}
+
+function takeRequest(mounts: Map<string, Mount>, request: IncomingMessage, response: ServerResponse): boolean {
+  const mount = mountAbove(mounts, request);
+  mount?.respond(request, response);
+  return mount !== undefined;
+}
+
+function takeUpgrade(
+  server: Server,
+  mounts: Map<string, Mount>,
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+): boolean {
+  const mount = wantsWebSocket(request) ? mounts.get(pathOf(request)) : undefined;
+  if (mount !== undefined) {
+    socket.on("error", () => socket.destroy());
+    mount.upgrades.handle(request, socket, head);
+    return true;
+  }
+  const isUsers = mountAbove(mounts, request) === undefined;
+  if (isUsers && server.listeners("upgrade").some((listener) => !ownListeners.has(listener))) return false;
+  // This is what the server would do with it if nobody listened for upgrades.
+  declineUpgrade(server, request, socket, head);
+  return true;
+}
+
+/** The root is never taken: it would hide all of the user's routes. */
+function mountAbove(mounts: Map<string, Mount>, request: IncomingMessage): Mount | undefined {
+  const wanted = `${pathOf(request)}/`;
+  const paths = [...mounts.keys()].filter((path) => path !== "/" && wanted.startsWith(path.replace(/\/?$/, "/")));
+  return mounts.get(paths.sort().at(-1) ?? "");
+}
+
+function pathOf({ url = "/" }: IncomingMessage): string {
+  return url.split("?", 1)[0] as string;
+}
