@@ -11,6 +11,7 @@ import type { MachineFault } from "../machine/parts.ts";
 import { checkMachines, replicated } from "../machine/replicated.ts";
 import { withSystem } from "../machine/system.ts";
 import { ViewstampError } from "../protocol/errors.ts";
+import { withoutSystem } from "../protocol/machine-versions.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../protocol/options.ts";
 import type { Storage } from "../protocol/storage.ts";
 import { MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
@@ -170,6 +171,7 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
     storage,
     transport,
     machine: () => replicated(withSystem(all), { trace, maxReplyBytes: core.maxBodyBytes }),
+    machines: withoutSystem(all),
     options: core,
     limits: {
       ...HAND_LIMITS,

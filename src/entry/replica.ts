@@ -35,6 +35,11 @@ export interface Replica extends AsyncDisposable {
    * @throws {ViewstampError} `Closed` once it has stopped
    */
   status(): Promise<NodeStatus>;
+  /**
+   * Answers a request to the node's HTTP routes, for mounting in hono, `Bun.serve` or `Deno.serve`. The routes are at the
+   * root and under the path of the node's address. It does not take WebSocket upgrades.
+   */
+  readonly fetch: (request: Request) => Promise<Response>;
   /** Leaves the view, then closes connections and storage, within about twice `suspectMs`. Safe to call twice. */
   stop(): Promise<void>;
 }
@@ -72,6 +77,7 @@ export async function startReplica(options: ReplicaOptions): Promise<Replica> {
     },
     stopped: replica.stopped,
     status: () => replica.status(),
+    fetch: async (request) => replica.fetch!(request),
     stop,
     [Symbol.asyncDispose]: stop,
   };

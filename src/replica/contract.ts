@@ -3,6 +3,7 @@
  * @module
  */
 import type { Security } from "../auth/security.ts";
+import type { AnyMachine } from "../machine/definition.ts";
 import type { News } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { ErrorCode } from "../protocol/errors.ts";
@@ -104,6 +105,8 @@ export interface ReplicaSetup {
   readonly transport: Transport;
   /** A new machine in its initial state, for each life. */
   readonly machine: () => ReplicatedMachine;
+  /** The definitions of the user's machines, for the HTTP API. */
+  readonly machines?: readonly AnyMachine[] | undefined;
   readonly options: CoreOptions;
   readonly limits: HandLimits;
   /** `undefined` on a node without a secret. */

@@ -2,9 +2,12 @@
  * One life of a node: it opens its data, listens, wakes its core, and at its end closes everything.
  * @module
  */
+import { webAccessOf } from "../auth/web-access.ts";
+import type { CallAccess } from "../protocol/access.ts";
 import type { AskStatus, NodeStatus, Query, ServerMessage } from "../protocol/client-messages.ts";
 import type { Timer } from "../protocol/environment.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
+import type { Rejection } from "../protocol/hello.ts";
 import type { ReplicatedMachine } from "../protocol/machine.ts";
 import type { Done } from "../protocol/storage.ts";
 import type { Connection, ConnectionHandler, Listener, ListenOptions } from "../protocol/transport.ts";
@@ -128,10 +131,11 @@ export class Life {
   }
 
   #listen(booted: Booted): void {
-    const accept = (connection: Connection): ConnectionHandler => this.#accept(connection);
+    const accept = (connection: Connection): ConnectionHandler => this.accept(connection);
     const options: ListenOptions = {
       handshake: handshakeLimits(this.#setup.limits),
       fetch: this.#owner.fetch,
+      admitsOrigin: webAccessOf(this.#setup).admitsOrigin,
       warn: (text) => this.#owner.tell({ event: "warning", text }),
       signal: this.#ending.signal,
     };
@@ -141,7 +145,18 @@ export class Life {
     );
   }
 
-  #accept(connection: Connection): ConnectionHandler {
+  access(kind: "command" | "query", body: Uint8Array): CallAccess {
+    return this.#machine.access(kind, body);
+  }
+
+  admitRequest(): (() => void) | Rejection {
+    const full = this.#rooms?.clients.full(false);
+    if (full !== undefined) return full;
+    this.monitor.httpRequests++;
+    return () => void this.monitor.httpRequests--;
+  }
+
+  accept(connection: Connection): ConnectionHandler {
     if (this.#rooms !== undefined && !this.#over) return this.#rooms.door.accept(connection);
     connection.close("this node is starting or stopping", true);
     return { opened: () => {}, received: () => {}, closed: () => {} };

@@ -3,12 +3,15 @@
  * @module
  */
 import type { Security } from "../auth/security.ts";
+import type { WebAccess } from "../auth/web-access.ts";
+import type { AnyMachine } from "../machine/definition.ts";
 import type { ReadScope } from "../protocol/access.ts";
 import type { NodeStatus, ServerMessage } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
-import type { Gauge } from "../protocol/machine.ts";
+import type { Rejection } from "../protocol/hello.ts";
+import type { Gauge, ReplicatedMachine } from "../protocol/machine.ts";
 import type { CoreOptions } from "../protocol/options.ts";
-import type { ListenOptions, Transport } from "../protocol/transport.ts";
+import type { Connection, ConnectionHandler, ListenOptions, Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
 import type { Session } from "../rsm/state/sessions.ts";
@@ -44,6 +47,19 @@ export interface HttpNode {
   /** The nodes of the `cluster` option. */
   readonly cluster: readonly { readonly id: NodeId; readonly url: string }[];
   readonly local: LocalState;
+  readonly id: NodeId;
+  readonly machines: readonly AnyMachine[];
+  readonly options: CoreOptions;
+  readonly web: WebAccess;
+  /** Aborts when the node begins to stop. */
+  readonly stopping: AbortSignal;
+  /** The address by which the cluster knows this node. */
+  advertised(): string;
+  /** Takes a connection as if the listener had accepted it. */
+  accept(connection: Connection): ConnectionHandler;
+  readonly access: ReplicatedMachine["access"];
+  /** Counts a request against `maxClients`, until the returned function is called. */
+  admitRequest(): (() => void) | Rejection;
   /** Counts a refused request. */
   readonly refused: Metrics["refused"];
   /** Resolves to `undefined` while the node starts or stops. */
@@ -55,6 +71,8 @@ export type HttpRoutes = (node: HttpNode) => NonNullable<ListenOptions["fetch"]>
 
 export class Monitor {
   readonly metrics: Metrics = new Metrics();
+  /** The requests of the HTTP API that are in progress. */
+  httpRequests = 0;
   readonly #readiness: Readiness;
   readonly #views: ViewHistory = new ViewHistory();
 

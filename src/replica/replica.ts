@@ -2,6 +2,7 @@
  * One node of a cluster in this process. It outlives a `Life`, because a node whose data is quarantined starts again.
  * @module
  */
+import { webAccessOf } from "../auth/web-access.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { ListenOptions } from "../protocol/transport.ts";
@@ -42,7 +43,7 @@ export class Replica implements LifeOwner {
   #resolveStopped: (error: ViewstampError | undefined) => void = () => {};
   #life: Life;
   #url: string;
-  #stopping = false;
+  readonly #stopping = new AbortController();
 
   /** `started` is called once, after the constructor has returned: when the node listens, or with the reason why it cannot. */
   constructor(setup: ReplicaSetup, started: (error: ViewstampError | undefined) => void) {
@@ -64,14 +65,14 @@ export class Replica implements LifeOwner {
 
   /** Leaves the view, then closes everything. */
   stop(): Promise<void> {
-    this.#stopping = true;
+    this.#stopping.abort();
     this.#life.stop();
     return this.stopped.then(() => {});
   }
 
   /** Closes everything without notifying anyone, as a crash would. */
   kill(): Promise<void> {
-    this.#stopping = true;
+    this.#stopping.abort();
     this.#life.kill();
     return this.stopped.then(() => {});
   }
@@ -95,7 +96,8 @@ export class Replica implements LifeOwner {
   ended(ending: Ending): void {
     // The next life tells of data set aside when it finds that. It listens where the others know it, though the first
     // one may have been given any free port.
-    if (ending.kind === "setAside" && !this.#stopping) this.#life = new Life(this.#setup, this.#url, this);
+    if (ending.kind === "setAside" && !this.#stopping.signal.aborted)
+      this.#life = new Life(this.#setup, this.#url, this);
     else this.#stop(ending.kind === "failed" ? ending.error : undefined);
   }
 
@@ -104,7 +106,7 @@ export class Replica implements LifeOwner {
   }
 
   #httpNode(): HttpNode {
-    const { listen, security, environment, transport, cluster } = this.#setup;
+    const { id, listen, advertise, security, environment, transport, cluster, machines = [], options } = this.#setup;
     const refused: HttpNode["refused"] = (code) => this.#life.monitor.metrics.refused(code);
     const inspect = (): Promise<Inspection | undefined> =>
       new Promise((resolve) => {
@@ -115,7 +117,15 @@ export class Replica implements LifeOwner {
       query: (body, scope) => this.#life.local.query(body, scope),
       sessions: (from) => this.#life.local.sessions(from),
     };
-    return { url: listen, security, environment, transport, cluster, local, refused, inspect };
+    return {
+      ...{ id, url: listen, security, environment, transport, cluster, machines, options, local, refused, inspect },
+      web: webAccessOf(this.#setup),
+      stopping: this.#stopping.signal,
+      advertised: () => advertise ?? this.#url,
+      accept: (connection) => this.#life.accept(connection),
+      access: (kind, body) => this.#life.access(kind, body),
+      admitRequest: () => this.#life.admitRequest(),
+    };
   }
 
   #start(error: ViewstampError | undefined): void {
@@ -125,6 +135,7 @@ export class Replica implements LifeOwner {
   }
 
   #stop(error: ViewstampError | undefined): void {
+    this.#stopping.abort();
     this.tell({ event: "stopped", error: error && { code: error.code, text: error.message } });
     this.#start(error ?? stoppedEarly(this.id));
     this.#resolveStopped(error);

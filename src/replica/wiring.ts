@@ -38,6 +38,7 @@ export class Rooms {
   readonly core: CoreLike;
   readonly mesh: Mesh;
   readonly door: Door;
+  readonly clients: Clients;
   readonly #relay: Relay;
   readonly #stepper: Stepper;
   readonly #outgoing: Outgoing;
@@ -66,6 +67,7 @@ export class Rooms {
     this.mesh = makeMesh(setup, credentials, this.#outgoing, accept, tell);
     this.#relay = makeRelay(setup, core);
     const clients = makeClients(setup, core, machine, this.mesh, this.#relay, this.#outgoing, accept, owner);
+    this.clients = clients;
     this.door = makeDoor(setup, credentials, this.mesh, clients, this.#relay, tell, monitor);
     const perform = performWith({
       environment,
@@ -180,6 +182,7 @@ function makeClients(
       anonymousPeers,
       relayed: () => relay.count,
       gauges: () => monitor.gauges(),
+      httpRequests: () => monitor.httpRequests,
       news: core.news(),
       refused: monitor.metrics.refused,
       accept,
