@@ -15,6 +15,7 @@ const law: Readonly<Record<string, readonly string[]>> = {
   locks: ["protocol", "machine", "client"],
   kv: ["protocol", "machine", "client"],
   auth: ["protocol"],
+  adapters: ["client", "locks", "kv"],
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],
   http: ["protocol", "machine", "client", "locks", "kv", "auth", "replica"],
   offline: ["protocol", "rsm", "storage"],
@@ -55,6 +56,7 @@ function whyNotPackage(path: string, { specifier }: Import, dependencies: readon
   if (specifier.startsWith("node:")) return "";
   // The dashboard's page is bundled with its libraries before it is published.
   if (path.startsWith("src/http/dashboard/page/") && /^(preact|uplot)(\/|$)/.test(specifier)) return "";
+  if (specifier === "@verrou/core" && path === "src/adapters/verrou.ts") return "";
   if (!dependencies.some((name) => specifier === name || specifier.startsWith(`${name}/`)))
     return "not in dependencies";
   if (sockets.includes(specifier) && !path.startsWith("transports/websocket"))
