@@ -56,6 +56,8 @@ export class Campaigns {
   #learner: Member | undefined;
   #change: MembershipChange | undefined;
   #isHandingOver = false;
+  /** The member that should lead instead of this primary, which has diverged. */
+  #successor: NodeId | undefined;
 
   constructor(setup: CampaignsSetup) {
     this.#newest = setup.newest;
@@ -85,6 +87,7 @@ export class Campaigns {
     this.#mustFinish = false;
     this.#learner = undefined;
     this.#change = undefined;
+    this.#successor = undefined;
     this.#seenRound = 0;
     this.#failures = 0;
     this.#nextAttemptAt = now;
@@ -113,6 +116,10 @@ export class Campaigns {
     if (this.#isHandingOver) return;
     this.#isHandingOver = true;
     this.#beginAnew(now);
+  }
+
+  passOn(successor: NodeId | undefined): void {
+    this.#successor = successor;
   }
 
   change(change: MembershipChange, now: number): void {
@@ -234,6 +241,7 @@ export class Campaigns {
     // Before an operator's change: with a member that has failed there may be no view that has it.
     if (suspicions.isAny && suspicions.canShrink(now)) return { kind: "shrink" };
     if (this.#change !== undefined) return { kind: "shrink", change: this.#change };
+    if (this.#successor !== undefined) return { kind: "passOn", to: this.#successor };
     if (this.#mustFinish) return { kind: "finish" };
     if (suspicions.canForget(now)) return { kind: "shrink" };
     return this.#renewals.areDue(now) ? { kind: "renew" } : undefined;
@@ -266,6 +274,7 @@ export class Campaigns {
     }
     if (proposer.adopted !== undefined) this.#output.path("acceptedValueAdopted");
     if (!this.#newest.isMember()) this.#output.path("orphanFinished");
+    if (campaign.intent.kind === "passOn") this.#output.path("leadPassedOn");
     if (campaign.intent.kind === "renew") {
       this.#renewals.proposed();
       this.#output.path("acceptorRenewed");

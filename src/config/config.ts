@@ -239,6 +239,11 @@ export class Config {
     this.#campaigns.handOver(now);
   }
 
+  /** Only a primary that has diverged: propose this member as primary. `undefined` withdraws that. */
+  passOn(successor: NodeId | undefined): void {
+    this.#campaigns.passOn(successor);
+  }
+
   change(change: MembershipChange, now: number): void {
     this.#campaigns.change(change, now);
   }

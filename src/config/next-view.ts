@@ -29,6 +29,8 @@ export type Intent =
   | { readonly kind: "renew" }
   /** A graceful stop: the members without this node. */
   | { readonly kind: "handOver" }
+  /** Only a primary that has diverged: the same members, led by another of them. */
+  | { readonly kind: "passOn"; readonly to: NodeId }
   /** Only the primary: one learner more. */
   | { readonly kind: "admit"; readonly learner: Member };
 
@@ -55,6 +57,7 @@ export interface Situation {
 export function nextView(situation: Situation): View | undefined {
   const { intent, leads, returned } = situation;
   if (intent.kind === "admit") return admit(situation, intent.learner);
+  if (intent.kind === "passOn") return passOn(situation, intent.to);
   if (intent.kind === "renew") return leads && returned.size > 0 ? takeOver(situation) : undefined;
   return shrinkOrTakeOver(situation);
 }
@@ -72,6 +75,12 @@ function admit(situation: Situation, learner: Member): View | undefined {
     barred: view.barred,
     invited: view.invited.filter((invitation) => invitation.id !== learner.id),
   });
+}
+
+/** Like a takeover, it needs no roll call for safety. The successor must have answered so that the view is of use. */
+function passOn(situation: Situation, primary: NodeId): View | undefined {
+  const { view, rollCall } = situation;
+  return rollCall.has(primary) ? finish(situation, { ...view, primary }) : undefined;
 }
 
 function shrinkOrTakeOver(situation: Situation): View | undefined {

@@ -8,6 +8,7 @@
 import type { AcceptedValue, Ballot } from "./ballot.ts";
 import type { Entry } from "./entry.ts";
 import type { MachineAbility, MachineVersion } from "./machine.ts";
+import type { ServedResult } from "./results.ts";
 import type { ClusterId, View, Viewstamp } from "./view.ts";
 
 /**
@@ -168,7 +169,7 @@ export interface Invoked {
 /**
  * Primary of `vid` -> members, acceptors and learners, each `heartbeatMs`. `active`: the view is. `impaired`: it has not heard a majority
  * of the acceptors, or waits for its own disk, for `suspectMs`; then this is no life sign. `hash` is the running
- * hash at `applied`, `time` the replicated time.
+ * hash at `applied`; both are 0 until the view is active. `time` is the replicated time.
  */
 export interface Heartbeat {
   readonly type: "heartbeat";
@@ -262,6 +263,23 @@ export interface SnapshotChunk {
   readonly bytes: Uint8Array;
 }
 
+/**
+ * Only after the switch to this release's features. Primary of `vid` <-> member or located learner. Each side
+ * sends it once per connection, and with each heartbeat while the view is inactive or the follower differs.
+ */
+export interface Results {
+  readonly type: "results";
+  readonly vid: number;
+  /** The newest served result that the sender knows. */
+  readonly served: ServedResult | undefined;
+  /** The sender's own runtime. */
+  readonly runtime: string;
+  /** The sender has diverged and is not repaired yet. */
+  readonly differs: boolean;
+  /** The sender asks for a snapshot that covers this log index. */
+  readonly needs: number | undefined;
+}
+
 export type PeerMessage =
   | Prepare
   | Promised
@@ -287,6 +305,7 @@ export type PeerMessage =
   | Leveled
   | Ready
   | Readied
+  | Results
   | SnapshotOffer
   | SnapshotWant
   | SnapshotChunk;

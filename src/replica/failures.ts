@@ -18,7 +18,8 @@ export function brokenInvariant(error: unknown): ViewstampError {
 
 /** Why the core has stopped the replica, with what its operator can do about it. */
 export function haltReason(error: ViewstampError): ViewstampError {
-  if (error.code !== "Diverged") return error;
+  // An error about results carries the divergence as its data, and has its own advice.
+  if (error.code !== "Diverged" || error.data !== undefined) return error;
   return new ViewstampError(error.code, `${error.message}. ${AFTER_DIVERGENCE}`, { cause: error, data: error.data });
 }
 

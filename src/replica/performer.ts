@@ -8,6 +8,7 @@ import type { ReplicaEvent } from "./contract.ts";
 import type { Durability } from "./durability.ts";
 import type { Clients } from "./net/clients.ts";
 import type { Mesh } from "./net/mesh.ts";
+import type { RecordResult } from "./result-recorder.ts";
 import type { Snapshots } from "./snapshots.ts";
 
 /** After one of these nothing comes any more. */
@@ -19,6 +20,7 @@ export interface PerformerRooms {
   readonly clients: Clients;
   readonly durability: Durability;
   readonly snapshots: Snapshots;
+  readonly recordResult: RecordResult;
   readonly tell: (event: ReplicaEvent) => void;
   readonly measured: (work: StateWork, ms: number) => void;
   /** The core has more to do. */
@@ -45,6 +47,8 @@ export function performWith(rooms: PerformerRooms): (effect: Effect, steppedAt: 
       }
       case "announce":
         return durability.send(clients.everyone, effect.news, effect.after);
+      case "recordResult":
+        return rooms.recordResult(effect.record, effect.sync);
       case "peers":
         return mesh.setPeers(effect.peers);
       case "saveSnapshot":

@@ -23,6 +23,10 @@ export class Attendance {
     this.#replica = replica;
   }
 
+  get isStopping(): boolean {
+    return this.#stoppingSince !== undefined;
+  }
+
   joinSoon(now: number): void {
     this.#joinAt = now;
     this.#joinsInVain = 0;

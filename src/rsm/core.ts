@@ -34,6 +34,8 @@ import { Leadership } from "./primary/leadership.ts";
 import { Serving } from "./primary/serving.ts";
 import { type LogStart, ReplicatedLog } from "./replicated-log.ts";
 import { newsOf, statusOf } from "./report.ts";
+import { Digests } from "./results/digests.ts";
+import { ResultRecord } from "./results/result-record.ts";
 import type { ReplicatedState } from "./state/state.ts";
 
 export interface CoreSetup extends LogStart {
@@ -64,6 +66,8 @@ export class Core {
   readonly #clock: AwakeClock;
   readonly #copies: Copies;
   readonly #localReads: LocalReads;
+  readonly #resultRecord: ResultRecord;
+  readonly #digests: Digests;
   #following: Following | undefined;
   #leadership: Leadership | undefined;
   #serving: Serving | undefined;
@@ -87,6 +91,8 @@ export class Core {
     this.#attendance = new Attendance(this.#replica);
     this.#copies = new Copies(this.#replica);
     this.#localReads = new LocalReads(this.#replica);
+    this.#digests = new Digests(this.#replica);
+    this.#resultRecord = new ResultRecord(this.#replica);
     const { view } = this.config;
     if (view !== undefined) this.#followFromDisk(view, durable);
     this.#tellPeers();
@@ -141,6 +147,16 @@ export class Core {
     return this.config.isMember() ? "backup" : "learner";
   }
 
+  /** Whether this replica has diverged and is not repaired yet. */
+  get differs(): boolean {
+    return this.#replica.results.differs;
+  }
+
+  /** The index of the newest served result that this node knows. */
+  get servedThrough(): number | undefined {
+    return this.#replica.results.newest?.seqno;
+  }
+
   get isTaking(): boolean {
     return this.#serving?.isTaking === true;
   }
@@ -159,11 +175,12 @@ export class Core {
   }
 
   status(): NodeStatus {
-    const active = this.#serving?.isTaking ?? this.#following?.isLevel ?? false;
+    const active = !this.differs && (this.#serving?.isTaking ?? this.#following?.isLevel ?? false);
     const status = statusOf(this.#replica, this.#setup, this.role, active, this.durability.waitedMs(this.#now));
     if (this.#leadership === undefined || this.#serving === undefined) return status;
     return {
       ...status,
+      trouble: this.#leadership.deadlock || status.trouble,
       gauges: [...(status.gauges ?? []), this.#serving.subscriptionGauge],
       lag: this.#leadership.lag,
     };
@@ -217,6 +234,7 @@ export class Core {
         this.#changes.clientGone(event.client);
         this.#copies.clientGone(event.client);
         this.#localReads.clientGone(event.client);
+        this.#digests.forget(event.client);
         return this.#serving?.clientGone(event.client);
       case "durable":
         return this.#onDurable(event.write, now);
@@ -227,7 +245,7 @@ export class Core {
       case "receptionFailed":
         return this.#reception.onFailed(event.at, event.reason, now);
       case "snapshotInstalled":
-        return this.#following?.onInstalled(event.snapshot.at);
+        return this.#onInstalled(event.snapshot, now);
       case "snapshotSaved":
       case "snapshotFailed":
       case "measured":
@@ -236,10 +254,13 @@ export class Core {
         this.#replica.continued();
         this.#serving?.continued(now);
         this.#localReads.continued(now);
+        this.#digests.continued();
         return this.#reception.continued(now);
       case "tick":
         return this.#onTick(now);
       case "stop":
+        this.#leadership?.announceResults(now);
+        this.#recordResult(now, true);
         return this.#attendance.stop(now);
       case "turn":
         return undefined;
@@ -323,8 +344,9 @@ export class Core {
       case "invoke":
         return following?.onInvoke(message);
       case "heartbeat":
-        following?.onHeartbeat(message);
-        return following === undefined ? undefined : this.#replica.compareHashes(message);
+        return following?.onHeartbeat(message, now);
+      case "results":
+        return leadership === undefined ? following?.onResults(message) : leadership.onResults(from, message, now);
       case "level":
         return following?.onLevel(message);
       case "ready":
@@ -348,9 +370,10 @@ export class Core {
       return;
     }
     if (message.type === "query" && message.consistency === "local") return this.#localReads.asked(client, message);
+    if (message.type === "askDigest") return this.#digests.asked(client, message);
     if (message.type === "copy" && message.next > 0) return this.#copies.next(client, message);
     const serving = this.#serving;
-    if (serving === undefined) return this.#redirect(client, message);
+    if (serving === undefined || (this.differs && message.type !== "change")) return this.#redirect(client, message);
     switch (message.type) {
       case "request":
         return serving.onRequest(client, message, now);
@@ -377,7 +400,9 @@ export class Core {
   #redirect(client: number, message: ClientMessage): void {
     const busy = this.#following?.activeKnown !== true;
     const code = busy ? "BUSY" : "NOTPRIMARY";
-    const text = busy ? "a view change is in progress" : `the primary is ${this.config.view?.primary}`;
+    const text = busy
+      ? this.#leadership?.deadlock || "a view change is in progress"
+      : `the primary is ${this.config.view?.primary}`;
     // The refusal comes with the primary's address, in the form that clients know it from.
     if (!busy) this.output.answer(client, this.news(), this.config.viewWrite);
     if (message.type === "request") {
@@ -411,7 +436,24 @@ export class Core {
     this.#serving?.tick(now);
     this.#following?.tick(now);
     this.#changes.tick(now);
+    this.#digests.tick();
+    this.#recordResult(now, this.#attendance.isStopping);
     this.#attendance.tick(now);
+  }
+
+  #onInstalled({ at }: SnapshotInfo, now: number): void {
+    const installed = this.#reception.finish(at, now);
+    if (installed !== undefined) this.#following?.onInstalled(installed.isRepair);
+  }
+
+  #noteServed(): void {
+    const vid = this.activeVid;
+    if (vid !== undefined) this.#replica.results.serve(vid);
+  }
+
+  #recordResult(now: number, isStopping: boolean): void {
+    this.#noteServed();
+    this.#resultRecord.tick(now, isStopping);
   }
 
   /** After every event: what has become committed, executed, active or level is noticed here, and nowhere else. */
@@ -419,7 +461,11 @@ export class Core {
     const leadership = this.#leadership;
     const serving = this.#serving;
     leadership?.advanceCommit(now);
-    this.#replica.execute(mayGoOn, serving && ((entry, applied) => serving.onApplied(entry, applied, now)));
+    this.#replica.execute(mayGoOn, (entry, applied) => {
+      serving?.onApplied(entry, applied, now);
+      this.#digests.executed(entry);
+    });
+    this.#replica.stopIfBeyondRepair();
     this.#following?.acknowledgeIfMoved();
     if (leadership === undefined || serving === undefined) return this.#tellFollowing();
     if (leadership.activate(now)) {
@@ -452,6 +498,8 @@ export class Core {
       this.#following?.view.members.some((member) => sameIdentity(member, config.self)) ??
       this.#leadership !== undefined;
     if (this.#leadership?.isActive === false) this.output.path("activationInterrupted");
+    this.#noteServed();
+    const hasServed = this.activeVid !== undefined;
     this.#serving?.end();
     this.#replica.persistStamped();
     this.#leadership = undefined;
@@ -460,6 +508,7 @@ export class Core {
     this.output.happened({ event: "view", view });
     if (config.leads) {
       this.#impaired = false;
+      this.#reception.giveUp();
       this.#leadership = new Leadership(this.#replica, view, now);
       this.#serving = new Serving(this.#replica, this.#leadership, this.#copies);
       this.#leadership.begin(now);
@@ -468,6 +517,9 @@ export class Core {
       this.#following = new Following(this.#replica, view, this.#reception);
       if (config.isMember()) this.#following.sendLocated();
       else this.#notMember(view, wasMember, now);
+      // Nobody else may know this node's last results. A member has just sent them.
+      if (hasServed && !config.isMember() && this.#replica.hasSwitchedBy(this.commit))
+        this.#replica.sendResults(view.primary, view.vid);
     }
     this.#changes.onView(view);
     this.#tellPeers();

@@ -38,14 +38,22 @@ export class LocalReads {
 
   /** Answers the next slice. */
   continued(now: number): void {
-    const { state, time } = this.#replica;
+    const { state, time, results } = this.#replica;
+    // Reads wait until the replay has been checked against the recorded result.
+    if (!results.isTrusted && !results.differs) return this.#waiting.size > 0 ? this.#replica.goOn() : undefined;
     const present = Math.max(state.time, time.at(now));
     for (const slice = this.#replica.newSlice(); !slice.isFull; ) {
       const read = this.#waiting.shift();
       if (read === undefined) return;
       this.#backlog.remove(read.client, read.body.length);
-      slice.add(answerQuery(this.#replica, read, present));
+      slice.add(results.differs ? this.#refuse(read) : answerQuery(this.#replica, read, present));
     }
     if (this.#waiting.size > 0) this.#replica.goOn();
+  }
+
+  #refuse({ client, xid }: PendingQuery): number {
+    const text = "this replica has diverged, and answers nothing from its state until it is repaired";
+    this.#replica.output.answer(client, { type: "declined", xid, code: "BUSY", outcomeUnknown: false, text });
+    return 0;
   }
 }

@@ -8,11 +8,11 @@ import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { assert, ViewstampError } from "../protocol/errors.ts";
 import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
-import { sameVersions, withoutSystem } from "../protocol/machine-versions.ts";
-import type { Heartbeat } from "../protocol/messages.ts";
+import { featureLevel, sameVersions, withoutSystem } from "../protocol/machine-versions.ts";
 import type { CoreOptions } from "../protocol/options.ts";
+import type { ServedResult } from "../protocol/results.ts";
 import type { DurableState, SnapshotInfo } from "../protocol/storage.ts";
-import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
+import { type NodeId, ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import type { AwakeClock } from "./awake-clock.ts";
 import { Durability } from "./durability.ts";
 import type { CoreEvent } from "./events.ts";
@@ -20,9 +20,10 @@ import { Log } from "./log.ts";
 import { MachinesRecord } from "./machines-record.ts";
 import type { Output } from "./output.ts";
 import { AdmissionPace } from "./primary/admission-pace.ts";
+import { ResultCheck } from "./results/result-check.ts";
+import { beyondRepairText } from "./results/texts.ts";
 import { Slice } from "./slice.ts";
 import { SnapshotPolicy } from "./snapshot-policy.ts";
-import { HashTrail } from "./state/hash-trail.ts";
 import { ReplicatedTime } from "./state/replicated-time.ts";
 import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
 import { StateMeter } from "./state-meter.ts";
@@ -49,6 +50,7 @@ export interface ReplicatedLogSetup extends LogStart {
   readonly config: Config;
   readonly output: Output;
   readonly clock: AwakeClock;
+  readonly runtime: string;
   readonly durable: DurableState;
   /** Restored from the newest snapshot, if there is one. */
   readonly state: ReplicatedState;
@@ -67,7 +69,7 @@ export class ReplicatedLog {
   readonly switches: Switches;
   readonly machinesRecord: MachinesRecord;
   readonly time: ReplicatedTime;
-  readonly #hashes: HashTrail = new HashTrail();
+  readonly results: ResultCheck;
   #snapshot: SnapshotInfo | undefined;
   readonly #sliceEntries: number;
   readonly sliceSessions: number;
@@ -88,6 +90,7 @@ export class ReplicatedLog {
   #handedThrough: number;
   /** The empty state is that of the versions in which the cluster began. */
   #hasBegun = false;
+  #hasHeardResults = false;
 
   constructor(setup: ReplicatedLogSetup) {
     const { options, config, output, durable, upgrades, state, restorePauseMs = 0 } = setup;
@@ -107,6 +110,9 @@ export class ReplicatedLog {
     this.#restorePauseMs = restorePauseMs;
     // What was executed was committed. A learner may need the snapshot after an upgrade, and the view that learner to commit at all.
     this.#commit = Math.max(state.applied.seqno, this.machinesRecord.lastExecuted(this.log.end));
+    const recorded = this.#recordedResult(durable);
+    if (recorded !== undefined) this.commitThrough(recorded.seqno);
+    this.results = new ResultCheck({ state, options, output, runtime: setup.runtime, recorded });
     this.#handedThrough = this.log.end;
     this.#hasBegun = durable.snapshot !== undefined;
     this.meter = new StateMeter(state, options);
@@ -114,10 +120,14 @@ export class ReplicatedLog {
     this.readiness = new UpgradeReadiness({ state, output, newSlice: () => this.newSlice(), endAtStart: this.log.end });
     if (durable.view !== undefined) this.begin();
     if (durable.snapshot === undefined) this.readiness.replaying();
-    else {
-      this.#hashes.note(state.applied.seqno, state.hash);
-      this.readiness.restored();
-    }
+    else this.readiness.restored();
+  }
+
+  /** The record may be left over from data that was quarantined or replaced, or from before a run of an older release. */
+  #recordedResult({ result, view }: DurableState): ServedResult | undefined {
+    if (result === undefined || view === undefined || result.incarnation !== this.config.self.incarnation)
+      return undefined;
+    return this.log.contains({ vid: result.entryVid, seqno: result.served.seqno }) ? result.served : undefined;
   }
 
   /** A view is known: if it is the first, genesis has said in which versions the cluster's log begins. */
@@ -229,18 +239,23 @@ export class ReplicatedLog {
   /** Executes the next slice of what is committed; asks to go on if that is not all. `mayGoOn`: with a migration's trial as well. */
   execute(mayGoOn: boolean, each: ((entry: Entry, applied: AppliedEntry) => void) | undefined): void {
     const slice = this.newSlice();
-    while (!slice.isFull && this.applied < this.#commit) {
+    while (!slice.isFull && this.#hasMoreToExecute) {
       const entry = this.log.entry(this.applied + 1);
       const applied = this.state.apply(entry, this.machinesRecord.outcomes);
       slice.add(entry.bytes.length);
       this.snapshots.executed(entry);
       this.meter.executed(entry);
-      this.#hashes.note(entry.seqno, this.state.hash);
+      this.results.executed();
       if (entry.kind === "upgrade") this.#upgraded(entry);
       each?.(entry, applied);
     }
     this.readiness.executed(mayGoOn);
-    if (this.applied < this.#commit || this.readiness.isRunning) this.goOn();
+    if (this.#hasMoreToExecute || this.readiness.isRunning) this.goOn();
+  }
+
+  /** A replica that has diverged executes nothing, so that the snapshot that repairs it never takes it back. */
+  get #hasMoreToExecute(): boolean {
+    return this.applied < this.#commit && !this.results.differs;
   }
 
   /** What one step may do. */
@@ -293,18 +308,42 @@ export class ReplicatedLog {
     this.switches.startAfter(at.seqno);
     this.switches.truncate(this.log.end);
     this.#handedThrough = this.log.end;
-    this.#hashes.note(at.seqno, this.state.hash);
+    this.results.stateReplaced();
     this.output.persist({ kind: "base", at });
   }
 
-  /** @throws {ViewstampError} `Diverged` */
-  compareHashes({ applied, hash }: Heartbeat): void {
-    if (!this.#hashes.compare(applied, hash)) return;
-    const text = `this replica's state differs from its primary's at seqno ${applied}: a machine is not deterministic, or a query changes its state`;
-    throw new ViewstampError("Diverged", text);
+  /**
+   * Whether the cluster has switched to `results` messages. An upgrade is appended only after every member's durable
+   * promise, so the entry counts before it is executed, which a replica that has diverged cannot do.
+   */
+  get canRepair(): boolean {
+    return this.#hasHeardResults || this.hasSwitchedBy(this.log.end);
+  }
+
+  /** Whether the log has that switch at or before `seqno`. */
+  hasSwitchedBy(seqno: number): boolean {
+    return featureLevel(this.versionsAfter(seqno)) >= 1;
+  }
+
+  /** A primary knows of the switch, which a learner's log may not have reached. */
+  heardResults(): void {
+    this.#hasHeardResults = true;
+  }
+
+  /** Only to a node that is known to have made the switch. */
+  sendResults(to: NodeId, vid: number, needs?: number): void {
+    this.output.send(to, this.results.message(vid, needs), this.config.viewWrite);
+  }
+
+  /** @throws {ViewstampError} `Diverged` if this replica differs before the switch, when nothing can repair it */
+  stopIfBeyondRepair(): void {
+    const { divergence } = this.results;
+    if (divergence?.repaired !== false || this.canRepair) return;
+    throw new ViewstampError("Diverged", beyondRepairText(divergence), { data: { ...divergence } });
   }
 
   maybeSaveSnapshot(): void {
+    if (!this.results.isTrusted) return;
     const { at } = this.#snapshot ?? { at: ORIGIN };
     if (!this.snapshots.isDue(at.seqno)) return;
     this.snapshots.compacting();

@@ -9,6 +9,7 @@ import { versionsOf, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
 import type { ReplicatedLog } from "./replicated-log.ts";
+import { divergedText } from "./results/texts.ts";
 
 /** To be said once the view is durable; the cluster's id was written before it. */
 export function newsOf({ view, clusterId = "" }: Pick<Config, "view" | "clusterId">, active: boolean): News {
@@ -54,10 +55,11 @@ export function statusOf(
       able: versionsOf(replica.able, running.name),
     })),
     gauges: gaugesOf(replica),
+    ...(replica.results.divergence && { divergence: replica.results.divergence }),
   };
 }
 
-function gaugesOf({ state, options, meter, config }: ReplicatedLog): readonly Gauge[] {
+function gaugesOf({ state, options, meter, config, results }: ReplicatedLog): readonly Gauge[] {
   const { sessions, machine } = state;
   return [
     { name: "sessions", value: sessions.size, limit: options.maxSessions },
@@ -65,6 +67,8 @@ function gaugesOf({ state, options, meter, config }: ReplicatedLog): readonly Ga
       ? []
       : [{ name: "state_bytes", value: meter.bytes, limit: meter.quota(config.view) }]),
     { name: "retained_reply_bytes", value: sessions.replyBytes, limit: options.maxRetainedReplyBytes },
+    { name: "diverged", value: results.differs ? 1 : 0 },
+    { name: "divergences", value: results.divergence?.count ?? 0 },
     ...machine.gauges(),
   ];
 }
@@ -72,10 +76,11 @@ function gaugesOf({ state, options, meter, config }: ReplicatedLog): readonly Ga
 /** A learner that has begun this many snapshot transfers without finishing one is reported. */
 const MANY_LOADS = 3;
 
-function stateProblem({ snapshots, whyUnrestored, loadsBegun, readiness }: ReplicatedLog): string {
+function stateProblem({ snapshots, whyUnrestored, loadsBegun, readiness, results }: ReplicatedLog): string {
   if (snapshots.failure !== "")
     return `it cannot take a snapshot, so its log keeps growing on disk and in memory: ${snapshots.failure}`;
   if (whyUnrestored !== "") return `it cannot restore the snapshot that the primary sent: ${whyUnrestored}`;
+  if (results.divergence?.repaired === false) return divergedText(results.divergence);
   if (loadsBegun >= MANY_LOADS)
     return `it has started ${loadsBegun} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
   return readiness.hasFailed

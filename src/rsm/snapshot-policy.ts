@@ -65,6 +65,12 @@ export class SnapshotPolicy {
     this.#dueThrough = applied;
   }
 
+  /** A replica that has diverged needs a snapshot that covers `seqno`, which is executed. */
+  neededForRepair(seqno: number, now: number): void {
+    if (this.#failure === "") this.#dueThrough = Math.max(this.#dueThrough, seqno);
+    else this.needsNewer(seqno, now);
+  }
+
   /** `newest` is the seqno of the newest snapshot. */
   isDue(newest: number): boolean {
     return !this.#isSaving && (this.grown >= this.#options.snapshotEveryBytes || this.#dueThrough > newest);

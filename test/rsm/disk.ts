@@ -13,6 +13,7 @@ export class Disk {
   promised: DurableState["promised"];
   accepted: DurableState["accepted"];
   level: DurableState["level"];
+  result: DurableState["result"];
   base: Viewstamp = ORIGIN;
   entries: Entry[] = [];
   snapshot: { at: Viewstamp; chunks: Uint8Array[] } | undefined;
@@ -71,6 +72,7 @@ export class Disk {
       snapshot: snapshot && { at: snapshot.at, chunks: snapshot.chunks.length },
       base: this.base,
       entries: [...this.entries],
+      result: this.result,
     };
   }
 

@@ -176,7 +176,7 @@ test("a primary that cannot commit yet makes the snapshot that a learner without
   world.programs.set("c", [2]);
   world.wipe("c", "c2");
   world.run(3000);
-  assert.equal([primary(world), commandsAt(world, "c")], ["none", ["v2"]]);
+  assert.equal([primary(world), commandsAt(world, "c")], ["none", ["v2", "c1"]]);
 });
 
 test("a snapshot that a learner waits for is tried again, now and then, although the log does not grow", () => {
@@ -276,13 +276,16 @@ test("a replica that differs notices it again when it starts from its snapshot, 
     world.broken = id === "c" ? 1 : Number.POSITIVE_INFINITY;
     // It has the time for its snapshot.
     if (id === "a")
-      world.drop = (_from, to, message) =>
-        to === "c" && message.type === "heartbeat" && message.applied > 0 && world.node("c").core.applied > 0;
+      world.intercept = (to, event) => {
+        if (to !== "c" || event.type !== "message" || event.message.type !== "heartbeat") return false;
+        world.feed(to, { ...event, message: { ...event.message, applied: 0, hash: 0 } });
+        return true;
+      };
     replace(world, id);
     world.run(3000);
   }
   assert.equal([versionAt(world, "a"), world.node("c").disk.snapshot?.at.seqno], [2, 1]);
-  world.drop = () => false;
+  world.intercept = () => false;
   replace(world, "c");
   world.run(3000);
   assert.is((world.node("c").halted as ViewstampError | undefined)?.code, "Diverged");

@@ -447,13 +447,13 @@ test("a request that cannot be committed is answered within suspectMs, its outco
   assert.ok(refused.outcomeUnknown);
 });
 
-test("a backup whose state differs from its primary's reports that and stops", () => {
+test("a backup whose state differs from its primary's stops while older releases may be members", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   (world.node("c").machine.commands as string[]).push("nobody said this");
   request(world, "a", session, 1);
   world.run(300);
-  assert.match(world.node("c").halted?.message ?? "", "not deterministic");
+  assert.match(world.node("c").halted?.message ?? "", "computes other results than the cluster served");
   assert.is(world.node("b").halted, undefined);
 });
 

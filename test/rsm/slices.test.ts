@@ -255,8 +255,11 @@ test("chunks of a snapshot that come together are restored one a step", () => {
   world.sliceMs = 20;
   let restored = 0;
   world.watch = (id, _core, step) => {
-    const parts = step().filter(({ type }) => type === "measure").length;
+    const effects = step();
+    const parts = effects.filter(({ type }) => type === "measure").length;
     if (id !== "c") return;
+    // The replay at the start is measured too.
+    if (effects.some(({ type }) => type === "receiveSnapshot")) restored = 0;
     assert.ok(parts <= 1, `${parts} in one step`);
     restored += parts;
   };

@@ -348,6 +348,9 @@ export class World {
       case "continue":
         this.#later(this.sliceMs, () => this.#step(node, { type: "continue" }), node);
         return;
+      case "recordResult":
+        node.disk.result = effect.record;
+        return;
       case "announce":
       case "peers":
         return;

@@ -14,6 +14,7 @@ import {
   writeRuns,
   writeViewstamp,
 } from "./log-codec.ts";
+import { runtimeName, servedResult } from "./result-schemas.ts";
 import { readValue, writeValue } from "./values.ts";
 import { type CodecTable, checked, type MessageCodec } from "./wire-frame.ts";
 import {
@@ -202,4 +203,15 @@ export const peerCodecs: CodecTable<PeerMessage> = {
   snapshotWant: checked(48, "snapshotWant", v.strictObject({ vid: count, at: viewstamp, next: count })),
   ready: checked(49, "ready", versioned),
   readied: checked(50, "readied", versioned),
+  results: checked(
+    51,
+    "results",
+    v.object({
+      vid: count,
+      served: v.undefinedable(servedResult),
+      runtime: runtimeName,
+      differs: flag,
+      needs: v.undefinedable(count),
+    }),
+  ),
 };

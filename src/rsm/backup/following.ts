@@ -12,6 +12,7 @@ import type {
   Level,
   Located,
   Ready,
+  Results,
   SnapshotChunk,
   SnapshotOffer,
 } from "../../protocol/messages.ts";
@@ -35,6 +36,8 @@ export class Following {
   #isLost = false;
   /** The primary was told that this node cannot migrate. */
   #isUnwilling = false;
+  /** Known once the primary has sent `results`. */
+  #primaryRuntime: string | undefined;
 
   constructor(replica: ReplicatedLog, view: View, reception: Reception) {
     this.#replica = replica;
@@ -64,7 +67,15 @@ export class Following {
       snapshot: this.#reception.position,
       able: this.#replica.readiness.willing,
     };
+    // The primary needs this to activate the view.
+    this.#sendResults();
     this.#toPrimary(located);
+  }
+
+  onResults({ served, runtime }: Results): void {
+    this.#primaryRuntime = runtime;
+    this.#replica.heardResults();
+    if (served !== undefined) this.#replica.results.learn(served, false);
   }
 
   onInvoke(message: Invoke): void {
@@ -89,14 +100,21 @@ export class Following {
     this.#answerLevel();
   }
 
-  onHeartbeat(message: Heartbeat): void {
+  onHeartbeat(message: Heartbeat, now: number): void {
+    const { results, applied } = this.#replica;
     this.#learnStart(message.start);
     if (message.active) {
       this.#activeKnown = true;
       this.#replica.time.heard(message.vid, message.time);
+      results.learn(
+        { vid: message.vid, seqno: message.applied, hash: message.hash, runtime: this.#primaryRuntime ?? "" },
+        true,
+      );
     }
     this.#follow(message.commit);
     this.#toPrimary({ type: "alive", vid: this.view.vid });
+    if (results.differs) this.#sendResults(this.#reception.isRepairDue(now) ? applied : undefined);
+    else if (!message.active) this.#sendResults();
   }
 
   /** The learner's promise: nothing of this log is dropped until a newer view is known. */
@@ -118,8 +136,10 @@ export class Following {
   }
 
   onOffer(message: SnapshotOffer, now: number): void {
-    const { log, config, output, commit } = this.#replica;
-    if (message.at.seqno <= commit || log.contains(message.at)) {
+    const { log, config, output, commit, results, applied } = this.#replica;
+    if (results.differs && this.#activeKnown && log.contains(message.at)) {
+      if (message.at.seqno >= applied) this.#reception.onOffer(message, now);
+    } else if (message.at.seqno <= commit || log.contains(message.at)) {
       this.sendLocated();
     } else if (config.isMember()) {
       // A member holds everything committed; this one was offered what it must already have.
@@ -137,11 +157,9 @@ export class Following {
     this.#reception.onStored(at, index, now);
   }
 
-  /** The received snapshot is durable: it replaces state and log at once. */
-  onInstalled(at: Viewstamp): void {
-    const snapshot = this.#reception.finish(at);
-    if (snapshot === undefined) return;
-    this.#replica.installed(snapshot);
+  /** A received snapshot has replaced the state, and the log too unless it was a repair. */
+  onInstalled(isRepair: boolean): void {
+    if (isRepair) return this.#sendResults();
     this.#matched = 0;
     this.#acked = 0;
     this.sendLocated();
@@ -212,7 +230,8 @@ export class Following {
    * view began with does not count: it has to be executed anyway, and waiting for that would only cost its membership.
    */
   #isOverrun(): boolean {
-    const { commit, applied, options } = this.#replica;
+    const { commit, applied, options, results } = this.#replica;
+    if (results.differs) return false;
     return commit - Math.max(applied, this.#start ?? 0) > options.maxPendingEntries;
   }
 
@@ -241,6 +260,12 @@ export class Following {
     this.#reception.bindTo(through.seqno);
     const after = output.persist({ kind: "level", vid: this.view.vid, through });
     output.send(primaryOf(this.view).id, { type: "leveled", vid: this.view.vid, through }, after);
+  }
+
+  #sendResults(needs?: number): void {
+    // A switch that is not committed may be missing from this primary's log, and the primary may be of an older release.
+    if (this.#primaryRuntime === undefined && !this.#replica.hasSwitchedBy(this.#replica.commit)) return;
+    this.#replica.sendResults(this.view.primary, this.view.vid, needs);
   }
 
   #toPrimary(message: Parameters<ReplicatedLog["output"]["send"]>[1]): void {

@@ -18,6 +18,10 @@ const LONGEST_PATIENCE = 8;
 const FIRST_WAIT = 10;
 /** That wait doubles this often at most. */
 const MAX_DOUBLINGS = 5;
+/** The wait between two repairs begins at `suspectMs` and doubles this often at most. */
+const MAX_REPAIR_DOUBLINGS = 6;
+/** In `suspectMs`: after this long without a repair, the wait is short again. */
+const REPAIRS_FORGIVEN_AFTER = 128;
 
 interface Receiving {
   readonly info: SnapshotInfo;
@@ -34,6 +38,8 @@ interface Receiving {
   patienceMs: number;
   /** All chunks are there and becoming durable: the state is as good as replaced. */
   installing: boolean;
+  /** The log holds the snapshot's entry: only the state is replaced, and entries keep coming meanwhile. */
+  readonly isRepair: boolean;
 }
 
 export class Reception {
@@ -47,6 +53,9 @@ export class Reception {
   #failures = 0;
   /** No snapshot is taken before this moment. */
   #notBefore = Number.NEGATIVE_INFINITY;
+  /** How many repairs have followed each other closely. */
+  #repairs = 0;
+  #nextRepairAt = Number.NEGATIVE_INFINITY;
 
   constructor(replica: ReplicatedLog) {
     this.#replica = replica;
@@ -66,6 +75,16 @@ export class Reception {
     return receiving === undefined ? undefined : { at: receiving.info.at, next: receiving.stored };
   }
 
+  /** Whether a replica that has diverged should ask for a snapshot now. */
+  isRepairDue(now: number): boolean {
+    return this.#receiving === undefined && now >= Math.max(this.#notBefore, this.#nextRepairAt);
+  }
+
+  /** This node leads now, so nobody sends the rest. A snapshot that is being installed is whole. */
+  giveUp(): void {
+    if (this.#receiving?.installing === false) this.#drop();
+  }
+
   bindTo(seqno: number): void {
     this.#boundTo = Math.max(this.#boundTo, seqno);
   }
@@ -80,7 +99,7 @@ export class Reception {
       const { suspectMs: patienceMs } = this.#replica.options;
       const info = { at, chunks };
       const progress = { waiting: [], next: 0, stored: 0, heardAt: now, patienceMs, installing: false };
-      this.#receiving = { info, restoration, ...progress };
+      this.#receiving = { info, restoration, isRepair: this.#replica.log.contains(at), ...progress };
       this.#replica.beginReception(at);
       this.#replica.loadsBegun++;
     }
@@ -153,11 +172,14 @@ export class Reception {
 
   /** A primary can serve this log from entries alone; `false` while a snapshot is taking its place. */
   yieldToLog(): boolean {
+    if (this.#receiving?.isRepair === true) return true;
     if (this.#receiving?.installing === true) return false;
     if (this.#receiving !== undefined) {
       this.#replica.output.path("receptionGivenUp");
       this.#drop();
     }
+    // A replica that has diverged still needs a snapshot, so the reason why it has none stays.
+    if (this.#replica.results.differs) return true;
     this.#replica.whyUnrestored = "";
     this.#replica.loadsBegun = 0;
     return true;
@@ -169,10 +191,11 @@ export class Reception {
     this.#replica.output.push({ type: "dropReception" });
   }
 
-  /** The snapshot is durable: the state is replaced; gives which one it was. */
-  finish(at: Viewstamp): SnapshotInfo | undefined {
+  /** The snapshot is durable and replaces the state. Returns `undefined` if it was not the one being received. */
+  finish(at: Viewstamp, now: number): { readonly isRepair: boolean } | undefined {
     const receiving = this.#receiving;
     if (receiving === undefined || !sameViewstamp(receiving.info.at, at)) return undefined;
+    if (receiving.isRepair) this.#paceRepairs(now);
     this.#receiving = undefined;
     this.#failures = 0;
     receiving.restoration.finish();
@@ -180,7 +203,15 @@ export class Reception {
     this.#replica.loadsBegun = 0;
     this.#replica.output.push({ type: "measure", work: "restore" });
     this.#replica.output.path("snapshotInstalled");
-    return receiving.info;
+    this.#replica.installed(receiving.info);
+    return receiving;
+  }
+
+  /** Each repair costs the primary a snapshot, and the cause of the divergence may still be there. */
+  #paceRepairs(now: number): void {
+    const { suspectMs } = this.#replica.options;
+    if (now - this.#nextRepairAt > REPAIRS_FORGIVEN_AFTER * suspectMs) this.#repairs = 0;
+    this.#nextRepairAt = now + backoffMs(suspectMs, this.#repairs++, { maxDoublings: MAX_REPAIR_DOUBLINGS });
   }
 
   tick(now: number): void {

@@ -6,11 +6,30 @@
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { canRun } from "../../protocol/machine-versions.ts";
-import type { Invoke, Invoked, Join, Leveled, Located, Readied, SnapshotWant } from "../../protocol/messages.ts";
-import { findById, type Identity, type NodeId, sameIdentity, sameViewstamp, type View } from "../../protocol/view.ts";
+import type {
+  Invoke,
+  Invoked,
+  Join,
+  Leveled,
+  Located,
+  Readied,
+  Results,
+  SnapshotWant,
+} from "../../protocol/messages.ts";
+import {
+  findById,
+  type Identity,
+  type NodeId,
+  ORIGIN,
+  sameIdentity,
+  sameViewstamp,
+  type View,
+} from "../../protocol/view.ts";
 import type { ReplicatedLog } from "../replicated-log.ts";
+import { noLeaderText } from "../results/texts.ts";
 import { Admission } from "./admission.ts";
 import { Progress } from "./progress.ts";
+import { Repairs } from "./repairs.ts";
 import { continueTransfer, resumeTransfer, startTransfer } from "./transfer.ts";
 import { Upgrade } from "./upgrade.ts";
 
@@ -46,6 +65,10 @@ export class Leadership {
   readonly upgrade: Upgrade;
   readonly #replica: ReplicatedLog;
   readonly #progress: Map<NodeId, Progress> = new Map();
+  readonly #repairs: Repairs;
+  /** Since when this primary has diverged and knows no member to lead instead. */
+  #withoutSuccessorSince: number | undefined;
+  #deadlock = "";
   /** Every member has durably the log through the view's start: it is committed, and the view active once it is executed. */
   #isLevel = false;
   #active = false;
@@ -58,6 +81,7 @@ export class Leadership {
     this.view = view;
     this.start = replica.log.end;
     this.#waitingSince = now;
+    this.#repairs = new Repairs(replica, view);
     this.admission = new Admission(replica, view.vid);
     this.upgrade = new Upgrade(replica, view.vid, this.#progress);
     for (const member of view.members) {
@@ -70,6 +94,11 @@ export class Leadership {
 
   get isActive(): boolean {
     return this.#active;
+  }
+
+  /** Why this view will not serve until an operator acts; empty unless every member that is up has diverged. */
+  get deadlock(): string {
+    return this.#deadlock;
   }
 
   /** Nothing could be committed for `suspectMs`, though something waits. */
@@ -86,7 +115,7 @@ export class Leadership {
     const { log, options, snapshots } = this.#replica;
     const { grown, grownWhileSaved } = snapshots;
     const { suspectMs, snapshotEveryBytes } = options;
-    for (const progress of this.#progress.values()) {
+    for (const progress of this.#repairs.withTransfers(this.#progress.values())) {
       if (!progress.isLearner || !progress.isBehind(log.end)) continue;
       const keptFor = this.#hasPart(progress) ? KEPT_FOR_BROKEN : KEPT_FOR;
       if (now - progress.gotOnAt > keptFor * suspectMs) continue;
@@ -135,6 +164,7 @@ export class Leadership {
     if (progress === undefined) return;
     progress.lose();
     progress.unlinkedSince ??= now;
+    this.#repairs.end(id);
   }
 
   onJoin(from: Identity, message: Join, now: number): void {
@@ -211,6 +241,16 @@ export class Leadership {
     output.send(who.id, { type: "joinRefused", vid: this.view.vid, reason: "version", running }, config.viewWrite);
   }
 
+  onResults(from: Identity, { served, differs, needs }: Results, now: number): void {
+    // Also from a node that is no member: the primary that has just handed over knows the newest result.
+    if (served !== undefined && !this.#active) this.#replica.results.learn(served, false);
+    const progress = this.progressOf(from);
+    if (progress === undefined) return;
+    progress.differs = differs;
+    if (!differs) this.#repairs.end(from.id);
+    else if (needs !== undefined && this.#active && progress.located) this.#repairs.onAsked(progress, needs, now);
+  }
+
   onReadied(from: Identity, message: Readied): void {
     const progress = this.progressOf(from);
     if (progress !== undefined) this.upgrade.onReadied(progress, message);
@@ -229,12 +269,17 @@ export class Leadership {
 
   onSnapshotWant(from: Identity, message: SnapshotWant, now: number): void {
     const progress = this.progressOf(from);
+    if (progress?.differs === true && progress.located) {
+      if (this.#active) this.#repairs.onWant(progress, message, now);
+      return;
+    }
     if (progress === undefined || !progress.isLearner) return;
     continueTransfer(this.#replica, this.view, progress, message, now);
   }
 
   onChunkRead(to: NodeId, at: SnapshotWant["at"], index: number, bytes: Uint8Array | undefined, now: number): void {
-    const progress = this.#progress.get(to);
+    const follower = this.#progress.get(to);
+    const progress = follower?.located === true ? this.#repairs.transferTo(to) : follower;
     if (progress?.transfer === undefined || !sameViewstamp(progress.transfer.at, at)) return;
     if (bytes === undefined) {
       // There may be a newer one, or soon: the learner asks again by itself.
@@ -290,6 +335,7 @@ export class Leadership {
   /** Once what the view began with is committed and executed; `true` if that is now. */
   activate(now: number): boolean {
     if (this.#active || !this.#isLevel || this.#replica.applied < this.start) return false;
+    if (!this.#agreesWithMembers()) return false;
     this.#active = true;
     const { state, time } = this.#replica;
     time.begin(this.view.vid, now, state.applied.vid, state.time);
@@ -309,6 +355,38 @@ export class Leadership {
     this.admission.tick(now);
     this.#maybeAdmit(now);
     if (this.#active) this.upgrade.tick(now);
+    else this.#passOnIfDiverged(now);
+  }
+
+  /** This node is about to stop: the others learn its last results at once. */
+  announceResults(now: number): void {
+    if (this.#active) for (const progress of this.#progress.values()) this.#heartbeat(progress, now);
+  }
+
+  #passOnIfDiverged(now: number): void {
+    const { config, results, options, output, log } = this.#replica;
+    const { divergence } = results;
+    const successor = results.differs ? this.#successor() : undefined;
+    config.passOn(successor);
+    if (divergence === undefined || divergence.repaired || successor !== undefined) {
+      this.#withoutSuccessorSince = undefined;
+      this.#deadlock = "";
+      return;
+    }
+    this.#withoutSuccessorSince ??= now;
+    if (this.#deadlock !== "" || now - this.#withoutSuccessorSince < options.suspectMs) return;
+    this.#deadlock = noLeaderText(divergence, log.end);
+    output.path("noMemberHasResults");
+    output.happened({ event: "warning", text: this.#deadlock });
+  }
+
+  /** A member that has answered in this view and has not diverged, as far as it knows. */
+  #successor(): NodeId | undefined {
+    const { suspicions } = this.#replica.config;
+    for (const [id, { isLearner, located, differs }] of this.#progress) {
+      if (!isLearner && located && differs === false && !suspicions.isSuspected(id)) return id;
+    }
+    return undefined;
   }
 
   #pump(progress: Progress, now: number): void {
@@ -371,13 +449,32 @@ export class Leadership {
   #heartbeat(progress: Progress, now: number, impaired = false): void {
     progress.heartbeatAt = now;
     progress.commitSent = this.#replica.commit;
+    this.#maybeSendResults(progress);
     this.#sendHeartbeat(progress.who.id, now, impaired);
+  }
+
+  /** Until the view is active it is repeated, because a member that has not heard of the switch would not report. */
+  #maybeSendResults(progress: Progress): void {
+    if (this.#active && progress.hasResults) return;
+    // A learner may be of an older release until it is located.
+    if ((progress.isLearner && !progress.located) || !this.#replica.hasSwitchedBy(this.#replica.log.end)) return;
+    progress.hasResults = true;
+    this.#replica.sendResults(progress.who.id, this.view.vid);
+  }
+
+  /** Whether this primary has compared itself with the newest result that any member knows, and agrees. */
+  #agreesWithMembers(): boolean {
+    const { results, log } = this.#replica;
+    if (results.differs) return false;
+    const isSilent = ({ isLearner, differs }: Progress): boolean => !isLearner && differs === undefined;
+    return !this.#replica.hasSwitchedBy(log.end) || ![...this.#progress.values()].some(isSilent);
   }
 
   #sendHeartbeat(to: NodeId, now: number, impaired: boolean): void {
     const { output, config, state, commit, time } = this.#replica;
     const { vid } = this.view;
-    const { applied, hash } = state;
+    // Until the view is active, this primary may be the replica that differs.
+    const { applied, hash } = this.#active ? state : { applied: ORIGIN, hash: 0 };
     output.send(
       to,
       {
@@ -431,6 +528,7 @@ export class Leadership {
       const patience = this.#hasPart(progress) ? KEPT_FOR_BROKEN : FORGOTTEN_AFTER;
       if (!progress.isLearner || config.liveness.silence(progress.who, now) < patience * options.suspectMs) continue;
       this.#progress.delete(id);
+      this.#repairs.end(id);
     }
   }
 
@@ -439,7 +537,9 @@ export class Leadership {
     const { config } = this.#replica;
     if (this.admission.stopsStamping || config.campaign !== undefined) return;
     const suspected = this.view.members.some((member) => config.suspicions.reason(member, now) !== undefined);
-    if (!this.#active && !config.lacksCopies && !suspected) return;
+    // If this primary has diverged, a learner may be the only replica that can lead.
+    const waitsForLearner = config.lacksCopies || this.#replica.results.differs;
+    if (!this.#active && !waitsForLearner && !suspected) return;
     if (this.#active && suspected && config.suspicions.canShrink(now)) return;
     const isNeeded = !this.#active || suspected;
     for (const progress of this.#progress.values()) {

@@ -46,6 +46,10 @@ export class Progress {
   able: readonly MachineAbility[] | undefined;
   /** What it has promised to run, over this connection: another process may have to try first whether it can. */
   readied: readonly MachineVersion[] | undefined;
+  /** Whether its last `results` said that it has diverged; `undefined` before the first. */
+  differs: boolean | undefined;
+  /** It was sent `results` over this connection. */
+  hasResults = false;
   /** The end of the common part of both logs is known: entries flow. */
   located = false;
   /** How often it has been asked where it is since it last said so. */
@@ -139,6 +143,7 @@ export class Progress {
     this.followsSince = undefined;
     this.able = undefined;
     this.readied = undefined;
+    this.hasResults = false;
     this.owesSince ??= this.waitingSince;
     this.waitingSince = undefined;
     if (this.transfer !== undefined) this.transfer.broken = true;

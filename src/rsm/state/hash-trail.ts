@@ -1,37 +1,31 @@
 /**
- * The running hash at recent places, so that primary and backup can be compared at the same one.
+ * The running hash at recent log indexes, so that two replicas can be compared at the same one.
  * @module
  */
 
-const PLACES = 4096;
+const LENGTH = 4096;
 
 export class HashTrail {
-  /** Of all places from the first to the last, one after another; of more than `PLACES` the latest. */
-  #hashes: number[] = [];
-  #first = 1;
-  #last = 0;
-  /** The primary's hash at a place not reached here yet. */
-  #awaited: { readonly seqno: number; readonly hash: number } | undefined;
-  #differs = false;
+  /** A ring with the hashes of the last `LENGTH` indexes from `#first` to `#last`. */
+  readonly #hashes: number[];
+  readonly #first: number;
+  #last: number;
 
-  note(seqno: number, hash: number): void {
-    if (seqno !== this.#last + 1) {
-      this.#hashes = [];
-      this.#first = seqno;
-    }
+  constructor(seqno: number, hash: number) {
+    this.#hashes = [hash];
+    this.#first = seqno;
     this.#last = seqno;
-    this.#hashes[(seqno - this.#first) % PLACES] = hash;
-    if (this.#awaited?.seqno === seqno && this.#awaited.hash !== hash) this.#differs = true;
   }
 
-  /** Whether this replica is known to differ, at this place or at one compared earlier. */
-  compare(seqno: number, hash: number): boolean {
-    if (seqno >= this.#first && seqno <= this.#last) {
-      const isKept = seqno > this.#last - PLACES;
-      if (isKept && this.#hashes[(seqno - this.#first) % PLACES] !== hash) this.#differs = true;
-    } else {
-      this.#awaited = { seqno, hash };
-    }
-    return this.#differs;
+  /** Adds the hash at the next index. */
+  push(hash: number): void {
+    this.#last++;
+    this.#hashes[(this.#last - this.#first) % LENGTH] = hash;
+  }
+
+  /** `undefined` if the index is not reached yet or no longer retained. */
+  at(seqno: number): number | undefined {
+    const isRetained = seqno >= this.#first && seqno <= this.#last && seqno > this.#last - LENGTH;
+    return isRetained ? this.#hashes[(seqno - this.#first) % LENGTH] : undefined;
   }
 }

@@ -5,9 +5,10 @@
  * @module
  */
 
+import type { Digest } from "../../protocol/client-messages.ts";
 import { decodeValue, encodeValue } from "../../protocol/codec/values.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import type { CheckedRestoration } from "../../protocol/machine.ts";
+import type { CheckedRestoration, MachineDigester } from "../../protocol/machine.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
 import { crc32 } from "../../util/crc32.ts";
 import { Session, type SessionMoment, SessionTable } from "./sessions.ts";
@@ -129,6 +130,40 @@ function tagged(tag: number, number: number, body: Uint8Array): Uint8Array {
   new DataView(chunk.buffer).setUint32(1, number);
   chunk.set(body, TAG_BYTES);
   return chunk;
+}
+
+/** Hashes the chunks of one snapshot in a way that does not depend on where they are cut. */
+export class StateDigest {
+  readonly #machines: MachineDigester | undefined;
+  #sessions = 0;
+  /** A session's replies may continue in the next chunk, which repeats its record. */
+  #lastSession = -1;
+
+  constructor(machines: MachineDigester | undefined) {
+    this.#machines = machines;
+  }
+
+  chunk(bytes: Uint8Array): void {
+    const body = bytes.subarray(TAG_BYTES);
+    if (bytes[0] === MACHINE) this.#machines?.chunk(body);
+    else if (bytes[0] === HEADER) this.#add(headerOf(decodeValue(body)));
+    else if (bytes[0] === SESSIONS) {
+      for (const [record, replies] of decodeValue(body) as [SessionRecord, unknown[]][]) {
+        if (record[1] !== this.#lastSession) this.#add(record);
+        this.#lastSession = record[1];
+        for (const reply of replies) this.#add(reply);
+      }
+    }
+  }
+
+  finish(): Pick<Digest, "sessions" | "machines"> {
+    return { sessions: this.#sessions, machines: this.#machines?.finish() ?? [] };
+  }
+
+  #add(value: unknown): void {
+    const bytes = encodeValue(value);
+    this.#sessions = crc32(bytes, 0, bytes.length, this.#sessions);
+  }
 }
 
 /** Collects the chunks of one snapshot. */

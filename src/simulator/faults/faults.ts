@@ -44,6 +44,17 @@ function startWhenSwitched(node: SimNode, stage: Stage, random: Random): void {
   });
 }
 
+function miscomputeFor(node: SimNode, stage: Stage, random: Random, struck: () => void): void {
+  let hasStruck = false;
+  node.miscomputes = () => {
+    if (!hasStruck) struck();
+    hasStruck = true;
+  };
+  later(stage, random, 500, 3000, () => {
+    node.miscomputes = undefined;
+  });
+}
+
 /** What befalls programs: nothing where there is one machine version only. */
 export const PROGRAM_FAULTS: Readonly<Record<string, Fault>> = {
   /** Its operator gives it the program with newer machines. */
@@ -302,6 +313,19 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     startLater(node, stage, random);
     return true;
   }),
+  "other results": onNode((node, stage, random, struck) => {
+    miscomputeFor(node, stage, random, struck);
+    return false;
+  }),
+  "other results in a replay": onNode((node, stage, random, struck) => {
+    for (const one of random.chance(0.3) ? stage.nodes : [node]) {
+      if (random.chance(0.3)) one.stop();
+      else one.die(random.chance(0.7) ? "kill" : "power");
+      if (one === node || random.chance(0.8)) miscomputeFor(one, stage, random, struck);
+      later(stage, random, 0, 400, () => one.start());
+    }
+    return false;
+  }),
   "wall clock set": (stage, random) => {
     random.pick(allHosts(stage)).jumpWall(random.between(-100_000, 100_000));
     return true;
@@ -431,6 +455,7 @@ export function heal(stage: Stage): void {
   stage.aims.disarm();
   for (const node of nodes) {
     node.keptUp = true;
+    node.miscomputes = undefined;
     node.disk.temper = QUICK_DISK;
     node.disk.full = false;
     node.disk.failsSync = false;

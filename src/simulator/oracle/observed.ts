@@ -53,6 +53,10 @@ export interface CoreEye {
   readonly config?:
     | { readonly acceptor: { readonly instance: number; readonly promised: Ballot | undefined } }
     | undefined;
+  /** It knows that it has diverged. */
+  readonly differs?: boolean;
+  /** The index of the newest served result that it knows. */
+  readonly servedThrough?: number | undefined;
   readonly commit: number;
   readonly applied: number;
   readonly state: StateEye;

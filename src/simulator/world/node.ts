@@ -9,13 +9,14 @@ import type { Storage } from "../../protocol/storage.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { Address, HandLimits, MakeBrain, ReplicaEvent } from "../../replica/contract.ts";
 import { Replica } from "../../replica/replica.ts";
-import type { CoreEvent } from "../../rsm/events.ts";
+import type { CoreEvent, Effect } from "../../rsm/events.ts";
 import { logStorage } from "../../storage/log-storage.ts";
 import { DataFacts } from "../oracle/facts.ts";
 import type { Ledger } from "../oracle/ledger.ts";
 import type { CoreEye } from "../oracle/observed.ts";
 import { SimDisk } from "./disk.ts";
 import type { Inode } from "./inode.ts";
+import { miscomputing } from "./miscomputing.ts";
 import type { Network } from "./network.ts";
 import { type Death, Host, type HostOptions, type Life } from "./process.ts";
 import { observed } from "./storage-tap.ts";
@@ -65,6 +66,8 @@ export class SimNode {
   #rotten: Inode | undefined;
   /** It was told to stop in this life: it is about to leave, however long that takes. */
   isStopping = false;
+  /** While this is set the node computes other replies, and calls it for each. */
+  miscomputes: (() => void) | undefined;
 
   constructor(id: NodeId, setup: NodeSetup, host: Host) {
     this.id = id;
@@ -109,6 +112,7 @@ export class SimNode {
         if (death === "power" && this.disk.lied)
           ledger.facts.node(this.id).data.ruined ??= "its disk lost what it had called durable";
         ledger.died(this.id);
+        ledger.facts.node(this.id).hasMiscomputed = false;
         this.#core = undefined;
       });
       this.#replica = this.#run(life);
@@ -203,7 +207,7 @@ export class SimNode {
         limits,
         environment: life,
         runtime: "simulated",
-        makeBrain,
+        makeBrain: miscomputing(makeBrain, () => this.#miscomputesNow()),
         observer: (event) => this.#observe(life, event),
         tap: {
           stepped: (core, event, effects) => {
@@ -213,6 +217,8 @@ export class SimNode {
             this.#core = eye;
             if (story.told && event.type !== "turn" && event.type !== "tick")
               story.tell(this.id, event.type === "message" ? heard(event) : `takes ${said(event)}`);
+            if (event.type === "snapshotInstalled" && effects.some(isInstalled) && eye.differs !== true)
+              ledger.facts.node(this.id).hasMiscomputed = false;
             ledger.stepped(this.id, eye, event, effects);
           },
           framed,
@@ -220,6 +226,28 @@ export class SimNode {
       },
       () => {},
     );
+  }
+
+  #miscomputesNow(): boolean {
+    if (this.miscomputes === undefined) return false;
+    this.miscomputes();
+    this.#setup.ledger.facts.node(this.id).hasMiscomputed = true;
+    return true;
+  }
+
+  #tookPath(life: Life, name: string): void {
+    const { world } = this.host;
+    const isAlarm = name === "divergedLive" || name === "divergedInReplay";
+    if (isAlarm && !this.#setup.ledger.facts.node(this.id).hasMiscomputed)
+      world.after(0, () => this.#setup.broken(this, "Diverged", "its results differ from those that were served"));
+    if (name !== "noMemberHasResults") return;
+    // The operator does as the warning says, and brings the old program back.
+    world.after(REFUSED_MS, () => {
+      if (this.host.life !== life || this.#core?.differs !== true) return;
+      this.miscomputes = undefined;
+      this.die("kill");
+      this.start();
+    });
   }
 
   #storage(life: Life): Storage {
@@ -240,6 +268,7 @@ export class SimNode {
     if (!life.alive) return;
     if (story.told) story.tell(this.id, `** ${said(event)}`);
     this.watch?.(event);
+    if (event.event === "path") this.#tookPath(life, event.name);
     if (event.event === "listening") this.#marksLost = false;
     if (event.event !== "stopped") return;
     const { error } = event;
@@ -268,6 +297,10 @@ const REFUSED_MS = 500;
 
 /** Errors that only a bug can bring about here, where programs fit together and all bytes are whole. */
 const BUGS: readonly string[] = ["Internal", "Diverged", "BadMessage", "WrongCluster", "WrongMachine", "WrongProtocol"];
+
+function isInstalled(effect: Effect): boolean {
+  return effect.type === "happened" && effect.what.event === "path" && effect.what.name === "snapshotInstalled";
+}
 
 function whyOf(error: Error): string {
   const { cause } = error;

@@ -27,6 +27,7 @@ export function observed(storage: Storage, ledger: Ledger, id: NodeId, life: Lif
         done(error);
       });
     },
+    recordResult: (record, sync, done) => storage.recordResult?.(record, sync, done),
     writeSnapshot: (at) => observedWriter(storage.writeSnapshot(at), at, ledger, id, life),
     readSnapshotChunk: (at, index, done) => storage.readSnapshotChunk(at, index, done),
     setAside: (reason, clusterId, done) => {

@@ -4,41 +4,19 @@ import { extendHash } from "../../../src/rsm/state/hash.ts";
 import { HashTrail } from "../../../src/rsm/state/hash-trail.ts";
 import { bytes } from "../kit.ts";
 
-test("a backup compares its hash at a place it has executed", () => {
-  const trail = new HashTrail();
-  trail.note(7, 100);
-  trail.note(8, 200);
-  assert.not(trail.compare(7, 100));
-  assert.not(trail.compare(8, 200));
-  assert.ok(trail.compare(7, 101));
+test("a trail has the hashes from its first index to its last", () => {
+  const trail = new HashTrail(7, 100);
+  trail.push(200);
+  assert.equal(
+    [6, 7, 8, 9].map((seqno) => trail.at(seqno)),
+    [undefined, 100, 200, undefined],
+  );
 });
 
-test("a difference is not forgotten", () => {
-  const trail = new HashTrail();
-  trail.note(7, 100);
-  trail.compare(7, 101);
-  assert.ok(trail.compare(7, 100));
-});
-
-test("a place that is not executed yet is compared once it is", () => {
-  const trail = new HashTrail();
-  assert.not(trail.compare(9, 300));
-  trail.note(8, 0);
-  assert.not(trail.compare(8, 0));
-  trail.compare(9, 300);
-  trail.note(9, 301);
-  assert.ok(trail.compare(9, 301));
-});
-
-test("a place long gone is no reason for an alarm", () => {
-  const trail = new HashTrail();
-  for (let seqno = 1; seqno <= 10_000; seqno++) trail.note(seqno, seqno);
-  assert.not(trail.compare(10, 999));
-  assert.ok(trail.compare(9000, 999));
-});
-
-test("nothing has been executed at place 0", () => {
-  assert.not(new HashTrail().compare(0, 5));
+test("an index long gone has no hash, rather than that of a later one", () => {
+  const trail = new HashTrail(0, 0);
+  for (let seqno = 1; seqno <= 10_000; seqno++) trail.push(seqno);
+  assert.equal([trail.at(10), trail.at(9000)], [undefined, 9000]);
 });
 
 test("the running hash depends on every viewstamp and every byte of a reply, and stays a safe integer", () => {

@@ -91,6 +91,7 @@ function missingOnDisk(facts: Facts, node: NodeFacts, message: PeerMessage): str
     case "alive":
     case "locate":
     case "located":
+    case "results":
     case "level":
     case "confirm":
     case "snapshotOffer":

@@ -73,7 +73,8 @@ export const equalStates: Rule = {
           compare(looks, applied, directLook(state), `${node.id}, restored,`, "their sessions or locks");
         }
         restored.delete(node.id);
-        if (applied === before?.applied) return;
+        // Rule 18 watches a node that a fault has made differ.
+        if (applied === before?.applied || node.hasMiscomputed) return;
         const replayed = facts.replay?.hashAt(applied);
         if (replayed === undefined) compare(hashes, applied, state.hash, node.id, "their state");
         else if (replayed !== state.hash) violated(`${node.id} differs in its state at ${applied} from a full replay`);

@@ -61,7 +61,8 @@ function faultOfShrink(
   removed: readonly Member[],
 ): string | undefined {
   const isTakeover = removed.length === 0 && value.primary === proposer.id;
-  if (isTakeover) return undefined;
+  const isPassedOn = removed.length === 0 && base.primary === proposer.id && proposer.hasMiscomputed;
+  if (isTakeover || (isPassedOn && findById(value.members, value.primary) !== undefined)) return undefined;
   const heir =
     findById(value.members, base.primary)?.id ?? [...value.members].sort((a, b) => compareIds(a.id, b.id))[0]?.id;
   if (value.primary !== heir) return `with the primary ${value.primary} instead of ${heir}`;

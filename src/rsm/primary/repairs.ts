@@ -1,0 +1,63 @@
+/**
+ * An active primary sends its snapshot to replicas that have diverged. Entries keep flowing to them meanwhile, so each
+ * repair has a `Progress` of its own.
+ * @module
+ */
+import type { SnapshotWant } from "../../protocol/messages.ts";
+import type { NodeId, View } from "../../protocol/view.ts";
+import type { ReplicatedLog } from "../replicated-log.ts";
+import { Progress } from "./progress.ts";
+import { continueTransfer, startTransfer } from "./transfer.ts";
+
+interface Repair {
+  readonly progress: Progress;
+  /** What was committed when the repair began. After an older snapshot the replica might diverge again at once. */
+  readonly through: number;
+}
+
+export class Repairs {
+  readonly #replica: ReplicatedLog;
+  readonly #view: View;
+  readonly #byId: Map<NodeId, Repair> = new Map();
+
+  constructor(replica: ReplicatedLog, view: View) {
+    this.#replica = replica;
+    this.#view = view;
+  }
+
+  /** The followers and the repairs together. It is asked after every step, and there is rarely a repair. */
+  withTransfers(followers: Iterable<Progress>): Iterable<Progress> {
+    if (this.#byId.size === 0) return followers;
+    return [...followers, ...[...this.#byId.values()].map(({ progress }) => progress)];
+  }
+
+  transferTo(id: NodeId): Progress | undefined {
+    return this.#byId.get(id)?.progress;
+  }
+
+  /** The follower needs a snapshot that covers `needs`. It asks again after each heartbeat. */
+  onAsked(follower: Progress, needs: number, now: number): void {
+    const { snapshot, snapshots, applied } = this.#replica;
+    const repair = this.#repairOf(follower);
+    const through = Math.max(repair.through, needs);
+    if (snapshot === undefined || snapshot.at.seqno < through) {
+      if (applied >= through) snapshots.neededForRepair(through, now);
+    } else if (follower.acked >= snapshot.at.seqno) {
+      startTransfer(this.#replica, this.#view, repair.progress, now);
+    }
+  }
+
+  onWant(follower: Progress, want: SnapshotWant, now: number): void {
+    continueTransfer(this.#replica, this.#view, this.#repairOf(follower).progress, want, now);
+  }
+
+  end(id: NodeId): void {
+    this.#byId.delete(id);
+  }
+
+  #repairOf({ who }: Progress): Repair {
+    const repair = this.#byId.get(who.id) ?? { progress: new Progress(who, true), through: this.#replica.commit };
+    this.#byId.set(who.id, repair);
+    return repair;
+  }
+}

@@ -1,0 +1,106 @@
+/**
+ * Digests of the whole state, for `status --verify`. The entry that ends a given session marks the log index, so that
+ * all replicas take theirs at the same one. A digest is computed in slices while the state moves on.
+ * @module
+ */
+import type { AskDigest, RefusalCode } from "../../protocol/client-messages.ts";
+import type { Entry } from "../../protocol/entry.ts";
+import { sameViewstamp } from "../../protocol/view.ts";
+import type { ReplicatedLog } from "../replicated-log.ts";
+import { StateDigest } from "../state/state-chunks.ts";
+
+/** Each one in progress keeps the old values of whatever changes meanwhile. */
+const MAX_DIGESTS = 2;
+
+interface Job {
+  readonly asked: AskDigest;
+  running?: { readonly seqno: number; readonly chunks: Iterator<Uint8Array>; readonly digest: StateDigest };
+}
+
+export class Digests {
+  readonly #replica: ReplicatedLog;
+  readonly #byClient: Map<number, Job> = new Map();
+
+  constructor(replica: ReplicatedLog) {
+    this.#replica = replica;
+  }
+
+  asked(client: number, asked: AskDigest): void {
+    this.forget(client);
+    if (!this.#replica.canRepair) {
+      const text = "states can be compared once every member runs this release; finish the rolling upgrade";
+      this.#decline(client, asked, "INVALID", text);
+    } else if (this.#byClient.size >= MAX_DIGESTS) {
+      this.#decline(client, asked, "OVERLOADED", `${MAX_DIGESTS} comparisons are already in progress; try again later`);
+    } else {
+      this.#byClient.set(client, { asked });
+    }
+  }
+
+  forget(client: number): void {
+    const job = this.#byClient.get(client);
+    this.#byClient.delete(client);
+    try {
+      job?.running?.chunks.return?.();
+    } catch {
+      // The machine's runner has reported it.
+    }
+  }
+
+  executed({ kind, session, seqno }: Entry): void {
+    if (kind !== "end") return;
+    const { state } = this.#replica;
+    for (const [client, job] of this.#byClient) {
+      if (job.running !== undefined || !sameViewstamp(job.asked.endOf, session)) continue;
+      this.#attempt(client, job, () => {
+        job.running = { seqno, chunks: state.snapshot(), digest: new StateDigest(state.machine.digester?.()) };
+        this.#replica.goOn();
+      });
+    }
+  }
+
+  /** Refuses the requests whose entry this replica will not execute: it has diverged, or a snapshot has passed it. */
+  tick(): void {
+    const { results, state, applied } = this.#replica;
+    for (const [client, { asked, running }] of this.#byClient) {
+      const isPast = applied >= asked.endOf.seqno && state.sessions.get(asked.endOf) === undefined;
+      if (running !== undefined || !(results.differs || isPast)) continue;
+      const why = results.differs ? "has diverged and is not repaired yet" : "has passed that log index";
+      this.#decline(client, asked, "BUSY", `this replica ${why}`);
+    }
+  }
+
+  /** Hashes one chunk of each digest in progress. */
+  continued(): void {
+    for (const [client, job] of this.#byClient) this.#attempt(client, job, () => this.#advance(client, job));
+  }
+
+  #advance(client: number, { asked, running }: Job): void {
+    if (running === undefined) return;
+    const { output } = this.#replica;
+    const chunk = running.chunks.next();
+    output.push({ type: "measure", work: "copy" });
+    if (chunk.done !== true) {
+      running.digest.chunk(chunk.value);
+      this.#replica.goOn();
+      return;
+    }
+    this.forget(client);
+    output.answer(client, { type: "digest", xid: asked.xid, seqno: running.seqno, ...running.digest.finish() });
+  }
+
+  /** A machine that cannot take its snapshot is no reason to stop the replica. */
+  #attempt(client: number, { asked }: Job, work: () => void): void {
+    try {
+      work();
+    } catch {
+      const text = "a machine could not take its snapshot; the node's log output has the error";
+      this.#decline(client, asked, "INVALID", text);
+    }
+  }
+
+  #decline(client: number, { xid }: AskDigest, code: RefusalCode, text: string): void {
+    this.forget(client);
+    this.#replica.output.answer(client, { type: "declined", xid, code, outcomeUnknown: false, text });
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * Compares this replica's results with those that the cluster has served (docs/internals/divergence.md).
+ * @module
+ */
+import type { Results } from "../../protocol/messages.ts";
+import type { CoreOptions } from "../../protocol/options.ts";
+import { type Divergence, MAX_RUNTIME_LENGTH, type ServedResult } from "../../protocol/results.ts";
+import type { Output } from "../output.ts";
+import { HashTrail } from "../state/hash-trail.ts";
+import type { ReplicatedState } from "../state/state.ts";
+import { acceptedText, divergedText, repairedText } from "./texts.ts";
+
+export interface ResultCheckSetup {
+  readonly state: ReplicatedState;
+  readonly options: CoreOptions;
+  readonly output: Output;
+  readonly runtime: string;
+  /** The result from this node's own record. The log is committed through its index. */
+  readonly recorded: ServedResult | undefined;
+}
+
+interface Expected {
+  readonly result: ServedResult;
+  /** It came from the active primary itself, so `acceptResultsThrough` does not apply. */
+  readonly isLive: boolean;
+}
+
+export class ResultCheck {
+  readonly #setup: ResultCheckSetup;
+  readonly #runtime: string;
+  #trail: HashTrail;
+  #newest: ServedResult | undefined;
+  /**
+   * Results at indexes that are not executed yet: the oldest and the newest. A replica that always lags would never
+   * reach the newest alone.
+   */
+  #ahead: readonly Expected[] = [];
+  /** The index of this node's own record. The replay is unchecked before it. */
+  readonly #replayThrough: number;
+  #divergence: Divergence | undefined;
+  #hasAccepted = false;
+
+  constructor(setup: ResultCheckSetup) {
+    const { state, recorded, runtime } = setup;
+    this.#setup = setup;
+    this.#runtime = runtime.slice(0, MAX_RUNTIME_LENGTH);
+    this.#trail = new HashTrail(state.applied.seqno, state.hash);
+    this.#replayThrough = recorded?.seqno ?? 0;
+    if (recorded !== undefined) this.learn(recorded, false);
+  }
+
+  /** The newest served result that this node knows. */
+  get newest(): ServedResult | undefined {
+    return this.#newest;
+  }
+
+  /** Whether the state is known to be wrong. Only a snapshot from another replica ends that. */
+  get differs(): boolean {
+    return this.#divergence?.repaired === false;
+  }
+
+  /** Whether the state may be read or saved: the replay has passed this node's record, and no difference is known. */
+  get isTrusted(): boolean {
+    return !this.differs && this.#applied >= this.#replayThrough;
+  }
+
+  get divergence(): Divergence | undefined {
+    return this.#divergence;
+  }
+
+  /** `needs`: see `Results`. */
+  message(vid: number, needs?: number): Results {
+    return { type: "results", vid, served: this.#newest, runtime: this.#runtime, differs: this.differs, needs };
+  }
+
+  /** This node is the primary of the active view `vid`, so its results are the served ones. */
+  serve(vid: number): void {
+    const { applied, hash } = this.#setup.state;
+    if (this.#newest?.vid === vid && this.#newest.seqno === applied.seqno) return;
+    this.#newest = { vid, seqno: applied.seqno, hash, runtime: this.#runtime };
+  }
+
+  learn(result: ServedResult, isLive: boolean): void {
+    const order = this.#newest === undefined ? 1 : result.vid - this.#newest.vid || result.seqno - this.#newest.seqno;
+    // A live result is compared even if it is known, because it may have been disregarded as a recorded one.
+    if (order < 0 || (order === 0 && !isLive)) return;
+    if (order > 0) this.#newest = result;
+    if (result.seqno <= this.#applied) this.#compare({ result, isLive });
+    else this.#ahead = [...this.#ahead.slice(0, 1), { result, isLive }];
+  }
+
+  /** The next entry was executed. */
+  executed(): void {
+    this.#trail.push(this.#setup.state.hash);
+    if (this.#ahead.length > 0) this.#compareReached();
+  }
+
+  /** A snapshot from another replica has replaced the state. */
+  stateReplaced(): void {
+    const { state, output } = this.#setup;
+    this.#trail = new HashTrail(state.applied.seqno, state.hash);
+    if (this.#divergence?.repaired === false) {
+      this.#divergence = { ...this.#divergence, repaired: true };
+      output.path("divergenceRepaired");
+      output.happened({ event: "warning", text: repairedText(state.applied.seqno) });
+    }
+    this.#compareReached();
+  }
+
+  get #applied(): number {
+    return this.#setup.state.applied.seqno;
+  }
+
+  #compareReached(): void {
+    const applied = this.#applied;
+    const ahead = this.#ahead;
+    if (ahead.every(({ result }) => result.seqno > applied)) return;
+    this.#ahead = ahead.filter(({ result }) => result.seqno > applied);
+    for (const expected of ahead) this.#compare(expected);
+  }
+
+  #compare({ result, isLive }: Expected): void {
+    const { options, output } = this.#setup;
+    const own = this.#trail.at(result.seqno);
+    if (this.differs || own === undefined || own === result.hash) return;
+    if (!isLive && result.seqno <= (options.acceptResultsThrough ?? 0)) {
+      if (!this.#hasAccepted) output.happened({ event: "warning", text: acceptedText(result.seqno) });
+      this.#hasAccepted = true;
+      return;
+    }
+    const count = (this.#divergence?.count ?? 0) + 1;
+    const runtimes = { runtime: this.#runtime, expectedRuntime: result.runtime };
+    this.#divergence = { seqno: result.seqno, ...runtimes, repaired: false, count };
+    output.path(isLive ? "divergedLive" : "divergedInReplay");
+    output.happened({ event: "warning", text: divergedText(this.#divergence) });
+  }
+}

@@ -1,0 +1,42 @@
+/**
+ * What operators are told about a replica that computes other results.
+ * @module
+ */
+import type { Divergence } from "../../protocol/results.ts";
+
+function difference({ seqno, runtime, expectedRuntime }: Divergence): string {
+  const served = expectedRuntime === "" ? "" : ` on ${expectedRuntime}`;
+  return (
+    `this replica, on ${runtime}, computes other results than the cluster served${served}, at or before log index ${seqno}. ` +
+    "A handler was changed without a new machine version, or its results depend on the runtime or on something outside its state"
+  );
+}
+
+export function divergedText(divergence: Divergence): string {
+  return `${difference(divergence)}. It answers nothing from its state until it has a snapshot from a replica with the served results`;
+}
+
+/** `end` is the end of the primary's log, which no member's recorded result exceeds. */
+export function noLeaderText(divergence: Divergence, end: number): string {
+  return (
+    `the cluster serves nothing, because no member that is up has the served results: ${difference(divergence)}. No data was changed. ` +
+    "Start a node with the program and runtime that served them. To accept the new results instead, which changes what clients " +
+    `were told, restart a member with --accept-results-through ${end} (the option acceptResultsThrough)`
+  );
+}
+
+export function beyondRepairText(divergence: Divergence): string {
+  return (
+    `${difference(divergence)}. Replicas are repaired only once every member runs this release. Start this node with the program and runtime that ` +
+    "served the results. If the other nodes are serving, you can instead start it with an empty data directory (keep the old one). " +
+    `If every node stops like this, you can accept the new results with --accept-results-through ${divergence.seqno} (the option acceptResultsThrough)`
+  );
+}
+
+export function repairedText(seqno: number): string {
+  return `this replica's state was replaced with the primary's snapshot at log index ${seqno}. It will diverge again unless all nodes run the same program and runtime`;
+}
+
+export function acceptedText(seqno: number): string {
+  return `this replica computes other results than the cluster served at or before log index ${seqno}, and continues because acceptResultsThrough (--accept-results-through) allows it`;
+}

@@ -1,0 +1,38 @@
+/**
+ * Makes a node compute other replies, as an edited handler or another engine would.
+ *
+ * Only entries whose served result the node already knows are affected: in a replay up to its record, and live where the
+ * primary's hash has arrived first. An earlier difference may rightly go unnoticed for a heartbeat
+ * (docs/internals/divergence.md), and after that no single history would be left to check against.
+ * @module
+ */
+import type { ReplicatedMachine } from "../../protocol/machine.ts";
+import { featureLevel } from "../../protocol/machine-versions.ts";
+import type { MakeBrain } from "../../replica/contract.ts";
+import type { CoreEye } from "../oracle/observed.ts";
+
+/** `strikes` is asked for each reply that may be changed. */
+export function miscomputing(makeBrain: MakeBrain, strikes: () => boolean): MakeBrain {
+  return (machine) => {
+    let core: CoreEye | undefined;
+    let recordedThrough = 0;
+    const apply = machine.apply.bind(machine);
+    const changed: ReplicatedMachine["apply"] = (command, session, context) => {
+      const applied = apply(command, session, context);
+      const { seqno } = context.viewstamp;
+      const isChecked = seqno <= recordedThrough || seqno === core?.servedThrough;
+      if (!isChecked || featureLevel(machine.versions) < 1 || !strikes()) return applied;
+      return { ...applied, reply: Uint8Array.from([...applied.reply, 0]) };
+    };
+    const brain = makeBrain(Object.assign(machine, { apply: changed }));
+    return {
+      restore: (at) => brain.restore(at),
+      wake: (start) => {
+        const woken = brain.wake(start);
+        core = woken as unknown as CoreEye;
+        recordedThrough = core.servedThrough ?? 0;
+        return woken;
+      },
+    };
+  };
+}
