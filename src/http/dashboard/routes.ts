@@ -63,7 +63,8 @@ export function dashboardRoutes(node: HttpNode): Hono {
     listKeys(caller, prefix, after),
   );
   call("key", v.object({ key: keySchema }), (caller, { key }) => readKey(caller, key));
-  call("steal", v.object({ name, session: v.string() }), async (caller, steal) => ({
+  const lockName = v.pipe(name, v.regex(/^(?!-)/));
+  call("steal", v.object({ name: lockName, session: v.string() }), async (caller, steal) => ({
     isStolen: await stealLock(caller, steal),
   }));
   return app;

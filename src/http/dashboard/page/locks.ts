@@ -112,7 +112,7 @@ const COLUMNS: readonly Column<LockRow>[] = [
         ? NONE
         : [holderText(first), holderCount > 1 && el("span.dim", ` +${count(holderCount - 1)}`)],
   },
-  { label: "Token", style: ".number.mono", width: "11.5rem", cell: ({ holders }) => holders[0]?.token ?? NONE },
+  { label: "Token", style: ".number.mono", width: "10.5rem", cell: ({ holders }) => holders[0]?.token ?? NONE },
   {
     label: "Age",
     style: ".number",

@@ -129,6 +129,7 @@ const LIMIT_NAMES: ReadonlyMap<string, string> = new Map([
   ["clients", "Connections"],
   ["subscriptions", "Subscriptions"],
   ["locks.once_claims", "runOnce claims"],
+  ["locks.flights", "Single flights"],
 ]);
 
 function limitsPanel(status: NodeStatus | undefined): View {

@@ -24,8 +24,7 @@ export function viewsPanel({ views, self }: Overview, wallMs: number): View {
   const list = table<Period>(
     [
       { label: "View", width: "4.5rem", cell: ({ vid }) => el("b", vid) },
-      // Rounded down to a whole second, the start would flicker with the delay of each answer.
-      { label: "Began", width: "9rem", cell: ({ vid, ageMs }) => clock(beginningOf(vid, wallMs - ageMs)) },
+      { label: "Began", width: "8.5rem", cell: ({ vid, ageMs }) => clock(beginningOf(vid, wallMs - ageMs)) },
       { label: "Lasted", width: "7.5rem", cell: ({ lastedMs }) => duration(lastedMs) },
       { label: "Change", style: ".wrap", cell: ({ change }) => userText(change) },
     ],
@@ -38,6 +37,7 @@ export function viewsPanel({ views, self }: Overview, wallMs: number): View {
 
 const beginnings = new Map<number, number>();
 
+/** Keeps the first estimate, because the delay of each answer would make the seconds flicker. */
 function beginningOf(vid: number, estimate: number): number {
   const known = beginnings.get(vid);
   if (known !== undefined && Math.abs(known - estimate) < 2000) return known;
@@ -58,7 +58,7 @@ function lanes(periods: readonly Period[]): View {
   ]);
   const style = { gridTemplateColumns: `fit-content(7rem) ${widths.join(" ")}` };
   const numbers = periods.map(({ vid }) => el("span.dim.lane", vid));
-  return elWith("div.lanes", { style, "aria-hidden": true }, el("span.dim", "view"), numbers, cells);
+  return elWith("div.lanes", { style, "aria-hidden": true }, el("span.dim.lane", "view"), numbers, cells);
 }
 
 function changeOf(before: PastView | undefined, { vid, primary, members }: PastView): string {

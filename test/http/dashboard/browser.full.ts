@@ -1,0 +1,299 @@
+// The dashboard in Chromium, which must be on PATH. VIEWSTAMP_SCREENSHOTS names a folder for screenshots.
+import { existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { type Browser, chromium, type Page } from "playwright-core";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { defineMachine, generateSecret, issueCredential } from "../../../mod.ts";
+import { Cluster } from "../cluster.ts";
+import { closeAll, closedAfterwards, eventually, kvOf, locksOf, pageUrl } from "./rig.ts";
+
+const CALM = { suspectMs: 20_000 };
+let browser: Browser;
+/** Script errors, violations of the content security policy, and requests to anything but the page's own routes. */
+const faults: string[] = [];
+
+test.before(async () => {
+  const executablePath = (process.env["PATH"] ?? "")
+    .split(delimiter)
+    .flatMap((folder) => ["chromium", "chromium-browser", "google-chrome"].map((name) => join(folder, name)))
+    .find(existsSync);
+  if (executablePath === undefined) throw new Error("this test needs chromium on PATH");
+  browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
+});
+test.after(() => browser.close());
+test.after.each(closeAll);
+
+function inBrowser(title: string, run: () => Promise<void>): void {
+  test(title, async () => {
+    faults.length = 0;
+    await run();
+    assert.equal(faults, []);
+  });
+}
+
+async function open(url: string, hash = ""): Promise<Page> {
+  const page = await closedAfterwards(await browser.newContext({ viewport: { width: 1200, height: 800 } })).newPage();
+  page.setDefaultTimeout(60_000);
+  page.on("pageerror", (error) => faults.push(String(error)));
+  page.on("dialog", (dialog) => faults.push(`a script opened a dialog: ${dialog.message()}`));
+  page.on("console", (message) => {
+    if (message.type() === "error" && !message.text().startsWith("Failed to load")) faults.push(message.text());
+  });
+  page.on("request", (request) => {
+    if (!/^(\/api\/[a-z]+)?$/.test(request.url().replace(url, ""))) faults.push(`a request to ${request.url()}`);
+  });
+  await page.goto(url + hash);
+  return page;
+}
+
+const row = (page: Page, text: string) => page.locator("tbody tr", { hasText: text }).first();
+const health = (page: Page, text: string) => page.locator(".health", { hasText: text }).waitFor();
+const tab = (page: Page, name: string) => page.locator("nav").getByText(name).click();
+
+/** Checks that the page fits each width. */
+async function look(page: Page, name: string): Promise<void> {
+  const folder = process.env["VIEWSTAMP_SCREENSHOTS"];
+  for (const width of [375, 1200]) {
+    await page.setViewportSize({ width, height: 800 });
+    assert.ok(
+      await page.evaluate("document.documentElement.scrollWidth <= innerWidth"),
+      `${name} overflows at ${width}`,
+    );
+    if (folder === undefined) continue;
+    for (const colorScheme of ["dark", "light"] as const) {
+      await page.emulateMedia({ colorScheme });
+      await page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");
+      await page.screenshot({
+        path: join(folder, `${name}-${width}-${colorScheme}.png`),
+        fullPage: true,
+        caret: "initial",
+      });
+    }
+  }
+}
+
+inBrowser("follows a fail-over, the loss of the majority, and the loss of its own node", async () => {
+  const cluster = await Cluster.ready(["a", "b", "c"], { suspectMs: 1500 }, "/app/cluster");
+  const first = await cluster.primary();
+  const [own, third] = ["c", "b", "a"].filter((id) => id !== first) as [string, string];
+  const kv = await kvOf(cluster);
+  await (await locksOf(cluster, "scheduler")).acquire("leader");
+  const writer = setInterval(() => kv.put({ key: "k", value: "v" }).catch(() => {}), 20);
+  closedAfterwards({ close: async () => clearInterval(writer) });
+  const page = await open(pageUrl(cluster, own));
+  const nodes = page.getByRole("region", { name: "Nodes" }).locator("tbody tr");
+  const node = (id: string) => nodes.filter({ hasText: cluster.addresses[id]! });
+  await health(page, "Healthy");
+  assert.match(await node(first).innerText(), /primary\s+active.*node \d+/s);
+  await page
+    .getByRole("region", { name: "Commit rate" })
+    .getByText(/entries\/s [1-9]/)
+    .waitFor();
+  await page
+    .getByRole("region", { name: "Commit latency" })
+    .getByText(/p99 [\d.]+ m?s/)
+    .waitFor();
+
+  cluster.isolated.add(first);
+  await page
+    .getByRole("region", { name: "Views" })
+    .getByText(new RegExp(`${first} left, . became primary`))
+    .waitFor();
+  await cluster.replicas.get(first)!.stop();
+  await node(first).getByText("unreachable").waitFor();
+  await health(page, "Serving, 1 problem");
+  await look(page, "failover");
+
+  cluster.isolated.clear();
+  await cluster.start(first);
+  await page.getByRole("region", { name: "Views" }).getByText(`${first} joined`).waitFor();
+  await health(page, "Healthy");
+  await look(page, "overview");
+
+  clearInterval(writer);
+  cluster.isolated.add(first).add(third);
+  await health(page, "Not serving");
+  await tab(page, "Locks");
+  await page.getByText("this list may be out of date").waitFor();
+  await row(page, "scheduler").waitFor();
+
+  await cluster.replicas.get(own)!.stop();
+  await health(page, "Disconnected");
+  assert.is(
+    await page.getByRole("alert").getByRole("link", { name: cluster.addresses[third]! }).getAttribute("href"),
+    pageUrl(cluster, third),
+  );
+  await look(page, "disconnected");
+  cluster.isolated.clear();
+  await cluster.start(own);
+  await health(page, "Healthy");
+});
+
+inBrowser("asks for a credential, shows only what it may read, and asks again when it expires", async () => {
+  const secret = generateSecret();
+  const cluster = await Cluster.ready(["a"], { ...CALM, secret });
+  const credential = await issueCredential({ secret, subject: "root", rights: ["admin"] });
+  const locks = await locksOf(cluster, "billing", { credential });
+  await Promise.all(["mine/1", "theirs/1"].map((name) => locks.acquire(name)));
+  const page = await open(pageUrl(cluster, "a"), "#locks");
+  const signIn = async (text: string) => {
+    await page.getByLabel("Credential").fill(text);
+    await page.keyboard.press("Enter");
+  };
+  await signIn(secret);
+  await page.getByRole("alert").getByText("This is not a credential").waitFor();
+  await signIn(await issueCredential({ secret: generateSecret(), subject: "root", rights: ["admin"] }));
+  await page.getByRole("alert").getByText(/sign/).waitFor();
+  await look(page, "sign-in");
+
+  await signIn(credential);
+  await row(page, "theirs/1").waitFor();
+  await page.reload();
+  await row(page, "theirs/1").waitFor();
+  assert.is(page.url(), `${pageUrl(cluster, "a")}#locks`);
+  await page.getByRole("button", { name: "Sign out" }).click();
+  assert.is(await page.evaluate("sessionStorage.length"), 0);
+
+  const rights = ["locks:write:mine/*"];
+  await signIn(await issueCredential({ secret, subject: "ada", rights }));
+  assert.ok(await row(page, "mine/1").getByRole("button", { name: "Steal" }).isDisabled());
+  assert.not.match(await page.locator("body").innerText(), /theirs|Sessions/);
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await signIn(await issueCredential({ secret, subject: "ada", rights, ttlMs: 3000 }));
+  await page
+    .getByRole("alert")
+    .getByText(/expired/)
+    .waitFor();
+  assert.not.match(await page.locator("body").innerText(), /mine/);
+});
+
+inBrowser("steals a lock only after the confirmation, and only from the holder that it showed", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const [one, other] = [await locksOf(cluster, "billing-1"), await locksOf(cluster, "billing-2")];
+  const held = await one.acquire("invoice/42");
+  const waited = other.acquire("invoice/42");
+  const page = await open(pageUrl(cluster, "a"), "#locks");
+  const dialog = page.getByRole("dialog");
+  const ask = (holder: string) => row(page, holder).getByRole("button", { name: "Steal" }).click();
+  await ask("billing-1");
+  assert.match(await dialog.innerText(), new RegExp(`invoice/42\\s+billing-1 has held it .* token ${held.token}`));
+  await look(page, "steal");
+  // Cancel has the focus, so a stray Enter steals nothing.
+  await page.keyboard.press("Enter");
+  await dialog.waitFor({ state: "detached" });
+  assert.is((await one.query()).held[0]!.token, held.token);
+
+  await ask("billing-1");
+  await dialog.getByRole("button", { name: "Steal lock" }).click();
+  await page.getByText("Stole and released invoice/42").waitFor();
+  const next = await waited;
+  await eventually("the holder is notified", async () => held.signal.aborted);
+
+  await ask("billing-2");
+  await next.release();
+  const last = await one.acquire("invoice/42");
+  await dialog.getByRole("button", { name: "Steal lock" }).click();
+  await dialog.getByText("nothing was stolen").waitFor();
+  assert.is((await one.query()).held[0]!.token, last.token);
+});
+
+inBrowser("shows hostile names as text", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const markup = `<img src=x onerror=alert(1)></script><script>alert(2)</script>`;
+  const names = [
+    markup,
+    "admin\u202egnp.exe",
+    "line\nbreak\0",
+    "\ud800",
+    "",
+    "__proto__",
+    "100%/../?a=b#c",
+    `z${"\u0301".repeat(80)}`,
+  ];
+  const [locks, kv] = [await locksOf(cluster, markup), await kvOf(cluster)];
+  for (const name of [...names, "W".repeat(16_384)]) await locks.acquire(name);
+  for (const key of [...names, "W".repeat(4096)]) await kv.put({ key, value: `${markup}\n${key}` });
+  await kv.put({ key: "bytes", value: new TextEncoder().encode(markup), ttlMs: 600_000 });
+  await locks.semaphore("pool", 4).acquire();
+  await (await locksOf(cluster, "hot", { cache: { minReuses: 0, idleMs: 600_000 } })).request("cached", () => {});
+  for (const owner of ["worker-1", "worker-2"]) (await locksOf(cluster, owner)).acquire(markup).catch(() => {});
+  const page = await open(pageUrl(cluster, "a"), "#locks");
+  for (const name of ["Locks", "Keys"]) {
+    await tab(page, name);
+    await page.locator("th", { hasText: name === "Keys" ? "Key" : "Name" }).waitFor();
+    const shown = await page.locator(".expander").allTextContents();
+    for (const text of [
+      markup,
+      "admin\\u{202e}gnp.exe",
+      "line\\nbreak\\u{0}",
+      "\\u{d800}",
+      "(empty)",
+      "100%/../?a=b#c",
+    ])
+      assert.ok(shown.includes(text), `${name} has ${text}`);
+    await page.locator(".expander", { hasText: "<img" }).click();
+    await page
+      .locator(".detail")
+      .getByText(name === "Keys" ? "no TTL" : "worker-2")
+      .waitFor();
+    assert.is(await page.locator(".detail pre").first().textContent(), markup);
+    assert.is(await page.locator("main img, main script").count(), 0);
+    await look(page, name.toLowerCase());
+  }
+  await page.locator(".expander", { hasText: "bytes" }).click();
+  await page.locator(".detail").getByText("3c 69 6d 67").waitFor();
+  await tab(page, "Sessions");
+  await row(page, markup).waitFor();
+  await look(page, "sessions");
+  await row(page, "worker-1").getByRole("link").click();
+  await page.getByText("1 lock on page 1").waitFor();
+  await tab(page, "Locks");
+  await row(page, "WWW").getByRole("button", { name: "Steal" }).click();
+  await look(page, "steal-long");
+  await page.getByRole("button", { name: "Steal lock" }).click();
+  await row(page, "WWW").waitFor({ state: "detached" });
+});
+
+inBrowser("works in a cluster without the lock and kv machines", async () => {
+  const stock = defineMachine({ name: "stock", version: 1, init: () => ({}), commands: {}, queries: {} });
+  const page = await open(pageUrl(await Cluster.ready(["a"], { machines: [stock] }), "a"), "#locks");
+  await page.getByText("stock v1").waitFor();
+  assert.equal(await page.locator("nav a").allTextContents(), ["Overview", "Sessions"]);
+  await tab(page, "Sessions");
+  await page.getByText("No session is open.").waitFor();
+});
+
+inBrowser("pages and searches 100,000 locks without loading them", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  for (let client = 0; client < 10; client++) {
+    const locks = await locksOf(cluster, `worker-${client}`, { cache: false });
+    for (let first = 10_000 * client; first < 10_000 * (client + 1); first += 500)
+      await Promise.all(Array.from({ length: 500 }, (_, at) => locks.acquire(`order/${100_000 + first + at}`)));
+  }
+  const page = await open(pageUrl(cluster, "a"));
+  await page.getByText("100,000", { exact: true }).waitFor();
+  const sizes: number[] = [];
+  page.on("response", (response) =>
+    response.body().then(
+      ({ length }) => sizes.push(length),
+      () => {},
+    ),
+  );
+  await tab(page, "Locks");
+  await row(page, "order/100099").waitFor();
+  await page.getByRole("button", { name: "Next" }).click();
+  await row(page, "order/100100").waitFor();
+  assert.is(await page.locator("tbody tr").count(), 100);
+  await page.getByRole("searchbox").fill("199999");
+  await page.getByText("1 lock on page 1").waitFor();
+  assert.match(await row(page, "order/199999").innerText(), "worker-9");
+  await page.getByLabel("How to match").selectOption("prefix");
+  await page.getByRole("searchbox").fill("order/15432");
+  await page.getByText("10 locks on page 1").waitFor();
+  await tab(page, "Sessions");
+  await page.getByText("too many locks to count").waitFor();
+  assert.ok(sizes.length > 0 && Math.max(...sizes) < 64 * 1024);
+});
+
+test.run();

@@ -1,0 +1,57 @@
+// The generated page, and the page's arithmetic.
+import { readFileSync } from "node:fs";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { GENERATED, generate } from "../../../scripts/dashboard.mjs";
+import { bytes, duration, hexDump, latency } from "../../../src/http/dashboard/page/format.ts";
+import { sampleOf } from "../../../src/http/dashboard/page/samples.ts";
+import { HTML } from "../../../src/http/dashboard/page.generated.ts";
+
+test("the generated page is up to date", async () => {
+  assert.ok(readFileSync(GENERATED, "utf8") === (await generate()), "the page is stale: run npm run dashboard");
+});
+
+test("the page carries the licences of its libraries", () => {
+  assert.match(HTML, /preact \d[^<]*Jason Miller[^<]*uplot \d[^<]*Leon Sorokin/);
+});
+
+function primary(id: string, at: number, commit: number, gauges: Record<string, number> = {}) {
+  const list = Object.entries(gauges).map(([name, value]) => ({ name: `commit_ms.${name}`, value }));
+  return { id, at, status: { commit, gauges: list } } as never;
+}
+
+test("a sample covers only what happened between two answers", () => {
+  const before = primary("a", 1000, 50, { "le.1": 50, "le.5": 50, sum: 25, count: 50 });
+  const after = primary("a", 3000, 150, { "le.1": 100, "le.5": 150, sum: 225, count: 150 });
+  assert.equal(sampleOf(before, after, 7), { wallMs: 7, perSecond: 50, meanMs: 2, p99Ms: 4.92 });
+});
+
+test("an idle cluster has a rate of zero and no latency", () => {
+  assert.equal(sampleOf(primary("a", 0, 5), primary("a", 9, 5), 7), {
+    wallMs: 7,
+    perSecond: 0,
+    meanMs: null,
+    p99Ms: null,
+  });
+});
+
+test("another primary, a restarted one or none at all leaves a gap", () => {
+  const before = primary("a", 0, 5, { count: 5 });
+  for (const after of [primary("b", 9, 9, { count: 9 }), primary("a", 9, 9, { count: 1 }), undefined])
+    assert.equal(sampleOf(before, after, 7), { wallMs: 7, perSecond: null, meanMs: null, p99Ms: null });
+});
+
+test("figures are short", () => {
+  assert.equal([999, 59_999, 60_000, 3_660_000, 90_000_000].map(duration), [
+    "999 ms",
+    "59 s",
+    "1 min 0 s",
+    "1 h 1 min",
+    "1 d 1 h",
+  ]);
+  assert.equal([0, 1023, 1536, 2 ** 41].map(bytes), ["0 B", "1,023 B", "1.5 KiB", "2,048 GiB"]);
+  assert.equal([0.254, 12.3, 456.7, 2500].map(latency), ["0.25 ms", "12 ms", "457 ms", "2.5 s"]);
+  assert.match(hexDump(`${"00".repeat(16)}6869ff`), /\n00010 {2}68 69 ff +hi\.$/);
+});
+
+test.run();

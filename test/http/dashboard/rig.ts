@@ -1,0 +1,40 @@
+// Clients for the dashboard's tests. Each is closed after its test.
+import { connect } from "../../../src/entry/client.ts";
+import { type ConnectLocksOptions, connectLocks } from "../../../src/entry/locks.ts";
+import { kv } from "../../../src/kv/machine.ts";
+import { cleanUp } from "../../transports/recorder.ts";
+import type { Cluster } from "../cluster.ts";
+
+const clients: { close(): Promise<void> }[] = [];
+
+export function closedAfterwards<Client extends { close(): Promise<void> }>(client: Client): Client {
+  clients.push(client);
+  return client;
+}
+
+/** Closes the clients while their nodes still run. */
+export async function closeAll(): Promise<void> {
+  await Promise.all(clients.splice(0).map((client) => client.close()));
+  await cleanUp();
+}
+
+export async function locksOf(cluster: Cluster, owner: string, options: Partial<ConnectLocksOptions> = {}) {
+  return closedAfterwards(await connectLocks({ cluster: cluster.urls, owner, sessionTtlMs: 120_000, ...options }));
+}
+
+export async function kvOf(cluster: Cluster, credential?: string) {
+  return closedAfterwards(await connect({ cluster: cluster.urls, machine: kv, credential, sessionTtlMs: 120_000 }));
+}
+
+export function pageUrl(cluster: Cluster, id: string): string {
+  return `${cluster.addresses[id]!.replace("ws:", "http:")}/ui`;
+}
+
+/** Polls until `look` gives something truthy. */
+export async function eventually<Found>(what: string, look: () => Promise<Found>): Promise<Found> {
+  for (const end = Date.now() + 30_000; Date.now() < end; await new Promise((resume) => setTimeout(resume, 25))) {
+    const found = await look();
+    if (found) return found;
+  }
+  throw new Error(`timed out waiting until ${what}`);
+}

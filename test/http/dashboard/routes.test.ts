@@ -1,0 +1,193 @@
+// The calls behind the dashboard, on real nodes.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { generateSecret, issueCredential } from "../../../mod.ts";
+import { Cluster } from "../cluster.ts";
+import { closeAll, eventually, kvOf, locksOf, pageUrl } from "./rig.ts";
+
+test.after.each(closeAll);
+
+const CALM = { suspectMs: 10_000 };
+const ALL = { text: "", match: "contains", onlyContended: false, session: "", from: "", limit: 100 };
+
+function callerOf(cluster: Cluster, id: string, credential?: string) {
+  return async (name: string, input: unknown, more: Record<string, string> = {}) => {
+    const headers = {
+      "Content-Type": "application/json",
+      ...(credential && { Authorization: `Bearer ${credential}` }),
+      ...more,
+    };
+    const response = await fetch(`${pageUrl(cluster, id)}/api/${name}`, {
+      method: "POST",
+      headers,
+      body: JSON.stringify(input),
+    });
+    return { status: response.status, ...(await response.json()) };
+  };
+}
+
+async function backupOf(cluster: Cluster): Promise<string> {
+  return (await cluster.primary()) === "c" ? "b" : "c";
+}
+
+const namesOf = ({ rows }) => rows.map(({ name }) => name);
+
+test("the page needs no credential, is served under the node's path, and admits only its own script", async () => {
+  const cluster = await Cluster.ready(["a"], { secret: generateSecret() }, "/app/cluster");
+  for (const path of ["/ui", "/ui/"]) {
+    const { status, headers, text } = await cluster.get("a", path);
+    assert.is(status, 200);
+    assert.match(text, /^<!doctype html>/);
+    assert.match(
+      headers.get("Content-Security-Policy")!,
+      /^default-src 'none'; script-src 'sha256-[^' ]+';.*frame-ancestors 'none'/,
+    );
+  }
+});
+
+test("a backup reports every node, the primary's lag and latency, and a node that is gone", async () => {
+  const cluster = await Cluster.ready(["a", "b", "c"], CALM);
+  const [primary, backup] = [await cluster.primary(), await backupOf(cluster)];
+  await (await kvOf(cluster)).put({ key: "k", value: "v" });
+  const call = callerOf(cluster, backup);
+  const overview = await call("overview", {});
+  assert.equal([overview.self, overview.primary, overview.serving, overview.problems], [backup, primary, true, []]);
+  assert.equal(
+    overview.nodes.map(({ status }) => status.id),
+    ["a", "b", "c"],
+  );
+  const { lag, gauges } = overview.nodes.find(({ id }) => id === primary).status;
+  assert.is(lag.length, 2);
+  assert.ok(gauges.find(({ name }) => name === "commit_ms.count").value > 0);
+
+  await cluster.replicas.get(primary)!.stop();
+  const after = await eventually("another node serves", async () => {
+    const one = await call("overview", {});
+    return one.serving && one.primary !== primary && one.isCurrent && one;
+  });
+  assert.equal(after.problems, [`${primary}: unreachable, not in the view`]);
+  assert.equal([after.views.at(-2).primary, after.views.at(-1).primary], [primary, after.primary]);
+});
+
+test("looking adds nothing to the log and leaves a cached lock cached", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const locks = await locksOf(cluster, "hot", { cache: { minReuses: 0, idleMs: 600_000 } });
+  await locks.request("cached", () => {});
+  const logEnd = async () => (await cluster.replicas.get("a")!.status()).viewstamp.seqno;
+  const before = await logEnd();
+  const call = callerOf(cluster, "a");
+  await call("overview", {});
+  await call("keys", { prefix: "" });
+  assert.equal(
+    (await call("sessions", { from: 0 })).rows.map(({ owner, held }) => [owner, held]),
+    [["hot", 1]],
+  );
+  assert.is((await call("locks", ALL)).rows[0].holders[0].isCached, true);
+  await locks.request("cached", () => {});
+  assert.is(await logEnd(), before);
+});
+
+test("locks are searched by prefix, text, holder, session and contention, page by page", async () => {
+  // The small limit on replies makes the node shorten the machine's pages.
+  const cluster = await Cluster.ready(["a"], { ...CALM, maxBodyBytes: 4096 });
+  const [one, other] = [await locksOf(cluster, "Billing"), await locksOf(cluster, "mail")];
+  const jobs = Array.from({ length: 150 }, (_, at) => `job/${String(at).padStart(3, "0")}`);
+  await Promise.all(jobs.map((name) => one.acquire(name)));
+  await other.acquire("Report");
+  await other.semaphore("job/pool", 3).acquire();
+  for (let count = 0; count < 12; count++) other.acquire("job/007").catch(() => {});
+  const call = callerOf(cluster, "a");
+  const search = (wanted: object) => call("locks", { ...ALL, ...wanted });
+
+  const contended = await eventually("all wait", async () => {
+    const page = await search({ onlyContended: true });
+    return page.rows[0]?.waiterCount === 12 && page;
+  });
+  assert.equal([namesOf(contended), contended.rows[0].waiters.length], [["job/007"], 10]);
+  const first = await search({ text: "job/", match: "prefix" });
+  const second = await search({ text: "job/", match: "prefix", from: first.next });
+  assert.equal([...namesOf(first), ...namesOf(second)], ["job/pool", ...jobs]);
+  assert.equal([first.rows.length, first.rows[0].permits, second.next], [100, 3, undefined]);
+  assert.equal(namesOf(await search({ text: "-", match: "prefix" })), []);
+  assert.equal(namesOf(await search({ text: "x".repeat(20_000), match: "prefix" })), []);
+  assert.equal(namesOf(await search({ text: "rePORT" })), ["Report"]);
+  const ofOther = ["job/pool", "Report", "job/007"];
+  assert.equal(namesOf(await search({ text: "MAIL" })), ofOther);
+  assert.equal(namesOf(await search({ session: contended.rows[0].waiters[0].session })), ofOther);
+});
+
+test("keys are listed with a preview and read in full", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const kv = await kvOf(cluster);
+  await Promise.all(Array.from({ length: 101 }, (_, at) => kv.put({ key: `k/${1000 + at}`, value: "x".repeat(2000) })));
+  await kv.put({ key: "\ud800", value: new Uint8Array([0, 255]), ttlMs: 600_000 });
+  const call = callerOf(cluster, "a");
+  const first = await call("keys", { prefix: "k/" });
+  assert.equal([first.rows.length, first.rows[0].value.length, first.rows[0].length], [100, 120, 2000]);
+  assert.equal(
+    (await call("keys", { prefix: "k/", after: first.next })).rows.map(({ key }) => key),
+    ["k/1100"],
+  );
+  assert.is((await call("key", { key: "k/1000" })).value.length, 2000);
+  const { value, isText, expiresInMs } = await call("key", { key: "\ud800" });
+  assert.equal([value, isText, expiresInMs > 0], ["00ff", false, true]);
+});
+
+test("sessions are listed page by page", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  await Promise.all(Array.from({ length: 101 }, () => locksOf(cluster, "")));
+  const call = callerOf(cluster, "a");
+  const first = await call("sessions", { from: 0 });
+  const second = await call("sessions", { from: first.next });
+  assert.equal([first.rows.length, second.rows.length, second.next], [100, 1, undefined]);
+  assert.is(new Set([...first.rows, ...second.rows].map(({ id }) => id)).size, 101);
+});
+
+test("a credential sees only what it may read, and only an admin sees sessions or steals", async () => {
+  const secret = generateSecret();
+  const cluster = await Cluster.ready(["a", "b", "c"], { ...CALM, secret });
+  const credential = await issueCredential({ secret, subject: "root", rights: ["admin"] });
+  const rights = ["locks:write:mine/*", "kv:read:mine/*"];
+  const backup = await backupOf(cluster);
+  const admin = callerOf(cluster, backup, credential);
+  const user = callerOf(cluster, backup, await issueCredential({ secret, subject: "ada", rights }));
+  const [kv, locks] = [await kvOf(cluster, credential), await locksOf(cluster, "holder", { credential })];
+  for (const key of ["hidden", "mine/1", "secret"]) await kv.put({ key, value: "v" });
+  const [, mine] = await Promise.all(["hidden", "mine/1", "secret"].map((name) => locks.acquire(name)));
+  await eventually("the backup has the locks", async () => (await admin("locks", ALL)).rows.length === 3);
+
+  for (const name of ["overview", "locks", "sessions", "keys", "key", "steal"])
+    assert.is((await callerOf(cluster, backup)(name, {})).status, 401, name);
+  const { subject, isAdmin, problems } = await user("overview", {});
+  assert.equal([subject, isAdmin, problems], ["ada", false, []]);
+  const visible = await user("locks", { ...ALL, limit: 1 });
+  assert.equal([namesOf(visible), visible.next], [["mine/1"], undefined]);
+  assert.equal(namesOf(await user("locks", { ...ALL, text: "secret", match: "prefix" })), []);
+  assert.equal(
+    (await user("keys", { prefix: "" })).rows.map(({ key }) => key),
+    ["mine/1"],
+  );
+  const steal = { name: "mine/1", session: visible.rows[0].holders[0].session };
+  for (const refused of [user("key", { key: "secret" }), user("sessions", { from: 0 }), user("steal", steal)])
+    assert.is((await refused).code, "Forbidden");
+
+  assert.is((await admin("steal", { ...steal, session: "9.9" })).isStolen, false);
+  assert.is(mine!.signal.aborted, false);
+  assert.is((await admin("steal", steal)).isStolen, true);
+  await eventually("the holder is notified", async () => mine!.signal.aborted);
+  assert.equal((await locks.query({ names: ["mine/1"] })).held, []);
+});
+
+test("invalid requests are refused", async () => {
+  const call = callerOf(await Cluster.ready(["a"]), "a");
+  for (const refused of [
+    call("locks", { ...ALL, limit: 101 }),
+    call("keys", { prefix: 1 }),
+    call("steal", null),
+    call("steal", { name: "-a", session: "1.1" }),
+    call("steal", { name: "a", session: "1.1" }, { "Content-Type": "text/plain" }),
+  ])
+    assert.is((await refused).code, "InvalidInput");
+});
+
+test.run();
