@@ -1,11 +1,17 @@
 // A machine for `--machine`, which the first release does not have.
 import * as v from "valibot";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
+import { MachineError } from "../../src/protocol/errors.ts";
 
 export default defineMachine({
   name: "notes",
   version: 1,
   init: (): string[] => [],
-  commands: { add: command(v.string(), (notes, note) => notes.push(note)) },
+  commands: {
+    add: command(v.string(), (notes, note) => {
+      if (note === "") throw new MachineError("EMPTY", { notes: notes.length });
+      return notes.push(note);
+    }),
+  },
   queries: { all: query(v.undefined(), (notes) => notes) },
 });

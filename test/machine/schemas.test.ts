@@ -4,12 +4,13 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import * as z from "zod";
-import { startCluster } from "../../mod.ts";
+import { connect, memoryStorage, startCluster, startReplica } from "../../mod.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import type { InputOf, Schema } from "../../src/machine/definition.ts";
 import { checkInput } from "../../src/machine/input.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
+import { memory } from "../../transports/memory.ts";
 import { throwsCode } from "./support.ts";
 
 type Same<A, B> = [A, B] extends [B, A] ? true : false;
@@ -95,6 +96,29 @@ for (const [what, schema, input] of [
     assert.match((host.ask(input) as { text: string }).text, /must be synchronous/);
   });
 }
+
+test("the primary refuses it from a client that does not check, and the session goes on", async () => {
+  const listOf = (schema: Schema<string | number>) =>
+    defineMachine({
+      name: "list",
+      version: 1,
+      init: (): unknown[] => [],
+      commands: { add: command(schema, (items, item) => items.push(item)) },
+    });
+  const machine = listOf(v.union([v.number(), v.pipe(v.string(), v.check(never))]));
+  const options = { cluster: { a: "memory://a" }, transport: memory() };
+  const replica = await startReplica({ ...options, id: "a", machine, storage: memoryStorage() });
+  const client = await connect({ ...options, machine: listOf(v.any()) });
+  try {
+    const { code, message } = await client.add("x").catch((error) => error);
+    assert.is(code, "InvalidInput");
+    assert.match(message, "must be synchronous");
+    assert.is(await client.add(7), 1);
+  } finally {
+    await client.close();
+    await replica.stop();
+  }
+});
 
 test("input that does not reach the asynchronous part passes", () => {
   const host = hostOf(v.object({ a: v.optional(v.pipe(v.string(), v.check(never))), b: v.custom(() => true) }));

@@ -1,0 +1,75 @@
+// `--machine FILE` of serve and dev.
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connect } from "../../mod.ts";
+import { kv } from "../../src/entry/kv.ts";
+import notes from "../compat/notes-machine.ts";
+import { commandFor } from "../harness/program.ts";
+import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { root, thisRuntime } from "../runtimes.ts";
+import { cleanUp, fileWith, folder, freeUrl, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
+
+const notesFile = commandFor(thisRuntime(), join(root, "test/compat/notes-machine.ts")).at(-1)!;
+const USAGE = 2;
+
+test.after(cleanUp);
+
+async function usesBoth(url: string) {
+  const client = await connect({ cluster: url, machines: [notes, kv] });
+  try {
+    await client.kv.put({ key: "k", value: "v" });
+    assert.is(await client.notes.add("first"), 1);
+    // On Node the file is a bundle with its own copy of viewstamp, as it is beside a globally installed CLI.
+    assert.equal(await client.notes.add("").catch(({ code, data }) => [code, data]), ["EMPTY", { notes: 1 }]);
+  } finally {
+    await client.close();
+  }
+}
+
+test("a restart with --machine adds it to existing data, which then needs it", async () => {
+  const data = ["--data", join(folder, "added")];
+  const [, before] = await serve(...data);
+  before.signal("SIGKILL");
+  await before.exited;
+  const [url, node] = await serve(...data, "--config", fileWith("node.json", JSON.stringify({ machine: [notesFile] })));
+  const { machines } = await within(
+    PROCESS_START_MS,
+    "it is added",
+    node.waitFor(({ event }) => event === "upgraded"),
+  );
+  assert.equal(
+    (machines as { name: string }[]).map(({ name }) => name),
+    ["kv", "locks", "notes"],
+  );
+  await usesBoth(url);
+  node.signal("SIGKILL");
+  await node.exited;
+  const { code, out, err } = await viewstamp("serve", "--id", "a", "--cluster", `a=${url}`, ...data);
+  assert.is(code, 7);
+  assert.match(out + err, 'start this node with "notes" too');
+});
+
+test("dev runs the machine from the start", async () => {
+  const url = await freeUrl();
+  const node = start("dev", "--nodes", "1", "--port", new URL(url).port, "--json", "--machine", notesFile);
+  await within(
+    PROCESS_START_MS,
+    "dev serves",
+    node.waitFor(({ event }) => event === "active"),
+  );
+  await usesBoth(url);
+});
+
+test("a file that gives no usable machine is a usage error", async () => {
+  const dev = (...files: string[]) => viewstamp("dev", "--port", "0", ...files.flatMap((file) => ["--machine", file]));
+  saysOnly(await dev(join(folder, "missing.mjs")), USAGE, /missing\.mjs: there is no such file/);
+  saysOnly(await dev(fileWith("plain.mjs", "export default {};")), USAGE, /default export is not a machine/);
+  saysOnly(await dev(fileWith("throws.mjs", 'throw new Error("no luck");')), USAGE, /could not be loaded: no luck/);
+  saysOnly(await dev(notesFile, notesFile), USAGE, /already has a machine named "notes"/);
+  const variables = { VIEWSTAMP_MACHINE: join(folder, "missing.mjs") };
+  const served = await viewstampWith(variables, "serve", "--id", "a", "--cluster", `a=${await freeUrl()}`, "--memory");
+  saysOnly(served, USAGE, /VIEWSTAMP_MACHINE .*no such file/);
+});
+
+test.run();
