@@ -43,7 +43,14 @@ export const QUICK = {
 } as const;
 
 /** Suites that mostly wait for processes, disks and sockets. Twice as many of them run at once. */
-export const MOSTLY_WAITING = ["cli/", "storage/file.", "storage/unreadable.", "transports/websocket", "http/routes."];
+export const MOSTLY_WAITING = [
+  "cli/",
+  "storage/file.",
+  "storage/unreadable.",
+  "transports/websocket",
+  "http/",
+  "edge/",
+];
 
 /** Suites that read the sources. One runtime is enough, also in `test:full`. */
 export const ON_ONE_RUNTIME = ["house/", "gate/"];
@@ -54,6 +61,7 @@ export const ON_NEWEST_NODE = [
   "cli/",
   "client/",
   "compat/",
+  "edge/",
   "entry/",
   "harness/",
   "http/",

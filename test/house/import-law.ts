@@ -19,6 +19,7 @@ const law: Readonly<Record<string, readonly string[]>> = {
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],
   http: ["protocol", "machine", "client", "locks", "kv", "auth", "replica"],
   offline: ["protocol", "rsm", "storage"],
+  edge: ["protocol", "machine", "client", "kv", "locks"],
 };
 
 /** Folders that may import everything except the listed ones. */

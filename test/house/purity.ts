@@ -8,7 +8,7 @@ const core = [/^src\/(util|protocol|paxos|config|rsm|machine|kv)\//, /^src\/lock
 const outsideCore = [
   /^mod\.ts$/,
   /^transports\//,
-  /^src\/(adapters|auth|cli|client|entry|http|offline|replica|simulator|storage)\//,
+  /^src\/(adapters|auth|cli|client|edge|entry|http|offline|replica|simulator|storage)\//,
   /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,
 ];
 
