@@ -470,6 +470,7 @@ export class Core {
     if (leadership === undefined || serving === undefined) return this.#tellFollowing();
     if (leadership.activate(now)) {
       serving.activate(now);
+      this.#noteServed();
       this.output.happened({ event: "active", vid: leadership.view.vid });
     }
     if (mayGoOn) serving.answerReads(now);

@@ -4,7 +4,7 @@
  */
 
 export const NOTE_NAME = "set-aside";
-export const RESULT_NAME = "result";
+export const RESULT_NAME = "served-result";
 const TEMPORARY = ".tmp";
 const NUMBERED = /^(log|snapshot|mark)-(\d{8,15})$/;
 const ASIDE = /^aside-(\d+)-(log|snapshot|mark)-\d{8,15}$/;

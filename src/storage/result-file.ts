@@ -1,5 +1,5 @@
 /**
- * The file `result`: the newest served result, in one sector that is overwritten in place. It only feeds a check, so a
+ * The file `served-result`: the newest served result, in one sector that is overwritten in place. It only feeds a check, so a
  * torn or corrupt file counts as none, and a failed write does not fail the storage.
  * @module
  */

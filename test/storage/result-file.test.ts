@@ -51,18 +51,18 @@ test("closing waits for the last result", async () => {
 
 test("a corrupt or cut file counts as none, and the data opens", async () => {
   const files = (await diskWithResult()).contents;
-  const whole = files.get("result") as Uint8Array;
+  const whole = files.get("served-result") as Uint8Array;
   for (let at = 0; at < whole.length; at += 7) {
     const flipped = whole.map((byte, index) => (index === at ? byte ^ 4 : byte));
     for (const bytes of [flipped, whole.slice(0, at)]) {
-      const state = await open(storageOn(new CrashDisk(new Map(files).set("result", bytes))));
+      const state = await open(storageOn(new CrashDisk(new Map(files).set("served-result", bytes))));
       assert.equal([state.result, state.setAside, state.identity?.incarnation], [undefined, undefined, "one"]);
     }
   }
 });
 
 test("a file that a crash left half made does not block the next one", async () => {
-  const disk = new CrashDisk(new Map((await diskWithResult()).contents).set("result.tmp", new Uint8Array(3)));
+  const disk = new CrashDisk(new Map((await diskWithResult()).contents).set("served-result.tmp", new Uint8Array(3)));
   const storage = storageOn(disk);
   await open(storage);
   assert.is(await record(storage, 4), undefined);
