@@ -41,6 +41,7 @@ export class Readiness {
   obstacle(status: NodeStatus, uncommittedSince: number | undefined, now: number): string | undefined {
     const { heartbeatMs, suspectMs, minCopies } = this.#options;
     if (this.#isStopping) return "this node is stopping";
+    if (status.divergence?.repaired === false) return "this node computes other results than the cluster served";
     const obstacle = this.#obstacleOfRole(status, now);
     if (obstacle !== undefined) return obstacle;
     // A backup hears only the primary, so it counts another backup unless that one's process is known to be gone.

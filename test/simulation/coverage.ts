@@ -23,6 +23,7 @@ const RARE_PATHS: readonly string[] = [
   ...["previousMissing", "readWaitsForExecution", "relocated", "repliedAgain", "sessionExpired", "snapshotInstalled"],
   ...["snapshotOffered", "staleTailDropped", "stickyRefusal"],
   ...["copyBegun", "machineUpgraded"],
+  ...["divergedLive", "divergedInReplay", "divergenceRepaired", "leadPassedOn"],
 ];
 
 /** What becomes of copies of the state, and what is made of them. */
@@ -86,7 +87,7 @@ const REQUIRED: readonly string[] = [
 /** Met by two seeds in a thousand. */
 const RARER: readonly string[] = [
   ...["far apart", "long transfer"],
-  ...["path acceptedValueMet", "path transferResumed", "path oldNodeRefused"],
+  ...["path acceptedValueMet", "path transferResumed", "path oldNodeRefused", "path noMemberHasResults"],
   ...RARER_FAULTS,
 ];
 
