@@ -1,5 +1,16 @@
 /**
  * A store for express-rate-limit that counts hits in `kv`, in fixed windows.
+ *
+ * @example
+ * ```ts
+ * import { rateLimit } from "express-rate-limit";
+ * import { connect } from "viewstamp";
+ * import { rateLimitStore } from "viewstamp/adapters/express-rate-limit";
+ * import { kv } from "viewstamp/kv";
+ *
+ * const client = await connect({ cluster: "ws://127.0.0.1:7001", machine: kv });
+ * export const limiter = rateLimit({ windowMs: 60_000, limit: 5, store: rateLimitStore(client, { prefix: "login/" }) });
+ * ```
  * @module
  */
 import type { CallsOf } from "../client/connect.ts";

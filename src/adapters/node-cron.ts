@@ -1,5 +1,15 @@
 /**
  * A run coordinator for node-cron, so that each run of a distributed task happens in at most one instance.
+ *
+ * @example
+ * ```ts
+ * import cron from "node-cron";
+ * import { cronCoordinator } from "viewstamp/adapters/node-cron";
+ * import { connectLocks } from "viewstamp/locks";
+ *
+ * cron.setRunCoordinator(cronCoordinator(await connectLocks({ cluster: "ws://127.0.0.1:7001" })));
+ * cron.schedule("0 3 * * *", () => console.log("in one instance"), { name: "backup", distributed: true });
+ * ```
  * @module
  */
 import type { ClusterLocks } from "../locks/cluster-locks.ts";

@@ -1,6 +1,18 @@
 /**
  * A lock driver for Verrou. Verrou's locks belong to an owner string and outlive their process, so they are expiring
  * keys in `kv` rather than locks of a session.
+ *
+ * @example
+ * ```ts
+ * import { Verrou } from "@verrou/core";
+ * import { connect } from "viewstamp";
+ * import { verrouStore } from "viewstamp/adapters/verrou";
+ * import { kv } from "viewstamp/kv";
+ *
+ * const client = await connect({ cluster: "ws://127.0.0.1:7001", machine: kv });
+ * const verrou = new Verrou({ default: "cluster", stores: { cluster: { driver: verrouStore(client) } } });
+ * await verrou.createLock("invoice/42", "30s").run(async () => console.log("alone"));
+ * ```
  * @module
  */
 import type { CallsOf } from "../client/connect.ts";
