@@ -136,7 +136,7 @@ program("refuses an interval that nothing is looked at in", async () => {
 
 program("watches until it is interrupted", async () => {
   const [url] = await serve("--memory");
-  const watcher = start("locks", "--watch", "--json", "--interval-ms", "20", "--cluster", url);
+  const watcher = start("locks", "--watch", "--json", "--interval-ms", "3600000", "--cluster", url);
   const shows = (wanted: string[]): Promise<Fact> =>
     within(
       PROCESS_START_MS,
