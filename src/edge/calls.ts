@@ -1,0 +1,62 @@
+/**
+ * The commands and queries of machines, over HTTP.
+ * @module
+ */
+import type { CallOptions } from "../client/contract.ts";
+import { errorOf } from "../kv/refusals.ts";
+import type { AnyMachine } from "../machine/definition.ts";
+import { MachineError, ViewstampError } from "../protocol/errors.ts";
+import { check, checkOptions } from "./checks.ts";
+import { toJson } from "./json.ts";
+import { newKey, type Settings, send } from "./send.ts";
+import type { EdgeKv, EdgeMachineOptions } from "./types.ts";
+
+type Method = (input?: unknown, options?: CallOptions) => Promise<unknown>;
+
+const KV_QUERIES = ["get", "getWithTtl", "getMany", "list", "scan", "changes"];
+
+export function machineCalls(settings: Settings, name: string, options: EdgeMachineOptions<AnyMachine> = {}): object {
+  check(typeof name === "string" && /^[\w$]+$/.test(name), "machine", "the name of a machine", name);
+  checkOptions(options, ["version", "queries"], "machine");
+  return methods((call) => methodOf(settings, name, call, options));
+}
+
+export function kvCalls(settings: Settings): EdgeKv {
+  return methods((call) => async (input, options) => {
+    // The session of an HTTP command ends with the command, so the key would be gone at once.
+    if ([input, Object(input).writes].flat().some((write) => Object(write).ephemeral === true))
+      throw new ViewstampError("InvalidInput", "an ephemeral key needs a session; use ttlMs instead");
+    try {
+      return await methodOf(settings, "kv", call, { queries: KV_QUERIES })(input, options);
+    } catch (error) {
+      throw (error instanceof MachineError && errorOf(error)) || error;
+    }
+  }) as EdgeKv;
+}
+
+/** An object with a method of every name, except the reserved names that `await`, `JSON.stringify` and `String` look for. */
+function methods(methodNamed: (call: string) => Method): object {
+  const get = (target: object, name: string | symbol): unknown =>
+    typeof name === "symbol" || name in target ? Reflect.get(target, name) : methodNamed(name);
+  // biome-ignore lint/suspicious/noThenProperty: `undefined` keeps the object from being taken for a promise
+  return new Proxy({ then: undefined, toJSON: undefined }, { get });
+}
+
+function methodOf(settings: Settings, machine: string, call: string, about: EdgeMachineOptions<AnyMachine>): Method {
+  const query = about.version === undefined ? "" : `?version=${about.version}`;
+  return async (input, options = {}) => {
+    checkOptions(options, ["signal", "timeoutMs"], "a call");
+    const body = input === undefined ? "" : JSON.stringify(toJson(input));
+    const answer = await send(settings, {
+      what: `${machine}.${call}`,
+      method: "POST",
+      path: `machines/${machine}/${encodeURIComponent(call)}${query}`,
+      body: () => body,
+      key: newKey(settings),
+      isCommand: !about.queries?.includes(call),
+      timeoutMs: options.timeoutMs ?? settings.timeoutMs,
+      signal: options.signal,
+    });
+    return answer.value;
+  };
+}

@@ -1,0 +1,87 @@
+/**
+ * Lock requests over HTTP, up to the moment when the callback may run.
+ * @module
+ */
+import { ViewstampError } from "../protocol/errors.ts";
+import { check, checkOptions } from "./checks.ts";
+import { hold, type Lease, sendLease, trustedMs } from "./lease.ts";
+import { type Answer, newKey, type Settings, send } from "./send.ts";
+import { startStopwatch } from "./stopwatch.ts";
+import type { EdgeLock, EdgeLockOptions } from "./types.ts";
+
+export type LockCallback = (lock: EdgeLock | null) => unknown;
+
+const OPTIONS = ["mode", "ifAvailable", "steal", "signal", "timeoutMs", "ttlMs", "owner"];
+const MAX_WAIT_MS = 86_400_000;
+const DEFAULT_TTL_MS = 10_000;
+
+export async function requestLock(
+  settings: Settings,
+  name: string,
+  options: EdgeLockOptions,
+  callback: LockCallback,
+): Promise<unknown> {
+  // A URL cannot carry half of a surrogate pair.
+  check(typeof name === "string" && !/\p{Cs}/u.test(name), "name", "a well-formed string", name);
+  check(typeof callback === "function", "callback", "a function", callback);
+  checkOptions(options, OPTIONS, "a lock request", MAX_WAIT_MS);
+  const { mode = "exclusive", ifAvailable, steal, signal, owner } = options;
+  const { timeoutMs = settings.timeoutMs, ttlMs = DEFAULT_TTL_MS } = options;
+  check(!(steal && ifAvailable), "steal", "false with ifAvailable", "true");
+  signal?.throwIfAborted();
+
+  const what = `the lock ${JSON.stringify(name.slice(0, 80))}`;
+  const elapsed = startStopwatch(settings.environment);
+  const waitMs = (): number => (ifAvailable ? 0 : Math.max(1, Math.floor(timeoutMs - elapsed())));
+  // The node ends the wait. The client allows time for that answer, which tells a busy lock from a failed cluster.
+  const limitMs = (): number => timeoutMs + settings.silenceMs - elapsed();
+  const ask = (key: string, wait: () => number, timeoutMs: number, signal?: AbortSignal): Promise<Answer> => {
+    const body = (): string => JSON.stringify({ ttlMs, waitMs: wait(), mode, owner, steal });
+    const path = `locks/?name=${encodeURIComponent(name)}`;
+    return send(settings, { what, method: "POST", path, body, key, timeoutMs, signal });
+  };
+  const leaseOf = ({ value }: Answer): Lease => {
+    const { lease: id, token } = value as { readonly lease: string; readonly token: string };
+    return { what, name, mode, id, token: BigInt(token), ttlMs };
+  };
+  /**
+   * Repeats an abandoned request without a wait. That removes it from the queue even if a proxy hides the disconnection, and
+   * finds a grant whose answer was lost. If this fails too, the grant ends with its TTL.
+   */
+  const withdraw = async (key: string): Promise<void> => {
+    const answer = await ask(key, () => 0, 3 * settings.silenceMs);
+    if (answer.refusal === undefined) await sendLease(settings, "DELETE", leaseOf(answer), answer.node);
+  };
+
+  do {
+    const key = newKey(settings);
+    try {
+      let answer = await ask(key, waitMs, limitMs(), signal);
+      if (answer.refusal !== undefined) {
+        if (ifAvailable) return callbackWithoutLock(callback);
+        break;
+      }
+      const lease = leaseOf(answer);
+      // A retry may get a stored answer of any age, and a wait uses up the time for which the grant can be trusted.
+      let isStale = answer.wasRetried || answer.headers.has("viewstamp-waited") || answer.sinceSent() > ttlMs / 10;
+      while (isStale) {
+        answer = await sendLease(settings, "PUT", lease, answer.node, signal, limitMs());
+        isStale = answer.refusal === undefined && trustedMs(lease, answer) < ttlMs / 4;
+      }
+      // Not awaited here: errors of the callback are not errors of the request.
+      if (answer.refusal === undefined) return hold(settings, lease, answer, callback);
+    } catch (error) {
+      const { code, message } = Object(error);
+      const isAborted = signal?.aborted === true;
+      // Repeating a steal that never arrived would take the lock from its holder.
+      if ((isAborted || code === "Timeout") && !steal) withdraw(key).catch(() => {});
+      throw code === "InvalidInput" && !isAborted ? new ViewstampError("InvalidOptions", message) : error;
+    }
+  } while (elapsed() < timeoutMs);
+  throw new ViewstampError("Timeout", `${what} was not granted within ${timeoutMs} ms`);
+}
+
+/** Turns a synchronous error of the callback into a rejection. */
+async function callbackWithoutLock(callback: LockCallback): Promise<unknown> {
+  return callback(null);
+}

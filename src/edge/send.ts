@@ -1,0 +1,219 @@
+/**
+ * Gets one answer from a cluster over HTTP, from whichever node gives it first.
+ *
+ * A node that hangs cannot be told from one that is slow or is waiting for a lock. So silence starts a further attempt at the
+ * next address, and the earlier attempts go on. All attempts carry the same idempotency key, so they take effect once.
+ * @module
+ */
+import type { ClientCredential } from "../client/options.ts";
+import type { Environment, Timer } from "../protocol/environment.ts";
+import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
+import { backoffMs } from "../util/backoff.ts";
+import { MAX_CALL_MS } from "./checks.ts";
+import { authorizationOf } from "./credential.ts";
+import { fromJson } from "./json.ts";
+import { type Stopwatch, startStopwatch } from "./stopwatch.ts";
+
+/** What a client knows. It never changes, so requests of a Worker can share it. */
+export interface Settings {
+  readonly urls: readonly string[];
+  readonly credential: ClientCredential | undefined;
+  readonly timeoutMs: number;
+  readonly silenceMs: number;
+  readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
+  readonly environment: Environment;
+}
+
+export interface Call {
+  /** Names the call in errors. */
+  readonly what: string;
+  readonly method: "POST" | "PUT" | "DELETE";
+  /** The part after `/v1/`. */
+  readonly path: string;
+  /** Called for each attempt. */
+  readonly body?: () => string;
+  /** The idempotency key. */
+  readonly key?: string;
+  /** Whether a failure can leave the outcome unknown. */
+  readonly isCommand?: boolean;
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+  /** The index of the address to try first. Default: a random one. */
+  readonly node?: number;
+}
+
+export interface Answer {
+  readonly value: unknown;
+  /** The two refusals that the lock client expects. Every other one is thrown. */
+  readonly refusal: "LockUnavailable" | "LockLost" | undefined;
+  readonly headers: Headers;
+  /** The index of the address that answered. */
+  readonly node: number;
+  /** Started before the attempt that was answered left. */
+  readonly sinceSent: Stopwatch;
+  readonly wasRetried: boolean;
+}
+
+interface ErrorBody {
+  readonly code?: unknown;
+  readonly message?: string;
+  readonly data?: Record<string, unknown>;
+  readonly refused?: boolean;
+  readonly outcomeUnknown?: boolean;
+}
+
+/** The codes that only the HTTP API has, as the other clients report the same faults. */
+const CODES: Readonly<Record<string, ErrorCode>> = {
+  TooLarge: "InvalidInput",
+  TooManyKeys: "Overloaded",
+  NotFound: "InvalidOptions",
+};
+const MIN_KEY_TTL_MS = 300_000;
+const FIRST_RETRY_MS = 50;
+const MAX_RETRY_MS = 2000;
+const MAX_SILENCE_DOUBLINGS = 3;
+
+export function newKey({ environment }: Settings): string {
+  return environment.randomId() + environment.randomId();
+}
+
+/** @throws {MachineError | ViewstampError} or the reason of the signal */
+export function send(settings: Settings, call: Call): Promise<Answer> {
+  const { urls, credential, environment, fetch } = settings;
+  const { what, key, isCommand = false, signal, timeoutMs } = call;
+  const elapsed = startStopwatch(environment);
+  const first = call.node ?? Math.floor(environment.random() * urls.length);
+  // While one attempt is replaced, another one must keep the place in a lock's queue, even if one node hangs.
+  const maxOpen = urls.length > 1 ? 3 : 2;
+  const open = new Set<AbortController>();
+  /** Why each address that was tried has not answered. */
+  const reasons = new Map<string, string>();
+  const keyTtlMs = Math.ceil(Math.max(MIN_KEY_TTL_MS, 2 * Math.min(timeoutMs, MAX_CALL_MS)));
+  const keyHeaders = key === undefined ? {} : { "idempotency-key": key, "idempotency-ttl-ms": String(keyTtlMs) };
+  let attempts = 0;
+  let failures = 0;
+  let silences = 0;
+  /** The attempts that have left and are not known to have had no effect. */
+  let undecided = 0;
+  let wasUnauthorized = false;
+  let next: Timer | undefined;
+
+  const errorOf = (code: ErrorCode, text: string | undefined, details: object): ViewstampError =>
+    new ViewstampError(code, `${what}: ${text}`, { ...details, outcomeUnknown: isCommand && undecided > 0 });
+
+  return new Promise((resolve, reject) => {
+    const end = (): void => {
+      limit.cancel();
+      next?.cancel();
+      signal?.removeEventListener("abort", abort);
+      for (const attempt of open) attempt.abort();
+    };
+    const fail = (error: unknown): void => {
+      end();
+      reject(error);
+    };
+    const abort = (): void => fail(signal?.reason);
+    const timeOut = (): void => {
+      const text = Array.from(reasons, ([url, reason]) => `${url}: ${reason}`).join("; ");
+      const cause = new ViewstampError("NoQuorum", text, { data: { missing: [...reasons.keys()] } });
+      fail(errorOf("Timeout", `no node served it within ${Math.round(timeoutMs)} ms (${text})`, { cause }));
+    };
+    const startAfter = (ms: number): void => {
+      next?.cancel();
+      next = environment.setTimer(ms, start);
+    };
+
+    /** Resolves to the answer, or to the reason why another attempt is needed. */
+    const ask = async (node: number, url: string, aborted: AbortSignal): Promise<Answer | string> => {
+      const authorization = await authorizationOf(credential).catch((error: ViewstampError) => {
+        throw errorOf(error.code, error.message, error);
+      });
+      // Timers are late after a freeze, and by then the cluster may have forgotten the key.
+      if (elapsed() >= timeoutMs) timeOut();
+      if (aborted.aborted) return "";
+      const sinceSent = startStopwatch(environment);
+      const init: RequestInit = {
+        method: call.method,
+        headers: { ...authorization, ...keyHeaders, "content-type": "application/json" },
+        body: call.body?.() ?? null,
+        redirect: "manual",
+        signal: aborted,
+      };
+      let response: Response;
+      let text: string;
+      undecided++;
+      try {
+        response = await fetch(`${url}/v1/${call.path}`, init);
+        text = await response.text();
+      } catch (error) {
+        // Node gives the code in the cause, Bun in the error, and Deno in the text. Browsers do not say.
+        const { cause = error } = Object(error);
+        const reason = String(cause?.code ?? cause);
+        if (/ECONNREFUSED|Connection ?refused/i.test(reason)) undecided--;
+        return reason;
+      }
+      const { status, headers } = response;
+      const answer = { refusal: undefined, headers, node, sinceSent, wasRetried: attempts > 1 };
+      let body: ErrorBody = {};
+      try {
+        const value = fromJson(JSON.parse(text));
+        if (status === 200) return { ...answer, value: headers.has("viewstamp-result") ? undefined : value };
+        body = Object(value);
+      } catch {
+        // The answer is not from a node, but from a proxy for example.
+      }
+      const { code = [413, 414, 431].includes(status) && "TooLarge", message = `HTTP status ${status}`, data } = body;
+      if (typeof code !== "string") return message;
+      if (body.refused === true) throw new MachineError(code, data);
+      if (code === "LockUnavailable" || code === "LockLost") return { ...answer, value: undefined, refusal: code };
+      if (body.outcomeUnknown !== true) undecided--;
+      if (status >= 502 && status <= 504) return message;
+      // A credential can expire on the way or during a wait, and a function then gives a fresh one.
+      if (
+        status === 401 &&
+        typeof credential === "function" &&
+        (!wasUnauthorized || sinceSent() > settings.silenceMs)
+      ) {
+        wasUnauthorized = true;
+        return message;
+      }
+      throw errorOf(CODES[code] ?? (code as ErrorCode), message, { data });
+    };
+
+    const start = (): void => {
+      const [oldest] = open;
+      if (oldest !== undefined && open.size >= maxOpen) {
+        open.delete(oldest);
+        oldest.abort();
+      }
+      const node = (first + attempts++) % urls.length;
+      const url = urls[node] as string;
+      const attempt = new AbortController();
+      silences = open.size === 0 ? 0 : silences + 1;
+      open.add(attempt);
+      if (!reasons.has(url)) reasons.set(url, "no answer");
+      startAfter(backoffMs(settings.silenceMs, silences, { maxDoublings: MAX_SILENCE_DOUBLINGS }));
+      ask(node, url, attempt.signal).then(
+        (result) => {
+          if (attempt.signal.aborted) return;
+          open.delete(attempt);
+          if (typeof result !== "string") {
+            end();
+            return resolve(result);
+          }
+          reasons.set(url, result);
+          // A failure is not silence, so it does not lengthen the wait for the next node.
+          silences = Math.max(silences - 1, 0);
+          const rounds = Math.floor(failures++ / urls.length);
+          startAfter(backoffMs(FIRST_RETRY_MS, rounds, { maxMs: MAX_RETRY_MS, jitter: environment.random() }));
+        },
+        (error) => attempt.signal.aborted || fail(error),
+      );
+    };
+
+    const limit = environment.setTimer(timeoutMs, timeOut);
+    signal?.addEventListener("abort", abort);
+    if (signal?.aborted) abort();
+    else start();
+  });
+}

@@ -1,0 +1,96 @@
+/**
+ * Public types of the edge client.
+ * @module
+ */
+import type { ClusterAddresses } from "../client/cluster-list.ts";
+import type { Caller } from "../client/connect.ts";
+import type { CallOptions } from "../client/contract.ts";
+import type { ClientCredential } from "../client/options.ts";
+import type { KvCommands, KvQueries } from "../kv/calls.ts";
+import type { Lock, LockOptions } from "../locks/client/types.ts";
+import type { AnyCommand, AnyMachine, AnyQuery, InputOf, OutputOf } from "../machine/definition.ts";
+
+/** Options of `edgeClient`. */
+export interface EdgeClientOptions {
+  /** The addresses of all nodes, or of a load balancer. `ws://` and `host:port` mean `http://`, and `wss://` means `https://`. */
+  readonly cluster: ClusterAddresses;
+  /** Identifies this client to a cluster that has a secret. A function is called before every HTTP request. */
+  readonly credential?: ClientCredential | undefined;
+  /** The time limit of calls and lock requests that have no `timeoutMs` of their own. Default 30 000, at most 1 800 000. */
+  readonly timeoutMs?: number | undefined;
+  /** The client also asks the next address when a node has not answered for this many milliseconds. Default 1000. */
+  readonly silenceMs?: number | undefined;
+  /** Sends the requests, for example through a service binding. Default: the global `fetch`. */
+  readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
+}
+
+/** Options of a lock request over HTTP. */
+export interface EdgeLockOptions extends Pick<LockOptions, "mode" | "ifAvailable" | "steal" | "signal" | "owner"> {
+  /** Rejects with `Timeout` if the lock is not granted within this many milliseconds. Default: the client's `timeoutMs`. */
+  readonly timeoutMs?: number;
+  /** The cluster frees the lock this many milliseconds after the last renewal. Default 10 000. It must outlast a fail-over. */
+  readonly ttlMs?: number;
+}
+
+/** A lock that is held through a lease, which the client renews in the background. */
+export interface EdgeLock extends Lock {
+  /**
+   * Renews the lease now, and resolves if the lock is still held. Use it after long synchronous work in a Cloudflare Worker:
+   * clocks there advance only with I/O, so `signal` and `assertHeld` cannot see that time has passed.
+   * @throws {ViewstampError} `LockLost`
+   */
+  renew(): Promise<void>;
+}
+
+/** The locks of a cluster. They are the same locks, with the same queues, that `connectLocks` uses. */
+export interface EdgeLocks {
+  /**
+   * Waits for the lock, holds it while the callback runs, and releases it. Resolves to the callback's result.
+   * @throws {ViewstampError} `LockLost`, even if the callback is still running; `Timeout`; `InvalidOptions`
+   */
+  request<T>(name: string, callback: (lock: EdgeLock) => T): Promise<Awaited<T>>;
+  /** The same, with options. */
+  request<T>(
+    name: string,
+    options: EdgeLockOptions & { readonly ifAvailable?: false },
+    callback: (lock: EdgeLock) => T,
+  ): Promise<Awaited<T>>;
+  /** With `ifAvailable`, the callback receives `null` if the lock is not free. */
+  request<T>(name: string, options: EdgeLockOptions, callback: (lock: EdgeLock | null) => T): Promise<Awaited<T>>;
+}
+
+/** A method for each of these commands or queries. */
+export type EdgeCallers<Calls extends Readonly<Record<string, AnyCommand | AnyQuery>>> = {
+  readonly [Name in keyof Calls]: Caller<InputOf<Calls[Name]>, CallOptions, OutputOf<Calls[Name]>>;
+};
+
+/** The commands and queries of a machine, as the edge client calls them. */
+export type EdgeCalls<Of extends AnyMachine> = EdgeCallers<Of["commands"]> & EdgeCallers<Of["queries"]>;
+
+/** The calls of the key-value store. */
+export type EdgeKv = EdgeCallers<KvCommands> & EdgeCallers<KvQueries>;
+
+/** What the client cannot know about a machine of which it has only the type. */
+export interface EdgeMachineOptions<Of extends AnyMachine> {
+  /** Calls reject with `WrongMachine` while the cluster runs an older version. Default: any version will do. */
+  readonly version?: number | undefined;
+  /** The names of the queries. Any other call counts as a command, so its `Timeout` may have `outcomeUnknown`. */
+  readonly queries?: readonly (keyof Of["queries"])[] | undefined;
+}
+
+/** A client that has no connection and no state. It needs no closing, and can be a module-level constant. */
+export interface EdgeClient {
+  /** Cluster-wide locks. */
+  readonly locks: EdgeLocks;
+  /** The key-value store. */
+  readonly kv: EdgeKv;
+  /**
+   * The calls of a machine. Import only the machine's type, so that its code stays out of the bundle.
+   *
+   * @example
+   * ```ts
+   * await client.machine<typeof stock>("stock").add({ sku: "bolt", by: 3 });
+   * ```
+   */
+  machine<Of extends AnyMachine>(name: Of["name"], options?: EdgeMachineOptions<Of>): EdgeCalls<Of>;
+}

@@ -1,0 +1,58 @@
+/**
+ * A client for edge functions, serverless functions and browsers. It needs only `fetch`, and keeps nothing between requests.
+ *
+ * @example
+ * ```ts
+ * import { edgeClient } from "viewstamp/edge";
+ *
+ * const client = edgeClient({ cluster: "https://a.example, https://b.example, https://c.example" });
+ * await client.locks.request("report", (lock) => client.kv.put({ key: "report", value: "done", fence: lock.token }));
+ * ```
+ * @module
+ */
+import { addressesOf, normalizeAddress } from "../client/cluster-list.ts";
+import { kvCalls, machineCalls } from "../edge/calls.ts";
+import { check, checkOptions } from "../edge/checks.ts";
+import { type LockCallback, requestLock } from "../edge/locks.ts";
+import type { Settings } from "../edge/send.ts";
+import type { EdgeClient, EdgeClientOptions, EdgeLockOptions } from "../edge/types.ts";
+import { systemEnvironment } from "./environment.ts";
+
+/**
+ * Creates a client of a cluster's HTTP API. It does no I/O until it is called, so it can be a module-level constant. Each
+ * call fails over between the addresses, and is retried under an idempotency key so that it takes effect once.
+ *
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function edgeClient(options: EdgeClientOptions): EdgeClient {
+  checkOptions(options, ["cluster", "credential", "timeoutMs", "silenceMs", "fetch"], "edgeClient");
+  const { credential = "", timeoutMs = 30_000, silenceMs = 1000, fetch = globalFetch } = options;
+  const isCredential = typeof credential === "string" || typeof credential === "function";
+  check(isCredential, "credential", "a string or a function", credential);
+  check(typeof fetch === "function", "fetch", "a function", fetch);
+  const urls = addressesOf(options.cluster).map(({ url }) => {
+    const address = normalizeAddress(url);
+    check(/^wss?:[^?#]*$/.test(address), "cluster", "HTTP or WebSocket addresses without a query", url);
+    return address.replace("ws", "http");
+  });
+  const settings: Settings = { urls, credential, timeoutMs, silenceMs, fetch, environment: systemEnvironment };
+  const request = (name: string, second: EdgeLockOptions | LockCallback, third: LockCallback): Promise<unknown> =>
+    typeof second === "function"
+      ? requestLock(settings, name, {}, second)
+      : requestLock(settings, name, second ?? {}, third);
+  const machine = machineCalls.bind(undefined, settings);
+  return { locks: { request }, kv: kvCalls(settings), machine } as EdgeClient;
+}
+
+/** Looks `fetch` up at each call, because frameworks and test tools replace it. */
+function globalFetch(url: string, init: RequestInit): Promise<Response> {
+  return fetch(url, init);
+}
+
+export type { ClusterAddresses } from "../client/cluster-list.ts";
+export type { Caller } from "../client/connect.ts";
+export type { CallOptions } from "../client/contract.ts";
+export type { ClientCredential } from "../client/options.ts";
+export type * from "../edge/types.ts";
+export type { Lock, LockMode, LockOptions } from "../locks/client/types.ts";
+export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";
