@@ -8,7 +8,12 @@ import { invalid, refuseUnknown } from "../client/options.ts";
 export const MAX_CALL_MS = 1_800_000;
 
 /** Checks the names of the options, every duration among them, and the signal. */
-export function checkOptions(options: object, known: readonly string[], whose: string, maxMs: number = MAX_CALL_MS): void {
+export function checkOptions(
+  options: object,
+  known: readonly string[],
+  whose: string,
+  maxMs: number = MAX_CALL_MS,
+): void {
   refuseUnknown(options, known, whose);
   for (const [option, value] of Object.entries(options)) {
     if (value === undefined) continue;
