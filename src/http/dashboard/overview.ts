@@ -24,7 +24,7 @@ export class Overviews {
     const others = await this.#others(caller, (await caller.inspect()).status);
     // Asked again, because the view may have changed while a node failed to answer.
     const { status, obstacle, views } = await caller.inspect();
-    const url = addressesOf(node, status).get(status.id)?.[0] ?? node.url;
+    const url = node.advertised();
     const own = { ...nodeAnswer({ url, status, error: undefined }, status.id), at: node.environment.now() };
     const nodes = [own, ...others].sort((a, b) => compareIds(a.id ?? "", b.id ?? ""));
     const report = reportOf(nodes);
@@ -54,7 +54,7 @@ export class Overviews {
 }
 
 /** Every known node with the address that it advertises, and then the one in this node's `cluster` option if that differs. */
-export function addressesOf({ cluster }: HttpNode, { acceptors, invited }: NodeStatus): Map<NodeId, string[]> {
+function addressesOf({ cluster }: HttpNode, { acceptors, invited }: NodeStatus): Map<NodeId, string[]> {
   const addresses = new Map<NodeId, string[]>();
   for (const { id, url } of [...acceptors, ...invited, ...cluster])
     addresses.set(id, [...new Set([...(addresses.get(id) ?? []), url])]);

@@ -19,12 +19,14 @@ import { stealLock } from "./steal.ts";
 
 /** Room for a search text and a cursor of the longest length, with every character escaped. */
 const MAX_BODY_BYTES = 256 * 1024;
+/** Counted apart from `maxClients`, because an operator needs the dashboard most when that limit is reached. */
+const MAX_RUNNING = 64;
 
 export function dashboardRoutes(node: HttpNode): Hono {
   const app = new Hono();
   app.on("GET", ["/ui", "/ui/"], async (context) => {
     const { HTML, POLICY } = await import("./page.generated.ts");
-    return context.html(HTML, 200, { "Content-Security-Policy": POLICY, "Referrer-Policy": "no-referrer" });
+    return context.html(HTML, 200, { "Content-Security-Policy": POLICY, "Referrer-Policy": "same-origin" });
   });
 
   const limit = bodyLimit({
@@ -33,6 +35,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
       throw invalid(`the body is larger than ${MAX_BODY_BYTES} bytes`);
     },
   });
+  let running = 0;
   // Reads are POST requests too: a name may be too long for a URL, and need not be valid Unicode.
   const call = <Name extends keyof Calls>(
     name: Name,
@@ -41,7 +44,13 @@ export function dashboardRoutes(node: HttpNode): Hono {
   ): void => {
     app.post(`/ui/api/${name}`, limit, async ({ req }) => {
       const caller = await Caller.of(node, req.raw);
-      return Response.json(await run(caller, await inputOf(req.raw, schema)));
+      const input = await inputOf(req.raw, schema);
+      if (running === MAX_RUNNING) {
+        node.refused("OVERLOADED");
+        throw new ViewstampError("Overloaded", `this node is answering ${MAX_RUNNING} dashboard requests: try again`);
+      }
+      running++;
+      return Response.json(await run(caller, input).finally(() => running--));
     });
   };
 

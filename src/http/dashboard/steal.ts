@@ -8,7 +8,6 @@ import { LockClient } from "../../locks/client/client.ts";
 import { LOCK_MACHINE } from "../../locks/machine/words.ts";
 import type { Steal } from "./api.ts";
 import type { Caller } from "./caller.ts";
-import { addressesOf } from "./overview.ts";
 
 const STEP_MS = 5000;
 
@@ -17,7 +16,8 @@ export async function stealLock(caller: Caller, { name, session }: Steal): Promi
   caller.require("admin");
   const { node, credential } = caller;
   const { transport, environment } = node;
-  const cluster = [...new Set([...addressesOf(node, (await caller.inspect()).status).values()].flat())];
+  const { acceptors } = (await caller.inspect()).status;
+  const cluster = [...new Set([node.advertised(), ...acceptors.map(({ url }) => url)])];
   const core = startCore({ cluster, credential, transport, environment, machines: [LOCK_MACHINE], timeoutMs: STEP_MS });
   const locks = new LockClient(core, { owner: "viewstamp dashboard", cache: false });
   try {

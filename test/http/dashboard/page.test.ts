@@ -45,7 +45,7 @@ test("figures are short", () => {
   assert.equal([999, 59_999, 60_000, 3_660_000, 90_000_000].map(duration), [
     "999 ms",
     "59 s",
-    "1 min 0 s",
+    "1 min",
     "1 h 1 min",
     "1 d 1 h",
   ]);

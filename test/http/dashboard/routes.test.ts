@@ -178,6 +178,33 @@ test("a credential sees only what it may read, and only an admin sees sessions o
   assert.equal((await locks.query({ names: ["mine/1"] })).held, []);
 });
 
+test("a lease's lock is listed without the lease's id, and can be stolen on a node that chose its own port", async () => {
+  const cluster = new Cluster({ a: "ws://127.0.0.1:0" }, CALM);
+  await cluster.start("a");
+  cluster.addresses["a"] = cluster.replicas.get("a")!.url;
+  await cluster.until("a", "/readyz", /"ready":true/);
+  const api = pageUrl(cluster, "a").replace(/ui$/, "v1");
+  const body = JSON.stringify({ ttlMs: 600_000 });
+  const { lease, token } = await (await fetch(`${api}/locks/report`, { method: "POST", body })).json();
+  const call = callerOf(cluster, "a");
+  const [holder] = (await call("locks", ALL)).rows[0].holders;
+  assert.is(holder.token, token);
+  const calls = { overview: {}, locks: ALL, sessions: { from: 0 }, keys: { prefix: "" } };
+  for (const [name, input] of Object.entries(calls)) assert.not.match(JSON.stringify(await call(name, input)), lease);
+  assert.is((await call("steal", { name: "report", session: holder.session })).isStolen, true);
+  assert.is((await (await fetch(`${api}/leases/${lease}`, { method: "PUT" })).json()).code, "LockLost");
+});
+
+test("a node that does not answer is reported, also to many pages at once", async () => {
+  const cluster = await Cluster.ready(["a", "b", "c"], CALM);
+  cluster.isolated.add("c");
+  const call = callerOf(cluster, "a");
+  const answers = await Promise.all(Array.from({ length: 100 }, () => call("overview", {})));
+  assert.ok(answers.every(({ code, problems }) => code === "Overloaded" || problems[0] === "c: no answer"));
+  assert.equal((await call("overview", {})).problems, ["c: no answer"]);
+  cluster.isolated.clear();
+});
+
 test("invalid requests are refused", async () => {
   const call = callerOf(await Cluster.ready(["a"]), "a");
   for (const refused of [
@@ -188,6 +215,7 @@ test("invalid requests are refused", async () => {
     call("steal", { name: "a", session: "1.1" }, { "Content-Type": "text/plain" }),
   ])
     assert.is((await refused).code, "InvalidInput");
+  assert.is((await call("steal", { name: "a", session: "1.1" }, { Origin: "https://other.example" })).status, 403);
 });
 
 test.run();

@@ -26,8 +26,9 @@ export function duration(ms: number): string {
   const seconds = Math.floor(ms / 1000);
   const [minutes, hours] = [Math.floor(seconds / 60), Math.floor(seconds / 3600)];
   if (minutes === 0) return `${seconds} s`;
-  if (hours === 0) return `${minutes} min ${seconds % 60} s`;
-  return hours < 24 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
+  const rest = (value: number, unit: string): string => (value === 0 ? "" : ` ${value} ${unit}`);
+  if (hours === 0) return `${minutes} min${rest(seconds % 60, "s")}`;
+  return hours < 24 ? `${hours} h${rest(minutes % 60, "min")}` : `${Math.floor(hours / 24)} d${rest(hours % 24, "h")}`;
 }
 
 /** The local time of day, with the date unless it is today. */

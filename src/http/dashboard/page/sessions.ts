@@ -23,7 +23,7 @@ export function SessionsTab({ hasLocks }: { readonly hasLocks: boolean }): View 
     { label: "Waiting for", ...number, cell: ({ waiting }) => counted(waiting) },
   ];
   const columns: Column<SessionRow>[] = [
-    { label: "Session", style: ".mono", cell: name },
+    { label: "Session", style: ".mono", width: "11rem", cell: name },
     ...(hasLocks ? lockColumns : []),
     { label: "Commands", ...number, cell: ({ commands }) => count(commands) },
     { label: "Retained replies", ...number, width: "9.5rem", cell: ({ replyBytes }) => bytes(replyBytes) },
