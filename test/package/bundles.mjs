@@ -21,7 +21,7 @@ async function bundle(contents, platform, outfile) {
   return Object.keys(inputs).filter((file) => inputs[file].bytesInOutput > 0);
 }
 
-const forNodes = /node_modules\/(@hono|hono|jose)\/|websocket-listener|ws-server/;
+const forNodes = /node_modules\/(@hono|hono|jose)\/|websocket-listener|ws-server|page\.generated/;
 const clients = [
   'export * from "viewstamp/client";',
   'export * from "viewstamp/locks";',
@@ -49,11 +49,13 @@ try {
     const node = await startReplica({ id: "a", cluster: { a: "ws://127.0.0.1:0" }, machine: locks, storage: memoryStorage() });
     const client = await connectLocks({ cluster: [node.url] });
     await client.request("long enough to be masked by bufferutil".repeat(3), () => console.log("granted"));
+    const page = await fetch(node.url.replace("ws:", "http:") + "/ui");
+    console.log((await page.text()).split("\\n")[0]);
     await client.close();
     await node.stop();`;
   const files = await bundle(program, "node", outfile);
   assert.match(files.join(), forNodes, "the pattern finds the listener where there is one");
-  assert.equal(execFileSync(process.execPath, [outfile], { encoding: "utf8" }), "granted\n");
+  assert.equal(execFileSync(process.execPath, [outfile], { encoding: "utf8" }), "granted\n<!doctype html>\n");
 } finally {
   rmSync(folder, { recursive: true });
 }
