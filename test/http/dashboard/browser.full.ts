@@ -111,7 +111,10 @@ inBrowser("follows a fail-over, the loss of the majority, and the loss of its ow
   await health(page, "Healthy");
   await look(page, "overview");
   await page.locator(".u-over").first().hover();
-  await page.locator(".legends").getByText(/\d\d:\d\d:\d\d/).waitFor();
+  await page
+    .locator(".legends")
+    .getByText(/\d\d:\d\d:\d\d/)
+    .waitFor();
   await page.getByRole("button", { name: "Pause" }).click();
   await health(page, "Paused at");
   await page.getByRole("button", { name: "Resume" }).click();
