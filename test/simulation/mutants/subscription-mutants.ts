@@ -1,0 +1,71 @@
+/**
+ * Mutants of subscriptions, watches and live queries.
+ * @module
+ */
+import type { Mutant } from "./mutant.ts";
+
+const WATCH = "src/kv/watch.ts";
+const SUBSCRIPTIONS = "src/rsm/primary/subscriptions.ts";
+const STALENESS = "src/rsm/primary/subscriptions-staleness.ts";
+const SERVING = "src/rsm/primary/serving.ts";
+
+function mutant(name: string, rules: number[], file: string, find: string, replace: string): Mutant {
+  return { name: `subscriptions: ${name}`, rules, patches: [{ file, find, replace }] };
+}
+
+const POSITION = "this.#position = page.more ? page.version : pageAt;";
+
+export const SUBSCRIPTION_MUTANTS: readonly Mutant[] = [
+  mutant(
+    "a batch has its newest transaction first",
+    [18],
+    WATCH,
+    "const changes = [...first.changes];",
+    "const changes = [...first.changes].sort((a, b) => b.version - a.version);",
+  ),
+  mutant("a watcher skips the rest of a long history", [19], WATCH, POSITION, "this.#position = pageAt;"),
+  mutant("a watcher continues one index too late", [19], WATCH, POSITION, `${POSITION} this.#position++;`),
+  mutant("a watcher continues one index too early", [20], WATCH, POSITION, POSITION.replace("pageAt", "pageAt - 1")),
+  mutant(
+    "a large transaction is yielded page by page",
+    [21],
+    WATCH,
+    "while (page.partial === true) {",
+    "while (false) {",
+  ),
+  mutant(
+    "a changed name wakes no subscription",
+    [19, 22],
+    STALENESS,
+    "else for (const name of names) queries.named.match(name, this.invalidate);",
+    "",
+  ),
+  mutant(
+    "a machine without changed names wakes no live query",
+    [22],
+    STALENESS,
+    "if (names === undefined) queries.anyNameChangedAt = applied;",
+    "if (names === undefined) continue;",
+  ),
+  mutant(
+    "a subscriber is held without a look at the result that it has",
+    [19, 22],
+    SUBSCRIPTIONS,
+    "if (subscriber.known === fingerprint) group.held.add(subscriber);",
+    'if (subscriber.known !== "") group.held.add(subscriber);',
+  ),
+  mutant(
+    "a primary that stops serving drops its subscribers silently",
+    [19, 22],
+    SERVING,
+    "this.#refuseAll(this.#subscriptions.cancel());",
+    "this.#subscriptions.cancel();",
+  ),
+  mutant(
+    "a client does not subscribe again on a new connection",
+    [19, 22],
+    "src/client/engine.ts",
+    "this.#subscriptions.resendAll();",
+    "",
+  ),
+];
