@@ -139,6 +139,7 @@ export function lostMajority({ serving, nodes }: Picture): string[] {
 /** What happens at each limit, and what to do. A gauge that is not listed here is still reported. */
 const atLimit: Readonly<Record<string, string>> = {
   sessions: "new sessions are refused; close idle clients or raise --max-sessions",
+  subscriptions: "new watches and live queries are refused; end unused ones or raise --max-subscriptions",
   state_bytes: "writes that grow the state are refused; delete data, or raise --max-state-bytes and the heap limit",
   retained_reply_bytes: "new commands wait until clients acknowledge their replies; see --max-retained-reply-bytes",
   clients: "new clients are refused; close idle clients, or raise --max-clients and the open file limit",

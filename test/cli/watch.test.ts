@@ -8,8 +8,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
 import { kv } from "../../src/kv/machine.ts";
+import { commandFor } from "../harness/program.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
-import { commandFor, root, thisRuntime } from "../runtimes.ts";
+import { root, thisRuntime } from "../runtimes.ts";
 import { cleanUp, serve } from "./support.ts";
 
 function watching(...args: string[]) {

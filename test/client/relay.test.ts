@@ -51,6 +51,30 @@ async function behindBalancer() {
   return self;
 }
 
+test("behind a balancer a watch goes on through a fail-over without a second snapshot", async () => {
+  const setup = await behindBalancer();
+  try {
+    await using client = await connect({
+      cluster: BALANCER,
+      machine: kv,
+      transport: setup.transport,
+      credential: setup.admin,
+    });
+    const watcher = client.watch({ prefix: "up" });
+    assert.is((await watcher.next()).value.type, "snapshot");
+    const waiting = watcher.next();
+    await setup.replicas[setup.primary].stop();
+    delete setup.replicas[setup.primary];
+    await setup.findPrimary();
+    assert.equal(
+      (await waiting).value.changes.map(({ key }) => key),
+      ["up"],
+    );
+  } finally {
+    await setup.stop();
+  }
+});
+
 test("behind a balancer a client connects with one dial, and keeps its lock through a fail-over", async () => {
   const setup = await behindBalancer();
   try {

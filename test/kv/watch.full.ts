@@ -7,8 +7,9 @@ import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { Cluster } from "../harness/cluster.ts";
+import { commandFor } from "../harness/program.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
-import { commandFor, root, thisRuntime } from "../runtimes.ts";
+import { root, thisRuntime } from "../runtimes.ts";
 
 const WRITES = 10_000;
 const WRITERS = 32;
