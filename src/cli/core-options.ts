@@ -32,6 +32,10 @@ const meanings: Readonly<Record<Name, readonly [help: string, fallback?: string]
     "delay new commands while unacknowledged replies take N bytes",
     "64 MiB, at most 1/16 of the heap limit",
   ],
+  acceptResultsThrough: [
+    "last resort: accept a replay whose results differ from those served, up to log index N",
+    "none",
+  ],
   snapshotEveryBytes: ["take a snapshot when the log has grown by N bytes"],
   snapshotEveryEntries: ["take a snapshot after at most N log entries", "one per 8 KiB of heap limit"],
 };

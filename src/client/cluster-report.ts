@@ -4,6 +4,7 @@
  */
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { ErrorCode } from "../protocol/errors.ts";
+import type { Divergence } from "../protocol/results.ts";
 import type { NodeId } from "../protocol/view.ts";
 import type { StatusAnswer } from "./admin.ts";
 import { newestStatus } from "./newest-status.ts";
@@ -48,6 +49,8 @@ export interface ClusterReport {
   readonly acceptors: readonly NodeId[];
   readonly barred: readonly NodeId[];
   readonly invited: readonly NodeId[];
+  /** The nodes that have computed other results than the cluster served since they started, repaired or not. */
+  readonly diverged: readonly (Divergence & { readonly id: NodeId })[];
   readonly nodes: readonly NodeAnswer[];
 }
 
@@ -66,6 +69,7 @@ export function reportOf(nodes: readonly NodeAnswer[]): ClusterReport {
     acceptors: ids(newest?.acceptors),
     barred: newest?.barred ?? [],
     invited: ids(newest?.invited),
+    diverged: statuses.flatMap(({ id, divergence }) => (divergence === undefined ? [] : [{ id, ...divergence }])),
     nodes,
   };
   return { problems: problemsOf(picture), ...picture };
@@ -82,7 +86,23 @@ function problemsOf(picture: Picture): string[] {
     const parts = [trouble, isOutside ? "not in the view" : "", status?.trouble ?? ""].filter((part) => part !== "");
     return parts.length === 0 ? [] : [`${id ?? url}: ${parts.join(", ")}`];
   });
-  return [...stuck, ...clusters(picture), ...lostMajority(picture), ...missing, ...limitsReached(picture)];
+  return [
+    ...stuck,
+    ...clusters(picture),
+    ...lostMajority(picture),
+    ...missing,
+    ...repairs(picture),
+    ...limitsReached(picture),
+  ];
+}
+
+/** A node that is not repaired yet says so in its `trouble`. */
+export function repairs({ diverged }: Picture): string[] {
+  return diverged.flatMap(({ id, seqno, runtime, expectedRuntime, repaired }) => {
+    const served = expectedRuntime === "" ? "" : ` on ${expectedRuntime}`;
+    const text = `${id}: computed other results on ${runtime} than were served${served}, at or before log index ${seqno}, and was repaired; run the same program and runtime on all nodes`;
+    return repaired ? [text] : [];
+  });
 }
 
 export function membersText({ members, primary }: Picture): string {
