@@ -1,5 +1,5 @@
 /**
- * Judges what one watcher is given, by rules 18 to 21. The watched transactions form a chain: each raises the head by one,
+ * Judges what one watcher is given, by rules 19 to 22. The watched transactions form a chain: each raises the head by one,
  * and its other writes follow from that number. A watcher therefore knows exactly what must come next.
  * @module
  */
@@ -43,12 +43,12 @@ export class WatchChecks {
 
   #checkSnapshot({ version, entries }: KvSnapshotBatch): void {
     const head = headIn(entries);
-    if (head < this.head) this.#violated(18, `a snapshot shows transaction ${head} after transaction ${this.head}`);
+    if (head < this.head) this.#violated(19, `a snapshot shows transaction ${head} after transaction ${this.head}`);
     const state = new Map<string, string | undefined>();
     for (let number = 1; number <= head; number++) for (const { key, value } of writesOf(number)) state.set(key, value);
     const keys = [...state.keys()].filter((key) => state.get(key) !== undefined).sort();
     const expected = shown(keys.map((key) => ({ key, value: state.get(key) })));
-    if (shown(entries) !== expected) this.#violated(19, `a snapshot has ${shown(entries)} instead of ${expected}`);
+    if (shown(entries) !== expected) this.#violated(20, `a snapshot has ${shown(entries)} instead of ${expected}`);
     for (const entry of entries) this.#seen.add(entry.version);
     this.head = head;
     this.#version = version;
@@ -60,17 +60,17 @@ export class WatchChecks {
       transactions.set(change.version, [...(transactions.get(change.version) ?? []), change]);
     const versions = [this.#version, ...transactions.keys()];
     const repeated = versions.slice(1).find((version) => this.#seen.has(version));
-    if (repeated !== undefined) return this.#violated(20, `the changes of version ${repeated} come twice`);
+    if (repeated !== undefined) return this.#violated(21, `the changes of version ${repeated} come twice`);
     if (versions.some((version, index) => index > 0 && version <= versions[index - 1]!))
-      return this.#violated(18, `changes come in the order of the versions ${versions.join(", ")}`);
+      return this.#violated(19, `changes come in the order of the versions ${versions.join(", ")}`);
     for (const [version, writes] of transactions) {
       const head = headIn(writes);
       if (shown(writes) !== shown(writesOf(head)))
         return this.#violated(
-          writes.length > writesOf(head).length ? 20 : 21,
+          writes.length > writesOf(head).length ? 21 : 22,
           `version ${version} comes as ${shown(writes)}`,
         );
-      if (head !== this.head + 1) return this.#violated(19, `transaction ${head} follows transaction ${this.head}`);
+      if (head !== this.head + 1) return this.#violated(20, `transaction ${head} follows transaction ${this.head}`);
       this.#seen.add(version);
       this.head = head;
       this.#version = version;

@@ -59,7 +59,7 @@ export class Watching {
   }
 
   #watch(): Subscriber {
-    const subscriber = { name: "a watcher", rule: 19, question: HEAD, reached: -1 };
+    const subscriber = { name: "a watcher", rule: 20, question: HEAD, reached: -1 };
     const checks = new WatchChecks(this.#violated);
     void this.#follow(
       subscriber,
@@ -73,14 +73,14 @@ export class Watching {
   }
 
   #live(question: Question): Subscriber {
-    const subscriber = { name: `a live ${question[0]}.${question[1]}`, rule: 22, question, reached: -1 };
+    const subscriber = { name: `a live ${question[0]}.${question[1]}`, rule: 23, question, reached: -1 };
     void this.#follow(
       subscriber,
       (options) => liveQuery(this.#life.core, ...question, options),
       (result) => {
         const number = numberIn(result);
         if (number <= subscriber.reached)
-          this.#violated(22, `${subscriber.name} gives ${number} after ${subscriber.reached}`);
+          this.#violated(23, `${subscriber.name} gives ${number} after ${subscriber.reached}`);
         subscriber.reached = number;
       },
     );

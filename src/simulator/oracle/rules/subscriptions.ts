@@ -1,5 +1,5 @@
 /**
- * Rules 18 to 22. They concern what a client's iterators yield, so the workload checks them (workload/watching.ts).
+ * Rules 19 to 23. They concern what a client's iterators yield, so the workload checks them (workload/watching.ts).
  * @module
  */
 import type { Rule } from "../observer.ts";
@@ -10,4 +10,4 @@ export const subscriptionRules: readonly Rule[] = [
   "A watcher sees no change twice.",
   "A watcher sees each transaction whole, in one batch.",
   "A live query never goes back, never repeats a result, and reaches the latest.",
-].map((statement, index) => ({ number: 18 + index, statement, watch: () => ({}) }));
+].map((statement, index) => ({ number: 19 + index, statement, watch: () => ({}) }));
