@@ -12,6 +12,7 @@ import { Leading, type LeadingOptions } from "./leading.ts";
 import type { Violated } from "./lock-checks.ts";
 import { Locking, type LockingOptions } from "./locking.ts";
 import { Load, type LoadOptions } from "./registers.ts";
+import { Watching } from "./watching.ts";
 
 export interface TesterOptions {
   readonly load: LoadOptions;
@@ -63,6 +64,7 @@ export class TesterWorkload implements Workload {
       if (lane < LOCKING_LANES) work.push(this.#locking.lane(tester, own.fork("locks")));
     }
     if (this.#added !== undefined) work.push(this.#added.lane(life));
+    if ((this.#load.options.kv ?? 0) > 0) work.push(new Watching(life, this.#violated).lane());
     return work;
   }
 
