@@ -132,7 +132,8 @@ export class ResultCheck {
     const count = (this.#divergence?.count ?? 0) + 1;
     const runtimes = { runtime: this.#runtime, expectedRuntime: result.runtime };
     this.#divergence = { seqno: result.seqno, ...runtimes, repaired: false, count };
-    output.path(isLive ? "divergedLive" : "divergedInReplay");
+    if (isLive) output.path("divergedLive");
+    else output.path("divergedInReplay");
     output.happened({ event: "warning", text: divergedText(this.#divergence) });
   }
 }
