@@ -19,6 +19,7 @@ import { onePrimary } from "./rules/one-primary.ts";
 import { oneResult } from "./rules/one-result.ts";
 import { oneValue } from "./rules/one-value.ts";
 import { servedResults } from "./rules/served-results.ts";
+import { subscriptionRules } from "./rules/subscriptions.ts";
 import { tokens } from "./rules/tokens.ts";
 import { wakeUps } from "./rules/wake-ups.ts";
 
@@ -41,4 +42,5 @@ export const RULES: readonly Rule[] = [
   expiry,
   oneResult,
   servedResults,
+  ...subscriptionRules,
 ];

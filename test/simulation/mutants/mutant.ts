@@ -6,7 +6,7 @@ import type { PlanWishes } from "../../../src/simulator/plan.ts";
 import type { Patch } from "../build.ts";
 
 /** The number of rules in docs/internals/invariants.md. */
-export const RULES = 18;
+export const RULES = 23;
 
 export interface Mutant {
   /** A phrase that says what is wrong in the mutated code. */

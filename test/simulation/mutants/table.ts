@@ -7,6 +7,7 @@ import { DIVERGENCE_MUTANTS } from "./divergence-mutants.ts";
 import { FLIGHT_MUTANTS } from "./flight-mutants.ts";
 import { KV_MUTANTS } from "./kv-mutants.ts";
 import type { Mutant } from "./mutant.ts";
+import { SUBSCRIPTION_MUTANTS } from "./subscription-mutants.ts";
 import { CACHE_MUTANTS } from "./table-cache.ts";
 import { CLIENT_MUTANTS } from "./table-client.ts";
 import { CONFIG_MUTANTS } from "./table-config.ts";
@@ -44,4 +45,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...MACHINE_MUTANTS,
   ...KV_MUTANTS,
   ...DIVERGENCE_MUTANTS,
+  ...SUBSCRIPTION_MUTANTS,
 ];
