@@ -21,6 +21,17 @@ const UPGRADES: PlanWishes = {
 
 export const UPGRADE_MUTANTS: readonly Mutant[] = [
   {
+    name: "a machine answers calls before the cluster has added it",
+    rules: [8, 10],
+    patches: [
+      {
+        file: "src/machine/replicated.ts",
+        find: "return this.#runners.find((runner) => runner.name === name);",
+        replace: "return this.#all.get(name);",
+      },
+    ],
+  },
+  {
     name: "upgrade entry appended before all members have promised that they can",
     rules: [2],
     patches: [
