@@ -4,8 +4,11 @@
  */
 import { Hono } from "hono";
 import type { HttpNode } from "../replica/monitor.ts";
+import { apiHandler } from "./api/routes.ts";
+import { dashboardRoutes } from "./dashboard/routes.ts";
 import { errorResponse } from "./errors.ts";
 import { monitoringRoutes } from "./monitoring.ts";
+import { webPageCheck } from "./web-pages.ts";
 
 /** The routes answer under the path of the node's address, and also at the root, where probes look by default. */
 export function httpRoutes(node: HttpNode): (request: Request) => Response | Promise<Response> {
@@ -20,14 +23,20 @@ export function httpRoutes(node: HttpNode): (request: Request) => Response | Pro
     context.header("Cache-Control", "no-store");
     context.header("X-Content-Type-Options", "nosniff");
   });
+  // Probes and Prometheus reach a node under names that it cannot know, so their routes are not checked.
+  const check = webPageCheck(node);
+  for (const path of ["/v1/*", "/ui/*", "/status"]) app.use(path, check);
+  const api = apiHandler(node);
+  app.all("/v1/*", ({ req }) => api(req.raw, req.path));
   app.route("/", monitoringRoutes(node));
+  app.route("/", dashboardRoutes(node));
   app.all("/", upgradeRequired);
   app.notFound((context) => context.json({ code: "NotFound", message: `there is no such route. ${ROUTES}` }, 404));
   app.onError(errorResponse);
   return (request) => app.fetch(request);
 }
 
-const ROUTES = "A node answers GET /livez, /readyz, /health, /status and /metrics.";
+const ROUTES = "A node answers GET /livez, /readyz, /health, /status, /metrics, /ui and /v1/openapi.json.";
 
 function upgradeRequired(): Response {
   const headers = { Connection: "close", Upgrade: "websocket", "Content-Type": "text/plain" };

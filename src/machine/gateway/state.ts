@@ -13,16 +13,18 @@ export interface Waiter {
   readonly ticket: string;
 }
 
-/** Invariant: a lease has either waiters or `expiresAt`, so it always ends, with its nodes' sessions or by time. */
+/** It has waiters until one of them collects the grant. Invariant: it has waiters or `expiresAt`, so it always ends. */
 export interface Lease {
   readonly id: string;
   /** The session under which the lock machine knows the lease. It is not in the session table. */
   readonly session: SessionId;
   readonly subject: string;
   readonly ttlMs: number;
+  /** Whether the request queues until the lock is free. */
+  readonly waits: boolean;
   /** Set once the lock is granted. */
   readonly token?: bigint | undefined;
-  /** The request was declined, or the lock was stolen before a waiter collected it. */
+  /** Its session has ended before a waiter collected a grant. The record stays until they have heard of that. */
   readonly hasFailed?: boolean | undefined;
   readonly waiters: readonly Waiter[];
   readonly expiresAt?: number | undefined;

@@ -58,7 +58,7 @@ export class GatewayStep {
       const [time, kind, id] = this.#state.next ?? [];
       if (time === undefined || id === undefined || time > this.#context.now) return;
       if (kind === "answer") this.#state.deleteAnswer(id);
-      else this.#end(id, true);
+      else this.#lose(id, true);
     }
   }
 
@@ -73,10 +73,9 @@ export class GatewayStep {
   #run(command: Exclude<GatewayCommand, { readonly type: "leave" }>, node: SessionId): Uint8Array {
     if (command.type === "acquire") return this.#acquire(command, node);
     if (command.type === "call") return this.#call(command, command.body);
-    if ((this.#state.leases.get(command.lease)?.expiresAt ?? Infinity) <= this.#context.now)
-      this.#end(command.lease, true);
     const lease = this.#state.leases.get(command.lease);
-    if (lease?.expiresAt === undefined) return refused("~NoLease");
+    // The tick that ends an expired lease may be yet to come.
+    if (lease?.waiters.length !== 0 || (lease.expiresAt ?? 0) <= this.#context.now) return refused("~NoLease");
     if (lease.subject !== command.subject && lease.subject !== "" && command.subject !== "")
       return refused("~OtherSubject");
     if (command.type === "release") {
@@ -108,7 +107,7 @@ export class GatewayStep {
     if (failure !== undefined) return failure;
     const lease = this.#state.leases.get(id);
     if (lease?.token !== undefined) return this.#collect(lease, lease.token, request);
-    if (lease === undefined || request.isLast) {
+    if (lease === undefined || request.isLast || (lease.waits && request.how === "ifAvailable")) {
       this.#end(id, false);
       return this.#stored(request, ok("unavailable"));
     }
@@ -130,12 +129,12 @@ export class GatewayStep {
     const outcome = decodeReply(reply);
     const { status, token } = Object(outcome.type === "ok" && outcome.value) as { status?: unknown; token?: bigint };
     if (status === "granted" || status === "queued")
-      this.#state.putLease({ id, session, subject, ttlMs, token, waiters: [] });
+      this.#state.putLease({ id, session, subject, ttlMs, waits: how === "wait", token, waiters: [] });
     this.route(notices);
     return outcome.type === "ok" ? undefined : reply;
   }
 
-  /** The TTL starts when the grant is handed out, so a long wait takes nothing from it. */
+  /** The TTL starts again when the grant is handed out, so a long wait takes nothing from it. */
   #collect(lease: Lease, token: bigint, origin: Origin): Uint8Array {
     const expiresAt = this.#context.now + lease.ttlMs;
     this.#state.putLease({ ...lease, waiters: [], answer: undefined, expiresAt });
@@ -145,7 +144,7 @@ export class GatewayStep {
   /** A grant that is stored under a key stays, because a retry may still collect it. */
   #leave(request: Origin & { readonly ticket: string }): Uint8Array {
     const id = this.#leaseIdOf(request);
-    const isHeld = this.#state.leases.get(id)?.expiresAt !== undefined;
+    const isHeld = this.#state.leases.get(id)?.waiters.length === 0;
     if (!isHeld) this.#dropWaiters(id, ({ ticket }) => ticket === request.ticket);
     else if (request.key === undefined) this.#end(id, false);
     return ok(undefined);
@@ -166,11 +165,21 @@ export class GatewayStep {
   #noticed(lease: Lease, { body }: Notice): void {
     const { machine, value } = decodeNotice(body);
     const { type, token } = Object(machine === LOCKS && value) as { type?: unknown; token?: bigint };
-    if (type === "granted") this.#state.putLease({ ...lease, token });
-    else if (type !== "stolen" && type !== "declined") return;
-    else if (lease.waiters.length === 0) this.#end(lease.id, false);
-    else this.#state.putLease({ ...lease, hasFailed: true });
+    if (type === "stolen" || type === "declined") this.#lose(lease.id, false);
+    if (type !== "granted" || lease.hasFailed === true) return;
+    // The waiter's node may be paused or dead, and must not block the lock for longer than the TTL.
+    this.#state.putLease({ ...lease, token, expiresAt: this.#context.now + lease.ttlMs });
     this.#wake(lease);
+  }
+
+  /** Ends a lease against the will of its caller. */
+  #lose(id: string, isLost: boolean): void {
+    const lease = this.#state.leases.get(id);
+    if (lease === undefined || lease.hasFailed === true) return;
+    if (lease.waiters.length === 0) return this.#end(id, isLost);
+    this.#state.putLease({ ...lease, hasFailed: true, token: undefined, expiresAt: undefined });
+    this.#wake(lease);
+    this.route(this.#machines.endSession(lease.session, isLost, this.#context));
   }
 
   #end(id: string, isLost: boolean): void {
@@ -179,7 +188,7 @@ export class GatewayStep {
     this.#state.deleteLease(id);
     if (lease.answer !== undefined) this.#state.deleteAnswer(lease.answer);
     this.#wake(lease);
-    this.route(this.#machines.endSession(lease.session, isLost, this.#context));
+    if (lease.hasFailed !== true) this.route(this.#machines.endSession(lease.session, isLost, this.#context));
   }
 
   #wake({ waiters }: Lease): void {

@@ -1,0 +1,226 @@
+/**
+ * One authenticated API request, and the calls that the node makes for it. Every call passes `authorize`, because the
+ * primary sees only the node's authority.
+ * @module
+ */
+import { expiredText, type Principal } from "../../auth/credentials.ts";
+import { forbiddenText, missingRight, quoted, readScope } from "../../auth/rights.ts";
+import type { ClientCore } from "../../client/contract.ts";
+import type { CallKind } from "../../machine/access.ts";
+import type { AnyMachine } from "../../machine/definition.ts";
+import { GATEWAY_CALL, type GatewayCommand, type GatewayRefusal, type Origin } from "../../machine/gateway/calls.ts";
+import { type Call, encodeCall } from "../../protocol/calls.ts";
+import { encodeValue } from "../../protocol/codec/values.ts";
+import type { Timer } from "../../protocol/environment.ts";
+import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
+import type { HttpNode } from "../../replica/monitor.ts";
+import { HttpError, invalidInput } from "../errors.ts";
+import { toBase64 } from "../json.ts";
+import { bytesOf, wholeNumber } from "./request.ts";
+import type { Upstream } from "./upstream.ts";
+
+const KEY_TTL_MS = 300_000;
+const MAX_KEY_LENGTH = 255;
+/** The wall clock can jump, and timers overflow after 24 days. */
+const MAX_EXPIRY_TIMER_MS = 3_600_000;
+
+export class Caller {
+  readonly node: HttpNode;
+  readonly upstream: Upstream;
+  readonly request: Request;
+  /** `undefined` if the node admits the request without a credential. */
+  readonly #principal: Principal | undefined;
+  /** The request counts against `maxClients` until all holders have let go. */
+  readonly #release: () => void;
+  #holders = 0;
+
+  constructor(node: HttpNode, upstream: Upstream, request: Request, principal: Principal | undefined) {
+    this.node = node;
+    this.upstream = upstream;
+    this.request = request;
+    this.#principal = principal;
+    const admitted = node.admitRequest();
+    if (typeof admitted !== "function") {
+      node.refused("OVERLOADED");
+      throw new ViewstampError(admitted.code, admitted.text);
+    }
+    this.#release = admitted;
+  }
+
+  get core(): ClientCore {
+    return this.upstream.core;
+  }
+
+  get subject(): string {
+    return this.#principal?.subject ?? "";
+  }
+
+  /** Keeps the request's place among the node's clients. The returned function must be called exactly once. */
+  hold(): () => void {
+    this.#holders++;
+    return () => {
+      if (--this.#holders === 0) this.#release();
+    };
+  }
+
+  /** JSON takes more room than the encoded call, to which `maxBodyBytes` applies. */
+  body(): Promise<Uint8Array<ArrayBuffer>> {
+    return bytesOf(this.request, 2 * this.node.options.maxBodyBytes);
+  }
+
+  /** @throws {ViewstampError} `UnknownCommand` */
+  machine(name: string): AnyMachine {
+    const machine = this.node.machines.find((one) => one.name === name);
+    if (machine !== undefined) return machine;
+    const text = `this node has no machine ${quoted(name)}: add it to the machines option of every node`;
+    throw new ViewstampError("UnknownCommand", text);
+  }
+
+  /**
+   * Returns the encoded call if the caller may make it.
+   * @throws {ViewstampError} `Unauthorized`, `Forbidden`, `UnknownCommand`
+   */
+  authorize(kind: CallKind, { machine, name, input, version }: Call): Uint8Array {
+    this.machine(machine);
+    const body = encodeCall(machine, name, input, version);
+    const { maxBodyBytes } = this.node.options;
+    if (body.length > maxBodyBytes)
+      throw new HttpError(
+        "TooLarge",
+        `the call has ${body.length} bytes, and the limit is ${maxBodyBytes} (maxBodyBytes)`,
+      );
+    const principal = this.#principal;
+    if (principal === undefined) return body;
+    const expired = this.#expiry();
+    if (expired !== undefined) throw expired;
+    const missing = missingRight(principal.rights, this.node.access(kind, body).needs);
+    if (missing === undefined) return body;
+    this.node.refused("FORBIDDEN");
+    throw new ViewstampError("Forbidden", forbiddenText(principal.subject, missing));
+  }
+
+  /** For requests that last: calls back when the credential expires. */
+  onExpiry(expired: (error: ViewstampError) => void): Timer {
+    const { environment } = this.node;
+    const expiresAt = this.#principal?.expiresAt;
+    let timer: Timer | undefined;
+    const arm = (at: number): void => {
+      timer = environment.setTimer(Math.max(1, Math.min(at - environment.wallNow(), MAX_EXPIRY_TIMER_MS)), () => {
+        const error = this.#expiry();
+        if (error === undefined) arm(at);
+        else expired(error);
+      });
+    };
+    if (expiresAt !== undefined) arm(expiresAt);
+    return { cancel: () => timer?.cancel() };
+  }
+
+  async ask(call: Call): Promise<unknown> {
+    const body = this.authorize("query", call);
+    const rights = this.#principal?.rights;
+    const readable = rights === undefined || rights.includes("admin") ? undefined : readScope(rights)(call.machine);
+    const isPlain = readable === undefined && call.version === 1;
+    return this.#outcome(
+      call,
+      isPlain
+        ? this.core.ask(call.machine, call.name, call.input)
+        : this.core.ask(SYSTEM_MACHINE, GATEWAY_CALL, { body, readable }),
+    );
+  }
+
+  /**
+   * A command that `ignoresSession` may run in the node's own session. It then needs no gateway, and works on a cluster
+   * that has nodes of the first release.
+   */
+  async execute(call: Call, ignoresSession: boolean = false): Promise<unknown> {
+    const body = this.authorize("command", call);
+    const origin = await this.origin(body);
+    // A caller that has gone may have retried elsewhere long ago, if this node was paused.
+    if (this.request.signal.aborted) throw cancelledError();
+    if (ignoresSession && call.version === 1 && origin.key === undefined)
+      return this.#outcome(call, this.core.execute(call.machine, call.name, call.input));
+    return this.send(call, { type: "call", ...origin, body });
+  }
+
+  /** The subject and the idempotency key. `meaning` is what must be equal in a retry. */
+  async origin(meaning: unknown): Promise<Origin> {
+    const { subject, request } = this;
+    const name = request.headers.get("Idempotency-Key");
+    const ttlMs = wholeNumber("Idempotency-TTL-Ms", request.headers.get("Idempotency-TTL-Ms"), 1000, 3_600_000);
+    if (name === null) return { subject };
+    if (name === "" || name.length > MAX_KEY_LENGTH)
+      throw invalidInput(`Idempotency-Key must have 1 to ${MAX_KEY_LENGTH} characters, not ${name.length}`);
+    const hash = await crypto.subtle.digest("SHA-256", encodeValue(meaning));
+    return { subject, key: { name, fingerprint: toBase64(new Uint8Array(hash, 0, 18)), ttlMs: ttlMs ?? KEY_TTL_MS } };
+  }
+
+  /** `about` names the call in errors. */
+  async send(about: Pick<Call, "machine" | "name">, command: GatewayCommand): Promise<unknown> {
+    return this.#outcome(about, this.core.execute(SYSTEM_MACHINE, GATEWAY_CALL, command));
+  }
+
+  async #outcome({ machine, name }: Pick<Call, "machine" | "name">, pending: Promise<unknown>): Promise<unknown> {
+    try {
+      return await pending;
+    } catch (error) {
+      if (error instanceof ViewstampError) throw reworded(error, `${machine}.${name}`);
+      if (!(error instanceof MachineError)) throw error;
+      throw gatewayError(error.code as GatewayRefusal) ?? this.machine(machine).client?.errorOf?.(error) ?? error;
+    }
+  }
+
+  #expiry(): ViewstampError | undefined {
+    const text = this.#principal && expiredText(this.#principal, this.node.environment.wallNow());
+    if (text === undefined) return undefined;
+    this.node.refused("UNAUTHORIZED");
+    return new ViewstampError("Unauthorized", text);
+  }
+}
+
+export function cancelledError(): ViewstampError {
+  return new ViewstampError("Closed", "the request was cancelled");
+}
+
+/** The client's messages name the gateway call, of which an HTTP caller knows nothing. */
+function reworded({ code, message, outcomeUnknown, data }: ViewstampError, what: string): Error {
+  if (code === "UnknownCommand" && message.endsWith(`"${SYSTEM_MACHINE}"`)) {
+    const text = `${what} cannot be called this way yet, because the cluster has a member of an older release: upgrade every node`;
+    return new ViewstampError("WrongMachine", text);
+  }
+  const text = message.replace(`${SYSTEM_MACHINE}.${GATEWAY_CALL}`, () => what);
+  if (code === "InvalidInput" && "bytes" in data) return new HttpError("TooLarge", text);
+  return new ViewstampError(code, text, { outcomeUnknown, data });
+}
+
+function gatewayError(code: GatewayRefusal): Error | undefined {
+  switch (code) {
+    case "~KeyReused":
+      return new HttpError(
+        "IdempotencyKeyReused",
+        "this Idempotency-Key was used for a different request: choose a new key",
+      );
+    case "~TooManyKeys":
+      return new HttpError(
+        "TooManyKeys",
+        "the answers stored under idempotency keys have reached their limit: try later, or send a shorter Idempotency-TTL-Ms",
+      );
+    case "~TooManyLeases":
+      return new ViewstampError(
+        "QuotaExceeded",
+        "the cluster has reached its limit of leases: release some, or raise maxSessions (--max-sessions)",
+      );
+    case "~NoLease":
+      return new ViewstampError(
+        "LockLost",
+        "the lease has expired, was stolen or was released: acquire the lock again",
+      );
+    case "~OtherSubject":
+      return new ViewstampError(
+        "Forbidden",
+        "the lease belongs to another subject: use the credential that acquired it",
+      );
+    default:
+      return undefined;
+  }
+}

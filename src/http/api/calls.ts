@@ -1,0 +1,41 @@
+/**
+ * The route `/v1/machines/MACHINE/CALL`.
+ * @module
+ */
+import { quoted } from "../../auth/rights.ts";
+import type { CallKind } from "../../machine/access.ts";
+import type { AnyMachine } from "../../machine/definition.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { invalidInput } from "../errors.ts";
+import { toJson } from "../json.ts";
+import type { Caller } from "./caller.ts";
+import { inputOf, parametersOf, percentDecoded, wholeNumber } from "./request.ts";
+
+export async function callMachine(caller: Caller, rest: string): Promise<Response> {
+  const [machine = "", name = ""] = rest.split("/").map(percentDecoded);
+  const { version: named } = parametersOf(caller.request, ["version"]);
+  const version = wholeNumber("version", named, 1, Number.MAX_SAFE_INTEGER) ?? 1;
+  const definition = caller.machine(machine);
+  const kind = kindOf(definition, name);
+  if (kind === undefined && version > definition.version) {
+    const text = `this node has version ${definition.version} of machine "${machine}", but the call needs version ${version}: upgrade the nodes first`;
+    throw new ViewstampError("WrongMachine", text);
+  }
+  if (kind === undefined) {
+    const names = [...Object.keys(definition.commands), ...Object.keys(definition.queries)].join(", ");
+    throw new ViewstampError("UnknownCommand", `machine "${machine}" has no call ${quoted(name)}; it has ${names}`);
+  }
+  if (machine === "locks" && (name === "acquire" || name === "acquireAll"))
+    throw invalidInput(`a lock from locks.${name} would end with this request: use POST /v1/locks/NAME`);
+  const call = { machine, name, input: inputOf(await caller.body()), version };
+  const result = await (kind === "query" ? caller.ask(call) : caller.execute(call));
+  if (result === undefined) return Response.json(null, { headers: { "Viewstamp-Result": "undefined" } });
+  return Response.json(toJson(result));
+}
+
+/** The cluster may still run an earlier version, with calls that the newest has dropped. */
+function kindOf(machine: AnyMachine | undefined, name: string): CallKind | undefined {
+  if (machine === undefined) return undefined;
+  if (Object.hasOwn(machine.commands, name)) return "command";
+  return Object.hasOwn(machine.queries, name) ? "query" : kindOf(machine.previous, name);
+}

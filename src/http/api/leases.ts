@@ -1,0 +1,177 @@
+/**
+ * The routes under `/v1/locks` and `/v1/leases` (docs/internals/http-gateway.md).
+ * @module
+ */
+import * as v from "valibot";
+import { quoted } from "../../auth/rights.ts";
+import { MAX_TIMEOUT_MS } from "../../client/options.ts";
+import { MAX_NAME_LENGTH, MAX_OWNER_LENGTH } from "../../locks/machine/words.ts";
+import { GATEWAY_CALL, type LeaseReply, type LeaseRequest } from "../../machine/gateway/calls.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
+import { HttpError, invalidInput } from "../errors.ts";
+import { type Caller, cancelledError } from "./caller.ts";
+import { inputOf, nameOf, parametersOf } from "./request.ts";
+
+const DEFAULT_TTL_MS = 10_000;
+const MAX_WAIT_MS = 86_400_000;
+/** A request that does not wait still waits this long for the answer of a client that has the lock cached. */
+const CACHE_ANSWER_MS = 2000;
+const RETRY_MS = 100;
+const ACQUIRE = { machine: "locks", name: "acquire" };
+
+const wholeMs = v.pipe(v.number("must be a number"), v.safeInteger("must be a whole number of milliseconds"));
+const OWNER = `must be a string of at most ${MAX_OWNER_LENGTH} characters`;
+const WAIT = `must be from 0 to ${MAX_WAIT_MS}`;
+const optionsSchema = v.strictObject(
+  {
+    ttlMs: v.optional(wholeMs),
+    waitMs: v.optional(v.pipe(wholeMs, v.minValue(0, WAIT), v.maxValue(MAX_WAIT_MS, WAIT)), 0),
+    mode: v.optional(v.picklist(["exclusive", "shared"], 'must be "exclusive" or "shared"'), "exclusive"),
+    owner: v.optional(v.pipe(v.string(OWNER), v.maxLength(MAX_OWNER_LENGTH, OWNER)), ""),
+    steal: v.optional(v.boolean("must be true or false"), false),
+  },
+  "is not valid: the body is a JSON object with ttlMs, waitMs, mode, owner or steal",
+);
+
+export async function acquireLock(caller: Caller, rest: string): Promise<Response> {
+  const name = nameOf(rest, parametersOf(caller.request, ["name"]), "name");
+  if (name.startsWith("-")) throw invalidInput('lock names that begin with "-" are reserved: choose another name');
+  if (name.length > MAX_NAME_LENGTH) throw invalidInput(`a lock name may have at most ${MAX_NAME_LENGTH} characters`);
+  const { ttlMs, waitMs, mode, owner, steal } = optionsOf(caller, inputOf(await caller.body()));
+  const how = steal ? "steal" : waitMs === 0 ? "ifAvailable" : "wait";
+  const input = { name, xid: 1, mode, owner, how, keep: false, ageMs: 0 };
+  caller.authorize("command", { ...ACQUIRE, input, version: 1 });
+  const { environment, options } = caller.node;
+  const request: LeaseRequest = {
+    type: "acquire",
+    ...(await caller.origin(["acquire", name, ttlMs, mode, owner, steal])),
+    ...{ name, mode, how, owner, ttlMs },
+    ticket: environment.randomId() + environment.randomId(),
+    maxLeases: options.maxSessions,
+    isLast: false,
+  };
+  const { reply, hasWaited } = await waitForLease(
+    caller,
+    request,
+    how === "wait" ? waitMs : Math.max(waitMs, CACHE_ANSWER_MS),
+  );
+  if (reply === "unavailable")
+    throw new HttpError("LockUnavailable", `the lock ${quoted(name)} is in use: try again, or wait longer with waitMs`);
+  const response = leaseResponse(caller, { lease: reply.lease, token: `${reply.token}` });
+  if (hasWaited) response.headers.set("Viewstamp-Waited", "true");
+  return response;
+}
+
+export async function renewLease(caller: Caller, lease: string): Promise<Response> {
+  checkLease(caller, lease);
+  const reply = await caller.send({ ...ACQUIRE, name: "renew" }, { type: "renew", subject: caller.subject, lease });
+  const { token, ttlMs } = reply as { token: bigint; ttlMs: number };
+  return leaseResponse(caller, { token: `${token}`, ttlMs });
+}
+
+export async function releaseLease(caller: Caller, lease: string): Promise<Response> {
+  checkLease(caller, lease);
+  const origin = await caller.origin(["release", lease]);
+  await caller.send({ ...ACQUIRE, name: "release" }, { type: "release", ...origin, lease });
+  return Response.json({ released: true });
+}
+
+function checkLease(caller: Caller, lease: string): void {
+  parametersOf(caller.request, []);
+  caller.machine("locks");
+  if (!/^[\da-f]{32}$/.test(lease))
+    throw new ViewstampError("LockLost", "there is no such lease: a lease id has 32 hexadecimal digits");
+}
+
+function optionsOf(caller: Caller, body: unknown = {}): v.InferOutput<typeof optionsSchema> & { ttlMs: number } {
+  const parsed = v.safeParse(optionsSchema, Array.isArray(body) ? null : body);
+  if (!parsed.success) {
+    const [issue] = parsed.issues;
+    throw invalidInput(`${quoted(v.getDotPath(issue) ?? "body")} ${issue.message}`);
+  }
+  const { minSessionTtlMs: least, maxSessionTtlMs: most } = caller.node.options;
+  const { ttlMs = Math.min(Math.max(DEFAULT_TTL_MS, least), most), steal, mode } = parsed.output;
+  if (ttlMs < least || ttlMs > most) throw invalidInput(`ttlMs must be from ${least} to ${most}, not ${ttlMs}`);
+  if (steal && mode !== "exclusive") throw invalidInput("only an exclusive request can steal");
+  return { ...parsed.output, ttlMs };
+}
+
+/** Sends the request, and sends it again after each notice and when the time is up. */
+async function waitForLease(
+  caller: Caller,
+  request: LeaseRequest,
+  waitMs: number,
+): Promise<{ readonly reply: Exclude<LeaseReply, "waiting">; readonly hasWaited: boolean }> {
+  const { environment } = caller.node;
+  const { signal } = caller.request;
+  let wake = (): void => {};
+  let isLast = false;
+  let failure: Error | undefined;
+  const fail = (error: Error): void => {
+    failure = error;
+    wake();
+  };
+  const gone = (): void => fail(cancelledError());
+  const timers = [
+    caller.onExpiry(fail),
+    environment.setTimer(waitMs, () => {
+      isLast = true;
+      wake();
+    }),
+  ];
+  const stopListening = caller.upstream.onNews(request.ticket, () => wake());
+  signal.addEventListener("abort", gone);
+  if (signal.aborted) gone();
+  /** Whether the cluster may have a waiter or a grant for this request. */
+  let isQueued = false;
+  try {
+    while (failure === undefined) {
+      // Made before the command is sent, so that no notice is missed.
+      const news = new Promise<void>((resolve) => {
+        wake = resolve;
+      });
+      const wasLast = isLast;
+      try {
+        const reply = (await caller.send(ACQUIRE, { ...request, isLast })) as LeaseReply;
+        if (reply !== "waiting" && failure === undefined) return { reply, hasWaited: isQueued };
+        isQueued = true;
+        if (failure === undefined) await news;
+      } catch (error) {
+        if (!(error instanceof ViewstampError)) throw error;
+        // A waiter outlasts an outage, and a burst of other waiters that were woken with it.
+        const isPassing = ["Timeout", "SessionExpired", "Overloaded"].includes(error.code);
+        const goesOn = isPassing && isQueued && !wasLast;
+        isQueued ||= error.outcomeUnknown;
+        if (!goesOn) throw error;
+        await new Promise<void>((resolve) => environment.setTimer(RETRY_MS, resolve));
+      }
+    }
+    throw failure;
+  } catch (error) {
+    if (isQueued) void leave(caller, request);
+    throw error;
+  } finally {
+    for (const timer of timers) timer.cancel();
+    stopListening();
+    signal.removeEventListener("abort", gone);
+  }
+}
+
+/** It must not be given up while the node's session lives, because nothing else would remove the waiter. */
+async function leave(caller: Caller, { subject, key, ticket }: LeaseRequest): Promise<void> {
+  for (;;) {
+    try {
+      const command = { type: "leave", subject, key, ticket };
+      await caller.core.execute(SYSTEM_MACHINE, GATEWAY_CALL, command, { timeoutMs: MAX_TIMEOUT_MS });
+      return;
+    } catch (error) {
+      if (!(error instanceof ViewstampError) || error.code !== "Overloaded") return;
+      await new Promise<void>((resolve) => caller.node.environment.setTimer(RETRY_MS, resolve));
+    }
+  }
+}
+
+function leaseResponse({ node }: Caller, body: object): Response {
+  return Response.json(body, { headers: { "Viewstamp-Drift-Percent": `${node.options.driftPercent}` } });
+}

@@ -1,0 +1,199 @@
+/**
+ * The OpenAPI description of the routes under `/v1`.
+ * @module
+ */
+import { STATUSES } from "../errors.ts";
+
+type Json = Readonly<Record<string, unknown>>;
+
+const TEXT = { type: "string" };
+const WHOLE = { type: "integer", format: "int64", minimum: 0 };
+const FLAG = { type: "boolean" };
+const TOKEN = { type: "string", pattern: "^[0-9]+$", description: "A fencing token in decimal digits." };
+const ETAG = { ETag: { description: "The key's version, in quotes.", schema: TEXT } };
+const DRIFT = {
+  "Viewstamp-Drift-Percent": {
+    description: "The allowed clock drift. Shorten ttlMs by it.",
+    schema: { type: "number" },
+  },
+};
+const VALUE_CONTENT = {
+  "text/plain": { schema: TEXT },
+  "application/octet-stream": { schema: { type: "string", format: "binary" } },
+};
+const ANY_VALUE = {
+  description:
+    "Any JSON. An object whose only property is $bytes, $bigint, $undefined, $number, $date, $map, $set or $object stands for a value that JSON lacks.",
+};
+/** The statuses that every route can give. */
+const COMMON_ERRORS = [400, 401, 403, 404, 500, 501, 503];
+const WRITE_ERRORS = [422, 429];
+
+export function openApi(): Json {
+  const statuses = [...new Set(Object.values(STATUSES))];
+  return {
+    openapi: "3.0.3",
+    info: {
+      title: "viewstamp",
+      version: "1",
+      description: "Keys, locks and machine calls. Any node serves any request.",
+    },
+    // Relative to this document, so it also holds under the path of a node's address.
+    servers: [{ url: ".." }],
+    security: [{ credential: [] }, {}],
+    paths: { ...keyPaths(), ...lockPaths(), ...callPaths() },
+    components: {
+      securitySchemes: { credential: { type: "http", scheme: "bearer", bearerFormat: "JWT" } },
+      schemas: {
+        Error: object({ code: TEXT, message: TEXT }, { outcomeUnknown: FLAG, refused: FLAG, data: ANY_VALUE }),
+        Entry: object({ key: TEXT, value: { oneOf: [TEXT, object({ $bytes: TEXT })] }, version: WHOLE }),
+      },
+      responses: Object.fromEntries(statuses.map((status) => [`Error${status}`, errorResponse(status)])),
+    },
+  };
+}
+
+function keyPaths(): Json {
+  const prefix = parameter("query", "prefix", TEXT, "Only keys that begin with this.");
+  const ifMatch = parameter("header", "If-Match", TEXT, "The version that the key must have; 0 if it must not exist.");
+  return {
+    "/v1/kv": {
+      get: operation("listKeys", "List keys, a page at a time", [], {
+        parameters: [
+          prefix,
+          parameter("query", "after", TEXT, "The next of the previous page."),
+          parameter(
+            "query",
+            "limit",
+            { type: "integer", minimum: 1, maximum: 1000, default: 100 },
+            "The most entries.",
+          ),
+        ],
+        ok: json(object({ entries: { type: "array", items: { $ref: "#/components/schemas/Entry" } } }, { next: TEXT })),
+      }),
+    },
+    "/v1/kv/{key}": {
+      parameters: [parameter("path", "key", TEXT, "The key. It may contain slashes.")],
+      get: operation("getKey", "Read a key", [], { ok: { content: VALUE_CONTENT, headers: ETAG } }),
+      put: operation("putKey", "Write a key", [...WRITE_ERRORS, 409, 412, 413, 507], {
+        parameters: [
+          parameter("query", "ttlMs", { ...WHOLE, minimum: 1 }, "The key expires after this many milliseconds."),
+          parameter("query", "fence", TOKEN, "The write is refused if the key has seen a higher token."),
+          ifMatch,
+          parameter("header", "If-None-Match", { type: "string", enum: ["*"] }, "The key must not exist."),
+          ...retryParameters(),
+        ],
+        requestBody: { content: VALUE_CONTENT },
+        ok: { ...json(object({ version: WHOLE })), headers: ETAG },
+      }),
+      delete: operation("deleteKey", "Delete a key", [...WRITE_ERRORS, 412], {
+        parameters: [ifMatch, ...retryParameters()],
+        ok: json(object({ deleted: FLAG })),
+      }),
+    },
+    "/v1/watch": {
+      get: operation("watchKeys", "Watch keys, as the server-sent events snapshot, changes and error", [], {
+        parameters: [
+          prefix,
+          parameter("query", "after", WHOLE, "Resumes after this version."),
+          parameter("header", "Last-Event-ID", TEXT, "Resumes after this event. It overrides after."),
+        ],
+        ok: { content: { "text/event-stream": { schema: TEXT } } },
+      }),
+    },
+  };
+}
+
+function lockPaths(): Json {
+  const options = {
+    ttlMs: { ...WHOLE, default: 10_000, description: "How long the lease lasts after the grant and each renewal." },
+    waitMs: { ...WHOLE, maximum: 86_400_000, default: 0, description: "How long to wait in the queue." },
+    mode: { type: "string", enum: ["exclusive", "shared"], default: "exclusive" },
+    owner: { type: "string", maxLength: 256, description: "A label for listings." },
+    steal: { ...FLAG, default: false, description: "Takes the lock from its holders. It needs the admin right." },
+  };
+  return {
+    "/v1/locks/{name}": {
+      parameters: [parameter("path", "name", TEXT, "The lock's name. It may contain slashes.")],
+      post: operation("acquireLock", "Acquire a lock", [...WRITE_ERRORS, 409, 413, 507], {
+        parameters: retryParameters(),
+        requestBody: json({ type: "object", properties: options, additionalProperties: false }),
+        ok: { ...json(object({ lease: TEXT, token: TOKEN })), headers: DRIFT },
+      }),
+    },
+    "/v1/leases/{lease}": {
+      parameters: [parameter("path", "lease", TEXT, "The lease that acquiring the lock returned.")],
+      put: operation("renewLease", "Renew a lease; 404 once it is lost", [], {
+        ok: { ...json(object({ token: TOKEN, ttlMs: WHOLE })), headers: DRIFT },
+      }),
+      delete: operation("releaseLease", "Release a lock", WRITE_ERRORS, {
+        parameters: retryParameters(),
+        ok: json(object({ released: FLAG })),
+      }),
+    },
+  };
+}
+
+function callPaths(): Json {
+  const headers = {
+    "Viewstamp-Result": { description: "undefined, if the null in the body stands for that.", schema: TEXT },
+  };
+  return {
+    "/v1/machines/{machine}/{call}": {
+      post: operation("callMachine", "Call a command or query", [...WRITE_ERRORS, 409, 413, 507], {
+        parameters: [
+          parameter("path", "machine", TEXT, "The machine's name."),
+          parameter("path", "call", TEXT, "The name of the command or query."),
+          parameter("query", "version", { ...WHOLE, minimum: 1 }, "The oldest machine version that may run the call."),
+          ...retryParameters(),
+        ],
+        requestBody: json(ANY_VALUE),
+        ok: { ...json(ANY_VALUE), headers },
+      }),
+    },
+  };
+}
+
+function retryParameters(): Json[] {
+  return [
+    parameter(
+      "header",
+      "Idempotency-Key",
+      { ...TEXT, minLength: 1, maxLength: 255 },
+      "The write runs once under this key.",
+    ),
+    parameter(
+      "header",
+      "Idempotency-TTL-Ms",
+      { type: "integer", minimum: 1000, maximum: 3_600_000, default: 300_000 },
+      "How long the answer is given again.",
+    ),
+  ];
+}
+
+function operation(operationId: string, summary: string, errors: number[], { ok, ...rest }: Json & { ok: Json }): Json {
+  const failures = [...COMMON_ERRORS, ...errors].map((status) => [
+    status,
+    { $ref: `#/components/responses/Error${status}` },
+  ]);
+  const responses = { 200: { description: "Success.", ...ok }, ...Object.fromEntries(failures) };
+  return { operationId, summary, ...rest, responses };
+}
+
+function errorResponse(status: number): Json {
+  const codes = Object.entries(STATUSES).flatMap(([code, its]) => (its === status ? code : []));
+  const description = `${codes.join(", ")}${status === 409 ? ", or the code with which a machine refused the call" : ""}.`;
+  return { description, ...json({ $ref: "#/components/schemas/Error" }) };
+}
+
+function parameter(place: "path" | "query" | "header", name: string, schema: Json, description: string): Json {
+  return { in: place, name, required: place === "path", schema, description };
+}
+
+function json(schema: Json): Json {
+  return { content: { "application/json": { schema } } };
+}
+
+function object(required: Json, optional: Json = {}): Json {
+  return { type: "object", required: Object.keys(required), properties: { ...required, ...optional } };
+}

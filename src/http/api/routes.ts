@@ -1,0 +1,51 @@
+/**
+ * The routes under `/v1` (docs/reference/http-api.md).
+ * @module
+ */
+import type { HttpNode } from "../../replica/monitor.ts";
+import { authenticate } from "../authentication.ts";
+import { HttpError } from "../errors.ts";
+import { Caller } from "./caller.ts";
+import { callMachine } from "./calls.ts";
+import { deleteKey, getKey, listKeys, putKey } from "./keys.ts";
+import { acquireLock, releaseLease, renewLease } from "./leases.ts";
+import { openApi } from "./openapi.ts";
+import { Upstream } from "./upstream.ts";
+import { watchKeys } from "./watch.ts";
+
+/** `rest` is what the route's pattern has captured, still percent-encoded. */
+type Handler = (caller: Caller, rest: string) => Promise<Response>;
+
+/** hono's router is not used here, because a key must be decoded exactly once and may be any text. */
+const ROUTES: readonly (readonly [RegExp, Readonly<Record<string, Handler>>])[] = [
+  [/^\/v1\/kv$/, { GET: listKeys }],
+  [/^\/v1\/kv\/(.*)$/, { GET: getKey, PUT: putKey, DELETE: deleteKey }],
+  [/^\/v1\/watch$/, { GET: watchKeys }],
+  [/^\/v1\/locks\/(.*)$/, { POST: acquireLock }],
+  [/^\/v1\/leases\/([^/]*)$/, { PUT: renewLease, DELETE: releaseLease }],
+  [/^\/v1\/machines\/([^/]+\/[^/]+)$/, { POST: callMachine }],
+];
+
+/** `path` is the request's path without that of the node's address. */
+export function apiHandler(node: HttpNode): (request: Request, path: string) => Promise<Response> {
+  const upstream = new Upstream(node);
+  return async (request, path) => {
+    const method = request.method === "HEAD" ? "GET" : request.method;
+    if (path === "/v1/openapi.json" && method === "GET") return Response.json(openApi());
+    const [pattern, handlers] = ROUTES.find(([one]) => one.test(path)) ?? [];
+    if (handlers === undefined)
+      throw new HttpError("NotFound", "there is no such route: GET /v1/openapi.json lists them");
+    const handler = Object.hasOwn(handlers, method) ? handlers[method] : undefined;
+    if (handler === undefined) {
+      const allowed = Object.keys(handlers).join(", ");
+      throw new HttpError("MethodNotAllowed", `this route takes ${allowed}`, { Allow: allowed });
+    }
+    const caller = new Caller(node, upstream, request, await authenticate(node, request));
+    const release = caller.hold();
+    try {
+      return await handler(caller, pattern?.exec(path)?.[1] ?? "");
+    } finally {
+      release();
+    }
+  };
+}

@@ -1,0 +1,87 @@
+/**
+ * The one client through which a node forwards all its HTTP requests to the primary (docs/internals/http-gateway.md). It
+ * starts with the first request, so a node that gets none has no further connection or session.
+ * @module
+ */
+import { nodeCredential } from "../../auth/node-credential.ts";
+import type { ClientCore } from "../../client/contract.ts";
+import { startCore } from "../../client/core.ts";
+import { canonicalUrl } from "../../client/options.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
+import type { Transport } from "../../protocol/transport.ts";
+import type { HttpNode } from "../../replica/monitor.ts";
+import { dialLoopback } from "./loopback.ts";
+
+/** How long a request waits for the cluster. It covers a fail-over many times. */
+export const TIMEOUT_MS = 10_000;
+/** The waiters of a dead node keep their places for this long. */
+const SESSION_TTL_MS = 5000;
+/** The most that a client allows. */
+const MAX_OUTSTANDING = 2047;
+
+export class Upstream {
+  readonly #node: HttpNode;
+  /** By ticket: the lock requests that wait for a notice. */
+  readonly #waiting: Map<string, () => void> = new Map();
+  #core: ClientCore | undefined;
+
+  constructor(node: HttpNode) {
+    this.#node = node;
+  }
+
+  /** @throws {ViewstampError} `Closed` */
+  get core(): ClientCore {
+    if (this.#node.stopping.aborted) throw stoppingError();
+    this.#core ??= this.#start();
+    return this.#core;
+  }
+
+  /** Calls `wake` whenever there may be news for a lock request, until the returned function is called. */
+  onNews(ticket: string, wake: () => void): () => void {
+    this.#waiting.set(ticket, wake);
+    return () => void this.#waiting.delete(ticket);
+  }
+
+  #start(): ClientCore {
+    const { id, cluster, environment, security, options, stopping } = this.#node;
+    const own = this.#node.advertised();
+    const others = cluster.filter((node) => node.id !== id).map(({ url }) => url);
+    const core = startCore({
+      cluster: [own, ...others],
+      transport: this.#transport(own),
+      environment,
+      // The primary may lack a machine that is being added, and would then refuse the connection.
+      machines: [],
+      credential: security && (() => nodeCredential((data) => security.sign("node", data), environment.wallNow())),
+      sessionTtlMs: Math.min(Math.max(SESSION_TTL_MS, options.minSessionTtlMs), options.maxSessionTtlMs),
+      timeoutMs: TIMEOUT_MS,
+      maxOutstanding: MAX_OUTSTANDING,
+      closeMs: 200,
+    });
+    const wakeAll = (): void => {
+      for (const wake of [...this.#waiting.values()]) wake();
+    };
+    core.onNotice(SYSTEM_MACHINE, (ticket) => this.#waiting.get(ticket as string)?.());
+    // The waiters have lost their places with the session, and queue again.
+    core.onSession(({ type }) => type === "lost" && wakeAll());
+    stopping.addEventListener("abort", () => {
+      void core.close();
+      wakeAll();
+    });
+    return core;
+  }
+
+  #transport(own: string): Transport {
+    const { transport, accept } = this.#node;
+    return {
+      dial: (url, handler) =>
+        canonicalUrl(url) === canonicalUrl(own) ? dialLoopback(accept, handler) : transport.dial(url, handler),
+      listen: (...all) => transport.listen(...all),
+    };
+  }
+}
+
+export function stoppingError(): ViewstampError {
+  return new ViewstampError("Closed", "this node is stopping: ask another node");
+}
