@@ -67,6 +67,8 @@ const NAMED: ReadonlyMap<string, readonly [name: string, help: string, limit?: s
     "retained_reply_bytes",
     ["retained_reply_bytes", "Replies that clients have not acknowledged.", "retained_reply_limit_bytes"],
   ],
+  ["diverged", ["diverged", "1 while this replica has other results than the cluster served."]],
+  ["divergences", ["divergences", "How often this process has computed other results than the cluster served."]],
   ["locks.held", ["locks_held", "Held locks, including cached ones."]],
   ["locks.waiters", ["lock_waiters", "Requests that wait for a lock."]],
   ["locks.once_claims", ["run_once_claims", "Claims in the runOnce table.", "run_once_claims_limit"]],
