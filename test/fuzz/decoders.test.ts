@@ -8,9 +8,10 @@ import { parseArgs } from "node:util";
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { memoryStorage, startReplica } from "../../mod.ts";
+import { issueCredential, memoryStorage, startReplica } from "../../mod.ts";
 import { verifyCredential } from "../../src/auth/credentials.ts";
 import { kv } from "../../src/kv/machine.ts";
+import { locks } from "../../src/locks/machine/machine.ts";
 import {
   decodeCall,
   decodeNotice,
@@ -346,6 +347,67 @@ fuzz("HTTP requests to a node", 2, async () => {
     async finish() {
       const after = await replica.status().finally(() => replica.stop());
       assert.equal([after.viewstamp, after.hash], [before.viewstamp, before.hash]);
+    },
+  };
+});
+
+fuzz("the HTTP API with rights to another prefix", 8, async () => {
+  const own = { cluster: { a: "ws://127.0.0.1:0" }, machines: [kv, locks], storage: memoryStorage(), secret: SECRET };
+  const replica = await startReplica({ id: "a", ...own });
+  const [owner, caller] = await Promise.all(
+    ["billing", "shipping"].map((subject) =>
+      issueCredential({ secret: SECRET, subject, rights: [`kv:write:${subject}/*`, `locks:write:${subject}/*`] }),
+    ),
+  );
+  /** The parts are the method and path, one header, and the body. `undefined` if that is not a request. */
+  const send = (credential: string | undefined, input: Uint8Array): Promise<Response> | undefined => {
+    const [line = "", header = "", ...body] = Buffer.from(input).toString("latin1").split("\n");
+    const [method = "", path = ""] = line.split(" ");
+    try {
+      const headers = [["Authorization", `Bearer ${credential}`], header.split(": ")] as [string, string][];
+      const init = { method, headers, body: method === "GET" ? null : Buffer.from(body.join("\n"), "latin1") };
+      return replica.fetch(new Request(`http://localhost/v1/${path}`, init));
+    } catch {
+      return undefined;
+    }
+  };
+  const asOwner = async (text: string): Promise<string> => (await send(owner, Buffer.from(text))!).text();
+  await asOwner("PUT kv/billing/a\nIdempotency-Key: a\nconfidential");
+  const { lease } = JSON.parse(await asOwner('POST locks/billing/a\nIdempotency-Key: b\n{"ttlMs":600000}'));
+  const contents = async (): Promise<string[]> => [
+    await asOwner("GET kv\nA: b"),
+    await asOwner(`PUT leases/${lease}\nA: b`),
+  ];
+  const before = await contents();
+  const corpus = ["billing/a", "shipping/a"]
+    .flatMap((name) => [
+      `PUT kv/${name}?ttlMs=1000&fence=7\nIf-Match: "0"\nvalue`,
+      `PUT kv/?key=${name}%41\nIdempotency-Key: a\nvalue`,
+      `DELETE kv/${name}\nIdempotency-TTL-Ms: 1000`,
+      `GET kv/${name}\nOrigin: http://localhost`,
+      `GET kv?prefix=${name.slice(0, 4)}&limit=5\nHost: localhost:7001`,
+      `GET watch?prefix=${name}\nLast-Event-ID: 3`,
+      `POST locks/${name}\nIdempotency-Key: b\n{"ttlMs":500,"mode":"shared","owner":"o"}`,
+      `DELETE leases/${lease}\nIdempotency-Key: c`,
+      `POST machines/kv/put?version=2\nA: b\n{"key":"${name}","value":{"$bytes":"AQID"},"fence":{"$bigint":"9"}}`,
+      `POST machines/kv/get\nA: b\n[{"$map":[[{"$set":[1]},{"$date":"2026-01-31T12:00:00Z"}]]},{"$object":{"a":{"$number":"NaN"}}}]`,
+    ])
+    .map((text) => Buffer.from(text));
+  return {
+    input: (mutator) => mutator.bytes(corpus),
+    async run(input) {
+      const response = await within(HANG_MS, "the node answers", Promise.resolve(send(caller, input)));
+      if (response === undefined) return false;
+      const isStream = response.headers.get("Content-Type") === "text/event-stream";
+      const text = isStream ? `${await response.body?.cancel()}` : await response.text();
+      assert.ok(response.status < 500 || response.status === 501, text);
+      assert.not.match(text, "confidential");
+      if (!response.ok && text !== "" && response.status !== 426) assert.type(JSON.parse(text).message, "string");
+      return response.ok;
+    },
+    async finish() {
+      assert.equal(await contents().finally(() => replica.stop()), before);
+      assert.match(before.join(), /confidential.*"token"/);
     },
   };
 });

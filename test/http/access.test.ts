@@ -1,0 +1,126 @@
+// Every route of the HTTP API, against callers who must not read or change anything.
+import { suite } from "uvu";
+import * as assert from "uvu/assert";
+import { generateSecret, issueCredential } from "../../mod.ts";
+import { nodeCredential } from "../../src/auth/node-credential.ts";
+import { loadSecurity } from "../../src/entry/host.ts";
+import { openApi } from "../../src/http/api/openapi.ts";
+import { acquisition, bodyOf, outcome, TestNode } from "../auth/kit.ts";
+import { cleanUp } from "../transports/recorder.ts";
+import { Api, type Init, keyed } from "./api.ts";
+import { Cluster } from "./cluster.ts";
+
+const secret = generateSecret();
+const credential = (subject: string, more: object = {}): Promise<string> =>
+  issueCredential({ secret, subject, rights: [`kv:write:${subject}/*`, `locks:write:${subject}/*`], ...more });
+
+/** The operation, the request, and what a caller with another prefix is told. Without that, the caller is served. */
+type Row = readonly [operation: string, route: string, init: Init, lacks?: string];
+
+const rows: readonly Row[] = [
+  ["getKey", "GET /v1/kv/billing/key", {}, "kv:read:billing/key"],
+  ["getKey", "GET /v1/kv/shipping/%2E%2E/billing/key", {}, "kv:read:billing/key"],
+  ["putKey", "PUT /v1/kv/billing/key", {}, "kv:write:billing/key"],
+  ["putKey", "PUT /v1/kv/billing/key", keyed("stored", "confidential"), "kv:write:billing/key"],
+  ["putKey", "PUT /v1/kv/?key=billing/key&ttlMs=1", { headers: { "If-Match": "0" } }, "kv:read:billing/key"],
+  ["deleteKey", "DELETE /v1/kv/billing/key", {}, "kv:write:billing/key"],
+  ["listKeys", "GET /v1/kv", {}],
+  ["listKeys", "GET /v1/kv?prefix=billing/", {}],
+  ["watchKeys", "GET /v1/watch", {}, "kv:read:*"],
+  ["watchKeys", "GET /v1/watch?prefix=billing/&after=0", {}, "kv:read:billing/*"],
+  ["acquireLock", "POST /v1/locks/billing/lock", {}, "locks:write:billing/lock"],
+  ["acquireLock", "POST /v1/locks/shipping/lock", { body: { steal: true } }, "admin"],
+  ["renewLease", "PUT /v1/leases/LEASE", {}, "another subject"],
+  ["releaseLease", "DELETE /v1/leases/LEASE", {}, "another subject"],
+  ["callMachine", "POST /v1/machines/kv/deletePrefix", { body: '""' }, "kv:write:*"],
+  ["callMachine", "POST /v1/machines/kv/getMany", { body: ["shipping/a", "billing/key"] }, "kv:read:billing/key"],
+  ["callMachine", "POST /v1/machines/kv/list?version=2", { body: {} }],
+  ["callMachine", "POST /v1/machines/locks/list", { body: { name: "", index: 0 } }],
+  ["callMachine", "POST /v1/machines/locks/cancel", { body: { name: "billing/lock", xid: 1 } }],
+];
+
+const test = suite("access to the HTTP API");
+let url = "";
+let owner: Api;
+let lease = "";
+let expired = "";
+
+async function contents(): Promise<unknown> {
+  return [await owner.ok("GET /v1/kv"), await owner.owners(), await owner.outcome(`PUT /v1/leases/${lease}`)];
+}
+
+test.before(async () => {
+  expired = await credential("billing", { ttlMs: 1 });
+  // The nodes are in the middle of a rotation: the backup's first secret is one that the primary does not have.
+  const plan = await Cluster.plan(["a", "b"]);
+  const secrets = { a: [secret], b: [generateSecret(), secret] };
+  for (const id of ["a", "b"] as const)
+    await new Cluster(plan.addresses, { secret: secrets[id], suspectMs: 5000 }).start(id);
+  url = plan.addresses["b"]!;
+  owner = new Api(url, await credential("billing"));
+  await owner.ok("PUT /v1/kv/billing/key", keyed("stored", "confidential"));
+  ({ lease } = await owner.ok("POST /v1/locks/billing/lock", { body: { owner: "confidential", ttlMs: 600_000 } }));
+});
+test.after(cleanUp);
+
+test("the table has every operation, and the owner sees its data", async () => {
+  const operations = JSON.stringify(openApi()).match(/(?<="operationId":")\w+/g)!;
+  assert.equal(new Set(rows.map(([operation]) => operation)), new Set(operations));
+  assert.match(JSON.stringify(await contents()), /"confidential".*"confidential","200"/);
+});
+
+for (const [, pattern, init, lacks] of rows) {
+  test(`${pattern} reads and changes nothing without the right`, async () => {
+    const route = pattern.replace("LEASE", lease);
+    const before = await contents();
+    const forged = await credential("billing", { secret: generateSecret(), rights: ["admin"] });
+    for (const presented of [undefined, forged, expired, `node.${Date.now() + 60_000}.${"00".repeat(32)}`])
+      assert.is(await new Api(url, presented).outcome(route, init), "401 Unauthorized");
+    const { status, text } = await new Api(url, await credential("shipping")).send(route, init);
+    assert.is(status, lacks === undefined ? 200 : 403, text);
+    if (lacks === undefined) assert.not.match(text, /billing|confidential/);
+    else assert.match(text, lacks);
+    assert.equal(await contents(), before);
+  });
+}
+
+test("subjects do not share idempotency keys", async () => {
+  const api = new Api(url, await credential("shipping"));
+  await api.ok("PUT /v1/kv/shipping/key", keyed("stored", "own"));
+  assert.is(await api.ok("GET /v1/kv/shipping/key"), "own");
+});
+
+test("a watch and a lock wait end when their credential expires", async () => {
+  const api = new Api(url, await credential("billing", { ttlMs: 2000 }));
+  const waiting = api.outcome("POST /v1/locks/billing/lock", { body: { waitMs: 600_000, owner: "waiter" } });
+  const stream = await api.events("/v1/watch?prefix=billing/");
+  assert.is((await stream.next())?.event, "snapshot");
+  assert.equal([(await stream.next())?.data.code, await stream.next()], ["Unauthorized", undefined]);
+  assert.is(await waiting, "401 Unauthorized");
+  await owner.untilOwners("confidential");
+});
+
+test("a node's own credential expires", async () => {
+  const security = await loadSecurity([secret], false);
+  const made = nodeCredential((data) => security.sign("node", data), 0);
+  assert.equal((await security.verify(made, 599_999)).rights, ["admin"]);
+  for (const [text, now] of [
+    [made, 600_000],
+    [made.replace("600000", "700000"), 0],
+  ] as const)
+    assert.is(await security.verify(text, now).catch(({ code }) => code), "Unauthorized");
+});
+
+test("a WebSocket client that is not an admin cannot use the gateway", async () => {
+  const node = await TestNode.start();
+  try {
+    const client = await node.login("x", ["~system:write:*", "kv:write:*", "locks:write:*"]);
+    const body = bodyOf("locks.acquire", acquisition("a", { how: "steal" }));
+    assert.is(outcome(await client.query("~system.gateway", { body })), "FORBIDDEN");
+    assert.is(outcome(await client.command("~system.gateway", { type: "call", subject: "y", body })), "FORBIDDEN");
+  } finally {
+    await node.replica.kill();
+  }
+});
+
+test.run();

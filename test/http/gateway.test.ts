@@ -1,0 +1,160 @@
+// Leases and idempotency keys as replicated state, without a network.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { kv } from "../../src/kv/machine.ts";
+import { locks } from "../../src/locks/machine/machine.ts";
+import { replicated } from "../../src/machine/replicated.ts";
+import { withSystem } from "../../src/machine/system.ts";
+import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
+import type { Notice } from "../../src/protocol/machine.ts";
+import { Mutator } from "../fuzz/mutate.ts";
+
+const NODE = "1.1";
+const OTHER_NODE = "1.2";
+
+class Replica {
+  machine = replicated(withSystem([kv, locks]));
+  now = 0;
+  notices: Notice[] = [];
+  #seqno = 10;
+
+  send(command: object, node = NODE) {
+    const body = encodeCall("~system", "gateway", { subject: "s", ...command });
+    const { reply, notices } = this.machine.apply(body, node, this.#next());
+    this.notices.push(...notices);
+    const outcome = decodeReply(reply);
+    return (outcome.type === "ok" ? outcome.value : outcome.code) as string & { lease: string; token: bigint };
+  }
+
+  acquire(ticket: string, more: object = {}, node = NODE) {
+    const usual = { name: "x", mode: "exclusive", how: "wait", owner: "", ttlMs: 1000, maxLeases: 100, isLast: false };
+    return this.send({ type: "acquire", ticket, ...usual, ...more }, node);
+  }
+
+  advance(ms: number): void {
+    this.now += ms;
+    while ((this.machine.nextDeadline() ?? Infinity) <= this.now) this.notices.push(...this.machine.tick(this.#next()));
+  }
+
+  endSession(node: string): void {
+    this.notices.push(...this.machine.endSession(node, true, this.#next()));
+  }
+
+  get chunks(): Uint8Array[] {
+    return [...{ [Symbol.iterator]: () => this.machine.snapshot() }];
+  }
+
+  restart(): void {
+    const { chunks } = this;
+    this.machine = replicated(withSystem([kv, locks]));
+    const restoration = this.machine.restore();
+    for (const chunk of chunks) restoration.chunk(chunk);
+    restoration.finish();
+  }
+
+  #next() {
+    return { now: this.now, viewstamp: { vid: 1, seqno: ++this.#seqno } };
+  }
+}
+
+const key = (name: string, ttlMs = 5000) => ({ key: { name, fingerprint: "f", ttlMs } });
+const increment = { type: "call", body: encodeCall("kv", "increment", { key: "n" }) };
+
+test("a lease lasts exactly its TTL from the last renewal, also if the tick is late", () => {
+  const replica = new Replica();
+  const { lease, token } = replica.acquire("a");
+  replica.advance(999);
+  assert.equal(replica.send({ type: "renew", lease }), { token, ttlMs: 1000 });
+  replica.advance(999);
+  assert.is(replica.acquire("b", { how: "ifAvailable" }), "unavailable");
+  replica.now++;
+  assert.is(replica.send({ type: "renew", lease }), "~NoLease");
+});
+
+test("the waiters of a dead node leave the queue, and a grant that is never collected expires", () => {
+  const replica = new Replica();
+  const { lease } = replica.acquire("holder");
+  assert.equal(
+    [replica.acquire("dead", {}, "1.3"), replica.acquire("paused", {}, OTHER_NODE), replica.acquire("next")],
+    Array(3).fill("waiting"),
+  );
+  replica.endSession("1.3");
+  replica.send({ type: "release", lease });
+  const outstanding = (node: string) => replica.machine.outstanding(node).map((body) => decodeNotice(body).value);
+  assert.equal([outstanding(OTHER_NODE), outstanding(NODE)], [["paused"], []]);
+  replica.advance(1000);
+  assert.equal([outstanding(OTHER_NODE), outstanding(NODE)], [["paused"], ["next"]]);
+  assert.is(replica.acquire("paused", {}, OTHER_NODE), "waiting");
+  assert.is(replica.acquire("next").lease, "next");
+  replica.endSession(NODE);
+  assert.ok(replica.send({ type: "renew", lease: "next" }).token);
+});
+
+test("an attempt that does not wait ends the wait under its key, for every attempt", () => {
+  const replica = new Replica();
+  replica.acquire("holder");
+  assert.is(replica.acquire("first", key("k")), "waiting");
+  assert.is(replica.acquire("second", { ...key("k"), how: "ifAvailable" }, OTHER_NODE), "unavailable");
+  replica.advance(1000);
+  assert.is(replica.acquire("first", key("k")), "unavailable");
+  assert.ok(replica.acquire("third").token);
+});
+
+test("an answer is kept for its time and then forgotten, and one subject cannot use up the others' room", () => {
+  const replica = new Replica();
+  const first = replica.send({ ...increment, ...key("k") });
+  replica.advance(4999);
+  assert.equal(replica.send({ ...increment, ...key("k") }), first);
+  replica.advance(1);
+  assert.not.equal(replica.send({ ...increment, ...key("k") }), first);
+  let count = 0;
+  while (replica.send({ ...increment, ...key(`${count}`.padEnd(255)) }) !== "~TooManyKeys") assert.ok(++count < 50_000);
+  assert.is(typeof replica.send({ ...increment, ...key("0".padEnd(255)) }), "object");
+  assert.is(typeof replica.send({ ...increment, ...key("new"), subject: "other" }), "object");
+  replica.advance(5000);
+  assert.is(typeof replica.send({ ...increment, ...key("new") }), "object");
+});
+
+test("under random requests, a replica that keeps restarting from snapshots stays equal, tokens rise, and nothing is left", () => {
+  for (let seed = 1; seed <= 20; seed++) {
+    const random = new Mutator(seed);
+    const [steady, restarting] = [new Replica(), new Replica()];
+    const holders = new Map<string, bigint>();
+    let highest = 0n;
+    for (let step = 0; step < 300; step++) {
+      const ticket = `t${random.below(6)}`;
+      const node = random.pick([NODE, OTHER_NODE]);
+      const keyed = random.below(3) === 0 ? key(`${ticket}-${step >> 5}`) : undefined;
+      // As on a real node, a ticket belongs to one request, which has one key.
+      const own = keyed === undefined ? ticket : `${keyed.key.name}${node}`;
+      const options = {
+        ...keyed,
+        how: random.pick(["wait", "wait", "ifAvailable", "steal"]),
+        isLast: random.below(8) === 0,
+      };
+      const ms = random.below(700);
+      const act = random.pick<(replica: Replica) => unknown>([
+        ...Array(4).fill((replica: Replica) => replica.acquire(own, options, node)),
+        (replica) => replica.send({ type: "leave", ticket: own, ...keyed }, node),
+        (replica) => replica.send({ type: "release", lease: own }),
+        (replica) => replica.advance(ms),
+        (replica) => replica.endSession(node),
+      ]);
+      if (random.below(10) === 0) restarting.restart();
+      const result = act(steady) as { lease?: string; token: bigint } | undefined;
+      assert.equal(act(restarting), result);
+      if (result?.lease === undefined || [...holders.values()].includes(result.token)) continue;
+      assert.ok(result.token > highest, `seed ${seed}, step ${step}`);
+      highest = result.token;
+      holders.set(`${step}${result.lease}`, result.token);
+    }
+    assert.ok(holders.size > 10);
+    assert.equal([restarting.notices, restarting.chunks], [steady.notices, steady.chunks]);
+    for (const node of [NODE, OTHER_NODE]) steady.endSession(node);
+    steady.advance(10_000);
+    assert.equal(steady.chunks.at(-1), new Replica().chunks.at(-1));
+    assert.ok(steady.acquire("last", { how: "ifAvailable" }).token);
+  }
+});
+
+test.run();
