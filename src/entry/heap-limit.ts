@@ -8,8 +8,9 @@ const MIB = 1024 * 1024;
 /** Assumed where the runtime reports no limit: Bun has none, and Node before 20.16 cannot be asked without an import. */
 const ASSUMED_BYTES = 2048 * MIB;
 
-/** V8's `heap_size_limit` includes the young generation, which takes up to this much. */
+/** V8's `heap_size_limit` includes the young generation, which takes up to this much, and up to this share of memory. */
 const MAX_YOUNG_BYTES = 192 * MIB;
+const MAX_YOUNG_SHARE = 1 / 16;
 
 /** The limit of the old generation in bytes, and at most half of the memory of the machine or container. */
 export function heapLimitBytes(): number {
@@ -19,15 +20,16 @@ export function heapLimitBytes(): number {
   // On Deno this would need a further permission.
   const machineBytes = isDeno ? undefined : process.getBuiltinModule?.("node:os").totalmem();
   const memoryBytes = Math.min(process.constrainedMemory?.() || Infinity, machineBytes || Infinity);
-  return Math.min(memoryBytes / 2, engineLimitBytes(process) ?? ASSUMED_BYTES);
+  return Math.min(memoryBytes / 2, engineLimitBytes(process, memoryBytes) ?? ASSUMED_BYTES);
 }
 
-function engineLimitBytes(process: NodeJS.Process): number | undefined {
+function engineLimitBytes(process: NodeJS.Process, memoryBytes: number): number | undefined {
   if (process.versions["bun"] !== undefined) return undefined;
   const reported = process.getBuiltinModule?.("node:v8").getHeapStatistics().heap_size_limit;
   // Reading the environment needs a permission on Deno, where these flags are not visible anyway.
   const flags = process.versions["deno"] === undefined ? [process.env["NODE_OPTIONS"], ...process.execArgv] : [];
   const given = [...flags.join(" ").matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
   if (given !== undefined && Number(given) > 0) return Number(given) * MIB;
-  return reported === undefined ? undefined : Math.max(reported / 4, reported - MAX_YOUNG_BYTES);
+  const youngBytes = Math.min(MAX_YOUNG_BYTES, memoryBytes * MAX_YOUNG_SHARE);
+  return reported === undefined ? undefined : Math.max(reported / 4, reported - youngBytes);
 }
