@@ -5,7 +5,7 @@
 import type { News } from "../protocol/client-messages.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { NodeId } from "../protocol/view.ts";
-import { canonicalUrl, type GivenAddress } from "./cluster-list.ts";
+import { canonicalUrl, type GivenAddress, leavesTls } from "./cluster-list.ts";
 
 interface Known {
   /** As it is dialed. */
@@ -89,7 +89,7 @@ export class Addresses {
     const told = new Map<string, string>();
     for (const url of [news.primaryUrl, ...news.urls]) {
       const name = canonicalUrl(url);
-      if (name !== undefined && told.size < MAX_LEARNED) told.set(name, url);
+      if (name !== undefined && told.size < MAX_LEARNED && !leavesTls([...this.#given], name)) told.set(name, url);
     }
     for (const name of [...this.#known.keys()]) {
       if (!this.#given.has(name) && !told.has(name)) this.#known.delete(name);

@@ -91,6 +91,15 @@ export function canonicalUrl(url: unknown): string | undefined {
   }
 }
 
+/**
+ * Whether an address that a node advertises would take a client that was given only `wss://` addresses off TLS, as behind a
+ * load balancer that terminates it. Such an address is never dialed, because the hello carries the credential.
+ */
+export function leavesTls(given: readonly string[], advertised: string): boolean {
+  const isEncrypted = (url: string): boolean => /^wss:/i.test(url);
+  return given.every(isEncrypted) && !isEncrypted(advertised);
+}
+
 function problemOf(rest: string, hasScheme: boolean, url: string): string | undefined {
   const authority = rest.replace(/[/?#].*$/s, "");
   if (/["'`]/.test(rest)) return "has an unmatched quote";
