@@ -255,6 +255,8 @@ export interface Pong {
   readonly type: "pong";
   readonly xid: number;
   readonly at: number;
+  /** The least time until the next `ping`, in whole milliseconds. It bounds what many idle subscribers cost the primary. */
+  readonly intervalMs?: number;
   readonly unchanged: readonly number[];
 }
 

@@ -278,7 +278,7 @@ const serverMessages: OneOfEach<ServerMessage> = {
   }),
   thrown: record({ name: text, message: text }),
   published: record({ xid: count, at: count, unchangedAt: count, body: bytes }),
-  pong: record({ xid: count, at: count, unchanged: fc.array(count, { maxLength: 8 }) }),
+  pong: record({ xid: count, at: count, intervalMs: count, unchanged: fc.array(count, { maxLength: 8 }) }),
 };
 
 function anyOf<M extends { readonly type: string }>(table: OneOfEach<M>): fc.Arbitrary<M> {

@@ -244,17 +244,19 @@ export const serverCodecs: CodecTable<ServerMessage> = {
   },
   pong: {
     code: 135,
-    write(writer, { xid, at, unchanged }) {
+    write(writer, { xid, at, intervalMs = 0, unchanged }) {
       writer.varuint(xid);
       writer.varuint(at);
+      writer.varuint(intervalMs);
       for (const one of unchanged) writer.varuint(one);
     },
     read(reader) {
       const xid = reader.varuint();
       const at = reader.varuint();
+      const intervalMs = reader.varuint();
       const unchanged: number[] = [];
       while (reader.left > 0) unchanged.push(reader.varuint());
-      return { type: "pong", xid, at, unchanged };
+      return { type: "pong", xid, at, intervalMs, unchanged };
     },
   },
   keptAlive: {
