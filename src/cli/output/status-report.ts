@@ -9,8 +9,10 @@ import {
   lostMajority,
   membersText,
   type NodeAnswer,
+  repairs,
   whyNoView,
 } from "../../client/cluster-report.ts";
+import type { NodeStatus } from "../../protocol/client-messages.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { columns } from "./table.ts";
 import type { Style } from "./terminal.ts";
@@ -30,6 +32,7 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
     ...pauses(report, style),
     ...reasons(report),
     ...anonymous(report).map((line) => style.yellow(line)),
+    ...repairs(report).map((line) => style.yellow(line)),
     ...limitsReached(report).map((line) => style.red(line)),
     ...troubles(report, style),
   ];
@@ -109,13 +112,18 @@ const WHY_NOT_UPGRADED: readonly string[] = [
   "  Fix it and restart every node with the new build; the upgrade waits until all have been restarted.",
 ];
 
+function stateOf({ active, divergence }: NodeStatus): string {
+  if (divergence?.repaired === false) return "diverged";
+  return active ? "active" : "waiting";
+}
+
 function rowOf({ url, id, status, trouble }: NodeAnswer): string[] {
   if (status === undefined) return [id ?? "?", "-", "-", "-", "-", "-", "-", "-", trouble, url];
   const { viewstamp, commit, applied } = status;
   return [
     status.id,
     status.role,
-    status.active ? "active" : "waiting",
+    stateOf(status),
     String(status.vid),
     `${viewstamp.vid}.${viewstamp.seqno}`,
     String(commit),

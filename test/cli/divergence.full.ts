@@ -1,0 +1,133 @@
+// Replicas that compute other results, as real processes.
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { buildSync } from "esbuild";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connect } from "../../mod.ts";
+import type { ClusterReport } from "../../src/client/cluster-report.ts";
+import { webSocket } from "../../transports/websocket.ts";
+import { Child } from "../harness/child.ts";
+import { bundleFolder, FOR_NODE } from "../harness/program.ts";
+import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
+import { savings } from "./savings-machine.ts";
+import { cleanUp, folder, freeUrl, viewstamp } from "./support.ts";
+
+const IDS = ["a", "b", "c"];
+const running = new Map<string, Child>();
+
+async function stopAll(signal: "SIGTERM" | "SIGKILL"): Promise<void> {
+  const children = [...running.values()];
+  running.clear();
+  for (const child of children) child.signal(signal);
+  await Promise.all(children.map(({ exited }) => exited));
+}
+
+test.after.each(() => stopAll("SIGKILL"));
+test.after(cleanUp);
+
+const BUILDS: Record<number, string> = { 1: buildOf(1), 2: buildOf(2) };
+
+/** A file for `--machine`. */
+function buildOf(factor: number): string {
+  const outfile = join(bundleFolder(), "savings.mjs");
+  const contents = `import { savings } from "./test/cli/savings-machine.ts"; export default savings(${factor});`;
+  buildSync({ ...FOR_NODE, stdin: { contents, resolveDir: root }, outfile });
+  return outfile;
+}
+
+async function cluster(name: string) {
+  const urls = [await freeUrl(), await freeUrl(), await freeUrl()];
+  const list = IDS.map((id, at) => `${id}=${urls[at]}`).join(",");
+  const status = (...args: string[]) => viewstamp("status", "--cluster", list, ...args);
+  return {
+    status,
+    start(id: string, factor: number, runtime: RuntimeName = "node", ...more: string[]) {
+      const file = BUILDS[factor] as string;
+      const args = ["serve", "--id", id, "--cluster", list, "--data", join(folder, `${name}-${id}`), "--machine", file];
+      running.set(
+        id,
+        new Child(id, getRuntime(runtime), join(root, "src/cli/main.ts"), [
+          ...args,
+          "--json",
+          "--with-parent",
+          ...more,
+        ]),
+      );
+    },
+    async until(what: string, isSo: (report: ClusterReport) => boolean): Promise<ClusterReport> {
+      for (const end = Date.now() + PROCESS_START_MS; ; await sleep(100)) {
+        const { out } = await status("--json");
+        if (isSo(JSON.parse(out))) return JSON.parse(out);
+        assert.ok(Date.now() < end, `${what}: ${out}`);
+      }
+    },
+    async using<T>(work: (client: Awaited<ReturnType<typeof connectTo>>) => Promise<T>): Promise<T> {
+      const client = await connectTo(urls);
+      return await within(PROCESS_START_MS, "the calls end", work(client)).finally(() => client.close());
+    },
+  };
+}
+
+function connectTo(cluster: string[]) {
+  return connect({ cluster, machine: savings(1), transport: webSocket() });
+}
+
+const isWhole = ({ serving, members, nodes }: ClusterReport) =>
+  serving && members.length === 3 && nodes.every(({ status }) => status?.active === true);
+
+const isStuck = ({ problems, nodes }: ClusterReport) =>
+  nodes.every(({ status }) => status !== undefined) && problems.some((text) => text.includes("serves nothing"));
+
+test("an edited handler stops the cluster, until the old program or the flag brings it back", async () => {
+  const { start, until, using } = await cluster("edited");
+  for (const id of IDS) start(id, 1);
+  await until("it serves", isWhole);
+  assert.is(await using((client) => client.add(3)), 3);
+  await stopAll("SIGTERM");
+
+  for (const id of IDS) start(id, 2);
+  const stuck = await until("it says why it does not serve", isStuck);
+  assert.not(stuck.serving);
+  const [, through = ""] = /--accept-results-through (\d+)/.exec(stuck.problems.join()) ?? [];
+  await stopAll("SIGKILL");
+
+  for (const id of IDS) start(id, 2, "node", "--accept-results-through", through);
+  await until("it serves the new results", isWhole);
+  assert.is(await using((client) => client.add(1)), 8);
+  await stopAll("SIGTERM");
+
+  for (const id of IDS) start(id, id === "c" ? 2 : 1, "node", "--accept-results-through", through);
+  const repaired = await until("c leads and has repaired the others", isWhole);
+  assert.equal([repaired.primary, await using((client) => client.count())], ["c", 8]);
+});
+
+test("a backup on another engine is repaired and listed with both runtimes; --verify finds a hidden difference", async () => {
+  const { start, until, using, status } = await cluster("engines");
+  for (const id of IDS) start(id, 1, id === "a" ? "node" : "bun");
+  const { primary, nodes } = await until("it serves", isWhole);
+  const runtimeOf = (id: string | undefined) => nodes.find((node) => node.id === id)?.status?.runtime;
+  await using(async (client) => {
+    for (let years = 1; years <= 60; years++) await client.compound(years);
+  });
+  const { diverged } = await until("a repair", (report) => isWhole(report) && report.diverged.length > 0);
+  for (const { id, runtime, expectedRuntime, repaired } of diverged) {
+    assert.equal([runtime, expectedRuntime, repaired], [runtimeOf(id), runtimeOf(primary), true]);
+    assert.is.not(runtime, expectedRuntime);
+  }
+  const equal = await status("--verify");
+  assert.is(equal.code, 0, equal.out + equal.err);
+  assert.match(equal.out, "have the primary's state: a b c");
+
+  await using((client) => client.notePid());
+  const different = await status("--verify", "--json");
+  assert.is(different.code, 1, different.err);
+  const others = IDS.filter((id) => id !== primary);
+  assert.equal(
+    JSON.parse(different.out).verified.different,
+    others.map((id) => ({ id, machines: ["savings"], sessions: false })),
+  );
+});
+
+test.run();
