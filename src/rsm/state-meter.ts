@@ -20,11 +20,13 @@ const QUICK_MS = 25;
 
 /** A small state is measured again after this many commands, which reveals sudden growth early. */
 const MIN_COMMANDS = 32;
+/** Such a measurement still waits this many times as long as the last one took, because a `snapshot` can be slow. */
+const EARLY_REST_FACTOR = 10;
 
 /** What an entry is assumed to add besides its body, on a node that has not looked at its input. */
 const ENTRY_BYTES = 256;
 
-/** Each measurement that finds no unexplained growth divides the allowance for it by this. */
+/** A measurement that finds no unexplained growth divides the allowance by the commands it covers, and at least by this. */
 const ALLOWANCE_DECAY = 8;
 
 /** Commands, and the memory that their inputs take. */
@@ -49,6 +51,8 @@ export class StateMeter {
   readonly #peerQuotas: Map<NodeId, number> = new Map();
   #last: Measurement | undefined;
   #running: Measurement | undefined;
+  /** Whether the state has changed only by commands since the last measurement. */
+  #isComparable = false;
   /** How long the last measurement took. A step cannot see its own duration, so the next step sets this. */
   #tookMs: number | undefined;
   readonly #unmeasured: Growth = { commands: 0, bytes: 0 };
@@ -97,7 +101,8 @@ export class StateMeter {
     this.#changedAt = seqno;
     this.#unmeasured.commands++;
     this.#unmeasured.bytes += body.length + ENTRY_BYTES;
-    if (kind === "upgrade") this.stateReplaced();
+    // The last figure stays in use meanwhile, or every upgrade would stop writes for a whole measurement.
+    if (kind === "upgrade") this.#measureAnew();
   }
 
   /** The primary knows what the input of the command that was just executed really takes. */
@@ -106,9 +111,14 @@ export class StateMeter {
   }
 
   stateReplaced(): void {
+    this.#measureAnew();
+    this.#last = undefined;
+  }
+
+  #measureAnew(): void {
     this.#running?.steps?.return?.();
     this.#running = undefined;
-    this.#last = undefined;
+    this.#isComparable = false;
   }
 
   /**
@@ -134,14 +144,16 @@ export class StateMeter {
 
   #isDue(now: number, enforced: number | undefined): boolean {
     const last = this.#last;
-    if (last === undefined) return true;
+    if (last === undefined || !this.#isComparable) return true;
     const tookMs = (this.#tookMs ??= now - last.startedAt);
     if (this.#changedAt <= last.through) return false;
     const restedMs = now - last.startedAt - tookMs;
     if (restedMs >= Math.max(MIN_REST_MS, REST_FACTOR * tookMs)) return true;
     if (enforced === undefined || restedMs < tookMs - QUICK_MS) return false;
     const isNearQuota = last.bytes + 2 * this.growth({ commands: 0, bytes: 0 }) >= enforced;
-    return isNearQuota || this.#unmeasured.commands >= MIN_COMMANDS + last.work / VISIT_WORK;
+    if (isNearQuota) return true;
+    const isRested = restedMs >= EARLY_REST_FACTOR * (tookMs - QUICK_MS);
+    return isRested && this.#unmeasured.commands >= MIN_COMMANDS + last.work / VISIT_WORK;
   }
 
   #begin(startedAt: number): Measurement {
@@ -152,14 +164,20 @@ export class StateMeter {
 
   #finish(done: Measurement): void {
     const { commands, bytes } = done.covers;
-    if (this.#last !== undefined && commands > 0) {
-      const unexplained = (done.bytes - this.#last.bytes - bytes) / commands;
-      this.#allowance = Math.floor(Math.max(unexplained, this.#allowance / ALLOWANCE_DECAY));
-    }
+    if (this.#last !== undefined && this.#isComparable) this.#learn(done.bytes - this.#last.bytes - bytes, commands);
+    // The whole history can lower the allowance. Otherwise a restarted node would take every command for the largest possible.
+    else this.#learn(Math.min(done.bytes, this.#allowance * done.through), done.through);
     this.#unmeasured.commands -= commands;
     this.#unmeasured.bytes -= bytes;
     this.#last = done;
     this.#running = undefined;
     this.#tookMs = undefined;
+    this.#isComparable = true;
+  }
+
+  #learn(unexplainedBytes: number, commands: number): void {
+    if (commands === 0) return;
+    const decayed = this.#allowance / Math.max(ALLOWANCE_DECAY, commands);
+    this.#allowance = Math.floor(Math.max(unexplainedBytes / commands, decayed));
   }
 }

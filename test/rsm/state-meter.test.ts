@@ -1,0 +1,74 @@
+// When the state is measured, and what is assumed in between. Writes wait whenever the estimate reaches the quota.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { Slice } from "../../src/rsm/slice.ts";
+import { StateMeter } from "../../src/rsm/state-meter.ts";
+
+const QUOTA = 400e6;
+
+/** A state of 100 MB at log index `seqno`, which has been measured once. */
+function measured(seqno: number) {
+  const self = { bytes: 100e6, measurements: 0 };
+  const state = {
+    applied: { seqno },
+    machine: {
+      *measure() {
+        self.measurements++;
+        yield { bytes: self.bytes, work: 32 };
+      },
+    },
+  };
+  const meter = new StateMeter(state, { maxStateBytes: QUOTA, maxBodyBytes: 256 * 1024 });
+  const advance = (now: number) => meter.advance(now, QUOTA, () => new Slice(100));
+  const execute = (count: number, kind = "command") => {
+    for (let done = 0; done < count; done++)
+      meter.executed({ kind, seqno: ++state.applied.seqno, body: new Uint8Array(20) });
+  };
+  const hasRoomFor = (commands: number) => meter.bytes + meter.growth({ commands, bytes: 0 }) < QUOTA;
+  advance(0);
+  return Object.assign(self, { meter, advance, execute, hasRoomFor });
+}
+
+test("a node that starts with a long history does not make small commands wait", () => {
+  const node = measured(1_000_000);
+  node.execute(100_000);
+  assert.ok(node.hasRoomFor(1));
+});
+
+test("a node without history expects large commands", () => {
+  assert.not.ok(measured(0).hasRoomFor(2000));
+});
+
+test("one measurement of many small commands ends the caution that a bulk load has caused", () => {
+  const node = measured(1_000_000);
+  node.advance(1);
+  node.execute(10);
+  node.bytes += 10e6;
+  node.advance(2000);
+  node.advance(2001);
+  assert.not.ok(node.hasRoomFor(1000));
+  node.execute(200);
+  node.advance(2002);
+  assert.ok(node.hasRoomFor(20_000));
+});
+
+test("writes go on after an upgrade, and the migrated state is measured at once", () => {
+  const node = measured(1_000_000);
+  node.execute(1, "upgrade");
+  node.bytes = 150e6;
+  assert.ok(node.hasRoomFor(1));
+  node.advance(1);
+  assert.is(node.meter.bytes, 150e6);
+  assert.ok(node.hasRoomFor(100_000), "the migration's growth is not expected of commands");
+});
+
+test("far from the quota a slow snapshot is not called every few commands", () => {
+  const node = measured(1_000_000);
+  node.execute(100);
+  for (const now of [300, 600, 2000]) node.advance(now);
+  assert.is(node.measurements, 1);
+  node.advance(3300);
+  assert.is(node.measurements, 2);
+});
+
+test.run();
