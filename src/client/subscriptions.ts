@@ -55,6 +55,8 @@ export class Subscriptions {
   #withdrawn: number[] = [];
   #timer: Timer | undefined;
   #isPingDue = false;
+  /** Heartbeats to leave out, because the primary has many subscribers. */
+  #skippedBeats = 0;
   /** The xid of the unanswered ping on this connection. */
   #ping: number | undefined;
 
@@ -104,7 +106,8 @@ export class Subscriptions {
     waiting.pull.resolve(message, thrown);
   }
 
-  pong({ xid, at, unchanged }: Pong): void {
+  pong({ xid, at, intervalMs = 0, unchanged }: Pong): void {
+    this.#skippedBeats = Math.floor(Math.min(intervalMs, MAX_HEARTBEAT_MS) / this.#heartbeatMs) - 1;
     if (xid === this.#ping) this.#ping = undefined;
     for (const waiting of this.#all.values()) if (!this.#unsent.has(waiting)) this.#heard(waiting);
     for (const one of unchanged) this.#all.get(one)?.pull.onUnchanged?.(at);
@@ -120,6 +123,7 @@ export class Subscriptions {
     if (waiting === undefined) return false;
     const final = code === "INVALID" ? "InvalidInput" : FINAL_REFUSALS[code];
     if (final === undefined) {
+      this.#skippedBeats = 0;
       this.#prompt.delete(waiting);
       this.#unsent.add(waiting);
       return true;
@@ -133,6 +137,7 @@ export class Subscriptions {
   resendAll(): void {
     this.#prompt.clear();
     this.#withdrawn = [];
+    this.#skippedBeats = 0;
     this.#ping = undefined;
     for (const waiting of this.#all.values()) this.#unsent.add(waiting);
   }
@@ -151,6 +156,7 @@ export class Subscriptions {
     this.#timer = undefined;
     if (this.#all.size === 0) return;
     this.#timer = this.#owner.environment.setTimer(this.#heartbeatMs, () => this.#beat());
+    if (this.#skippedBeats-- > 0) return;
     for (const waiting of this.#all.values()) {
       const { what, timeoutMs, onTrouble } = waiting.pull;
       // The first beat only sends the ping, so the silence is counted from there.

@@ -3,6 +3,7 @@
 //   node --import tsx test/bench/watch.ts
 //   --seconds=3          how long each put rate is measured
 //   --rounds=3           how often the numbers of idle watchers alternate
+//   --memory-puts=100000 puts between two measurements of memory
 //   --per-connection=1   idle watchers on each connection
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
@@ -22,6 +23,7 @@ const { values: options } = parseArgs({
   options: {
     seconds: { type: "string", default: "3" },
     rounds: { type: "string", default: "3" },
+    "memory-puts": { type: "string", default: "100000" },
     "per-connection": { type: "string", default: "1" },
     // These make the process a group of watchers.
     cluster: { type: "string" },
@@ -31,9 +33,9 @@ const { values: options } = parseArgs({
 });
 const IDLE_WATCHERS = [0, 100, 1000];
 const CONCURRENT_PUTS = 64;
-const DELAY_SAMPLES = 1000;
+const DELAY_SAMPLES = 500;
 const MEMORY_STEPS = 4;
-const PUTS_PER_MEMORY_STEP = 100_000;
+const PUTS_PER_MEMORY_STEP = Number(options["memory-puts"]);
 const MS_PER_CLOCK_TICK = 10;
 const value = "x".repeat(100);
 

@@ -160,12 +160,13 @@ test("a primary that loses its majority says so, and the live query resumes when
 function holdingPrimary(protocol) {
   const world = new World();
   const node = world.node("a", { welcome: { protocol } });
-  const state = { isSilent: false, pulls: 0 };
+  const state = { isSilent: false, pulls: 0, pings: 0, intervalMs: 0 };
   const body = encodeReply({ type: "ok", value: 1 });
   node.answer = ({ type, xid, known }) => {
     if (type === "subscribe") state.pulls++;
+    if (type === "ping") state.pings++;
     if (state.isSilent) return [];
-    if (type === "ping") return [{ type: "pong", xid, at: 1, unchanged: [] }];
+    if (type === "ping") return [{ type: "pong", xid, at: 1, intervalMs: state.intervalMs, unchanged: [] }];
     return type === "subscribe" && known === "" ? [{ type: "published", xid, at: 1, unchangedAt: 0, body }] : [];
   };
   return { world, state, core: world.client() };
@@ -183,6 +184,15 @@ test("a held pull is not silence, but an unanswered heartbeat is", async () => {
   void core.close();
   await world.pass(1);
   assert.is(world.timers, 0);
+});
+
+test("a primary with many subscribers spaces their heartbeats, which is not a timeout", async () => {
+  const { world, state, core } = holdingPrimary(2);
+  state.intervalMs = 2500;
+  const results = liveQuery(core, "m", "q", null, { timeoutMs: 1000 });
+  void results.next().then(() => results.next());
+  await world.pass(25_000);
+  assert.equal([state.pulls, state.pings], [2, 10]);
 });
 
 test("a node of protocol 1 is sent nothing new, and the live query fails with WrongProtocol", async () => {

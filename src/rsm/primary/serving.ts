@@ -239,7 +239,14 @@ export class Serving {
       return this.#decline(client, xid, "BUSY", "the primary is not accepting requests at the moment");
     if (message.type === "ping") {
       const unchanged = this.#subscriptions.unchanged(client);
-      return this.#replica.output.answer(client, { type: "pong", xid, at: this.#replica.applied, unchanged });
+      const { applied: at, output } = this.#replica;
+      return output.answer(client, {
+        type: "pong",
+        xid,
+        at,
+        intervalMs: this.#subscriptions.pingIntervalMs,
+        unchanged,
+      });
     }
     const refusal = this.#subscriptions.refusal(message);
     if (refusal !== undefined) return this.#decline(client, xid, "QUOTA_EXCEEDED", refusal);

@@ -23,6 +23,10 @@ const GROUP_BYTES = 1024;
 /** A running subscription leaves the table with each result. This reserve keeps new ones from taking its place meanwhile. */
 const RESERVE = 1.25;
 
+/** Heartbeats are what idle subscribers cost. With many connections they are spaced to about 400 a second in all. */
+const PING_INTERVAL_MS_PER_CLIENT = 2.5;
+const MAX_PING_INTERVAL_MS = 2500;
+
 export interface Subscriber {
   readonly client: number;
   readonly xid: number;
@@ -81,6 +85,10 @@ export class Subscriptions {
 
   get gauge(): Gauge {
     return { name: "subscriptions", value: this.#size, limit: this.#limit };
+  }
+
+  get pingIntervalMs(): number {
+    return Math.min(Math.floor(this.#byClient.size * PING_INTERVAL_MS_PER_CLIENT), MAX_PING_INTERVAL_MS);
   }
 
   /** Why there is no room for the subscription, or `undefined`. */
