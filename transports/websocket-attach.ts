@@ -11,7 +11,7 @@ import { type Address, formatAddress } from "./websocket-address.ts";
 import { requestListener, upgradeRequired } from "./websocket-http.ts";
 import { invalid, type Settings } from "./websocket-options.ts";
 import { PendingSockets } from "./websocket-pending.ts";
-import { declineUpgrade, Upgrades, wantsWebSocket } from "./websocket-upgrades.ts";
+import { declineUpgrade, type UpgradeChoice, Upgrades, wantsWebSocket } from "./websocket-upgrades.ts";
 
 interface Mount {
   readonly upgrades: Upgrades;
@@ -70,6 +70,12 @@ function mountsOf(server: Server): Map<string, Mount> {
   if (known !== undefined) return known;
   const mounts = new Map<string, Mount>();
   mountsByServer.set(server, mounts);
+  const choice = server as UpgradeChoice;
+  const { shouldUpgradeCallback: usual } = choice;
+  if (usual !== undefined)
+    choice.shouldUpgradeCallback = (request) =>
+      upgradeMount(mounts, request) !== undefined ||
+      (isUsersUpgrade(server, mounts, request) && usual.call(server, request));
   const emit = server.emit as (event: string, ...args: unknown[]) => boolean;
   server.emit = (event: string, ...args: unknown[]): boolean => {
     const isTaken =
@@ -93,17 +99,25 @@ function takeUpgrade(
   socket: Duplex,
   head: Buffer,
 ): boolean {
-  const mount = wantsWebSocket(request) ? mounts.get(pathOf(request)) : undefined;
+  const mount = upgradeMount(mounts, request);
   if (mount !== undefined) {
     socket.on("error", () => socket.destroy());
     mount.upgrades.handle(request, socket, head);
     return true;
   }
-  const isUsers = mountAbove(mounts, request) === undefined;
-  if (isUsers && server.listeners("upgrade").some((listener) => !ownListeners.has(listener))) return false;
+  if (isUsersUpgrade(server, mounts, request)) return false;
   // This is what the server would do with it if nobody listened for upgrades.
   declineUpgrade(server, request, socket, head);
   return true;
+}
+
+function upgradeMount(mounts: Map<string, Mount>, request: IncomingMessage): Mount | undefined {
+  return wantsWebSocket(request) ? mounts.get(pathOf(request)) : undefined;
+}
+
+function isUsersUpgrade(server: Server, mounts: Map<string, Mount>, request: IncomingMessage): boolean {
+  const hasListener = server.listeners("upgrade").some((listener) => !ownListeners.has(listener));
+  return hasListener && mountAbove(mounts, request) === undefined;
 }
 
 /** The root is never taken: it would hide all of the user's routes. */

@@ -13,7 +13,7 @@ import { requestListener, upgradeRequired } from "./websocket-http.ts";
 import { invalid, type Settings } from "./websocket-options.ts";
 import { PendingSockets } from "./websocket-pending.ts";
 import { tlsWrapper } from "./websocket-tls.ts";
-import { declineUpgrade, Upgrades, wantsWebSocket } from "./websocket-upgrades.ts";
+import { declineUpgrade, type UpgradeChoice, Upgrades, wantsWebSocket } from "./websocket-upgrades.ts";
 
 /** Enough for a credential and a browser's cookies. */
 const MAX_HEADER_BYTES = 16 * 1024;
@@ -38,6 +38,7 @@ export async function listen(
   const upgrades = new Upgrades({ path: address.path, settings, accept, pending, admitsOrigin, maxHandshakeBytes });
   const respond = requestListener(fetch, address.isSecure ? "https" : "http", pending, true);
   const http = (await builtin("http")).createServer({ maxHeaderSize: MAX_HEADER_BYTES }, respond);
+  (http as UpgradeChoice).shouldUpgradeCallback = wantsWebSocket;
   http.on("upgrade", (request, socket, head) => {
     if (wantsWebSocket(request)) upgrades.handle(request, socket, head);
     else declineUpgrade(http, request, socket, head);

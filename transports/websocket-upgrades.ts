@@ -89,9 +89,14 @@ export function wantsWebSocket({ headers }: IncomingMessage): boolean {
 }
 
 /**
- * Makes a server read an upgrade request again as a plain one. Java's HTTP client and `curl --http2` offer an upgrade to
- * HTTP/2 with every request, and a server that has an `upgrade` listener would not answer them.
+ * Bun, Deno and newer versions of Node ask this whether a request that offers an upgrade is one. Java's HTTP client and
+ * `curl --http2` offer HTTP/2 with every request, and expect a plain answer from a server that lacks it.
  */
+export interface UpgradeChoice {
+  shouldUpgradeCallback?: (request: IncomingMessage) => boolean;
+}
+
+/** For versions of Node without `UpgradeChoice`: makes a server read an upgrade request again as a plain one. */
 export function declineUpgrade(server: EventEmitter, request: IncomingMessage, socket: Duplex, head: Buffer): void {
   const { method, url, httpVersion, rawHeaders } = request;
   const headers = rawHeaders.flatMap((name, at) =>

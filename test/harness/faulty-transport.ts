@@ -2,7 +2,14 @@
 // broken cable: frames wait and arrive late, in order, when it heals; ends of connections are not noticed meanwhile.
 import { decodeHello } from "../../src/protocol/codec/hello-codec.ts";
 import { decodeClientFrame, decodePeerFrame, decodeServerFrame } from "../../src/protocol/codec/wire.ts";
-import type { Closed, Connection, ConnectionHandler, Listener, Transport } from "../../src/protocol/transport.ts";
+import type {
+  Closed,
+  Connection,
+  ConnectionHandler,
+  Listener,
+  ListenOptions,
+  Transport,
+} from "../../src/protocol/transport.ts";
 import type { NodeId } from "../../src/protocol/view.ts";
 import type { Direction } from "./control.ts";
 import type { Sighting } from "./traps.ts";
@@ -52,13 +59,18 @@ export class FaultyTransport implements Transport {
     return pipe;
   }
 
-  listen(url: string, accept: (connection: Connection) => ConnectionHandler): Promise<Listener> {
-    return this.#inner.listen(url, (connection) => {
+  listen(
+    url: string,
+    accept: (connection: Connection) => ConnectionHandler,
+    options?: ListenOptions,
+  ): Promise<Listener> {
+    const accepted = (connection: Connection): ConnectionHandler => {
       const pipe = this.#pipe(undefined, "accepted", undefined);
       pipe.connection = connection;
       pipe.handler = accept(pipe);
       return pipe;
-    });
+    };
+    return this.#inner.listen(url, accepted, { fetch: options?.fetch });
   }
 
   #pipe(handler: ConnectionHandler | undefined, side: Side, peer: NodeId | undefined): Pipe {
