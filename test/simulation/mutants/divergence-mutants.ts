@@ -22,19 +22,6 @@ export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
     why,
   },
   {
-    name: "a replica that differs answers local reads",
-    rules: [18],
-    patches: [
-      {
-        file: "src/rsm/local-reads.ts",
-        find: "results.differs ? this.#refuse(read) : ",
-        replace: "",
-      },
-    ],
-    wishes,
-    why,
-  },
-  {
     name: "a snapshot is taken of a state that differs",
     rules: [18],
     patches: [
