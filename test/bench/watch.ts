@@ -33,6 +33,7 @@ const { values: options } = parseArgs({
 });
 const IDLE_WATCHERS = [0, 100, 1000];
 const CONCURRENT_PUTS = 64;
+const CONCURRENT_CONNECTS = 25;
 const DELAY_SAMPLES = 500;
 const MEMORY_STEPS = 4;
 const PUTS_PER_MEMORY_STEP = Number(options["memory-puts"]);
@@ -57,14 +58,23 @@ function residentMiB(pid: number): number {
 
 /** The child process: it starts its watchers, reports that, and waits to be killed. */
 async function beWatchers(cluster: string): Promise<void> {
-  let client: Client | undefined;
-  for (let index = 0; index < Number(options.watchers); index++) {
-    if (index % Number(options["per-connection"]) === 0) client = await connect({ cluster, machine: kv });
-    const watcher = client!.watch({ prefix: options.prefix ?? `idle/${index}/` });
-    await watcher.next();
-    void watcher.next();
-  }
-  await client?.get("");
+  const count = Number(options.watchers);
+  const perConnection = Number(options["per-connection"]);
+  let started = 0;
+  const startConnections = async (): Promise<void> => {
+    while (started < count) {
+      const first = started;
+      started += perConnection;
+      const client = await connect({ cluster, machine: kv });
+      for (let index = first; index < Math.min(count, first + perConnection); index++) {
+        const watcher = client.watch({ prefix: options.prefix ?? `idle/${index}/` });
+        await watcher.next();
+        void watcher.next();
+      }
+      await client.get("");
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENT_CONNECTS }, startConnections));
   process.on("disconnect", () => process.exit());
   process.send!("ready");
 }
