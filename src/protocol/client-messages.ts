@@ -351,6 +351,8 @@ export interface NodeStatus {
   readonly machines: readonly { readonly name: string; readonly version: number; readonly able: readonly number[] }[];
   /** Usage figures and their limits. Nodes of wire protocol 1 do not report this or the fields below. */
   readonly gauges?: readonly Gauge[] | undefined;
+  /** The machines of its build that the cluster does not run yet. Absent if there are none. */
+  readonly pendingMachines?: readonly string[] | undefined;
   /** The peers and clients that are connected without proof, while a node with a secret allows that. */
   readonly anonymous?: readonly string[] | undefined;
   /** On a primary: by how many entries each backup and learner is behind its log. */

@@ -204,6 +204,7 @@ const status: Schema<NodeStatus> = v.object({
   trouble: text,
   machines: v.array(v.strictObject({ name, version: positive, able: v.array(positive) })),
   gauges: v.optional(v.array(v.object({ name: text, value: quantity, limit: v.optional(quantity) }))),
+  pendingMachines: v.optional(v.array(name)),
   anonymous: v.optional(v.array(text)),
   lag: v.optional(v.array(v.object({ id, entries: count }))),
   divergence: v.optional(v.object({ seqno: count, runtime: text, expectedRuntime: text, repaired: flag, count })),
