@@ -3,9 +3,10 @@
  * @module
  */
 import { clusterStatus, type StatusAnswer } from "../client/admin.ts";
-import type { GivenAddress } from "../client/cluster-list.ts";
+import { type GivenAddress, leavesTls } from "../client/cluster-list.ts";
 import { type ClusterReport, nodeAnswer, reportOf } from "../client/cluster-report.ts";
 import { systemEnvironment } from "../entry/environment.ts";
+import { ViewstampError } from "../protocol/errors.ts";
 import type { ClusterAccess } from "./connection.ts";
 import { exitCode, exitCodeOf } from "./exit-codes.ts";
 
@@ -27,12 +28,22 @@ export async function askCluster(
   const known = first.flatMap(({ status }) =>
     status === undefined ? [] : [...status.acceptors, ...status.members, ...status.invited],
   );
-  const more = await ask([...new Set(known.map(({ url }) => url))].filter((url) => !ids.has(url)));
+  const given = [...ids.keys()];
+  const others = [...new Set(known.map(({ url }) => url))].filter((url) => !ids.has(url));
+  const more = [
+    ...(await ask(others.filter((url) => !leavesTls(given, url)))),
+    ...others.filter((url) => leavesTls(given, url)).map(notAsked),
+  ];
   for (const { id, url } of known) ids.set(url, id);
   return {
     report: reportOf([...first, ...more].map((answer) => nodeAnswer(answer, ids.get(answer.url)))),
     code: codeOf(first),
   };
+}
+
+function notAsked(url: string): StatusAnswer {
+  const text = `not asked, because ${url} has no TLS (list it in --cluster to ask it anyway)`;
+  return { url, status: undefined, error: new ViewstampError("InvalidOptions", text) };
 }
 
 function codeOf(answers: readonly StatusAnswer[]): number {
