@@ -24,7 +24,7 @@ export async function bundleSuites(files: readonly string[]): Promise<(file: str
 const staysInPlace: Plugin = {
   name: "stays in place",
   setup: ({ onLoad }) =>
-    onLoad({ filter: /\.ts$/ }, async ({ path }) => {
+    onLoad({ filter: /\.(ts|mjs)$/ }, async ({ path }) => {
       const text = await readFile(path, "utf8");
       return { contents: text.replace(/\bimport\.meta\.url\b/g, JSON.stringify(pathToFileURL(path))), loader: "ts" };
     }),
