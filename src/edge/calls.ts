@@ -3,9 +3,8 @@
  * @module
  */
 import type { CallOptions } from "../client/contract.ts";
-import { errorOf } from "../kv/refusals.ts";
 import type { AnyMachine } from "../machine/definition.ts";
-import { MachineError, ViewstampError } from "../protocol/errors.ts";
+import { ViewstampError } from "../protocol/errors.ts";
 import { check, checkOptions } from "./checks.ts";
 import { toJson } from "./json.ts";
 import { newKey, type Settings, send } from "./send.ts";
@@ -26,11 +25,7 @@ export function kvCalls(settings: Settings): EdgeKv {
     // The session of an HTTP command ends with the command, so the key would be gone at once.
     if ([input, Object(input).writes].flat().some((write) => Object(write).ephemeral === true))
       throw new ViewstampError("InvalidInput", "an ephemeral key needs a session; use ttlMs instead");
-    try {
-      return await methodOf(settings, "kv", call, { queries: KV_QUERIES })(input, options);
-    } catch (error) {
-      throw (error instanceof MachineError && errorOf(error)) || error;
-    }
+    return methodOf(settings, "kv", call, { queries: KV_QUERIES })(input, options);
   }) as EdgeKv;
 }
 

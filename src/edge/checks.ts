@@ -2,7 +2,7 @@
  * Checks of the options that the edge client acts on. The node checks the rest.
  * @module
  */
-import { invalid, refuseUnknown } from "../client/options.ts";
+import { ViewstampError } from "../protocol/errors.ts";
 
 /** A call may be retried for this long, which is half of the longest time that a node stores its answer. */
 export const MAX_CALL_MS = 1_800_000;
@@ -14,8 +14,10 @@ export function checkOptions(
   whose: string,
   maxMs: number = MAX_CALL_MS,
 ): void {
-  refuseUnknown(options, known, whose);
+  check(typeof options === "object" && options !== null, `the options of ${whose}`, "an object", options);
   for (const [option, value] of Object.entries(options)) {
+    if (!known.includes(option))
+      throw invalid(`${whose} has no option "${option}"; there are: ${known.join(", ")}`, option);
     if (value === undefined) continue;
     if (option.endsWith("Ms"))
       check(typeof value === "number" && value >= 1 && value <= maxMs, option, `a number from 1 to ${maxMs}`, value);
@@ -27,5 +29,9 @@ export function checkOptions(
 export function check(isValid: boolean, option: string, expected: string, value: unknown): void {
   if (isValid) return;
   const shown = typeof value === "string" ? JSON.stringify(value) : typeof value === "number" ? value : typeof value;
-  throw invalid(`${option} must be ${expected}, not ${shown}`, { option });
+  throw invalid(`${option} must be ${expected}, not ${shown}`, option);
+}
+
+function invalid(text: string, option: string): ViewstampError {
+  return new ViewstampError("InvalidOptions", text, { data: { option } });
 }

@@ -58,7 +58,7 @@ export async function requestLock(
     try {
       let answer = await ask(key, waitMs, limitMs(), signal);
       if (answer.refusal !== undefined) {
-        if (ifAvailable) return callbackWithoutLock(callback);
+        if (ifAvailable) return Promise.resolve(null).then(callback);
         break;
       }
       const lease = leaseOf(answer);
@@ -79,9 +79,4 @@ export async function requestLock(
     }
   } while (elapsed() < timeoutMs);
   throw new ViewstampError("Timeout", `${what} was not granted within ${timeoutMs} ms`);
-}
-
-/** Turns a synchronous error of the callback into a rejection. */
-async function callbackWithoutLock(callback: LockCallback): Promise<unknown> {
-  return callback(null);
 }

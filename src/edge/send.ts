@@ -6,6 +6,7 @@
  * @module
  */
 import type { ClientCredential } from "../client/options.ts";
+import { withJson } from "../locks/client/shown.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
 import { backoffMs } from "../util/backoff.ts";
@@ -21,7 +22,7 @@ export interface Settings {
   readonly timeoutMs: number;
   readonly silenceMs: number;
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
-  readonly environment: Environment;
+  readonly environment: Omit<Environment, "endOfTurn">;
 }
 
 export interface Call {
@@ -88,6 +89,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
   const open = new Set<AbortController>();
   /** Why each address that was tried has not answered. */
   const reasons = new Map<string, string>();
+  // The key must outlast every attempt, including one that a paused node reads late.
   const keyTtlMs = Math.ceil(Math.max(MIN_KEY_TTL_MS, 2 * Math.min(timeoutMs, MAX_CALL_MS)));
   const keyHeaders = key === undefined ? {} : { "idempotency-key": key, "idempotency-ttl-ms": String(keyTtlMs) };
   let attempts = 0;
@@ -98,8 +100,8 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
   let wasUnauthorized = false;
   let next: Timer | undefined;
 
-  const errorOf = (code: ErrorCode, text: string | undefined, details: object): ViewstampError =>
-    new ViewstampError(code, `${what}: ${text}`, { ...details, outcomeUnknown: isCommand && undecided > 0 });
+  const errorOf = (code: ErrorCode, text: string, cause?: unknown): ViewstampError =>
+    new ViewstampError(code, `${what}: ${text}`, { cause, outcomeUnknown: isCommand && undecided > 0 });
 
   return new Promise((resolve, reject) => {
     const end = (): void => {
@@ -116,7 +118,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
     const timeOut = (): void => {
       const text = Array.from(reasons, ([url, reason]) => `${url}: ${reason}`).join("; ");
       const cause = new ViewstampError("NoQuorum", text, { data: { missing: [...reasons.keys()] } });
-      fail(errorOf("Timeout", `no node served it within ${Math.round(timeoutMs)} ms (${text})`, { cause }));
+      fail(errorOf("Timeout", `no node served it within ${Math.round(timeoutMs)} ms (${text})`, cause));
     };
     const startAfter = (ms: number): void => {
       next?.cancel();
@@ -126,7 +128,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
     /** Resolves to the answer, or to the reason why another attempt is needed. */
     const ask = async (node: number, url: string, aborted: AbortSignal): Promise<Answer | string> => {
       const authorization = await authorizationOf(credential).catch((error: ViewstampError) => {
-        throw errorOf(error.code, error.message, error);
+        throw errorOf(error.code, error.message, error.cause);
       });
       // Timers are late after a freeze, and by then the cluster may have forgotten the key.
       if (elapsed() >= timeoutMs) timeOut();
@@ -166,6 +168,8 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
       if (typeof code !== "string") return message;
       if (body.refused === true) throw new MachineError(code, data);
       if (code === "LockUnavailable" || code === "LockLost") return { ...answer, value: undefined, refusal: code };
+      // This refusal is stored under the key, so it also settles the earlier attempts.
+      if (code === "Fenced") throw new ViewstampError(code, message, { data: withTokens(data) });
       if (body.outcomeUnknown !== true) undecided--;
       if (status >= 502 && status <= 504) return message;
       // A credential can expire on the way or during a wait, and a function then gives a fresh one.
@@ -177,7 +181,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
         wasUnauthorized = true;
         return message;
       }
-      throw errorOf(CODES[code] ?? (code as ErrorCode), message, { data });
+      throw errorOf(CODES[code] ?? (code as ErrorCode), message);
     };
 
     const start = (): void => {
@@ -216,4 +220,13 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
     if (signal?.aborted) abort();
     else start();
   });
+}
+
+/** The tokens in the data of `Fenced` arrive as decimal strings. */
+function withTokens(data: Record<string, unknown> = {}): Record<string, unknown> {
+  const typed = Object.entries(data).map(([name, value]) => [
+    name,
+    name === "token" || name === "greatest" ? BigInt(value as string) : value,
+  ]);
+  return withJson(Object.fromEntries(typed));
 }

@@ -16,7 +16,7 @@ import { check, checkOptions } from "../edge/checks.ts";
 import { type LockCallback, requestLock } from "../edge/locks.ts";
 import type { Settings } from "../edge/send.ts";
 import type { EdgeClient, EdgeClientOptions, EdgeLockOptions } from "../edge/types.ts";
-import { systemEnvironment } from "./environment.ts";
+import { systemClock } from "./clock.ts";
 
 /**
  * Creates a client of a cluster's HTTP API. It does no I/O until it is called, so it can be a module-level constant. Each
@@ -35,7 +35,7 @@ export function edgeClient(options: EdgeClientOptions): EdgeClient {
     check(/^wss?:[^?#]*$/.test(address), "cluster", "HTTP or WebSocket addresses without a query", url);
     return address.replace("ws", "http");
   });
-  const settings: Settings = { urls, credential, timeoutMs, silenceMs, fetch, environment: systemEnvironment };
+  const settings: Settings = { urls, credential, timeoutMs, silenceMs, fetch, environment: systemClock };
   const request = (name: string, second: EdgeLockOptions | LockCallback, third: LockCallback): Promise<unknown> =>
     typeof second === "function"
       ? requestLock(settings, name, {}, second)

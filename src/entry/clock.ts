@@ -1,0 +1,49 @@
+/**
+ * The real clocks, timers and randomness, from web-standard globals.
+ * @module
+ */
+import type { Environment, Timer } from "../protocol/environment.ts";
+
+type TimeGlobal = "setTimeout" | "clearTimeout" | "setImmediate" | "performance" | "Date";
+
+/**
+ * A cluster runs on real time, whatever a test does to the clock of its own process. The globals are read once, which
+ * ignores fake timers that are installed later. If the fake timers of Jest, Vitest or Sinon are installed already, their
+ * `clock` holds the originals.
+ */
+export function real<Name extends TimeGlobal>(name: Name): (typeof globalThis)[Name] {
+  const current = globalThis[name];
+  const fakes = (current as { readonly clock?: Readonly<Record<string, unknown>> } | undefined)?.clock;
+  return (fakes?.[`_${name}`] as typeof current | undefined) ?? current;
+}
+
+const startTimer = real("setTimeout");
+const stopTimer = real("clearTimeout");
+const monotonicClock = real("performance");
+const wallClock = real("Date");
+
+/** On Node, Bun and Deno, timers and ports keep the process alive unless they are unreferenced. */
+export interface Referenced {
+  ref?(): void;
+  unref?(): void;
+}
+
+function setTimer(ms: number, callback: () => void, background = false): Timer {
+  const timer = startTimer(callback, ms);
+  if (background && typeof timer === "object") (timer as Referenced).unref?.();
+  return { cancel: () => stopTimer(timer) };
+}
+
+function randomId(): string {
+  const bytes = crypto.getRandomValues(new Uint8Array(8));
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** All that the edge client needs of the environment. */
+export const systemClock: Omit<Environment, "endOfTurn"> = {
+  now: () => monotonicClock.now(),
+  wallNow: () => wallClock.now(),
+  setTimer,
+  random: () => Math.random(),
+  randomId,
+};

@@ -1,0 +1,266 @@
+import { runInNewContext } from "node:vm";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { issueCredential } from "../../src/auth/credentials.ts";
+import { edgeClient, MachineError, ViewstampError } from "../../src/entry/edge.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { command, defineMachine, query } from "../../src/machine/define.ts";
+import { freePorts } from "../harness/ports.ts";
+import { Cluster } from "../http/cluster.ts";
+import { cleanUp } from "../transports/recorder.ts";
+import { bundle } from "./bundle.ts";
+import { clientOf, failure, hangingAddress, loseAnswer, never, stopPrimary, until } from "./support.ts";
+
+const secret = "0123456789abcdef".repeat(4);
+const stock = defineMachine({
+  name: "stock",
+  version: 1,
+  init: () => ({ count: 0 }),
+  commands: {
+    add: command(v.number(), (state, by) => {
+      if (state.count + by < 0) throw new MachineError("LockLost", { have: BigInt(state.count) });
+      return (state.count += by);
+    }),
+    crash: command(v.undefined(), () => {
+      throw new Error("a bug");
+    }),
+  },
+  queries: { echo: query(v.unknown(), (_, input) => input) },
+});
+const oneNode = (options = {}) => Cluster.ready(["a"], { machines: [kv, stock], ...options });
+const asText = (url: string) => url.replace(/\/v1.*/, "");
+
+test.after.each(cleanUp);
+
+test("kv has the calls, results and errors of the other clients", async () => {
+  const client = clientOf(await oneNode());
+  const { version } = await client.kv.put({ key: "../a?b#c", value: new Uint8Array([0, 255]), fence: 7n });
+  assert.equal(await client.kv.get("../a?b#c"), { value: new Uint8Array([0, 255]), version });
+  assert.equal(await client.kv.getMany(["missing"]), [undefined]);
+  assert.is(await client.kv.get("missing"), undefined);
+  assert.is((await client.kv.compareAndSet({ key: "new", version: 0, value: "x" })).done, true);
+  assert.is((await client.kv.list({})).entries.length, 2);
+  const fenced = await failure(client.kv.put({ key: "../a?b#c", value: "late", fence: 6n }), "Fenced");
+  assert.equal({ ...fenced.data }, { key: "../a?b#c", token: 6n, greatest: 7n });
+  assert.match(JSON.stringify(fenced.data), '"token":"6"');
+  await failure(client.kv.increment({ key: "new" }), "InvalidInput");
+  await failure(client.kv.put({ key: "big", value: "x".repeat(1_000_000) }), "InvalidInput");
+  await failure(client.kv.put({ key: "e", value: "", ephemeral: true }), "InvalidInput");
+  await failure(client.kv.transact({ writes: [{ key: "e", value: "", ephemeral: true }] }), "InvalidInput");
+  assert.is(await client.kv.delete("new"), true);
+});
+
+test("kv knows which of its calls are queries", async () => {
+  const client = edgeClient({ cluster: "a:1", fetch: never, timeoutMs: 20 });
+  for (const name of Object.keys({ ...kv.commands, ...kv.queries })) {
+    const error = await failure(client.kv[name as "get"]("key"), "Timeout");
+    assert.is(error.outcomeUnknown, name in kv.commands, name);
+  }
+});
+
+test("a machine is called by its type, with every kind of value", async () => {
+  const client = clientOf(await oneNode());
+  const calls = await client.machine<typeof stock>("stock");
+  const count: number = await calls.add(2);
+  assert.is(count, 2);
+  const values = [
+    ...[
+      undefined,
+      null,
+      "\ud800",
+      1.5,
+      Number.NaN,
+      -Infinity,
+      2n ** 70n,
+      new Date(5),
+      new Uint8Array(100_000).fill(200),
+    ],
+    ...[new Map([[1n, new Set([undefined])]]), [[undefined]], { $bytes: "text" }, { $object: { $map: 1n } }, { a: {} }],
+  ];
+  for (const value of values) assert.equal(await calls.echo(value), value);
+  assert.ok(Object.is(await calls.echo(-0), -0));
+  assert.ok(Number.isNaN(Number(await calls.echo(new Date(Number.NaN)))));
+  assert.equal(await calls.echo(runInNewContext("({ a: new Uint8Array([1]) })")), { a: new Uint8Array([1]) });
+  assert.equal(Object.keys((await calls.echo(JSON.parse('{"__proto__":1,"b":2}'))) as object).sort(), [
+    "__proto__",
+    "b",
+  ]);
+
+  const refusal = await calls.add(-3).catch((error) => error);
+  assert.instance(refusal, MachineError);
+  assert.equal([refusal.code, refusal.data], ["LockLost", { have: 2n }]);
+  // @ts-expect-error the input is a number
+  assert.is((await failure(calls.add("1"), "InvalidInput")).outcomeUnknown, false);
+  assert.is((await failure(calls.crash(), "MachineFailed")).outcomeUnknown, true);
+  // @ts-expect-error there is no such call
+  await failure(calls.missing(), "UnknownCommand");
+  await failure(client.machine<typeof stock>("stock", { version: 2 }).add(1), "WrongMachine");
+});
+
+test("bad input is refused before anything is sent", async () => {
+  const client = clientOf(await Cluster.plan(["a"]));
+  const cycle: unknown[] = [];
+  cycle.push(cycle);
+  for (const value of [cycle, () => {}, Symbol(), new (class Own {})(), /x/])
+    await failure(client.machine<typeof stock>("stock").echo(value), "InvalidInput");
+  for (const options of [{ timeoutMs: "5" }, { timeoutMs: 0 }, { timeout: 5 }, { signal: {} }, null])
+    await failure(client.kv.get("a", options as never), "InvalidOptions");
+  const reason = new Error("no longer needed");
+  assert.is(await client.kv.get("a", { signal: AbortSignal.abort(reason) }).catch((error) => error), reason);
+  assert.equal(client.sent, []);
+
+  const isInvalid = (error: unknown) => error instanceof ViewstampError && error.code === "InvalidOptions";
+  assert.throws(() => client.machine("../leases"), isInvalid);
+  assert.throws(() => edgeClient(undefined as never), isInvalid);
+  for (const cluster of ["", "host", "memory://a", ["http://user:word@a"], "http://a/?b", undefined])
+    assert.throws(() => edgeClient({ cluster } as never), isInvalid, String(cluster));
+  for (const options of [{ credential: Promise.resolve("") }, { fetch: 1 }, { silenceMs: -1 }, { sessionTtlMs: 1 }])
+    assert.throws(() => edgeClient({ cluster: "a:1", ...options } as never), isInvalid);
+});
+
+test("a cluster may be spelled as for the other clients", async () => {
+  const spellings = [
+    ["a=ws://h:1; b=wss://h/path/", ["http://h:1", "https://h/path"]],
+    [
+      ["h:1", "HTTPS://h/", "[::1]:2"],
+      ["http://[::1]:2", "http://h:1", "https://h"],
+    ],
+    [{ a: "http://h:1", b: "h:2" }, ["http://h:1", "http://h:2"]],
+  ] as const;
+  for (const [cluster, expected] of spellings) {
+    const urls = new Set<string>();
+    const fetch = async (url: string) =>
+      urls.add(asText(url)).size < expected.length ? new Response("", { status: 502 }) : Response.json(true);
+    await edgeClient({ cluster, fetch }).kv.delete("a");
+    assert.equal([...urls].sort(), expected);
+  }
+});
+
+test("a command runs once when its answer is lost, or is not from a node", async () => {
+  const faults = [
+    loseAnswer,
+    (request) => request.pass().then(() => new Response("<h1>Bad Gateway</h1>", { status: 502 })),
+    (request) => request.pass().then(() => new Response("<h1>Sign in</h1>")),
+    (request) => request.pass().then(never),
+  ] satisfies Parameters<typeof clientOf>[1][];
+  const client = clientOf(
+    await Cluster.ready(["a", "b", "c"]),
+    (request, at) => faults[at]?.(request) ?? request.pass(),
+  );
+  assert.is((await client.kv.increment({ key: "n" })).value, 1);
+  assert.is(new Set(client.sent.map(({ key }) => key)).size, 1);
+  assert.is(new Set(client.sent.map(({ url }) => url)).size, 3);
+  assert.ok(client.sent[3]!.signal.aborted, "the attempt that hangs is given up");
+  assert.is((await client.kv.increment({ key: "n" })).value, 2);
+});
+
+test("calls get past an address that hangs and one that refuses connections", async () => {
+  const cluster = await oneNode();
+  const addresses = [await hangingAddress(), `127.0.0.1:${await freePorts(1)}`, ...cluster.urls];
+  const client = clientOf(cluster, undefined, { cluster: addresses, silenceMs: 100 });
+  for (let count = 1; new Set(client.sent.map(({ url }) => url)).size < 3; count++)
+    assert.is((await client.kv.increment({ key: "n" })).value, count);
+});
+
+test("an answer that is slower than silenceMs still counts", async () => {
+  const cluster = await oneNode();
+  const network = (request, at) =>
+    at > 0 ? never() : until("a second attempt", () => client.sent.length > 1).then(() => request.pass());
+  const client = clientOf(cluster, network, { silenceMs: 500 });
+  assert.is((await client.kv.increment({ key: "n" })).value, 1);
+});
+
+test("counters stay exact through a fail-over", async () => {
+  const cluster = await Cluster.ready(["a", "b", "c"]);
+  const client = edgeClient({ cluster: cluster.addresses });
+  const values: number[] = [];
+  const count = async () => {
+    for (let round = 0; round < 15; round++) values.push((await client.kv.increment({ key: "n" })).value);
+  };
+  const counting = Promise.all([count(), count(), count(), count()]);
+  await until("some have counted", () => values.length >= 8);
+  await Promise.all([stopPrimary(cluster), counting]);
+  assert.equal(
+    values.sort((a, b) => a - b),
+    Array.from({ length: 60 }, (_, at) => at + 1),
+  );
+});
+
+test("outcomeUnknown is true only if an attempt may have taken effect", async () => {
+  const refuse = (status: number, body: object) => async () => Response.json({ message: "no", ...body }, { status });
+  const overloaded = refuse(503, { code: "Overloaded" });
+  const cases = [
+    [[overloaded], "Timeout", false],
+    [[refuse(503, { code: "Timeout", outcomeUnknown: true }), overloaded], "Timeout", true],
+    [[never], "Timeout", true],
+    [[refuse(403, { code: "Forbidden" })], "Forbidden", false],
+    [[refuse(429, { code: "TooManyKeys" })], "Overloaded", false],
+    [[() => Promise.reject(new TypeError("reset")), refuse(401, { code: "Unauthorized" })], "Unauthorized", true],
+  ] as const;
+  const check = async ([answers, code, isUnknown]: (typeof cases)[number]) => {
+    let at = 0;
+    const fetch = () => answers[Math.min(at++, answers.length - 1)]!();
+    const error = await failure(edgeClient({ cluster: "a:1", fetch, timeoutMs: 1500 }).kv.delete("a"), code);
+    assert.is(error.outcomeUnknown, isUnknown, error.message);
+  };
+  await Promise.all(cases.map(check));
+});
+
+test("a timeout names each address and its fault", async () => {
+  const [port] = await freePorts(1);
+  const hanging = await hangingAddress();
+  const client = edgeClient({ cluster: [`127.0.0.1:${port}`, hanging], timeoutMs: 1500, silenceMs: 50 });
+  const error = await failure(client.kv.get("a"), "Timeout");
+  assert.match(error.message, `${hanging}: no answer`);
+  assert.match(error.message, new RegExp(`${port}: [^;]*refused`, "i"));
+  assert.is((error.cause as ViewstampError).code, "NoQuorum");
+});
+
+test("a signal ends a call that hangs, and its requests", async () => {
+  const client = clientOf(await Cluster.plan(["a"]), never);
+  const stop = new AbortController();
+  const call = client.kv.get("a", { signal: stop.signal }).catch((error) => error);
+  await until("it is sent", () => client.sent.length > 0);
+  stop.abort("enough");
+  assert.is(await call, "enough");
+  assert.ok(client.sent.every(({ signal }) => signal.aborted));
+});
+
+test("credentials are sent, refreshed after a refusal, and never shown", async () => {
+  const cluster = await oneNode({ secret });
+  const good = await issueCredential({ secret, subject: "app", rights: ["kv:write:app/*"] });
+  const put = (credential, key = "app/a", timeoutMs = 30_000) =>
+    edgeClient({ cluster: cluster.urls, credential, timeoutMs }).kv.put({ key, value: "" });
+  await put(`${good}\n`);
+  const given = ["expired", good];
+  await put(async () => given.shift());
+  await failure(put(good, "other"), "Forbidden");
+  for (const credential of [undefined, "wrong", () => "wrong", () => 5, "top\nsecret"])
+    assert.not.match((await failure(put(credential), "Unauthorized")).message, /wrong|top/);
+  const cause = new Error("vault is down");
+  assert.is(
+    (
+      await failure(
+        put(() => Promise.reject(cause)),
+        "Unauthorized",
+      )
+    ).cause,
+    cause,
+  );
+  assert.is((await failure(put(never, "app/a", 50), "Timeout")).outcomeUnknown, false);
+});
+
+test("a bundle with a machine's type holds no machine and no library", async () => {
+  const { files } = await bundle(`
+    import { edgeClient } from "./src/entry/edge.ts";
+    import type { kv } from "./src/entry/kv.ts";
+    export default edgeClient({ cluster: "a:1" }).machine<typeof kv>("kv");`);
+  assert.ok(files.includes("src/edge/send.ts"));
+  assert.equal(
+    files.filter((file) => /node_modules|src\/kv\/|machine\//.test(file)),
+    [],
+  );
+});
+
+test.run();
