@@ -1,6 +1,7 @@
 // A caller of the HTTP API, as a user of `fetch` would write it.
 import * as assert from "uvu/assert";
-import { HANG_MS } from "../harness/within.ts";
+
+const PATIENCE_MS = 30_000;
 
 export interface Init {
   /** An object is sent as JSON. */
@@ -12,6 +13,7 @@ export interface Init {
 export class Api {
   readonly url: string;
   readonly #headers: Record<string, string>;
+  fetch = (url: string, init: RequestInit): Promise<Response> => fetch(url, init);
 
   constructor(address: string, credential?: string) {
     this.url = address.replace(/^ws/, "http");
@@ -23,7 +25,7 @@ export class Api {
     const [method, path] = route.split(" ") as [string, string];
     const isRaw = body === undefined || typeof body === "string" || body instanceof Uint8Array;
     const sent = (isRaw ? body : JSON.stringify(body)) as never;
-    return fetch(this.url + path, {
+    return this.fetch(this.url + path, {
       method,
       body: sent,
       headers: { ...this.#headers, ...headers },
@@ -94,6 +96,6 @@ export function keyed(key: string, body?: unknown, more: Record<string, string> 
 }
 
 export async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
-  for (const end = Date.now() + HANG_MS; !(await holds()); await new Promise((resolve) => setTimeout(resolve, 20)))
+  for (const end = Date.now() + PATIENCE_MS; !(await holds()); await new Promise((resolve) => setTimeout(resolve, 20)))
     if (Date.now() > end) throw new Error(`it never happened that ${what}`);
 }
