@@ -128,7 +128,7 @@ export async function startCluster(options: AnyClusterOptions): Promise<LocalClu
 
 /** The replicas check all other options. */
 function checkOptionNames(options: object): void {
-  if (typeof options !== "object" || options === null)
+  if (typeof options !== "object" || options === null || Array.isArray(options))
     throw new ViewstampError("InvalidOptions", "startCluster needs an options object, such as { nodes: 3, machine }");
   const option = [...SET_BY_CLUSTER, "credential"].find((name) => name in options);
   if (option === undefined) return;

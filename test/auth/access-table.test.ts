@@ -3,6 +3,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
+import { encodeCall } from "../../src/protocol/calls.ts";
 import type { ServerMessage } from "../../src/protocol/client-messages.ts";
 import { encodeHello } from "../../src/protocol/codec/hello-codec.ts";
 import { clientCodecs } from "../../src/protocol/codec/wire-client.ts";
@@ -121,9 +122,21 @@ const calls: readonly Row[] = [
   command("stock.add", () => 1, "stock:write:*"),
 ];
 
+function subscribe(client: WireClient, query: string, input: unknown) {
+  return client.ask({ type: "subscribe", known: "", body: encodeCall("kv", query, input) });
+}
+
 const messages: readonly Row[] = [
   { what: "open", act: (client) => client.ask({ type: "open", ttlMs: 60_000 }) },
   { what: "askStatus", act: (client) => client.ask({ type: "askStatus" }) },
+  { what: "ping", act: (client) => client.ask({ type: "ping" }) },
+  { what: "subscribe to a key", act: (client) => subscribe(client, "get", KEY), lacks: `kv:read:${KEY}` },
+  { what: "subscribe to a listing", act: (client) => subscribe(client, "list", {}) },
+  {
+    what: "askDigest",
+    act: (client, { owner }) => client.ask({ type: "askDigest", endOf: owner.session }),
+    lacks: "admin",
+  },
   { what: "copy", act: (client) => client.ask({ type: "copy", next: 0 }), lacks: "admin" },
   { what: "copy of a later chunk", act: (client) => client.ask({ type: "copy", next: 1 }), lacks: "admin" },
   ...["add", "remove", "lift"].map((action) => ({
@@ -181,8 +194,8 @@ test("the table has every message and every call", () => {
   const all = [...Object.keys(clientCodecs), ...callsOf(kv), ...callsOf(locks)];
   assert.equal(
     all.filter((name) => !covered.has(name)),
-    ["authenticate"],
-    "authenticate has the test below",
+    ["authenticate", "unsubscribe"],
+    "authenticate has the test below; unsubscribe has no answer and names only its own connection's subscriptions",
   );
 });
 

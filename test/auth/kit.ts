@@ -226,7 +226,10 @@ export function outcome(message: ServerMessage | undefined): string {
 
 /** What a call returned. Throws if it was refused or failed. */
 export function resultOf<Value>(message: ServerMessage | undefined): Value {
-  const reply = message?.type === "reply" || message?.type === "answer" ? decodeReply(message.body) : undefined;
+  const reply =
+    message?.type === "reply" || message?.type === "answer" || message?.type === "published"
+      ? decodeReply(message.body)
+      : undefined;
   if (reply?.type !== "ok") throw new Error(`the call failed: ${JSON.stringify(reply ?? message)}`);
   return reply.value as Value;
 }

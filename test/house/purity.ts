@@ -8,6 +8,7 @@ const core = [/^src\/(util|protocol|paxos|config|rsm|machine|kv)\//, /^src\/lock
 const outsideCore = [
   /^mod\.ts$/,
   /^transports\//,
+  /^src\/kv\/watch\.ts$/,
   /^src\/(adapters|auth|cli|client|edge|entry|http|offline|replica|simulator|storage)\//,
   /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,
 ];
