@@ -7,8 +7,17 @@ import type { ClusterId, Incarnation, Viewstamp } from "../protocol/view.ts";
 import type { DiskReader, Got } from "../storage/disk.ts";
 import { examine, type Finding, hasBegun } from "../storage/examination.ts";
 import { readMark } from "../storage/mark.ts";
-import { type Inventory, kindOfAside, markName, NOTE_NAME, segmentName, snapshotName } from "../storage/names.ts";
+import {
+  type Inventory,
+  kindOfAside,
+  markName,
+  NOTE_NAME,
+  RESULT_NAME,
+  segmentName,
+  snapshotName,
+} from "../storage/names.ts";
 import { isOfMember } from "../storage/remembered.ts";
+import { readResult } from "../storage/result-file.ts";
 import { readSegmentHead } from "../storage/segment.ts";
 import { infoOf } from "../storage/snapshot-reader.ts";
 import { inTurn, then } from "../storage/steps.ts";
@@ -153,9 +162,17 @@ function inspect(
 ): void {
   const { name, bytes } = file;
   const use = useOf(name, finding);
-  if (use.kind === undefined) {
-    return done(undefined, { name, bytes, state: use.state, blocks: 0, records: 0, entries: 0, faults: [] });
+  const plain: FileReport = { name, bytes, state: use.state, blocks: 0, records: 0, entries: 0, faults: [] };
+  if (name === RESULT_NAME) {
+    // A start ignores this file if it is unreadable, so it is never a fault of the data.
+    return readResult(disk, (record) =>
+      done(
+        undefined,
+        record === undefined ? { ...plain, state: "left over" } : { ...plain, state: "sound", blocks: 1 },
+      ),
+    );
   }
+  if (use.kind === undefined) return done(undefined, plain);
   const tally = new Tally();
   const see = (piece: Piece): void => {
     tally.add(piece);

@@ -218,4 +218,19 @@ verification("says that data was set aside until the node has been caught up", a
   assert.equal([begun.verdict, begun.summary?.isMember], ["sound", false]);
 });
 
+verification("knows the file of the served result, which never makes the data corrupt", async () => {
+  const disk = new CrashDisk();
+  const storage = storageOn(disk);
+  await open(storage);
+  await write(storage, { kind: "identity", incarnation: "one", clusterId: undefined });
+  const record = { served: { vid: 1, seqno: 1, hash: 7, runtime: "node" }, entryVid: 1, incarnation: "one" };
+  await new Promise((recorded) => storage.recordResult?.(record, true, recorded));
+  const outcome = async (files: Files) => {
+    const said = await compare(files, "served-result");
+    return [said.verdict, said.files.find(({ name }) => name === "served-result")?.state];
+  };
+  assert.equal(await outcome(disk.contents), ["sound", "sound"]);
+  assert.equal(await outcome(copyOf(disk.contents).set("served-result", new Uint8Array(512))), ["sound", "left over"]);
+});
+
 verification.run();
