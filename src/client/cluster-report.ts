@@ -100,7 +100,7 @@ function problemsOf(picture: Picture): string[] {
 export function repairs({ diverged }: Picture): string[] {
   return diverged.flatMap(({ id, seqno, runtime, expectedRuntime, repaired }) => {
     const served = expectedRuntime === "" ? "" : ` on ${expectedRuntime}`;
-    const text = `${id}: computed other results on ${runtime} than were served${served}, at or before log index ${seqno}, and was repaired; run the same program and runtime on all nodes`;
+    const text = `${id}: computed other results on ${runtime} than were served${served}, at or before log index ${seqno}, and was repaired; run the same build and runtime on all nodes`;
     return repaired ? [text] : [];
   });
 }

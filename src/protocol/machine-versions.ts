@@ -95,7 +95,7 @@ export function cannotRun(
   versions: readonly MachineVersion[],
   what: string,
 ): ViewstampError {
-  const text = `${what} ${versionsText(versions)}, this program can run ${abilitiesText(able)}`;
+  const text = `${what} ${versionsText(versions)}, but this build can run ${abilitiesText(able)}`;
   return new ViewstampError("WrongMachine", `${text}: ${remedy(able, versions)}`);
 }
 

@@ -1,6 +1,6 @@
 /**
- * What goes into the core and what comes out. The hands (`src/replica`) feed events one by one, perform the effects in
- * order, and end each turn with `turn`: what arrived in one turn shares one invoke, one write, one frame per peer.
+ * The core's input events and output effects. The I/O driver (`src/replica`) passes events one by one and performs the effects
+ * in order. It ends each event-loop iteration with `turn`, so that all its requests share one write and one frame per peer.
  * @module
  */
 import type { ClientMessage, News, ServerMessage } from "../protocol/client-messages.ts";

@@ -55,7 +55,7 @@ export class Log {
 
   viewstampAt(seqno: number): Viewstamp {
     const vid = this.vidAt(seqno);
-    if (vid === undefined) assert(false, `the log holds place ${seqno}`);
+    if (vid === undefined) assert(false, `the log holds index ${seqno}`);
     return { vid, seqno };
   }
 

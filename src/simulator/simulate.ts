@@ -32,7 +32,7 @@ import { Random } from "./world/random.ts";
 export interface SimulationFailure {
   /** The seed that failed. */
   readonly seed: number;
-  /** The rule that was broken, from 1 to 15; 0 if the machine, the workload or the check threw. */
+  /** The number of the rule that was broken; 0 if the machine, the workload or the check threw. */
   readonly rule: number;
   /** The text of that rule. */
   readonly statement: string;

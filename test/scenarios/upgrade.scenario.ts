@@ -82,7 +82,7 @@ scenario(
     await cluster.restartWith("p2", 1).catch((error: Error) => {
       text = error.message;
     });
-    assert.match(text, /"basket" version 2.*this program can run .*"basket" version 1.*start this node with a build/);
+    assert.match(text, /"basket" version 2.*this build can run .*"basket" version 1.*start this node with a build/);
     await cluster.kill("p2");
     cluster.wipe("p2");
     await cluster.restartWith("p2", 1);

@@ -1,7 +1,7 @@
 /**
- * Requests for several locks that are granted together, in one step: each stands in line at every lock of its group, from
- * the same entry on, and nobody who waits so holds anything. Therefore the lines agree on who came first, and whoever
- * came first of all waits for holders only: there is no circle of those who wait for each other, unless a holder does.
+ * Requests for several locks that are granted together. One log entry queues a group at all of its locks, so the queues agree
+ * on the order of groups, and a waiting group holds nothing. The oldest group therefore waits only for holders, and groups
+ * cannot deadlock with each other.
  * @module
  */
 import * as v from "valibot";

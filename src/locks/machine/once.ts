@@ -1,6 +1,6 @@
 /**
- * What was claimed to be done once: the first who claims a key does it, until its time is up. Kept in replicated time,
- * for no session: whoever claims and dies has claimed.
+ * The claims of `runOnce`. The first claim of a key holds it until its TTL ends, in replicated time. A claim belongs to no
+ * session, so it outlives a client that dies.
  * @module
  */
 import * as v from "valibot";

@@ -1,6 +1,6 @@
 /**
- * Who waits for a lock, in order. A queue is never changed: each step gives another one. Yet the two that happen all the
- * time, one more at the end and the first ones gone, copy nothing, for tens of thousands may wait for one lock.
+ * The wait queue of a lock. It is immutable, but appending and removing the head copy nothing, because tens of thousands of
+ * requests may wait for one lock.
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";

@@ -1,6 +1,6 @@
 /**
- * Leadership as a long-held exclusive lock: a candidate stands in line, leads while it holds the lock, and stands in line
- * again when it has lost it. The term is the fencing token.
+ * Leader election with an exclusive lock. A candidate queues for the lock, leads while it holds it, and queues again after
+ * losing it. The term is the fencing token.
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";
@@ -58,9 +58,9 @@ export interface ElectionHost {
   /** Aborted when the client is closed. */
   readonly ended: AbortSignal;
   acquire(name: string, options: { readonly signal: AbortSignal }): Promise<AcquiredLock>;
-  /** Resolves when the cluster knows of all that was given back or given up; never rejects. */
+  /** Resolves when the cluster has confirmed all releases and cancellations. Never rejects. */
   returned(): Promise<void>;
-  /** Why the cluster takes no calls now, as far as is known. */
+  /** Why calls are not being answered, or `undefined` if the client sees no problem. */
   trouble(): unknown;
 }
 

@@ -94,7 +94,7 @@ interface Listener {
   readonly isOnce: boolean;
 }
 
-/** What a lock needs of whoever made it. */
+/** What a lock needs from the `Redlock` that created it. */
 interface RedlockHost {
   readonly environment: Environment;
   /** Resolves when others can have this resource, not only through this client. */

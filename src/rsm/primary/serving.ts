@@ -465,7 +465,7 @@ export class Serving {
     body: Uint8Array,
     now: number,
   ): Entry {
-    assert(!this.#leadership.admission.stopsStamping, "nothing is stamped during an admission");
+    assert(!this.#leadership.admission.stopsStamping, "nothing is appended during an admission");
     const entry = makeEntry({
       kind,
       vid: this.#leadership.view.vid,

@@ -20,21 +20,21 @@ export function divergedText(divergence: Divergence): string {
 export function noLeaderText(divergence: Divergence, end: number): string {
   return (
     `the cluster serves nothing, because no member that is up has the served results: ${difference(divergence)}. No data was changed. ` +
-    "Start a node with the program and runtime that served them. To accept the new results instead, which changes what clients " +
+    "Start a node with the build and runtime that served them. To accept the new results instead, which changes what clients " +
     `were told, restart a member with --accept-results-through ${end} (the option acceptResultsThrough)`
   );
 }
 
 export function beyondRepairText(divergence: Divergence): string {
   return (
-    `${difference(divergence)}. Replicas are repaired only once every member runs this release. Start this node with the program and runtime that ` +
+    `${difference(divergence)}. Replicas are repaired only once every member runs this release. Start this node with the build and runtime that ` +
     "served the results. If the other nodes are serving, you can instead start it with an empty data directory (keep the old one). " +
     `If every node stops like this, you can accept the new results with --accept-results-through ${divergence.seqno} (the option acceptResultsThrough)`
   );
 }
 
 export function repairedText(seqno: number): string {
-  return `this replica's state was replaced with the primary's snapshot at log index ${seqno}. It will diverge again unless all nodes run the same program and runtime`;
+  return `this replica's state was replaced with the primary's snapshot at log index ${seqno}. It will diverge again unless all nodes run the same build and runtime`;
 }
 
 export function acceptedText(seqno: number): string {

@@ -90,7 +90,7 @@ test("a member's program must run what the cluster began with, also while its lo
     world.programs.set(id, [2]);
     const error = refusalOf(() => world.restart(id));
     assert.is(error.code, "WrongMachine");
-    assert.match(error.message, /begins with "tally" version 1, this program can run "tally" version 2/);
+    assert.match(error.message, /begins with "tally" version 1, but this build can run "tally" version 2/);
     world.programs.set(id, BOTH);
     world.restart(id);
   }
@@ -110,7 +110,7 @@ test("whoever said fresh with a newer program than it comes back with takes noth
   const { halted, disk } = world.node("b");
   assert.instance(halted, ViewstampError);
   assert.is((halted as ViewstampError).code, "WrongMachine");
-  assert.match(halted?.message ?? "", /begins with "tally" version 2, this program can run "tally" version 1/);
+  assert.match(halted?.message ?? "", /begins with "tally" version 2, but this build can run "tally" version 1/);
   world.run(50);
   assert.equal([disk.view, disk.machines, disk.entries], [undefined, undefined, []]);
   world.programs.set("b", BOTH);
@@ -131,7 +131,10 @@ test("after the promise the old program does not start on that data, and says wh
   world.programs.set("c", OLD);
   const error = refusalOf(() => world.restart("c"));
   assert.is(error.code, "WrongMachine");
-  assert.match(error.message, /promised .*"tally" version 2, this program can run "tally" version 1: start this node/);
+  assert.match(
+    error.message,
+    /promised .*"tally" version 2, but this build can run "tally" version 1: start this node/,
+  );
   world.programs.set("c", BOTH);
   world.restart("c");
   world.drop = () => false;
@@ -322,7 +325,7 @@ test("a program without the version that the data begins with does not start on 
   world.programs.set("b", [2]);
   const error = refusalOf(() => world.restart("b"));
   assert.is(error.code, "WrongMachine");
-  assert.match(error.message, /begins with "tally" version 1, this program can run "tally" version 2/);
+  assert.match(error.message, /begins with "tally" version 1, but this build can run "tally" version 2/);
 });
 
 test("data that does not say in which version it begins is taken to begin with the oldest", () => {
