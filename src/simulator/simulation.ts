@@ -305,7 +305,7 @@ class Run {
         const state = ledger.copied(copy, askedThrough);
         if (state !== undefined) this.#copies.push({ copy, state });
       },
-      unexpected: (error) => this.#cluster.violated(8, `somebody who asks for a copy is given ${String(error)}`),
+      unexpected: (error) => this.#cluster.violated(8, `a request for a backup gets ${String(error)}`),
     });
   }
 

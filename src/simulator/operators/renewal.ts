@@ -93,7 +93,7 @@ export class RenewedCluster {
     if (applied <= usedThrough)
       this.#violated(
         13,
-        `it goes on at ${applied}: places through ${usedThrough} were used before, and tokens with them`,
+        `it continues at ${applied}: log indexes through ${usedThrough} were used before, and tokens with them`,
       );
     if (!(await this.#isAnswered(known))) this.#violated(15, "a client has no answer");
   }

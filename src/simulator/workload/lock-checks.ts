@@ -44,7 +44,7 @@ function watchedVersion(machine: LockMachine, violated: Violated): AnyMachine {
       if (left !== undefined) violated(12, left);
     }
     if (table.groups.of(session).length > 0)
-      violated(12, `session ${session} is over and a group of it still stands in line`);
+      violated(12, `session ${session} has ended and one of its groups is still queued`);
   };
   const tick = (table: LockTable, ctx: StepContext): void => {
     machine.tick?.(table, ctx);

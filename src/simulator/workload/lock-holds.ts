@@ -126,7 +126,7 @@ export class Holds {
     if (this.#toldRobbed.has(`${name} ${token}`))
       this.#violated(
         13,
-        `client ${hold.client} acts under ${name} with token ${token}, and was told that it was robbed`,
+        `client ${hold.client} acts under ${name} with token ${token}, and was told that it was stolen`,
       );
     if (this.#robbed.has(name)) return true;
     this.#checkPermits(name);

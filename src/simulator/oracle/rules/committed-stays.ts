@@ -96,7 +96,7 @@ function faultOfPosition(facts: Facts, core: CoreEye, before: number): string | 
     const entry = entryIn(core, seqno);
     const place = facts.committed(seqno);
     if (entry !== undefined && place !== undefined && entry.vid !== place.entry.vid)
-      return `applies ${entry.vid}.${seqno}, and ${place.entry.vid}.${seqno} is committed at that place`;
+      return `applies ${entry.vid}.${seqno}, and ${place.entry.vid}.${seqno} is committed at that index`;
   }
   return undefined;
 }
@@ -134,7 +134,7 @@ function unfounded(
     case "changed": {
       const view = facts.chosen.get(message.vid);
       if (wish?.type !== "change" || (view !== undefined && hasCome(view, wish))) return undefined;
-      return `that view ${message.vid} has the wish to ${wish.action} ${wish.id}, and no such view was chosen`;
+      return `that view ${message.vid} has the request to ${wish.action} ${wish.id}, and no such view was chosen`;
     }
     default:
       return undefined;

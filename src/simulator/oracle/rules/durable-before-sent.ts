@@ -150,5 +150,5 @@ function logMissing(facts: Facts, node: NodeFacts, vid: number, seqno: number): 
   if (theirs === undefined || seqno <= theirs.base.seqno) return undefined;
   return holdsChain(node.data.durable, seqno, theirs.chainAt(seqno))
     ? undefined
-    : "the primary's entries at that place";
+    : "the primary's entries at that index";
 }

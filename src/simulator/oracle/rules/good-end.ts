@@ -20,9 +20,7 @@ export const goodEnd: Rule = {
         if (fault !== undefined) violated(`${node.id} proposes view ${proposal.instance} ${fault}`);
         const dead = base === undefined ? undefined : countedAgain(facts, proposal.value, base);
         if (dead !== undefined)
-          violated(
-            `${node.id} proposes view ${proposal.instance} with ${dead} of before, whose place other data has taken`,
-          );
+          violated(`${node.id} proposes view ${proposal.instance} with ${dead} in an incarnation that was replaced`);
       },
       committed(node, view, _from, through) {
         const least = facts.options?.minCopies ?? 1;

@@ -81,7 +81,7 @@ function faultOfRecord(
       const vid = record.entries.at(-1)?.vid ?? 0;
       const { identity } = node;
       const isStamped = identity !== undefined && admitting.get(vid) === identityKey(identity);
-      return isStamped ? `stamps in view ${vid} after it has proposed to admit a learner` : undefined;
+      return isStamped ? `appends in view ${vid} after it has proposed to admit a learner` : undefined;
     }
     default:
       return undefined;

@@ -35,7 +35,7 @@ function faultOf(node: NodeFacts, state: DurableState, recovery: Recovery): stri
       return isNeeded ? undefined : `set its data aside without need: ${recovery.reason}`;
     }
     case "unknown":
-      if (state.identity === undefined) return `reads its damaged data as absence: ${recovery.what} differs`;
+      if (state.identity === undefined) return `reads its corrupt data as absence: ${recovery.what} differs`;
       return `recovered a state that it never had: ${recovery.what} differs`;
   }
 }

@@ -20,7 +20,7 @@ export const onePrimary: Rule = {
       const before = views.get(entry.vid);
       const hash = hashEntry(entry);
       if (before === undefined) views.set(entry.vid, hash);
-      else if (before !== hash) violated(`${id}: viewstamp ${entry.vid}.${entry.seqno} stands for two entries`);
+      else if (before !== hash) violated(`${id}: viewstamp ${entry.vid}.${entry.seqno} names two entries`);
     };
     return {
       recovered(node, state) {
@@ -32,7 +32,7 @@ export const onePrimary: Rule = {
           violated(`${node.id} activates view ${view.vid}, whose primary is ${view.primary}`);
         if (before !== undefined && (before.id !== node.id || before.life !== node.life))
           violated(
-            `view ${view.vid} is activated by ${before.id} (life ${before.life}) and ${node.id} (life ${node.life})`,
+            `view ${view.vid} is activated by ${before.id} (run ${before.life}) and ${node.id} (run ${node.life})`,
           );
         if (found.get(node.id) === view.vid) violated(`${node.id} activates view ${view.vid}, found on its own disk`);
       },
@@ -42,7 +42,7 @@ export const onePrimary: Rule = {
         if (lead === undefined || (lead.id === node.id && lead.life === node.life && lead.start === message.start))
           return;
         violated(
-          `view ${message.vid} is led by ${lead.id} (life ${lead.life}) from ${lead.start} and ${node.id} (life ${node.life}) from ${message.start}`,
+          `view ${message.vid} is led by ${lead.id} (run ${lead.life}) from ${lead.start} and ${node.id} (run ${node.life}) from ${message.start}`,
         );
       },
       writing(node, record) {

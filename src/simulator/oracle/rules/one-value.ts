@@ -36,7 +36,7 @@ export const oneValue: Rule = {
           const campaign = `${name} after ${viewKey(message.view)}`;
           const life = campaigns.get(campaign);
           if (life === undefined) campaigns.set(campaign, node.life);
-          else if (life !== node.life) violated(`${node.id} uses ballot ${name} again in another life`);
+          else if (life !== node.life) violated(`${node.id} uses ballot ${name} again in another process run`);
         }
       },
       writing(node, record) {

@@ -49,7 +49,7 @@ export const tokens: Rule = {
       acts(client, name, token) {
         const lock = facts.locks.named(name);
         if (lock !== undefined && !isHeldUnder(lock, token))
-          violated(`client ${client} acts under ${name} with token ${token}, and its tenure is over`);
+          violated(`client ${client} acts under ${name} with token ${token}, and its grant has ended`);
       },
       relies(client, session) {
         if (facts.locks.ended.has(session)) violated(`client ${client} relies on session ${session}, which is over`);
@@ -99,7 +99,7 @@ function faultOfConfirmation(
     return `and has itself accepted a value for view ${vid + 1}`;
   for (let seqno = core.applied + 1; seqno <= core.log.end; seqno++) {
     const entry = entryIn(core, seqno);
-    if (entry?.kind === "end" && sameViewstamp(entry.session, session)) return `after its end was stamped at ${seqno}`;
+    if (entry?.kind === "end" && sameViewstamp(entry.session, session)) return `after its end was appended at ${seqno}`;
   }
   return undefined;
 }
@@ -116,7 +116,7 @@ function stillTrusted(clients: ClientsEye, { touched, ended }: LockStep): string
   for (const lock of touched) {
     const token = clients.believed(lock.name).find((one) => !isHeldUnder(lock, one));
     if (token !== undefined)
-      return `a client believes to hold ${lock.name} under token ${token}, and its tenure is over`;
+      return `a client believes to hold ${lock.name} under token ${token}, and its grant has ended`;
   }
   return undefined;
 }

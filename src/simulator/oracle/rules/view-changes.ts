@@ -68,7 +68,7 @@ function faultOfShrink(
   if (value.primary !== heir) return `with the primary ${value.primary} instead of ${heir}`;
   const promises = facts.promises(instance, ballot);
   const absent = value.members.find((member) => member.id !== proposer.id && !promises.has(identityKey(member)));
-  return absent === undefined ? undefined : `with ${identityKey(absent)}, which has not answered the roll call`;
+  return absent === undefined ? undefined : `with ${identityKey(absent)}, which has not answered phase 1`;
 }
 
 function faultOfAdmission(

@@ -98,7 +98,7 @@ function isSaid({ type, name, xid, answer }: Outstanding, said: Outstanding): bo
 }
 
 function textOf({ type, name, xid, answer }: Outstanding): string {
-  return `"${type}" about ${name}/${xid}${answer ? ", and that somebody waits for an answer" : ""}`;
+  return `"${type}" about ${name}/${xid}${answer ? ", and that a request waits for an answer" : ""}`;
 }
 
 function connectionOf(node: NodeFacts, client: number): string {
@@ -136,7 +136,7 @@ function faultOfLine(model: LockModel, lock: ModelLock): string | undefined {
   const [first] = queue;
   if (first === undefined) return undefined;
   if (isRoomFor(model, first, lock))
-    return `${name} could be granted to ${nameOf(first)}, which is first in line, and is not`;
+    return `${name} could be granted to ${nameOf(first)}, which heads the queue, and is not`;
   const isLate = isStuck(model, lock);
   const probing = queue.find(({ probes }) => probes);
   if (probing !== undefined && isLate) return `${nameOf(probing)} is not told that ${name} is in use`;
@@ -171,7 +171,7 @@ export function faultOfQueue(table: LockTable, name: string, lock: Lock): string
   const isFirst = ({ queue: [head] }: Lock): boolean => head?.session === session && head.group === group;
   if (locks.length === 0) return `${nameOf(first)} waits for ${name} in a group that there is not`;
   if (locks.every((one) => isFirst(one) && isCompatible(one, first)))
-    return `${name} could be granted to ${nameOf(first)}, which is first in line, and is not`;
+    return `${name} could be granted to ${nameOf(first)}, which heads the queue, and is not`;
   const isInUse = first.probes && locks.some((one) => isFirst(one) && isUsedAgainst(one, first));
   if (isInUse) return `${nameOf(first)} is not told that ${name} is in use`;
   const thief = lock.queue.find(isThief);
