@@ -7,6 +7,7 @@ import { check, checkOptions } from "./checks.ts";
 import { hold, type Lease, sendLease, trustedMs } from "./lease.ts";
 import { type Answer, newKey, type Settings, send } from "./send.ts";
 import { startStopwatch } from "./stopwatch.ts";
+import { takeTurn } from "./turn.ts";
 import type { EdgeLock, EdgeLockOptions } from "./types.ts";
 
 export type LockCallback = (lock: EdgeLock | null) => unknown;
@@ -54,9 +55,12 @@ export async function requestLock(
   };
 
   do {
+    const endTurn = ifAvailable || steal ? undefined : await takeTurn(settings, name, timeoutMs - elapsed(), signal);
+    // A request that never leaves has nothing to withdraw. Repeating a steal that was lost would take the lock from its holder.
+    const canWithdraw = !steal && !signal?.aborted;
     const key = newKey(settings);
     try {
-      let answer = await ask(key, waitMs, limitMs(), signal);
+      let answer = await ask(key, waitMs, limitMs(), signal).finally(endTurn);
       if (answer.refusal !== undefined) {
         if (ifAvailable) return Promise.resolve(null).then(callback);
         break;
@@ -73,8 +77,7 @@ export async function requestLock(
     } catch (error) {
       const { code, message } = Object(error);
       const isAborted = signal?.aborted === true;
-      // Repeating a steal that never arrived would take the lock from its holder.
-      if ((isAborted || code === "Timeout") && !steal) withdraw(key).catch(() => {});
+      if ((isAborted || code === "Timeout") && canWithdraw) withdraw(key).catch(() => {});
       throw code === "InvalidInput" && !isAborted ? new ViewstampError("InvalidOptions", message) : error;
     }
   } while (elapsed() < timeoutMs);

@@ -52,9 +52,10 @@ test("kv has the calls, results and errors of the other clients", async () => {
 });
 
 test("kv knows which of its calls are queries", async () => {
-  const client = edgeClient({ cluster: "a:1", fetch: never, timeoutMs: 20 });
+  const fetch = async () => Response.json({ code: "Internal", message: "", outcomeUnknown: true }, { status: 500 });
+  const client = edgeClient({ cluster: "a:1", fetch });
   for (const name of Object.keys({ ...kv.commands, ...kv.queries })) {
-    const error = await failure(client.kv[name as "get"]("key"), "Timeout");
+    const error = await failure(client.kv[name as "get"]("key"), "Internal");
     assert.is(error.outcomeUnknown, name in kv.commands, name);
   }
 });
