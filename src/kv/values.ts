@@ -3,6 +3,7 @@
  * @module
  */
 import * as v from "valibot";
+import { knownSynchronous } from "../machine/valibot-parts.ts";
 import { Reader } from "../protocol/codec/bytes.ts";
 import { decodeValue, encodeValue, readValue } from "../protocol/codec/values.ts";
 import type { VersionedMap } from "../util/versioned-map.ts";
@@ -70,9 +71,11 @@ const TOO_LARGE = `a value may have at most ${MAX_VALUE_BYTES} bytes, or ${MAX_V
 
 export const keySchema: v.GenericSchema<string> = v.pipe(v.string(), v.maxLength(MAX_KEY_LENGTH));
 
-export const valueSchema: v.GenericSchema<KvValue> = v.pipe(
-  v.custom<KvValue>(isValue, "a value must be a string or a Uint8Array"),
-  v.check((given) => weightOf(given) <= MAX_VALUE_BYTES, TOO_LARGE),
+export const valueSchema: v.GenericSchema<KvValue> = knownSynchronous(
+  v.pipe(
+    v.custom<KvValue>(isValue, "a value must be a string or a Uint8Array"),
+    v.check((given) => weightOf(given) <= MAX_VALUE_BYTES, TOO_LARGE),
+  ),
 );
 
 export const versionSchema: v.GenericSchema<number> = v.pipe(v.number(), v.safeInteger(), v.minValue(0));

@@ -4,7 +4,7 @@
  * @module
  */
 import type { CallAccess, ReadScope } from "../protocol/access.ts";
-import { type Call, decodeCall, encodeReply } from "../protocol/calls.ts";
+import { type Call, calleeOf, decodeCall, encodeReply } from "../protocol/calls.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type {
   Applied,
@@ -32,6 +32,7 @@ import { asynchronousIssue, issueText } from "./input.ts";
 import type { MachineHooks, Parts } from "./parts.ts";
 import { MachineRunner } from "./runner.ts";
 import { abandon, chunksOf, SnapshotRestoration, type StateStream } from "./snapshot.ts";
+import { mayReachPromise } from "./valibot-parts.ts";
 
 const NO_CALL = encodeReply({ type: "failed", code: "InvalidInput", text: "the bytes are no call of a machine" });
 
@@ -173,6 +174,7 @@ class Combination implements ReplicatedMachine {
   }
 
   refusal(command: Uint8Array): string | undefined {
+    if (this.#isSynchronous(calleeOf(command))) return undefined;
     const outer = decoded(command);
     const inner = outer && this.#gateway.commandBodyIn(outer);
     const call = inner === undefined ? outer : decoded(inner);
@@ -183,6 +185,14 @@ class Combination implements ReplicatedMachine {
       if (issue !== undefined) return issueText(`${call.machine}.${call.name}`, issue);
     }
     return undefined;
+  }
+
+  /** Whether no version of the command has a schema that could be asynchronous. A forwarded command is not looked into. */
+  #isSynchronous(callee: Pick<Call, "machine" | "name"> | undefined): boolean {
+    if (callee === undefined || callee.machine === SYSTEM_MACHINE) return false;
+    const { machine, name } = callee;
+    const chain = this.#all.get(machine)?.chain ?? [];
+    return !chain.some(({ commands }) => Object.hasOwn(commands, name) && mayReachPromise(commands[name]?.schema));
   }
 
   gauges(): readonly Gauge[] {

@@ -50,6 +50,18 @@ function hasPart(part: unknown, isWanted: (part: Part) => boolean, seen: Set<obj
 /** Set by a probe. Parsing is synchronous, so one flag serves all. */
 let sawPromise = false;
 const probes: WeakMap<object, unknown> = new WeakMap();
+const synchronous: Set<object> = new Set();
+
+/** Declares that no function in this built-in schema returns a promise, so that its inputs are parsed once, not twice. */
+export function knownSynchronous<Schema extends object>(schema: Schema): Schema {
+  synchronous.add(schema);
+  return schema;
+}
+
+/** Whether some input might reach an asynchronous function. */
+export function mayReachPromise(schema: unknown): boolean {
+  return !isValibot(schema) || probeOf(schema) !== schema;
+}
 
 /** Whether checking this input reaches an asynchronous function. Never throws. */
 export function reachesPromise(schema: unknown, input: unknown): boolean {
@@ -69,7 +81,8 @@ function probeOf(part: unknown): unknown {
   if (!isObject(part)) return part;
   if (!probes.has(part)) {
     probes.set(part, part);
-    if (hasPart(part, ({ type, async }) => async === true || CALLBACKS.has(type))) probes.set(part, newProbe(part));
+    const isSuspect = ({ type, async }: Part): boolean => async === true || CALLBACKS.has(type);
+    if (hasPart(part, isSuspect, new Set(synchronous))) probes.set(part, newProbe(part));
   }
   return probes.get(part);
 }

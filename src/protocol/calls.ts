@@ -4,7 +4,7 @@
  * @module
  */
 import { badMessage } from "./codec/bytes.ts";
-import { decodeValue, encodeValue } from "./codec/values.ts";
+import { decodeFirstItems, decodeValue, encodeValue } from "./codec/values.ts";
 import { ViewstampError } from "./errors.ts";
 
 /** A command or query: which machine, what, with which input. */
@@ -65,6 +65,16 @@ export function decodeCall(bytes: Uint8Array): Call {
     throw badMessage("no call");
   if (typeof version !== "number" || !Number.isSafeInteger(version) || version < 1) throw badMessage("no call");
   return { machine, name, input, version };
+}
+
+/** The machine and name of a call, without decoding its input. `undefined` if the bytes do not begin like a call. */
+export function calleeOf(bytes: Uint8Array): Pick<Call, "machine" | "name"> | undefined {
+  try {
+    const [machine, name] = decodeFirstItems(bytes, 2);
+    return typeof machine === "string" && typeof name === "string" ? { machine, name } : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** @throws {ViewstampError} `InvalidInput` if the codec cannot carry the value or data */

@@ -3,7 +3,7 @@
  * byte in a snapshot and about fifty in memory. The figures are rounded up from those of a 64-bit V8.
  * @module
  */
-import { STATE_DEPTH } from "./codec/values.ts";
+import { censusOf, STATE_DEPTH } from "./codec/values.ts";
 
 /** A reference, with the spare capacity of the array or table that holds it. */
 const SLOT_BYTES = 16;
@@ -52,9 +52,19 @@ export function* measureValue(root: unknown): Generator<Measured, undefined, und
   return undefined;
 }
 
+/**
+ * What `measureValue` would find after decoding; more for text that is not ASCII.
+ * @throws {ViewstampError} `BadMessage`
+ */
+export function measureEncoded(bytes: Uint8Array): number {
+  const { values, texts, objects, largeObjects, contentBytes } = censusOf(bytes);
+  const headers = texts * STRING_BYTES + objects * OBJECT_BYTES + largeObjects * LARGE_OBJECT_BYTES;
+  return values * SLOT_BYTES + headers + contentBytes;
+}
+
 function ownBytes(value: unknown): number {
   if (typeof value === "string") return STRING_BYTES + value.length * (/[\u0080-\uffff]/.test(value) ? 2 : 1);
-  if (typeof value === "bigint") return STRING_BYTES + Math.ceil(value.toString(16).length / 2);
+  if (typeof value === "bigint") return STRING_BYTES + Math.ceil((value < 0n ? -value : value).toString(16).length / 2);
   if (typeof value !== "object" || value === null) return 0;
   if (ArrayBuffer.isView(value)) return LARGE_OBJECT_BYTES + value.byteLength;
   return value instanceof Map || value instanceof Set ? LARGE_OBJECT_BYTES : OBJECT_BYTES;

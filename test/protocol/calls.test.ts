@@ -3,6 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import {
   type CallReply,
+  calleeOf,
   decodeCall,
   decodeNotice,
   decodeReply,
@@ -88,6 +89,14 @@ test("an input that the codec does not carry is named as its caller knows it", (
         error.data["path"] === "value.by[1]",
     );
   }
+});
+
+test("the callee of a call is read without its input", () => {
+  const call = encodeCall("kv", "put", { key: "k" }, 2);
+  assert.equal(calleeOf(call.subarray(0, 9)), { machine: "kv", name: "put" });
+  assert.equal(calleeOf(Uint8Array.of(0xcb, 4, ...call.subarray(1))), { machine: "kv", name: "put" });
+  for (const other of ["kv", [], ["kv"], ["kv", 1, 2]]) assert.is(calleeOf(encodeValue(other)), undefined);
+  assert.is(calleeOf(call.subarray(0, 3)), undefined);
 });
 
 test.run();

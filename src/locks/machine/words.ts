@@ -4,6 +4,7 @@
  */
 import * as v from "valibot";
 import type { ClientParts } from "../../machine/definition.ts";
+import { knownSynchronous } from "../../machine/valibot-parts.ts";
 import type { SessionId } from "../../protocol/session.ts";
 
 const ADDED_IN_VERSION_2: readonly string[] = [
@@ -244,17 +245,19 @@ const wishEntries = {
 };
 const permitsSchema = v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(MAX_PERMITS));
 
-export const acquisitionSchema: v.GenericSchema<Acquisition> = v.pipe(
-  v.strictObject({
-    name: nameSchema,
-    ...wishEntries,
-    how: v.picklist(["wait", "ifAvailable", "steal"]),
-    permits: v.optional(permitsSchema),
-  }),
-  v.check(({ how, mode }) => how !== "steal" || mode === "exclusive", "only an exclusive request can steal"),
-  v.check(
-    ({ permits = 0, mode, keep }) => permits === 0 || (mode === "shared" && !keep),
-    "a permit is shared and not kept",
+export const acquisitionSchema: v.GenericSchema<Acquisition> = knownSynchronous(
+  v.pipe(
+    v.strictObject({
+      name: nameSchema,
+      ...wishEntries,
+      how: v.picklist(["wait", "ifAvailable", "steal"]),
+      permits: v.optional(permitsSchema),
+    }),
+    v.check(({ how, mode }) => how !== "steal" || mode === "exclusive", "only an exclusive request can steal"),
+    v.check(
+      ({ permits = 0, mode, keep }) => permits === 0 || (mode === "shared" && !keep),
+      "a permit is shared and not kept",
+    ),
   ),
 );
 

@@ -389,6 +389,14 @@ export class Reader {
     return this.utf16((header - 1) / 4);
   }
 
+  /** Skips so many bytes, and returns whether they are all ASCII. */
+  skipText(byteLength: number): boolean {
+    const source = this.#source;
+    let bits = 0;
+    for (let at = this.#take(byteLength), end = this.offset; at < end; at++) bits |= source[at]!;
+    return bits < 0x80;
+  }
+
   /** Throws unless everything has been read. */
   finish(): void {
     if (this.left !== 0) throw badMessage(`${this.left} bytes too many`);

@@ -81,6 +81,60 @@ export function decodeValue(bytes: Uint8Array, levels: number = MAX_DEPTH): unkn
   return value;
 }
 
+/**
+ * Decodes the first items of an encoded array, and does not look at the rest.
+ * @throws {ViewstampError} `BadMessage`
+ */
+export function decodeFirstItems(bytes: Uint8Array, most: number): unknown[] {
+  const reader = new Reader(bytes);
+  const tag = reader.u8();
+  if (tag !== ARRAY && (tag & 0xf0) !== SHORT_ARRAY) throw badMessage("no array");
+  return readArray(reader, Math.min(most, tag === ARRAY ? reader.count() : tag & 0x0f), MAX_DEPTH);
+}
+
+/** What an encoded value consists of. Keys count as values. */
+export interface Census {
+  values: number;
+  /** Strings and bigints. */
+  texts: number;
+  /** Arrays, plain objects and dates. */
+  objects: number;
+  /** Maps, sets and byte arrays. */
+  largeObjects: number;
+  /** At least the memory of the contents of strings, bigints and byte arrays. */
+  contentBytes: number;
+}
+
+/**
+ * Counts what decoding would create, without creating it. Containers have no end marker, so one flat pass suffices.
+ * @throws {ViewstampError} `BadMessage` if the bytes end inside a value. Other faults may go unnoticed.
+ */
+export function censusOf(bytes: Uint8Array): Census {
+  const census: Census = { values: 0, texts: 0, objects: 0, largeObjects: 0, contentBytes: 0 };
+  for (const reader = new Reader(bytes); reader.left > 0; census.values++) {
+    const tag = reader.u8();
+    if (tag < SHORT_STRING || tag >= 0xe0) continue;
+    if (tag < SHORT_OBJECT || tag === STRING) {
+      const length = tag === STRING ? Math.floor(reader.varuint() / 2) : tag & 0x1f;
+      census.texts++;
+      census.contentBytes += reader.skipText(length) ? length : 2 * length;
+    } else if (tag < NULL || tag === ARRAY || tag === OBJECT || tag === DATE) {
+      census.objects++;
+      if (tag === DATE) reader.f64();
+      else if (tag > NULL) reader.varuint();
+    } else if (tag === POSITIVE_BIGINT || tag === NEGATIVE_BIGINT || tag === BYTES) {
+      if (tag === BYTES) census.largeObjects++;
+      else census.texts++;
+      census.contentBytes += reader.part(reader.varuint()).left;
+    } else if (tag === MAP || tag === SET) {
+      census.largeObjects++;
+      reader.varuint();
+    } else if (tag === POSITIVE || tag === NEGATIVE) reader.varuint();
+    else if (tag === DOUBLE) reader.f64();
+  }
+  return census;
+}
+
 /** Appends a value to a larger message. */
 export function writeValue(writer: Writer, value: unknown): void {
   new Encoder(writer, MAX_DEPTH).any(value);

@@ -4,9 +4,8 @@
  * @module
  */
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
-import { decodeValue } from "../../protocol/codec/values.ts";
 import type { Entry } from "../../protocol/entry.ts";
-import { measureValue } from "../../protocol/machine-memory.ts";
+import { measureEncoded } from "../../protocol/machine-memory.ts";
 import type { ReplicatedLog } from "../replicated-log.ts";
 import { retainedBytes } from "../state/sessions.ts";
 import type { Growth } from "../state-meter.ts";
@@ -107,11 +106,10 @@ export class MemoryLimits {
 }
 
 function inputBytes(body: Uint8Array): number {
-  let total = 0;
   try {
-    for (const { bytes } of measureValue(decodeValue(body))) total += bytes;
+    return measureEncoded(body);
   } catch {
     // A body that does not decode is never executed, and so adds nothing.
+    return 0;
   }
-  return total;
 }
