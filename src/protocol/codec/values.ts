@@ -19,6 +19,10 @@ export const STATE_DEPTH: number = 2 * MAX_DEPTH;
 /** JavaScriptCore ends at a million bits; a bound that every engine keeps makes replicas agree. */
 const MAX_BIGINT_BYTES = 8192;
 
+/** Fencing tokens fit in 64 bits. Such bigints go through `word`, which is several times faster than hexadecimal text. */
+const MAX_WORD = 0xffff_ffff_ffff_ffffn;
+const word = new DataView(new ArrayBuffer(8));
+
 /** An array is as long as its greatest index says, which may be billions where a client has chosen it. */
 const MAX_HOLES = 65_536;
 
@@ -211,6 +215,7 @@ class Encoder {
   }
 
   #bigint(value: bigint): void {
+    if (value >= 0n && value <= MAX_WORD) return this.#word(value);
     const digits = (value < 0n ? -value : value).toString(16);
     const count = Math.ceil(digits.length / 2);
     if (count > MAX_BIGINT_BYTES) throw this.#refusal(`a bigint of more than ${MAX_BIGINT_BYTES * 8} bits`);
@@ -218,6 +223,15 @@ class Encoder {
     this.#writer.u8(value < 0n ? NEGATIVE_BIGINT : POSITIVE_BIGINT);
     this.#writer.varuint(count);
     for (let at = 0; at < padded.length; at += 2) this.#writer.u8(Number.parseInt(padded.slice(at, at + 2), 16));
+  }
+
+  #word(value: bigint): void {
+    word.setBigUint64(0, value);
+    let first = 0;
+    while (first < 7 && word.getUint8(first) === 0) first++;
+    this.#writer.u8(POSITIVE_BIGINT);
+    this.#writer.varuint(8 - first);
+    for (let at = first; at < 8; at++) this.#writer.u8(word.getUint8(at));
   }
 
   #object(value: object): void {
@@ -388,8 +402,13 @@ function readNegative(reader: Reader): number {
 }
 
 function readMagnitude(reader: Reader): bigint {
-  const bytes = reader.block();
-  if (bytes.length > MAX_BIGINT_BYTES) throw badMessage(`a bigint of ${bytes.length} bytes`);
+  const length = reader.varuint();
+  if (length <= 8) {
+    for (let at = 0; at < 8; at++) word.setUint8(at, at < 8 - length ? 0 : reader.u8());
+    return word.getBigUint64(0);
+  }
+  const bytes = reader.bytes(length);
+  if (length > MAX_BIGINT_BYTES) throw badMessage(`a bigint of ${length} bytes`);
   let digits = "0x0";
   for (const byte of bytes) digits += byte.toString(16).padStart(2, "0");
   return BigInt(digits);

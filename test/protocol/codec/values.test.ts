@@ -290,4 +290,17 @@ test("class instances from another realm are refused, whatever their class is ca
   for (const source of sources) assert.match(refusal(runInNewContext(source)), "an instance of a class", source);
 });
 
+test("a bigint is the fewest big-endian bytes that hold it, at every length", () => {
+  for (let bits = 0n; bits <= 80n; bits++) {
+    for (const value of [2n ** bits - 1n, 2n ** bits]) {
+      const digits = value.toString(16);
+      const magnitude = Buffer.from(digits.length % 2 === 0 ? digits : `0${digits}`, "hex");
+      assert.equal([...encodeValue(value)], [0xc7, magnitude.length, ...magnitude]);
+      assert.is(roundTrip(value), value);
+      assert.is(roundTrip(-value), -value);
+    }
+  }
+  assert.is(decodeValue(Uint8Array.of(0xc7, 0)), 0n);
+});
+
 test.run();
