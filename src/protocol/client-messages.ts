@@ -1,5 +1,5 @@
 /**
- * What clients and nodes say to each other: closed unions. `xid` numbers a client's questions on one connection.
+ * The messages between clients and nodes. `xid` numbers a client's requests on one connection.
  * @module
  */
 import type { ReadScope } from "./access.ts";

@@ -1,5 +1,5 @@
 /**
- * What a replica is made from, and what it tells: the hands' side of the bargain with the core.
+ * The options and events of a replica.
  * @module
  */
 import type { Security } from "../auth/security.ts";

@@ -214,7 +214,7 @@ export class LockModel {
   #inquire(lock: ModelLock, isIt: (one: Asked) => boolean, isOpen: boolean): void {
     const asked = lock.queue.find(isIt);
     if (!isOpen) return;
-    if (asked === undefined) this.#falsehood = `${lock.name} is said to be open to one who does not wait for it`;
+    if (asked === undefined) this.#falsehood = `${lock.name} is reported as free for an ifAvailable request`;
     else for (const one of locksOf(this, asked, lock)) this.#hearFrom(one, asked);
   }
 
