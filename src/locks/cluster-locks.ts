@@ -131,7 +131,7 @@ export class ClusterLocks extends LockClient {
    * `outcomeUnknown` is set the key may be claimed.
    */
   runOnce<T>(key: string, options: RunOnceOptions, callback: () => T): Promise<OnceResult<Awaited<T>>> {
-    return this.#quietOnClose(runOnceWith(this.#core, key, options, callback));
+    return quietOnClose(() => [runOnceWith(this.#core, key, options, callback), this.#end.signal]);
   }
 
   /**
@@ -155,18 +155,9 @@ export class ClusterLocks extends LockClient {
    * `Forbidden`, `QuotaExceeded`
    */
   singleFlight<T>(key: string, options: SingleFlightOptions, callback: (run: FlightRun) => T): Promise<Awaited<T>> {
-    this.#flights ??= new SingleFlights(this.#core, this.#end.signal);
-    return this.#quietOnClose(this.#flights.call(key, options, callback));
-  }
-
-  /** A rejection that `close` causes is intended, so it is not reported as unhandled. */
-  #quietOnClose<T>(call: Promise<T>): Promise<T> {
-    return requested(({ resolve, reject, excuse }) => {
-      call.then(resolve, (error: unknown) => {
-        const isClosing = error instanceof ViewstampError && (error.code === "Closed" || isClosed(error));
-        if (this.#end.signal.aborted && isClosing) excuse();
-        reject(error);
-      });
+    return quietOnClose(() => {
+      this.#flights ??= new SingleFlights(this.#core, this.#end.signal);
+      return [this.#flights.call(key, options, callback), this.#end.signal];
     });
   }
 
@@ -176,6 +167,21 @@ export class ClusterLocks extends LockClient {
     this.#end.abort();
     return super.close();
   }
+}
+
+/**
+ * A rejection that `close` causes is intended, so it is not reported as unhandled. `start` runs inside the promise, so a
+ * method that was detached from its client rejects instead of throwing.
+ */
+function quietOnClose<T>(start: () => readonly [call: Promise<T>, closing: AbortSignal]): Promise<T> {
+  return requested(({ resolve, reject, excuse }) => {
+    const [call, closing] = start();
+    call.then(resolve, (error: unknown) => {
+      const isClosing = error instanceof ViewstampError && (error.code === "Closed" || isClosed(error));
+      if (closing.aborted && isClosing) excuse();
+      reject(error);
+    });
+  });
 }
 
 /** For what is built on these locks and has to tell the time. */

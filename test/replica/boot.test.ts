@@ -19,7 +19,7 @@ test("a long log is looked through for changes of machine versions in slices, an
     const entry = {
       ...makeEntry({
         ...{ vid: 1, seqno: index + 1, time: 1, session: ORIGIN, number: 0, acknowledgedThrough: 0 },
-        ...{ kind: "tick", body: encodeUpgrade({ from: [], to: [] }) },
+        ...{ kind: "tick", body: encodeUpgrade({ from: [], to: [{ name: "m", version: 1 }] }) },
       }),
     };
     Object.defineProperty(entry, "kind", {
@@ -44,7 +44,7 @@ test("a long log is looked through for changes of machine versions in slices, an
       id: "a",
       storage: storage as unknown as Storage,
       environment: environment as unknown as Environment,
-      able: [],
+      able: [{ name: "m", versions: [1] }],
       restore: () => {
         throw new Error("there is no snapshot");
       },

@@ -363,7 +363,7 @@ hellos("that are damaged are refused as BadMessage", () => {
   );
   assert.match(
     badMessageOf(() => decodeHello(new TextEncoder().encode("GET / HTTP/1.1"))),
-    "no hello of viewstamp",
+    "not the expected step of a viewstamp handshake",
   );
 });
 
