@@ -6,7 +6,6 @@ import { startCore } from "../client/core.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { MachineVersion } from "../protocol/machine.ts";
 import { realBrain } from "../replica/core-factory.ts";
 import { FAULTS, PROGRAM_FAULTS } from "./faults/faults.ts";
 import { FOUNDING_FAULTS } from "./faults/instants.ts";
@@ -231,10 +230,10 @@ class Scene {
   }
 
   /** A client is of any program; of which its session says. */
-  #versionsOf(life: Pick<Environment, "random">): MachineVersion[] {
+  #versionsOf(life: Pick<Environment, "random">): readonly AnyMachine[] {
     const programs = this.#programs;
     const program = programs.length === 1 ? 0 : Math.floor(life.random() * programs.length);
-    return (programs[program] ?? []).map(({ name, version }) => ({ name, version }));
+    return programs[program] ?? [];
   }
 }
 
