@@ -343,7 +343,7 @@ export class ReplicatedLog {
   }
 
   maybeSaveSnapshot(): void {
-    if (!this.results.isTrusted) return;
+    if (!this.results.maySave) return;
     const { at } = this.#snapshot ?? { at: ORIGIN };
     if (!this.snapshots.isDue(at.seqno)) return;
     this.snapshots.compacting();

@@ -138,6 +138,48 @@ test("a backup that differs answers no local read until it is repaired", () => {
   assert.is(valueIn(answer(world, "c", "answer").body), 3);
 });
 
+test("a repair that a fail-over interrupts is made by the next primary", () => {
+  const { world, build, add, status, counts } = cluster();
+  world.drop = (from, _to, { type }) => from === "a" && type === "snapshotChunk";
+  build("c").factor = 2;
+  add(3, 300);
+  assert.ok(world.sent.some(({ message }) => message.type === "snapshotChunk"));
+  world.kill("a");
+  world.until("c is repaired", () => status("c").divergence?.repaired === true, 10_000);
+  assert.equal(counts(), [3, 3, 3]);
+});
+
+test("a replica that differs while it catches up names both runtimes", () => {
+  const { world, add, start, status } = cluster();
+  world.kill("c");
+  world.run(500);
+  add(3, 300);
+  // Until it is a learner it hears only heartbeats, which name no runtime.
+  world.drop = (_from, _to, { type }) => type === "join";
+  start("c", EDITED);
+  world.run(300);
+  world.drop = () => false;
+  world.until("c has diverged", () => status("c").divergence !== undefined, 5000);
+  assert.is(status("c").divergence?.expectedRuntime, "test");
+});
+
+test("a replica takes no snapshot before it has reached the result that another has recorded", () => {
+  const { world, add, start, serves, primary, counts } = cluster({ snapshotEveryBytes: 1e6, snapshotEveryEntries: 40 });
+  world.kill("c");
+  world.run(500);
+  for (let round = 0; round < 70; round++) add(1);
+  world.run(300);
+  for (const id of ["a", "b"]) world.kill(id);
+  for (const id of IDS) start(id, EDITED);
+  world.run(3000);
+  assert.equal([world.node("c").core.differs, world.node("c").disk.snapshot?.at], [true, undefined]);
+  world.kill("c");
+  start("c");
+  serves();
+  world.run(1000);
+  assert.equal([primary(), counts()], ["c", [70, 70, 70]]);
+});
+
 test("a backup that cannot be repaired does not hold up commits", () => {
   const { world, build, add } = cluster({ maxPendingEntries: 10 });
   world.drop = (_from, _to, { type }) => type === "snapshotOffer";

@@ -63,6 +63,8 @@ export class Reception {
 
   /** A newer view: its primary may go on with the same snapshot. `boundTo` is this view's promise, if any. */
   follow(view: View, boundTo: number): void {
+    // The snapshot of a repair was taken on request. Another primary has none that is as new, and must be asked for one.
+    if (view.primary !== this.#primary && this.#receiving?.isRepair === true) this.giveUp();
     this.#vid = view.vid;
     this.#primary = view.primary;
     this.#boundTo = boundTo;
@@ -80,7 +82,7 @@ export class Reception {
     return this.#receiving === undefined && now >= Math.max(this.#notBefore, this.#nextRepairAt);
   }
 
-  /** This node leads now, so nobody sends the rest. A snapshot that is being installed is whole. */
+  /** Nobody will send the rest. A snapshot that is being installed is whole. */
   giveUp(): void {
     if (this.#receiving?.installing === false) this.#drop();
   }

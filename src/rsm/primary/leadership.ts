@@ -214,6 +214,8 @@ export class Leadership {
     } else if (progress.isLearner && message.snapshot !== undefined)
       resumeTransfer(this.#replica, this.view, progress, message.snapshot, now);
     else startTransfer(this.#replica, this.view, progress, now);
+    // A learner must know what was served before it executes any entry.
+    if (progress.isLearner) this.#maybeSendResults(progress);
   }
 
   /**

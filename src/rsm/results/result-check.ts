@@ -37,6 +37,8 @@ export class ResultCheck {
   #ahead: readonly Expected[] = [];
   /** The index of this node's own record. The replay is unchecked before it. */
   readonly #replayThrough: number;
+  /** The last runtime that a served result named. A heartbeat names none before its primary has sent `results`. */
+  #servedOn = "";
   #divergence: Divergence | undefined;
   #hasAccepted = false;
 
@@ -59,9 +61,17 @@ export class ResultCheck {
     return this.#divergence?.repaired === false;
   }
 
-  /** Whether the state may be read or saved: the replay has passed this node's record, and no difference is known. */
+  /** Whether the state may be read: the replay has passed this node's record, and no difference is known. */
   get isTrusted(): boolean {
     return !this.differs && this.#applied >= this.#replayThrough;
+  }
+
+  /**
+   * Whether the state may be saved. A snapshot replaces what the right program needs for its replay, so it also waits for
+   * the results that other nodes have recorded.
+   */
+  get maySave(): boolean {
+    return this.isTrusted && this.#ahead.every(({ isLive }) => isLive);
   }
 
   get divergence(): Divergence | undefined {
@@ -82,10 +92,11 @@ export class ResultCheck {
   }
 
   learn(result: ServedResult, isLive: boolean): void {
+    if (result.runtime !== "") this.#servedOn = result.runtime;
     const order = this.#newest === undefined ? 1 : result.vid - this.#newest.vid || result.seqno - this.#newest.seqno;
     // A live result is compared even if it is known, because it may have been disregarded as a recorded one.
     if (order < 0 || (order === 0 && !isLive)) return;
-    if (order > 0) this.#newest = result;
+    if (order > 0 || this.#newest?.runtime === "") this.#newest = result;
     if (result.seqno <= this.#applied) this.#compare({ result, isLive });
     else this.#ahead = [...this.#ahead.slice(0, 1), { result, isLive }];
   }
@@ -130,7 +141,7 @@ export class ResultCheck {
       return;
     }
     const count = (this.#divergence?.count ?? 0) + 1;
-    const runtimes = { runtime: this.#runtime, expectedRuntime: result.runtime };
+    const runtimes = { runtime: this.#runtime, expectedRuntime: result.runtime || this.#servedOn };
     this.#divergence = { seqno: result.seqno, ...runtimes, repaired: false, count };
     if (isLive) output.path("divergedLive");
     else output.path("divergedInReplay");

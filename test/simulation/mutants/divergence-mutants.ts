@@ -27,7 +27,7 @@ export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/replicated-log.ts",
-        find: "    if (!this.results.isTrusted) return;\n",
+        find: "    if (!this.results.maySave) return;\n",
         replace: "",
       },
     ],
