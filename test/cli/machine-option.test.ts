@@ -1,4 +1,5 @@
 // `--machine FILE` of serve and dev.
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -59,6 +60,39 @@ test("dev runs the machine from the start", async () => {
     node.waitFor(({ event }) => event === "active"),
   );
   await usesBoth(url);
+});
+
+test("dev takes the flag that its warning names after a handler was edited", async () => {
+  const url = await freeUrl();
+  const data = join(folder, "edited");
+  const dev = (...args: string[]) =>
+    start("dev", "--nodes", "1", "--port", new URL(url).port, "--json", "--data", data, "--machine", ...args);
+  const told = (node: ReturnType<typeof start>, what: string, text = "") =>
+    within(
+      PROCESS_START_MS,
+      what,
+      node.waitFor((line) => line.event === what && String(line.text).includes(text)),
+    );
+  const recordFile = join(data, "a", "served-result");
+  const record = () => (existsSync(recordFile) ? readFileSync(recordFile, "hex") : "");
+
+  const first = dev(notesFile);
+  await told(first, "active");
+  const client = await connect({ cluster: url, machine: notes });
+  await client.add("first");
+  // The next record may be older than that reply, but not the one after it.
+  for (const records = new Set([record()]); records.size < 3; records.add(record())) await client.add("more");
+  await client.close();
+  first.signal("SIGKILL");
+  await first.exited;
+
+  const editedFile = commandFor(thisRuntime(), join(root, "test/cli/edited-notes-machine.ts")).at(-1)!;
+  const second = dev(editedFile);
+  const { text } = await told(second, "warning", "serves nothing");
+  second.signal("SIGKILL");
+  await second.exited;
+  const [flag] = /--accept-results-through \d+/.exec(String(text))!;
+  await told(dev(editedFile, ...flag.split(" ")), "active");
 });
 
 test("a file that gives no usable machine is a usage error", async () => {

@@ -15,6 +15,7 @@ import { memoryStorage } from "../../storage/memory.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { originsOf, transportOf } from "../connection.ts";
+import { coreOptionSpecs, coreOptionsOf, inFlagTerms } from "../core-options.ts";
 import { exitCode, exitCodeOf } from "../exit-codes.ts";
 import { onInterruption } from "../interruption.ts";
 import { machineOption, machinesOf } from "../machine-option.ts";
@@ -36,6 +37,8 @@ export const dev: Command = {
     },
     data: { type: "string", value: "DIR", help: "store the data in DIR/a, DIR/b, … (default: in memory)" },
     machine: machineOption,
+    // A handler that is edited between two runs with --data leads to a warning that names this flag.
+    "accept-results-through": coreOptionSpecs["accept-results-through"]!,
     origins: {
       type: "string",
       value: "LIST",
@@ -49,7 +52,10 @@ export const dev: Command = {
       "run viewstamp serve on separate machines.",
     "The first SIGTERM or SIGINT closes the nodes. A second one exits at once.",
   ],
-  run,
+  run: (args, terminal) =>
+    run(args, terminal).catch((error: unknown) => {
+      throw inFlagTerms(error, args, coreOptionSpecs);
+    }),
 };
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
@@ -103,7 +109,7 @@ function startOne(
   const observer = teller(id, args.has("json"), terminal);
   const transport = transportOf(args, ["localhost", ...originsOf(args)]);
   return launch({
-    ...setupOf({ id, cluster, machines, storage, transport, observer }),
+    ...setupOf({ id, cluster, machines, storage, transport, observer, ...coreOptionsOf(args) }),
     http: httpRoutes,
   });
 }
