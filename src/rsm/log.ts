@@ -7,6 +7,7 @@ import { assert } from "../protocol/errors.ts";
 import type { Run } from "../protocol/messages.ts";
 import { sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import { PagedList } from "../util/paged-list.ts";
+import { PACK_ENTRIES, PackedEntries } from "./packed-entries.ts";
 
 interface OpenRun {
   readonly vid: number;
@@ -15,14 +16,17 @@ interface OpenRun {
 
 export class Log {
   #base: Viewstamp;
-  readonly #entries: PagedList<Entry>;
+  /** A pack stands in the place of each of its entries. */
+  readonly #entries: PagedList<Entry | PackedEntries>;
+  /** The entries through this seqno have been considered for packing. */
+  #packedThrough = 0;
   /** Ascending in both fields; covers the entries after `base`. */
   #runs: OpenRun[];
 
   /** There may be very many entries: they are not looked at one by one. */
   constructor(base: Viewstamp, entries: readonly Entry[]) {
     this.#base = base;
-    this.#entries = new PagedList(entries);
+    this.#entries = new PagedList<Entry | PackedEntries>(entries);
     this.#runs = runsOf(base, entries);
     const [first, last] = [entries[0]?.seqno ?? this.end + 1, entries.at(-1)?.seqno ?? this.end];
     assert(first === base.seqno + 1 && last === this.end, "a log's entries follow its base");
@@ -39,7 +43,7 @@ export class Log {
   }
 
   get last(): Viewstamp {
-    const entry = this.#entries.get(this.#entries.length - 1);
+    const entry = this.#find(this.end);
     return entry === undefined ? this.#base : { vid: entry.vid, seqno: entry.seqno };
   }
 
@@ -50,7 +54,7 @@ export class Log {
   /** The view in which the entry at this place was stamped; `undefined` where the log holds nothing. */
   vidAt(seqno: number): number | undefined {
     if (seqno === this.#base.seqno) return this.#base.vid;
-    return this.#entries.get(seqno - this.#base.seqno - 1)?.vid;
+    return this.#find(seqno)?.vid;
   }
 
   viewstampAt(seqno: number): Viewstamp {
@@ -64,17 +68,34 @@ export class Log {
   }
 
   entry(seqno: number): Entry {
-    const entry = this.#entries.get(seqno - this.#base.seqno - 1);
+    const entry = this.#find(seqno);
     if (entry === undefined) assert(false, `the log holds entry ${seqno}`);
     return entry;
+  }
+
+  #find(seqno: number): Entry | undefined {
+    const held = this.#entries.get(seqno - this.#base.seqno - 1);
+    return held instanceof PackedEntries ? held.entry(seqno) : held;
+  }
+
+  /** The entries through `seqno` will rarely be read again, so they are stored compactly. Nothing else changes. */
+  packThrough(seqno: number): void {
+    const first = Math.max(this.#packedThrough, this.#base.seqno) + 1;
+    const last = first + PACK_ENTRIES - 1;
+    if (last > seqno) return;
+    const encoded: Uint8Array[] = [];
+    for (let at = first; at <= last; at++) encoded.push(this.entry(at).bytes);
+    const pack = PackedEntries.of(first, encoded);
+    if (pack !== undefined) for (let at = first; at <= last; at++) this.#entries.set(at - this.#base.seqno - 1, pack);
+    this.#packedThrough = last;
   }
 
   /** Entries from `seqno` on, at least one if there is one, up to about `maxBytes`. */
   slice(seqno: number, maxBytes: number): Entry[] {
     const taken: Entry[] = [];
     let bytes = 0;
-    for (let index = seqno - this.#base.seqno - 1; index < this.#entries.length; index++) {
-      const entry = this.#entries.get(index) as Entry;
+    for (let at = seqno, { end } = this; at <= end; at++) {
+      const entry = this.#find(at) as Entry;
       if (taken.length > 0 && bytes + entry.bytes.length > maxBytes) break;
       taken.push(entry);
       bytes += entry.bytes.length;

@@ -29,6 +29,12 @@ export class PagedList<Item> {
     return this.#pages[Math.floor(place / PAGE_ITEMS)]![place % PAGE_ITEMS];
   }
 
+  /** The index must be in the list. */
+  set(index: number, item: Item): void {
+    const place = this.#dropped + index;
+    this.#pages[Math.floor(place / PAGE_ITEMS)]![place % PAGE_ITEMS] = item;
+  }
+
   push(item: Item): void {
     if ((this.#dropped + this.#length++) % PAGE_ITEMS === 0) this.#pages.push([item]);
     else this.#pages[this.#pages.length - 1]!.push(item);

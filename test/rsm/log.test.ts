@@ -293,4 +293,26 @@ test("the last common place of two logs is the one found by looking at every pla
   );
 });
 
+test("packing changes nothing that can be read, also across views, long entries, truncation and compaction", () => {
+  const entries = Array.from({ length: 400 }, (_, at) =>
+    entryAt(at + 1, 1 + Math.floor(at / 50), at === 70 ? 200_000 : at),
+  );
+  const [packed, plain] = [new Log(ORIGIN, entries), new Log(ORIGIN, entries)];
+  const change = (how: (log: Log) => void) => {
+    how(packed);
+    how(plain);
+    for (let seqno = packed.base.seqno + 1; seqno <= packed.end; seqno++) packed.packThrough(seqno);
+    const all = (log: Log) => log.slice(log.base.seqno + 1, Number.POSITIVE_INFINITY);
+    assert.equal(all(packed), all(plain));
+    assert.equal(packed.last, plain.last);
+    for (let seqno = 0; seqno < 500; seqno++) assert.is(packed.vidAt(seqno), plain.vidAt(seqno));
+  };
+  change(() => {});
+  assert.is.not(packed.entry(1), entries[0]);
+  assert.is(packed.entry(71), entries[70]);
+  change((log) => log.startAfter(log.viewstampAt(140)));
+  change((log) => log.truncate(300));
+  change((log) => log.append(entriesOf("9 ".repeat(190), 300)));
+});
+
 test.run();

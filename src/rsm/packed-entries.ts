@@ -1,0 +1,41 @@
+/**
+ * Consecutive log entries as one byte array. An entry that has been executed is needed again only if another node has to
+ * catch up. As objects it would take about 350 bytes beyond its encoding, and the garbage collector would move it twice.
+ * @module
+ */
+import { readEntry } from "../protocol/codec/entry-codec.ts";
+import type { Entry } from "../protocol/entry.ts";
+
+/** Few enough that the entries are usually packed before a collection has moved them. */
+export const PACK_ENTRIES: number = 64;
+
+/** Beyond this the objects are a small part of the memory, and copying would cost more than it saves. */
+const MAX_PACK_BYTES = 128 * 1024;
+
+export class PackedEntries {
+  readonly #firstSeqno: number;
+  readonly #bytes: Uint8Array;
+  readonly #starts: readonly number[];
+
+  private constructor(firstSeqno: number, encoded: readonly Uint8Array[], length: number) {
+    const bytes = new Uint8Array(length);
+    let end = 0;
+    this.#firstSeqno = firstSeqno;
+    this.#bytes = bytes;
+    this.#starts = encoded.map((one) => {
+      bytes.set(one, end);
+      end += one.length;
+      return end - one.length;
+    });
+  }
+
+  /** `undefined` if the entries are too long to be worth packing. */
+  static of(firstSeqno: number, encoded: readonly Uint8Array[]): PackedEntries | undefined {
+    const length = encoded.reduce((sum, one) => sum + one.length, 0);
+    return length > MAX_PACK_BYTES ? undefined : new PackedEntries(firstSeqno, encoded, length);
+  }
+
+  entry(seqno: number): Entry {
+    return readEntry(this.#bytes, this.#starts[seqno - this.#firstSeqno]).entry;
+  }
+}
