@@ -43,6 +43,8 @@ export type Compare<Key> = (a: Key, b: Key) => number;
  * 9.5, and that before "10"
  */
 function byValue<Key>(a: Key, b: Key): number {
+  // Ordering two strings is the costly step, and this needs it only once.
+  if (typeof a === "string" && typeof b === "string") return a === b ? 0 : a < b ? -1 : 1;
   if (typeof a === typeof b) {
     if (a < b) return -1;
     if (a > b) return 1;
