@@ -204,8 +204,14 @@ export class Life {
 
   #tick(): void {
     if (this.#over || this.#rooms === undefined) return;
-    this.#tickTimer = this.#setup.environment.setTimer(this.#rooms.core.tickMs, () => this.#tick());
+    const { tickMs } = this.#rooms.core;
+    const idleMs = this.monitor.pace.idleTickMs(this.#setup.environment.now());
+    // A machine's deadline is met as closely on an idle node as on a busy one.
+    const waitMs =
+      idleMs === undefined || this.#machine.nextDeadline() !== undefined ? tickMs : Math.max(tickMs, idleMs);
+    this.#tickTimer = this.#setup.environment.setTimer(waitMs, () => this.#tick());
     this.#rooms.accept({ type: "tick" });
+    this.monitor.metrics.tickPostponed(waitMs - tickMs);
   }
 
   /** A node whose data was set aside waits for one that has a copy: if none comes, its operator has to know. */

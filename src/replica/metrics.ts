@@ -94,6 +94,11 @@ export class Metrics {
     this.refusals.set(name, (this.refusals.get(name) ?? 0) + 1);
   };
 
+  /** The next tick is planned this much later than usual, which is no delay of the event loop. */
+  tickPostponed(ms: number): void {
+    if (this.#tickedAt !== undefined) this.#tickedAt += ms;
+  }
+
   stepped(core: CoreProgress, event: CoreEvent, effects: readonly Effect[], now: number): void {
     if (event.type === "tick") {
       if (this.#tickedAt !== undefined) this.eventLoopDelay.observe(Math.max(0, now - this.#tickedAt - core.tickMs));
