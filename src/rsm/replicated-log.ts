@@ -248,6 +248,7 @@ export class ReplicatedLog {
       this.results.executed();
       if (entry.kind === "upgrade") this.#upgraded(entry);
       each?.(entry, applied);
+      this.log.packThrough(entry.seqno);
     }
     this.readiness.executed(mayGoOn);
     if (this.#hasMoreToExecute || this.readiness.isRunning) this.goOn();
