@@ -44,11 +44,13 @@ export function webSocket(options: WebSocketOptions = {}): Transport {
 
 class WebSocketTransport extends WebSocketDialer {
   readonly origins: Transport["origins"];
+  readonly sharesServer: boolean;
   readonly #settings: Settings;
 
   constructor(settings: Settings) {
     super(settings);
     this.#settings = settings;
+    this.sharesServer = settings.server !== undefined;
     this.origins = { listed: [...settings.origins], admits: (origin) => admitsOrigin(settings.origins, origin) };
   }
 

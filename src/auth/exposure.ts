@@ -5,7 +5,11 @@
 import type { Security } from "./security.ts";
 
 /** The warning for a node that listens at `url`, or `undefined` if it is secured or only this machine can reach it. */
-export function exposureWarning(url: string, security: Security | undefined): string | undefined {
+export function exposureWarning(
+  url: string,
+  security: Security | undefined,
+  sharesServer?: boolean,
+): string | undefined {
   if (security?.allowAnonymous === true)
     return (
       "this node still admits peers and clients without proof, and they have every right: " +
@@ -13,9 +17,12 @@ export function exposureWarning(url: string, security: Security | undefined): st
     );
   const { protocol, hostname } = new URL(url);
   // Only a WebSocket address is known to be a network address.
-  if (security !== undefined || !/^wss?:$/.test(protocol) || isLoopback(hostname)) return undefined;
+  if (security !== undefined || !/^wss?:$/.test(protocol)) return undefined;
+  // An application's server usually listens on every interface, or behind a public proxy.
+  if (isLoopback(hostname) && sharesServer !== true) return undefined;
+  const where = sharesServer === true ? `${url}, on your own server,` : url;
   return (
-    `this node listens at ${url} without a secret, so anyone who can reach it can read and change all data and remove ` +
+    `this node listens at ${where} without a secret, so anyone who can reach it can read and change all data and remove ` +
     'members: generate one with "viewstamp secret" and give it to every node (docs/operations/security.md)'
   );
 }

@@ -91,6 +91,8 @@ export interface Transport {
   refusal?(url: string): string | undefined;
   /** The web pages that may connect. A node applies the same list to HTTP requests. Default: none. */
   readonly origins?: { readonly listed: readonly string[]; admits(origin: string): boolean } | undefined;
+  /** Whether it listens on the application's own server, which others may reach whatever the node's address is. */
+  readonly sharesServer?: boolean | undefined;
   /**
    * Accepts connections at `url`. `accept` is called for each one before anything is received on it, and then `opened` is
    * called on the handler that it returns.

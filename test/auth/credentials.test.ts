@@ -1,5 +1,6 @@
 // Secrets, rights and credentials, and the options of a replica that concern them.
 import { createHmac } from "node:crypto";
+import { createServer } from "node:http";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential, memoryStorage, startReplica } from "../../mod.ts";
@@ -10,6 +11,7 @@ import { parseSecrets } from "../../src/auth/secrets.ts";
 import { loadSecurity } from "../../src/entry/host.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { memory } from "../../transports/memory.ts";
+import { type Transport, webSocket } from "../../transports/websocket.ts";
 import { OTHER_SECRET, SECRET } from "./kit.ts";
 
 const NOW = 1_800_000_000_000;
@@ -90,6 +92,12 @@ test("a node without a secret warns unless it listens on loopback", async () => 
   for (const url of ["ws://127.0.0.1:1", "wss://localhost", "ws://[::1]:1", "ws://127.8.8.8:1", "memory://a"])
     assert.is(exposureWarning(url, undefined), undefined, url);
   assert.is(exposureWarning("ws://0.0.0.0:7001", await loadSecurity([SECRET], false)), undefined);
+});
+
+test("a node without a secret on the application's server warns even at a loopback address", () => {
+  const warningOf = ({ sharesServer }: Transport) => exposureWarning("ws://localhost:3000/v", undefined, sharesServer);
+  assert.match(warningOf(webSocket({ server: createServer() })) ?? "", "on your own server, without a secret");
+  assert.is(warningOf(webSocket()), undefined);
 });
 
 for (const [right, need, isAllowed] of [
