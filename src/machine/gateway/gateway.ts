@@ -10,7 +10,7 @@ import type { Applied, EntryContext, Notice } from "../../protocol/machine.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { GATEWAY_CALL, type GatewayCommand, type GatewayQuery, type GatewaySchemas, gatewaySchemas } from "./calls.ts";
-import type { GatewayState } from "./state.ts";
+import { answerId, type GatewayState } from "./state.ts";
 import { GatewayStep, type Machines } from "./step.ts";
 
 export function isGatewayCall({ machine, name, version }: Call): boolean {
@@ -62,10 +62,8 @@ export class Gateway {
   /** The node that sends a gateway call has checked its caller's rights, and speaks with the authority of an admin. */
   access(call: Call, grows: (body: Uint8Array) => boolean): CallAccess {
     const command = this.#commandIn(call);
-    if (command?.type === "call") return { needs: ["admin"], grows: grows(command.body) };
-    // A waiter must be able to collect its grant at the quota too.
-    const isNew = command?.type === "acquire" && !this.#isWaiting(command.ticket);
-    return { needs: ["admin"], grows: isNew };
+    if (command === undefined || this.#isRepeat(command)) return { needs: ["admin"], grows: false };
+    return { needs: ["admin"], grows: command.type === "call" ? grows(command.body) : command.type === "acquire" };
   }
 
   /** The encoded command that a gateway call runs, if it runs one. */
@@ -78,8 +76,11 @@ export class Gateway {
     return isGatewayCall(call) && v.is(this.#schemas.query, call.input) ? call.input : undefined;
   }
 
-  #isWaiting(ticket: string): boolean {
-    return this.#state()?.leases.has(ticket) === true;
+  /** At the quota too, a retry must get its stored answer, and a waiter its grant. */
+  #isRepeat(command: GatewayCommand): boolean {
+    const state = this.#state();
+    if (command.key !== undefined && state?.answers.has(answerId(command)) === true) return true;
+    return command.type === "acquire" && state?.leases.has(command.ticket) === true;
   }
 
   #commandIn({ input }: Call): GatewayCommand | undefined {

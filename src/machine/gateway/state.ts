@@ -6,6 +6,7 @@
 import type { SessionId } from "../../protocol/session.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
 import type { StateRestoration } from "../definition.ts";
+import type { Origin } from "./calls.ts";
 
 /** An HTTP request that waits for a lease, and the session of the node that serves it. */
 export interface Waiter {
@@ -130,6 +131,10 @@ export class GatewayState {
     const [first] = this.#due;
     this.#next = first?.[0];
   }
+}
+
+export function answerId({ subject, key }: Origin): string {
+  return `${subject.length}:${subject}${key?.name}`;
 }
 
 function compareDue([time, kind, id]: Due, [otherTime, otherKind, otherId]: Due): number {

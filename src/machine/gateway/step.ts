@@ -7,7 +7,7 @@ import type { Applied, EntryContext, Exception, Notice, ReplicatedMachine } from
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import { type SessionId, sessionIdOf } from "../../protocol/session.ts";
 import type { GatewayCommand, GatewayRefusal, LeaseReply, LeaseRequest, Origin } from "./calls.ts";
-import type { GatewayState, Lease, Waiter } from "./state.ts";
+import { answerId, type GatewayState, type Lease, type Waiter } from "./state.ts";
 
 /** The other machines, without the gateway in front of them. */
 export type Machines = Pick<ReplicatedMachine, "apply" | "endSession">;
@@ -205,10 +205,6 @@ export class GatewayStep {
     this.#state.putAnswer(answer);
     return reply;
   }
-}
-
-function answerId({ subject, key }: Origin): string {
-  return `${subject.length}:${subject}${key?.name}`;
 }
 
 /** Whether the command's handler was called. If not, the key stays unused. */
