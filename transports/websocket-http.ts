@@ -10,6 +10,10 @@ import type { PendingSockets } from "./websocket-pending.ts";
 
 type Fetch = NonNullable<ListenOptions["fetch"]>;
 
+/** The URL parser would resolve it, so a key such as `users/../admin` would address another key. */
+const DOT_SEGMENT = /^[^?]*\/(?:\.|%2e){1,2}(?:[/?]|$)/i;
+const HAS_DOT_SEGMENT = 'a path cannot have the segment "." or "..": pass such a name as ?key= or ?name=';
+
 /**
  * A socket counts as pending whenever the node waits for the client: for a request, for the rest of its body, or for room
  * to write. While the client waits for the handler, there is no deadline. Unless the node `ownsSockets`, an idle socket is
@@ -36,6 +40,10 @@ export function requestListener(
 export function upgradeRequired(): Response {
   const headers = { Connection: "close", Upgrade: "websocket", "Content-Type": "text/plain" };
   return new Response("This is a viewstamp node. Connect to it with a WebSocket.\n", { status: 426, headers });
+}
+
+function failure(status: number, code: string, message: string): Response {
+  return Response.json({ code, message }, { status });
 }
 
 /** One request and its response. */
@@ -68,12 +76,13 @@ class Exchange {
   }
 
   async #respond(fetch: Fetch, scheme: string): Promise<Response> {
+    if (DOT_SEGMENT.test(this.#incoming.url ?? "")) return failure(400, "InvalidInput", HAS_DOT_SEGMENT);
     const request = this.#request(scheme);
-    if (request === undefined) return new Response("The request is not valid HTTP.\n", { status: 400 });
+    if (request === undefined) return failure(400, "InvalidInput", "the request is not valid HTTP");
     try {
       return await fetch(request);
     } catch {
-      return new Response("The node failed to handle the request.\n", { status: 500 });
+      return failure(500, "Internal", "the node failed to handle the request");
     }
   }
 
@@ -86,7 +95,8 @@ class Exchange {
     const body = method === "GET" || method === "HEAD" ? null : this.#body();
     const init = { method, headers: pairs, body, duplex: "half", signal: this.#gone.signal };
     try {
-      return new Request(`${scheme}://${host}${url}`, init);
+      // The URL parser would turn a backslash into a slash and cut at "#", and so address another key.
+      return new Request(`${scheme}://${host}${url.replace(/[\\#]/g, encodeURIComponent)}`, init);
     } catch {
       return undefined;
     }
