@@ -20,12 +20,17 @@ async function single(options = {}) {
   return { cluster, api: new Api(cluster.urls[0]!) };
 }
 
-/** `fetch` does not let a caller choose these headers. */
+/** `fetch` does not let a caller choose these headers, and normalizes the path. */
 function raw(url: string, headers: Record<string, string>, body?: string): Promise<{ status: number; text: string }> {
   return new Promise((resolve, reject) => {
     const sent = request(
       url,
-      { method: body === undefined ? "GET" : "PUT", headers, agent: false },
+      {
+        method: body === undefined ? "GET" : "PUT",
+        path: url.slice(new URL(url).origin.length),
+        headers,
+        agent: false,
+      },
       async (response) => {
         let text = "";
         for await (const chunk of response) text += chunk;
@@ -66,6 +71,18 @@ test("keys and values arrive unchanged, and are the ones that WebSocket clients 
     [{ deleted: true }, { deleted: false }],
   );
   assert.is(await api.outcome("GET /v1/kv/z/text"), "404 NotFound");
+});
+
+test("a path never addresses another key than the one that it spells", async () => {
+  const { api } = await single();
+  for (const key of ["a/../b", "a/%2E%2e/b", "./b", "b/."])
+    assert.is(JSON.parse((await raw(`${api.url}/v1/kv/${key}`, {}, "v")).text).code, "InvalidInput", key);
+  for (const key of ["a\\b", "a\\..\\b", "a#b", "a/.../..b", "?key=a/../b"])
+    await raw(`${api.url}/v1/kv/${key}`, {}, "v");
+  assert.equal(
+    (await api.ok("GET /v1/kv")).entries.map(({ key }: { key: string }) => key),
+    ["a#b", "a/.../..b", "a/../b", "a\\..\\b", "a\\b"],
+  );
 });
 
 test("reads open no session, and all requests of a node share one connection", async () => {
@@ -121,6 +138,8 @@ test("a bad request gets its error and writes nothing", async () => {
       (body): [string, object, string] => ["POST /v1/locks/x", { body }, invalid],
     ),
     ["PUT /v1/leases/x", {}, "404 LockLost"],
+    ["PUT /v1/leases/x", { body: {} }, "404 LockLost"],
+    [`PUT /v1/leases/${"0".repeat(32)}`, { body: { ttlMs: 60_000 } }, invalid],
     ["POST /v1/machines/locks/acquire", {}, invalid],
     ["POST /v1/machines/kv/put", { body: "[".repeat(50_000) + "]".repeat(50_000) }, invalid],
     ["POST /v1/machines/kv/get", { body: { $bigint: "x" } }, invalid],
@@ -233,6 +252,31 @@ test("a watch goes on across a fail-over, and resumes on another node without a 
   resumed.close();
 });
 
+test("large snapshots take turns, and neither a small one nor a watcher that has left waits for them", async () => {
+  const { cluster, api } = await single();
+  for (let at = 0; at < 20; at++) await api.ok(`PUT /v1/kv/large/${at}`, { body: "x".repeat(60_000) });
+  // Without a socket nothing is buffered, so a stream advances only when it is read.
+  const watcher = async (prefix: string) => {
+    const { body } = await cluster.replicas.get("a")!.fetch(new Request(`${api.url}/v1/watch?prefix=${prefix}`));
+    const reader = body!.getReader();
+    const next = async () => new TextDecoder().decode((await reader.read()).value);
+    const untilPiece = async (pattern: RegExp) => {
+      while (!pattern.test(await next()));
+    };
+    await next();
+    return { next, untilPiece, leave: () => reader.cancel() };
+  };
+  const [first, second, left, third, fourth] = await Promise.all([1, 2, 3, 4, 5].map(() => watcher("large/")));
+  for (const one of [first!, second!]) await one.untilPiece(/event: snapshot/);
+  await (await watcher("small/")).untilPiece(/event: snapshot/);
+  assert.equal(await Promise.all([left!.next(), third!.next(), fourth!.next()]), Array(3).fill(":\n\n"));
+  await left!.leave();
+  await first!.leave();
+  await second!.untilPiece(/\]\}\n\n$/);
+  void second!.next();
+  for (const one of [third!, fourth!]) await one.untilPiece(/event: snapshot/);
+});
+
 test("watches count against maxClients until their client leaves", async () => {
   const { api } = await single({ maxClients: 3 });
   assert.is((await api.send("HEAD /v1/watch")).status, 200);
@@ -243,13 +287,16 @@ test("watches count against maxClients until their client leaves", async () => {
   streams[1]!.close();
 });
 
-test("at the quota a write is refused, and a delete goes through, with or without a key", async () => {
+test("at the quota a write is refused, while a retry gets its answer and a delete goes through", async () => {
   const { api } = await single({ maxStateBytes: 200_000 });
+  const earlier = () => Promise.all([api.ok("PUT /v1/kv/k", keyed("k", "v")), api.ok("POST /v1/locks/l", keyed("l"))]);
+  const answers = await earlier();
   const body = "x".repeat(60_000);
   let count = 0;
   await until("the quota is reached", async () => (await api.outcome(`PUT /v1/kv/${count++}`, { body })) !== "200");
   assert.is(await api.outcome("PUT /v1/kv/more", keyed("put", body)), "507 QuotaExceeded");
   assert.is(await api.outcome("POST /v1/locks/more"), "507 QuotaExceeded");
+  assert.equal(await earlier(), answers);
   assert.equal(await api.ok("DELETE /v1/kv/0", keyed("delete")), { deleted: true });
 });
 

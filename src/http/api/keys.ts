@@ -5,7 +5,7 @@
 import { quoted } from "../../auth/rights.ts";
 import type { KvCompared } from "../../kv/calls.ts";
 import { MAX_PAGE_ENTRIES } from "../../kv/pages.ts";
-import { type KvValue, type KvVersioned, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../../kv/values.ts";
+import { type KvValue, type KvVersioned, MAX_KEY_LENGTH, MAX_TTL_MS, MAX_VALUE_BYTES } from "../../kv/values.ts";
 import type { Call } from "../../protocol/calls.ts";
 import { HttpError, invalidInput } from "../errors.ts";
 import { toJson } from "../json.ts";
@@ -32,7 +32,7 @@ export async function listKeys(caller: Caller): Promise<Response> {
 export async function putKey(caller: Caller, rest: string): Promise<Response> {
   const parameters = parametersOf(caller.request, ["key", "ttlMs", "fence"]);
   const key = keyOf(rest, parameters);
-  const ttlMs = wholeNumber("ttlMs", parameters["ttlMs"], 1, Number.MAX_SAFE_INTEGER);
+  const ttlMs = wholeNumber("ttlMs", parameters["ttlMs"], 1, MAX_TTL_MS);
   const fence = fenceOf(parameters["fence"]);
   const version = expectedVersion(caller.request);
   const value = await valueIn(caller);

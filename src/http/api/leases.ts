@@ -64,21 +64,24 @@ export async function acquireLock(caller: Caller, rest: string): Promise<Respons
 }
 
 export async function renewLease(caller: Caller, lease: string): Promise<Response> {
-  checkLease(caller, lease);
+  await checkLease(caller, lease);
   const reply = await caller.send({ ...ACQUIRE, name: "renew" }, { type: "renew", subject: caller.subject, lease });
   const { token, ttlMs } = reply as { token: bigint; ttlMs: number };
   return leaseResponse(caller, { token: `${token}`, ttlMs });
 }
 
 export async function releaseLease(caller: Caller, lease: string): Promise<Response> {
-  checkLease(caller, lease);
+  await checkLease(caller, lease);
   const origin = await caller.origin(["release", lease]);
   await caller.send({ ...ACQUIRE, name: "release" }, { type: "release", ...origin, lease });
   return Response.json({ released: true });
 }
 
-function checkLease(caller: Caller, lease: string): void {
+async function checkLease(caller: Caller, lease: string): Promise<void> {
   parametersOf(caller.request, []);
+  // If a longer `ttlMs` were ignored, its sender would trust the lease after it has expired.
+  if (Object.keys(inputOf(await caller.body()) ?? {}).length > 0)
+    throw invalidInput("this route takes no body: a lease keeps the ttlMs with which it was acquired");
   caller.machine("locks");
   if (!/^[\da-f]{32}$/.test(lease))
     throw new ViewstampError("LockLost", "there is no such lease: a lease id has 32 hexadecimal digits");

@@ -12,6 +12,7 @@ import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { dialLoopback } from "./loopback.ts";
+import { Turns } from "./turns.ts";
 
 /** How long a request waits for the cluster. It covers a fail-over many times. */
 export const TIMEOUT_MS = 10_000;
@@ -19,8 +20,11 @@ export const TIMEOUT_MS = 10_000;
 const SESSION_TTL_MS = 5000;
 /** The most that a client allows. */
 const MAX_OUTSTANDING = 2047;
+const MAX_LARGE_SNAPSHOTS = 2;
 
 export class Upstream {
+  /** A watch holds its whole snapshot in memory until it is sent, so large ones take turns. */
+  readonly largeSnapshots: Turns = new Turns(MAX_LARGE_SNAPSHOTS);
   readonly #node: HttpNode;
   /** By ticket: the lock requests that wait for a notice. */
   readonly #waiting: Map<string, () => void> = new Map();

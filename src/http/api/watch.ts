@@ -2,6 +2,7 @@
  * The route `/v1/watch`: a watch as server-sent events.
  * @module
  */
+import type { ClientCore } from "../../client/contract.ts";
 import { type KvWatchBatch, watch } from "../../kv/watch.ts";
 import { errorBody } from "../errors.ts";
 import { toJson } from "../json.ts";
@@ -14,6 +15,8 @@ import { stoppingError, TIMEOUT_MS } from "./upstream.ts";
 const HEARTBEAT_MS = 4000;
 /** A large event leaves in pieces, so that a slow reader shows progress and the node encodes little at a time. */
 const PIECE_LENGTH = 32 * 1024;
+/** A snapshot with more pages than this, of about 64 KiB each, is a large one. */
+const SMALL_SNAPSHOT_PAGES = 4;
 
 export async function watchKeys(caller: Caller): Promise<Response> {
   const { request } = caller;
@@ -38,14 +41,26 @@ function eventStream(caller: Caller, prefix: string, after: number | undefined):
   const onProgress = (version: number): void => {
     progress = version;
   };
+  const { core, upstream } = caller;
+  let pages = 0;
+  let turn: AbortController | undefined;
+  const pacedPull: ClientCore["pull"] = async (machine, query, input, options) => {
+    if (query === "scan" && pages++ === SMALL_SNAPSHOT_PAGES && !ending.signal.aborted) {
+      turn = new AbortController();
+      await upstream.largeSnapshots.take(turn.signal);
+    }
+    return core.pull(machine, query, input, options);
+  };
+  const paced = { environment, pull: pacedPull } as ClientCore;
   // A node that has lost the cluster ends the stream, so that the client tries another one.
-  const batches = watch(caller.core, { prefix, after, onProgress, signal: ending.signal, timeoutMs: TIMEOUT_MS });
+  const batches = watch(paced, { prefix, after, onProgress, signal: ending.signal, timeoutMs: TIMEOUT_MS });
   const release = caller.hold();
   const end = (reason?: Error): void => ending.abort(reason);
   const gone = (): void => end();
   const expiry = caller.onExpiry(end);
   ending.signal.addEventListener("abort", () => {
     expiry.cancel();
+    turn?.abort();
     caller.request.signal.removeEventListener("abort", gone);
     release();
   });
@@ -78,6 +93,10 @@ function eventStream(caller: Caller, prefix: string, after: number | undefined):
         const { done, value } = await next;
         if (done) throw ending.signal.aborted ? ending.signal.reason : stoppingError();
         yield* piecesOf(value);
+        // The suspended generators still refer to the batch, until the next one comes.
+        if (value.type === "snapshot") (value.entries as unknown[]).length = 0;
+        pages = 0;
+        turn?.abort();
       }
     } catch (error) {
       end();
