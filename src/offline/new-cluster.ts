@@ -8,7 +8,7 @@ import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
-import { canRun, oldestOf, versionsText } from "../protocol/machine-versions.ts";
+import { canRun, oldestOf, SYSTEM_MACHINE, versionsText, withoutSystem } from "../protocol/machine-versions.ts";
 import type { Done, DurableMachines, Storage } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, Member, View, Viewstamp } from "../protocol/view.ts";
 import { ReplicatedState } from "../rsm/state/state.ts";
@@ -140,21 +140,33 @@ export function machinesKnown({ facts, snapshot, entries }: Salvaged): DurableMa
   return upgrade && { origin: decodeUpgrade(upgrade.body).from, promised: [] };
 }
 
-/** A program that is to execute the log, and has all machines that are called, takes the versions that the commands were made for. */
+/**
+ * A log without an upgrade ran the same versions throughout. Clients send each call in the lowest version that has it, so the
+ * newest version called is the oldest that executes them all. The system machine's calls hide others inside them, so with
+ * these the newest versions are assumed. `undefined` unless the program has every machine that is called.
+ */
 function machinesGuessed({ found: { entries }, skip, machine }: Remains): DurableMachines | undefined {
   if (skip === 0 || machine === undefined) return undefined;
   const called = versionsCalled(entries);
-  const origin = oldestOf(machine.able).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
+  const origin = called.has(SYSTEM_MACHINE)
+    ? machine.able.map(({ name, versions }) => ({ name, version: versions.at(-1)! }))
+    : oldestOf(machine.able).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
   const isAll = [...called.keys()].every((name) => origin.some((one) => one.name === name));
   return isAll ? { origin, promised: [] } : undefined;
 }
 
-/** By the name of each machine that is called, the version that its first caller knew: the cluster may have run another. */
+/** The machines that a user lists, and the system machine if the log calls it. Its name sorts last. */
+export function withCalledSystem(origin: readonly MachineVersion[], entries: readonly Entry[]): MachineVersion[] {
+  const version = versionsCalled(entries).get(SYSTEM_MACHINE);
+  return version === undefined ? [...origin] : [...withoutSystem(origin), { name: SYSTEM_MACHINE, version }];
+}
+
+/** For each machine that is called, the newest version that a call names. The cluster may have run another. */
 function versionsCalled(entries: readonly Entry[]): Map<string, number> {
   const called = new Map<string, number>();
   const note = (body: Uint8Array): void => {
     const { machine, version } = decodeCall(body);
-    if (!called.has(machine)) called.set(machine, version);
+    called.set(machine, Math.max(version, called.get(machine) ?? 0));
   };
   // What is no call was answered so, and changed nothing.
   for (const { kind, body } of entries) if (kind === "command") errorOf(() => note(body));
@@ -163,7 +175,8 @@ function versionsCalled(entries: readonly Entry[]): Map<string, number> {
 
 /** A node that is told no beginning executes the log with the oldest code that it has. */
 function unknownBeginning(entries: readonly Entry[], machine: ReplicatedMachine | undefined): ViewstampError {
-  const called = [...versionsCalled(entries)].map(([name, version]) => `${name}=${version}`).join();
+  const versions = withoutSystem([...versionsCalled(entries)].map(([name, version]) => ({ name, version })));
+  const called = versions.map(({ name, version }) => `${name}=${version}`).join();
   const own = oldestOf(machine?.able ?? []).map(({ name, version }) => `${name}=${version}`);
   return new ViewstampError(
     "InvalidInput",
@@ -286,7 +299,7 @@ function emptyState(machine: ReplicatedMachine | undefined, origin: readonly Mac
     const what = origin === undefined ? "unknown machines" : versionsText(origin);
     throw new ViewstampError(
       "InvalidInput",
-      `the data has no snapshot, and its log starts with ${what}, which this build does not include. Use --skip 0`,
+      `the data has no snapshot, and its log starts with ${what}, which this build does not include. Use --skip 0, or give each machine of your own with --machine FILE`,
     );
   }
   const state = new ReplicatedState(machine);

@@ -3,20 +3,27 @@ import { copyFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { connect } from "../../mod.ts";
 import { kv } from "../../src/kv/machine.ts";
+import { GATEWAY_CALL } from "../../src/machine/gateway/calls.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { DEFAULT_SKIP, firstView } from "../../src/offline/new-cluster.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
+import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import type { DurableState } from "../../src/protocol/storage.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { writeSnapshot } from "../bench/prepared.ts";
+import notes from "../compat/notes-machine.ts";
+import { commandFor } from "../harness/program.ts";
+import { PROCESS_START_MS } from "../harness/within.ts";
+import { root, thisRuntime } from "../runtimes.ts";
 import { entry } from "../simulation/oracle/scene.ts";
 import { close, open, write } from "../storage/drive.ts";
-import { cleanUp, folder, viewstamp } from "./support.ts";
+import { cleanUp, folder, freeUrl, start, viewstamp } from "./support.ts";
 
 const SELF = { id: "a", incarnation: "0123456789abcdef", url: "ws://a:1" };
 const KV = [{ name: "kv", version: 1 }];
@@ -148,6 +155,60 @@ recover("says which machines it has assumed, where the record of them is damaged
   const { code, err } = await viewstamp("recover", directory, "--force");
   assert.is(code, 0, err);
   assert.match(err, /assuming "kv" version 1 and "locks" version 1\. .* --machines/);
+});
+
+/** What a query answers in the cluster that `recover` makes. */
+async function askRecovered(directory: string, args: string[], machine: string, query: string, input: unknown) {
+  const [url, node] = await serveRecovered(directory, args);
+  try {
+    const machines = args.includes("--machine") ? [kv, notes] : [kv];
+    await using client = await connect({ cluster: url, machines, timeoutMs: PROCESS_START_MS });
+    return await client[machine][query](input);
+  } finally {
+    node.signal("SIGKILL");
+    await node.exited;
+  }
+}
+
+async function serveRecovered(directory: string, args: string[]) {
+  const url = await freeUrl();
+  await renewed(directory, "--url", url, ...args);
+  const own = args[0] === "--machine" ? args : [];
+  return [url, start("serve", "--id", "a", "--cluster", `a=${url}`, "--data", directory, ...own)] as const;
+}
+
+const CURRENT = [
+  { name: "kv", version: 2 },
+  { name: "locks", version: 2 },
+];
+const SYSTEM = { name: SYSTEM_MACHINE, version: 1 };
+
+recover(
+  "keeps the writes of newer versions and of the HTTP API, where the record of the machines is lost",
+  async () => {
+    const counted = encodeCall("kv", "increment", { key: "count" }, 2);
+    const overHttp = encodeCall(SYSTEM_MACHINE, GATEWAY_CALL, { type: "call", subject: "", body: counted });
+    const cases = [[counted], [overHttp], [overHttp, "--machines", "kv=2,locks=2"]] as const;
+    for (const [index, [body, ...args]] of cases.entries()) {
+      const entries = [OPENED, put(2, "of version 1"), entry(1, 3, { number: 2, body })];
+      const directory = await dataOf(`newer ${index}`, entries, false, [...CURRENT, SYSTEM]);
+      spoil(directory, "origin");
+      assert.equal(await askRecovered(directory, args, "kv", "get", "count"), { value: "1", version: 3 });
+    }
+  },
+);
+
+recover("replays the log at its own indexes with the machines of --machine", async () => {
+  const swapped = encodeCall("kv", "compareAndSet", { key: "key", version: 2, value: "swapped" });
+  const noted = encodeCall("notes", "add", "kept");
+  const later = [swapped, noted].map((body, index) => entry(1, 3 + index, { number: 2 + index, body }));
+  const origin = [...CURRENT, { name: "notes", version: 1 }, SYSTEM];
+  const data = (name: string) => dataOf(name, [OPENED, put(2, "key"), ...later], false, origin);
+  const directory = await data("with notes");
+  assert.match((await viewstamp("recover", directory, "--force")).err, "--machine FILE");
+  const args = ["--machine", commandFor(thisRuntime(), join(root, "test/compat/notes-machine.ts")).at(-1)!];
+  assert.equal(await askRecovered(directory, args, "kv", "get", "key"), { value: "swapped", version: 3 });
+  assert.equal(await askRecovered(await data("notes too"), args, "notes", "all", undefined), ["kept"]);
 });
 
 recover("says why it takes a machine for another one of the same name", async () => {

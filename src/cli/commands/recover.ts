@@ -8,7 +8,7 @@ import { join } from "node:path";
 import type { AnyMachine } from "../../machine/definition.ts";
 import { replicated } from "../../machine/replicated.ts";
 import { withSystem } from "../../machine/system.ts";
-import { clusterOfRemains, machinesKnown, type NewCluster } from "../../offline/new-cluster.ts";
+import { clusterOfRemains, machinesKnown, type NewCluster, withCalledSystem } from "../../offline/new-cluster.ts";
 import { type Salvaged, salvage } from "../../offline/salvage.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
@@ -29,6 +29,7 @@ import { checkedAddress, checkedId } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
 import { holding } from "../hold.ts";
 import { interruptible } from "../interruption.ts";
+import { machineOption, machinesOf } from "../machine-option.ts";
 import { checkPlaces, newClusterId, newIncarnation, replaceData, skipSince } from "../new-data.ts";
 import { callIn } from "../output/log-dump.ts";
 import { placeOf } from "../output/log-report.ts";
@@ -51,6 +52,7 @@ export const recover: Command = {
         "skip N log indexes so that fencing tokens are not reused " +
         "(default: 2^32 plus 1000 per second since the last write)",
     },
+    machine: { ...machineOption, help: "replay the log with the machine that FILE exports by default, as for serve" },
     machines: {
       type: "string",
       value: "NAME=VERSION,…",
@@ -67,7 +69,7 @@ export const recover: Command = {
     "The new cluster has a new id, and refuses the old cluster's nodes and clients. Start this node, then start the " +
       "others with empty directories and the same --cluster. Requests are served once --min-copies nodes have the data.",
     "The default --skip depends on the files' modification times, so preserve them when you copy (cp -a, scp -p). " +
-      "Data from custom state machines needs --skip 0 if it has no snapshot; lost fencing tokens may then be issued " +
+      "Give the same --machine files as to serve. Without them, data from custom state machines needs --skip 0 if it has no snapshot; lost fencing tokens may then be issued " +
       "again. If it has a snapshot, later entries are replayed at higher indexes; use --skip 0 if a machine depends on them.",
     "The exit code is 0 after a recovery, 1 without --force, and 6 if nothing can be recovered.",
   ],
@@ -86,6 +88,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const written = await writtenAt(directory);
   const skip = args.integer("skip", skipSince(written));
   const origin = args.has("machines") ? parseMachines(args.text("machines")) : undefined;
+  const machines = await machinesOf(args);
   if (args.has("force")) {
     return await holding(directory, async (letGo) => {
       const found = await look(directory, skip, terminal);
@@ -94,7 +97,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
         await writeFile(join(directory, RECOVERED), `${written}\n`, { mode: FILE_MODE });
         await letGo();
       };
-      return await renew(directory, beginningWith(origin, found), skip, leave, args, terminal);
+      return await renew(directory, beginningWith(origin, found), machines, skip, leave, args, terminal);
     });
   }
   const found = await look(directory, skip, terminal);
@@ -120,7 +123,8 @@ function parseMachines(text: string): MachineVersion[] {
 function beginningWith(origin: readonly MachineVersion[] | undefined, found: Salvaged): Salvaged {
   const machines = machinesKnown(found);
   if (origin === undefined) return found;
-  if (machines === undefined) return { ...found, facts: { ...found.facts, machines: { origin, promised: [] } } };
+  const given = { origin: withCalledSystem(origin, found.entries), promised: [] };
+  if (machines === undefined) return { ...found, facts: { ...found.facts, machines: given } };
   if (sameVersions(origin, withoutSystem(machines.origin))) return found;
   throw new UsageError(`--machines contradicts the data, whose log begins with ${versionsText(machines.origin)}`);
 }
@@ -160,6 +164,7 @@ async function look(directory: string, skip: number, terminal: Terminal): Promis
 async function renew(
   directory: string,
   found: Salvaged,
+  machines: readonly AnyMachine[],
   skip: number,
   letGo: () => Promise<void>,
   args: Arguments,
@@ -173,7 +178,7 @@ async function renew(
     terminal.message(
       `viewstamp: the log calls no command of the built-in ${namesake.name}, so it is treated as a custom machine of that name`,
     );
-  const machine = namesake === undefined ? replicated(withSystem(builtInMachines)) : undefined;
+  const machine = namesake === undefined ? replicated(withSystem(machines)) : undefined;
   const cluster = await got<Made>((made) =>
     clusterOfRemains({ clusterId: newClusterId(), found, member, skip, machine }, made),
   );
@@ -196,7 +201,8 @@ type Made = NewCluster & { readonly isStampedAnew: boolean };
 
 const STAMPED_ANEW =
   "viewstamp: the data uses custom state machines, so the entries after its snapshot will be replayed at higher log " +
-  "indexes. If a machine derives values from them (versions, tokens), the results may differ; see --skip 0";
+  "indexes. If a machine derives values from them (versions, tokens), the results may differ; to avoid that, move the " +
+  "old directory back and use --machine FILE or --skip 0";
 
 const EXECUTED =
   "viewstamp: the log was replayed with the built-in kv and locks. If your own machines have these names, their data " +
