@@ -66,6 +66,7 @@ export class Store {
 
   /** Replaces the value, the expiry and the owner. The key keeps its token unless `wanted` has one. */
   write(key: string, value: KvValue, wanted: Attributes | undefined, step: Step): void {
+    this.#beginHistory(step);
     if (wanted !== undefined || this.attributes.size > 0 || this.deletedFences.size > 0) {
       // Watchers see the expiry even if no tick came before this write.
       if (this.isExpired(key, step.now)) this.remove(key, step);
@@ -82,6 +83,7 @@ export class Store {
 
   /** Deletes a key and keeps its token, or the given one. Returns whether the key existed and had not expired. */
   remove(key: string, step: Step, token?: bigint): boolean {
+    this.#beginHistory(step);
     const attributes = this.attributes.get(key);
     const wasExpired = this.#isOver(attributes, step.now);
     const fence = token ?? attributes?.fence;
@@ -103,11 +105,11 @@ export class Store {
 
   get deadline(): number | undefined {
     // `migrate` does not know its log index, so a tick supplies the first version.
-    const lacksVersion = this.version === 0 && this.entries.size > 0;
-    return lacksVersion || this.endedSessions.size > 0 ? 0 : this.#nextExpiry;
+    return this.#lacksVersion || this.endedSessions.size > 0 ? 0 : this.#nextExpiry;
   }
 
   tick(step: Step): void {
+    this.#beginHistory(step);
     if (this.version === 0) this.version = step.viewstamp.seqno;
     this.expire(MAX_DELETES, step);
   }
@@ -125,6 +127,15 @@ export class Store {
       if (key === undefined) return;
       this.remove(key, step);
     }
+  }
+
+  get #lacksVersion(): boolean {
+    return this.version === 0 && this.entries.size > 0;
+  }
+
+  /** The writes of version 1 are in no history, so a position before the migration must get a snapshot. */
+  #beginHistory({ viewstamp }: Step): void {
+    if (this.#lacksVersion) this.history = new History(viewstamp.seqno - 1);
   }
 
   #firstExpired(now: number): string | undefined {

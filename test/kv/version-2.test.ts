@@ -253,6 +253,20 @@ test("the upgrade keeps every entry, and a tick then gives the state a version",
   assert.equal(store.faults, []);
 });
 
+test("a position from before the upgrade gets no changes, because those of version 1 are unknown", () => {
+  for (const first of [(store) => store.tick(), (store) => store.put("b", ""), (store) => store.call("delete", "a")]) {
+    const upgraded = new Kv();
+    upgraded.machine.begin([{ name: "kv", version: 1 }]);
+    const version = upgraded.put("a", "of version 1");
+    upgraded.machine.upgrade([{ name: "kv", version: 2 }]);
+    for (const store of [upgraded.restored(), upgraded]) {
+      first(store);
+      assert.is(store.changes(0), undefined);
+      assert.ok(store.changes(version));
+    }
+  }
+});
+
 test("a call is sent in the lowest version that has it", () => {
   const sent = kv.client!.lowestVersion!;
   const put = { key: "a", value: "x" };
