@@ -22,7 +22,7 @@ import { outstandingNotices, refill, settle, survey } from "./keeping.ts";
 import { exclusiveHolder, listPage } from "./list.ts";
 import { shownName } from "./names.ts";
 import { MAX_CLAIMS, onceSchema } from "./once.ts";
-import { restoreTable, sliceTable } from "./snapshot.ts";
+import { restoreTable, sliceTable, sliceWithRevision } from "./snapshot.ts";
 import { type At, LockTable } from "./state.ts";
 import {
   type AcquireAllReply,
@@ -98,7 +98,7 @@ export type LockQueries2 = {
   readonly flightResult: Query<LockTable, FlightLookup, Uint8Array | undefined>;
   /** The exclusive holder of a lock, or `undefined`. `observe` subscribes to it. */
   readonly leader: Query<LockTable, string, ExclusiveHolder | undefined>;
-  /** A number that differs after any lock has changed, and may differ between nodes. Subscribe to it to know when to list. */
+  /** A number that grows whenever a lock changes. Subscribe to it to know when to list. */
   readonly revision: Query<LockTable, undefined, number>;
 };
 
@@ -134,7 +134,8 @@ function defineVersion2(): LockMachine {
   return defineMachine({
     ...LOCK_MACHINE,
     previous,
-    migrate: (table) => table,
+    // Version 1 does not store the revision, so until here each replica has its own.
+    migrate: (table) => Object.assign(table, { revision: 0 }),
     init: () => new LockTable(),
     commands: {
       ...previous.commands,
@@ -163,7 +164,7 @@ function defineVersion2(): LockMachine {
       previous.tick!(table, ctx);
       table.flights.tick(ctx.now);
     },
-    snapshot: sliceTable,
+    snapshot: sliceWithRevision,
     restore: restoreTable,
   });
 }

@@ -48,6 +48,7 @@ const partSchema: v.GenericSchema<Part> = v.strictTuple([
   v.nullable(v.strictTuple([v.string(), v.string(), v.number(), v.bigint(), v.number()])),
 ]);
 const sliceSchema = v.array(partSchema);
+const revisionSchema = v.strictObject({ revision: v.number() });
 
 const BYTES_PER_REQUEST = 40;
 const REQUESTS_PER_PART = 512;
@@ -65,12 +66,20 @@ export function* sliceTable(table: LockTable): Generator<unknown, void> {
     yield { callers: slice.map(([, caller]) => caller) };
 }
 
+/** Version 2 ends with the revision, which replaces what the restoration itself has counted. */
+export function* sliceWithRevision(table: LockTable): Generator<unknown, void> {
+  const { revision } = table;
+  yield* sliceTable(table);
+  if (revision > 0) yield { revision };
+}
+
 function flightBytes(name: string): number {
   return 3 * name.length + 4 * BYTES_PER_REQUEST;
 }
 
 export function restoreTable(): StateRestoration<LockTable> {
   const table = new LockTable();
+  let revision = 0;
   /** The groups that stand in line, by their names. */
   const groups = new VersionedMap<string, Pick<Waiter, "session" | "group">>();
   return {
@@ -87,13 +96,14 @@ export function restoreTable(): StateRestoration<LockTable> {
       } else if (v.is(flightSliceSchema, slice)) {
         if ("flights" in slice) for (const flight of slice.flights) table.flights.putFlight(flight);
         else for (const caller of slice.callers) table.flights.putCaller(caller);
-      } else for (const row of v.parse(onceSliceSchema, slice).once) table.once.put(row);
+      } else if (v.is(revisionSchema, slice)) revision = slice.revision;
+      else for (const row of v.parse(onceSliceSchema, slice).once) table.once.put(row);
     },
     finish: () => {
       // Of all locks of no group it can be said that they are free: it would be let in for ever.
       for (const [, { session, group }] of groups)
         throw badMessage(`nothing says for which locks the group ${session}/${group} stands in line`);
-      return table;
+      return Object.assign(table, { revision });
     },
   };
 }

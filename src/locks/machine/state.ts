@@ -115,12 +115,8 @@ export class LockTable {
   readonly #crowds: SortedNames<number[]> = new SortedNames();
   #held = 0;
   #waiters = 0;
-  #revision = 0;
-
-  /** Grows with every change of a lock. Not replicated, so only the values of one replica can be compared. */
-  get revision(): number {
-    return this.#revision;
-  }
+  /** Counts the changes of locks. Version 2 replicates it, so a subscriber can compare it across a fail-over. */
+  revision = 0;
 
   /** The number of locks and semaphores that have a holder. Cached locks count. */
   get held(): number {
@@ -140,7 +136,7 @@ export class LockTable {
   /** Stores the lock, or deletes it if it is empty. */
   put(name: string, lock: Lock): void {
     const old = this.get(name);
-    this.#revision++;
+    this.revision++;
     this.#held += Math.sign(lock.holders.length) - Math.sign(old.holders.length);
     this.#waiters += lock.queue.length - old.queue.length;
     const before = dueOf(old);
