@@ -499,4 +499,22 @@ load("goes on in the next lives of its clients", async () => {
     );
 });
 
+load("a workload can use live queries, watches and the newest calls of kv from its first round", async () => {
+  const report = await simulate({
+    machines: [counter, kv],
+    seeds: 3,
+    rounds: 3,
+    faults: [],
+    clients: 2,
+    workload: async ({ client }) => {
+      const { value, version } = await client.kv.increment({ key: "rounds" });
+      await client.counter.add(1);
+      for await (const count of client.counter.count.live()) if (count >= value) break;
+      for await (const batch of client.kv.watch()) if (batch.version >= version) break;
+    },
+    check: ({ state }) => state.counter.count === 6,
+  });
+  assert.ok(report.ok, report.text);
+});
+
 load.run();

@@ -9,9 +9,21 @@ export function fadingClient(client: object, isOver: () => boolean): object {
   return new Proxy(Object.create(client) as object, {
     get: (_, key) => {
       const member: unknown = Reflect.get(client, key);
-      if (typeof member === "function")
-        return (...given: unknown[]) => (isOver() ? new Promise(() => {}) : Reflect.apply(member, client, given));
-      return typeof member === "object" && member !== null ? fadingClient(member, isOver) : member;
+      if (typeof member !== "function")
+        return typeof member === "object" && member !== null ? fadingClient(member, isOver) : member;
+      const call = (...given: unknown[]): unknown => (isOver() ? endless() : Reflect.apply(member, client, given));
+      // A query has methods of its own, such as `live`.
+      const methods = fadingClient(member, isOver);
+      return Object.assign(
+        call,
+        Object.fromEntries(Object.keys(member).map((name) => [name, Reflect.get(methods, name)])),
+      );
     },
   });
+}
+
+/** Waits for ever, whether it is awaited or iterated. */
+function endless(): unknown {
+  const never = new Promise(() => {});
+  return Object.assign(never, { next: () => never, [Symbol.asyncIterator]: () => never });
 }
