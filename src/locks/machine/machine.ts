@@ -7,14 +7,7 @@ import * as v from "valibot";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
 import { inquire } from "./asking.ts";
-import type {
-  FlightFinish,
-  FlightJoin,
-  FlightLeave,
-  FlightLookup,
-  FlightNotice,
-  FlightStatus,
-} from "./flight-messages.ts";
+import type { FlightFinish, FlightJoin, FlightLeave, FlightLookup, FlightStatus } from "./flight-messages.ts";
 import { finishSchema, joinSchema, leaveSchema, lookupSchema } from "./flight-schemas.ts";
 import { MAX_FLIGHTS } from "./flights.ts";
 import { acquire, acquireAll, cancel, endSession, release, timeIsUp } from "./grants.ts";
@@ -102,13 +95,13 @@ export type LockQueries2 = {
   readonly revision: Query<LockTable, undefined, number>;
 };
 
-/** The type of `locks`. */
+/** The type of `locks`. A session that calls `joinFlight` also gets a `FlightNotice`, which handlers of `LockNotice` need not know. */
 export type LockMachine = Machine<
   "locks",
   LockTable,
   LockCommands & LockCommands2,
   LockQueries & LockQueries2,
-  LockNotice | FlightNotice
+  LockNotice
 >;
 
 /** These commands only end the caller's own grants and requests, so they need no right and work at the quota. */
@@ -166,7 +159,7 @@ function defineVersion2(): LockMachine {
     },
     snapshot: sliceWithRevision,
     restore: restoreTable,
-  });
+  }) as LockMachine;
 }
 
 /** The released version. Its replies, notifications and snapshots must never change. */
