@@ -26,6 +26,8 @@ export interface Schema<Input = unknown, Parsed = Input> {
     readonly validate: (value: unknown) => unknown;
     readonly types?: { readonly input: Input; readonly output: Parsed } | undefined;
   };
+  /** `"schema"` for valibot. */
+  readonly kind?: string;
   /** Valibot marks its asynchronous schemas, which are not allowed. */
   readonly async?: false;
   /** Valibot's name for `types`. Exists only at compile time. */
