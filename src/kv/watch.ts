@@ -79,6 +79,9 @@ export interface KvClientParts {
 
 const OPTION_NAMES = ["prefix", "after", "onProgress", ...LIVE_OPTION_NAMES];
 
+/** `snapshot restore` and `recover` continue the log at least twice this many indexes later, unless told otherwise. */
+const RESTORE_GAP = 2 ** 31;
+
 /** The parameter is a `ClientCore`, which is not a public type. */
 export function methodsOf(core: never): KvMethods {
   return { watch: (options) => watch(core, options) };
@@ -113,7 +116,7 @@ class Watcher {
 
   async *batches(after: number | undefined, onProgress?: (version: number) => void): AsyncGenerator<KvWatchBatch> {
     this.#position = after ?? 0;
-    let changes = after === undefined ? undefined : await this.#read();
+    let changes = after === undefined ? undefined : await this.#read(after + RESTORE_GAP);
     for (;;) {
       if (changes === undefined) yield await this.#snapshot();
       else if (changes.length > 0) yield { type: "changes", version: changes.at(-1)!.version, changes };
@@ -173,10 +176,11 @@ class Watcher {
   }
 
   /** The next whole transactions after the position, without waiting. */
-  async #read(): Promise<readonly KvChange[] | undefined> {
+  async #read(maxAt = Number.POSITIVE_INFINITY): Promise<readonly KvChange[] | undefined> {
     const { value, at } = await this.#pull("changes", { prefix: this.#prefix, after: this.#position });
-    // A position beyond the log comes from another cluster.
-    return value === undefined || at < this.#position ? undefined : this.#completed(value as KvChanges, at);
+    // A position beyond the log comes from another cluster. One from before a restore may include writes that are lost.
+    const isForeign = at < this.#position || at > maxAt;
+    return value === undefined || isForeign ? undefined : this.#completed(value as KvChanges, at);
   }
 
   /** Fetches the rest of a transaction that is larger than a page, and moves the position past the changes. */

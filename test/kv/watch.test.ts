@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import { connect, startCluster } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { MAX_HISTORY_BYTES } from "../../src/kv/history.ts";
+import { watch } from "../../src/kv/watch.ts";
 import { decodeServerFrame } from "../../src/protocol/codec/wire.ts";
 import { within } from "../harness/within.ts";
 
@@ -226,6 +227,14 @@ test("a watch resumes after a version, and starts anew from one that the cluster
     ["a", "1"],
     ["b", "2"],
   ]);
+});
+
+test("a position from before a restore gets a snapshot, because it may include writes that were lost", async () => {
+  const at = 100 + 2 ** 32;
+  const answers = { changes: { version: 150, changes: [], more: false }, scan: { version: 100, entries: [] } };
+  const pull = async (_machine, query, _input, { known }) =>
+    known === undefined ? { value: answers[query], at } : assert.unreachable("it waits for changes");
+  assert.equal(await next(watch({ pull }, { after: 150 })), { type: "snapshot", version: 100, entries: [] });
 });
 
 test("an abort, a return and closing the client each end a waiting watch quietly", async () => {
