@@ -5,7 +5,7 @@
 import type { Config } from "../config/config.ts";
 import type { News, NodeStatus } from "../protocol/client-messages.ts";
 import type { Gauge } from "../protocol/machine.ts";
-import { versionsOf, withoutSystem } from "../protocol/machine-versions.ts";
+import { versionOf, versionsOf, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
 import type { ReplicatedLog } from "./replicated-log.ts";
@@ -29,6 +29,7 @@ export function statusOf(
 ): NodeStatus {
   const { config, log, commit, state } = replica;
   const { view, self } = config;
+  const pending = withoutSystem(replica.able).filter(({ name }) => versionOf(state.versions, name) === 0);
   return {
     id: self.id,
     incarnation: self.incarnation,
@@ -54,6 +55,7 @@ export function statusOf(
       ...running,
       able: versionsOf(replica.able, running.name),
     })),
+    ...(pending.length > 0 && { pendingMachines: pending.map(({ name }) => name) }),
     gauges: gaugesOf(replica),
     ...(replica.results.divergence && { divergence: replica.results.divergence }),
   };

@@ -112,6 +112,15 @@ reports("says what to do when all could run a newer machine and do not", () => {
   assert.not.match(after.join(), "migration");
 });
 
+reports("names the members that a new machine waits for", () => {
+  const has = { pendingMachines: ["notes"] };
+  const lineFor = (a: object, b: object) =>
+    reportLines(reportOf([answer("a", a), answer("b", { role: "primary", ...b })]), plain)[3];
+  assert.is(lineFor(has, {}), "machine notes: not added yet; restart b with it");
+  assert.match(lineFor(has, has)!, "machine notes: not added yet; all members have it");
+  assert.is(lineFor(has, { machines: [{ name: "notes", version: 1, able: [1] }] }), "");
+});
+
 reports("says for how long a state in one piece has stopped a node", () => {
   const nodes = [
     answer("a", { snapshotPauseMs: 340.4, restorePauseMs: 12 }),

@@ -24,7 +24,7 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
     ...report.nodes.map(rowOf),
   ]);
   const stuck = [...clusters(report), ...lostMajority(report)].map((line) => style.red(line));
-  const head = [headline(report, style), ...stuck, ...membership(report), ...machines(report), ""];
+  const head = [headline(report, style), ...stuck, ...membership(report), ...machines(report), ...pending(report), ""];
   return [
     ...head,
     style.dim(header),
@@ -103,6 +103,24 @@ function machines({ nodes, primary, members }: ClusterReport): string[] {
     const could = newer.map(({ id, newest }) => `${id} supports version ${newest}`);
     const couldAll = members.every((id) => newer.some((one) => one.id === id));
     return [[`machine ${name}: version ${version}`, ...could].join(", "), ...(couldAll ? WHY_NOT_UPGRADED : [])];
+  });
+}
+
+/** A machine is added once every member has it. */
+function pending({ nodes, primary, members }: ClusterReport): string[] {
+  const statuses = nodes.flatMap(({ status }) => status ?? []);
+  const running = statuses.find(({ id }) => id === primary)?.machines;
+  const names = new Set(statuses.flatMap(({ pendingMachines = [] }) => pendingMachines));
+  return [...names].flatMap((name) => {
+    // A node that is still replaying its log calls a machine pending that the primary already runs.
+    if (running === undefined || running.some((one) => one.name === name)) return [];
+    const having = statuses.filter(({ pendingMachines }) => pendingMachines?.includes(name)).map(({ id }) => id);
+    const lacking = members.filter((id) => !having.includes(id));
+    const why =
+      lacking.length > 0
+        ? `restart ${lacking.join(" ")} with it`
+        : "all members have it, so if this lasts, see the nodes' logs for a failed init or migration";
+    return [`machine ${name}: not added yet; ${why}`];
   });
 }
 
