@@ -195,7 +195,8 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
 
   ask(call: Call, question: Unnumbered<Asked>): void {
     if (question.type === "query" && this.#isTooLarge(call, question.body)) return;
-    this.#questions.add({ ...question, xid: this.#nextXid() }, call);
+    // The spread comes last: on V8, adding a field after a spread gives each object its own hidden class.
+    this.#questions.add({ xid: this.#nextXid(), ...question }, call);
     this.#pump();
   }
 
