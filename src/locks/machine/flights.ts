@@ -76,6 +76,7 @@ export class FlightTable {
 
   /** When the next result can be deleted. */
   get deadline(): number | undefined {
+    if (this.#due.size === 0) return undefined;
     for (const [, { result }] of this.#due.entries()) return result?.until;
     return undefined;
   }

@@ -41,6 +41,8 @@ interface Entered {
  */
 export function letIn(table: LockTable, changed: Iterable<string>, at: At): void {
   const names = [...changed];
+  // The usual release: nobody waits.
+  if (!table.isHeldUp && names.every((name) => table.get(name).queue.length === 0)) return;
   const entered: Entered = { byLock: new NameMap(), turns: [] };
   for (let next = 0; next < names.length; next++) {
     // One by one: the arguments of a call are too many for an engine long before the members of a line are.

@@ -168,6 +168,8 @@ export class LockTable {
 
   /** The earliest time at which a lock delay ends or a `steal` request stops waiting. */
   get deadline(): number | undefined {
+    // Asked at every tick and every read, where even starting an iteration shows in a profile.
+    if (this.#due.size === 0) return undefined;
     for (const [[until]] of this.#due.entries()) return until;
     return undefined;
   }
