@@ -98,5 +98,5 @@ function hangText(writingMs: number, suspectMs: number): string {
 function lossOf({ config, log }: ReplicatedLog, { setAside }: DurableState): string {
   if (setAside === undefined || config.isMember() || log.last.seqno > 0) return "";
   const missing = config.view === undefined ? "no node it reaches has a copy" : "it has not caught up since";
-  return `its data was set aside, and ${missing}: ${setAside.reason}`;
+  return `its data was quarantined, and ${missing}: ${setAside.reason}`;
 }

@@ -140,7 +140,7 @@ reports("says so when nothing is known", () => {
 });
 
 reports("says which data was set aside, and that no cluster is there because of it", () => {
-  const trouble = "its data was set aside, and no node it reaches has a copy: log-00000001 is damaged";
+  const trouble = "its data was quarantined, and no node it reaches has a copy: log-00000001 is damaged";
   const lost = answer("a", { vid: 0, role: "none", trouble });
   const lines = reportLines(reportOf([lost, silent]), plain);
   assert.match(lines[0]!, "no node that answers has healthy data");

@@ -246,7 +246,7 @@ test("that data was set aside is trouble until the node holds something, also on
     world.run(5);
     return answer(world, "c", "status").status.trouble;
   };
-  assert.is(trouble(), "its data was set aside, and it has not caught up since: rot");
+  assert.is(trouble(), "its data was quarantined, and it has not caught up since: rot");
   world.restart("a");
   world.restart("b");
   world.until("c is a member", () => world.members("c").includes("c") && world.node("c").core.log.last.seqno > 0, 5000);

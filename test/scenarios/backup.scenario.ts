@@ -181,7 +181,7 @@ recovery(
     }
     const status = await viewstamp("status", "--cluster", nodes.list);
     assert.match(status.out, "no node that answers has healthy data");
-    assert.match(status.out, /a: its data was set aside.*is corrupt/);
+    assert.match(status.out, /a: its data was quarantined.*is corrupt/);
     const busy = await viewstamp("recover", nodes.directoryOf("a"), "--force");
     assert.is(busy.code, 1);
     assert.match(busy.err, "in use");

@@ -102,7 +102,7 @@ export function restoreTable(): StateRestoration<LockTable> {
     finish: () => {
       // Of all locks of no group it can be said that they are free: it would be let in for ever.
       for (const [, { session, group }] of groups)
-        throw badMessage(`nothing says for which locks the group ${session}/${group} stands in line`);
+        throw badMessage(`the snapshot lacks the lock names of the waiting group ${session}/${group}`);
       return Object.assign(table, { revision });
     },
   };
