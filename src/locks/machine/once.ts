@@ -73,6 +73,7 @@ export class OnceTable {
 
   /** When the earliest claim expires. */
   get deadline(): number | undefined {
+    if (this.#due.size === 0) return undefined;
     for (const [[until]] of this.#due.entries()) return until;
     return undefined;
   }
