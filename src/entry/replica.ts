@@ -62,7 +62,7 @@ export async function startReplica(options: ReplicaOptions): Promise<Replica> {
   checkRuntimeForNode(setup.listen);
   const { httpRoutes } = await import("../http/app.ts");
   const replica = await launch({ ...setup, http: httpRoutes }, options.signal);
-  const exposure = exposureWarning(replica.url, setup.security);
+  const exposure = exposureWarning(replica.url, setup.security, setup.transport.sharesServer);
   if (exposure !== undefined) replica.tell({ event: "warning", text: exposure });
   if (setup.cluster.length === 2)
     replica.tell({
