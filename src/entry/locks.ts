@@ -98,6 +98,7 @@ export type {
   PermitOptions,
 } from "../locks/client/types.ts";
 export { ClusterLocks } from "../locks/cluster-locks.ts";
+export type { Durations } from "../locks/machine/durations.ts";
 export type {
   FlightFinish,
   FlightJoin,

@@ -7,12 +7,14 @@ import type { Gauge } from "../../machine/definition.ts";
 
 const BOUNDS_MS: readonly number[] = [1, 5, 25, 100, 500, 2500, 10_000, 60_000, 600_000];
 
+/** A histogram of durations in milliseconds. */
 export class Durations {
   /** Cumulative: `#counts[i]` is the number of durations of at most `BOUNDS_MS[i]`. */
   readonly #counts: number[] = BOUNDS_MS.map(() => 0);
   #count = 0;
   #sumMs = 0;
 
+  /** Counts one duration. */
   add(durationMs: number): void {
     // The client reports how long it waited, and any finite number is valid input: the sum must stay finite.
     const ms = Math.min(Math.max(0, durationMs), Number.MAX_SAFE_INTEGER);
