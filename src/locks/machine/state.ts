@@ -1,5 +1,5 @@
 /**
- * The state of the lock machine: per name who holds it and who waits, and per session where it has a part.
+ * The state of the lock machine: the holders and waiters of each lock, and an index of each session's requests.
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
