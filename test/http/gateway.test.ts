@@ -8,6 +8,7 @@ import { withSystem } from "../../src/machine/system.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import type { Notice } from "../../src/protocol/machine.ts";
 import { Mutator } from "../fuzz/mutate.ts";
+import { withoutRevision } from "../locks/lock-log.ts";
 
 const NODE = "1.1";
 const OTHER_NODE = "1.2";
@@ -152,7 +153,10 @@ test("under random requests, a replica that keeps restarting from snapshots stay
     assert.equal([restarting.notices, restarting.chunks], [steady.notices, steady.chunks]);
     for (const node of [NODE, OTHER_NODE]) steady.endSession(node);
     steady.advance(10_000);
-    assert.equal(steady.chunks.at(-1), new Replica().chunks.at(-1));
+    assert.equal(
+      withoutRevision(steady.chunks, (one) => withSystem([kv, one])),
+      new Replica().chunks,
+    );
     assert.ok(steady.acquire("last", { how: "ifAvailable" }).token);
   }
 });

@@ -3,6 +3,7 @@
  * @module
  */
 import { locks } from "../../src/locks/machine/machine.ts";
+import { sliceTable } from "../../src/locks/machine/snapshot.ts";
 import type { LockNotice } from "../../src/locks/machine/words.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
@@ -77,6 +78,15 @@ export class LockLog {
   #next(): EntryContext {
     return { now: this.now, viewstamp: { vid: 1, seqno: ++this.#seqno } };
   }
+}
+
+/** A snapshot without the locks' revision, which stays when every lock is gone. `beside` makes the other machines. */
+export function withoutRevision(chunks: readonly Uint8Array[], beside = (one) => [one]): Uint8Array[] {
+  const machine = replicated(beside(Object.freeze({ ...locks, snapshot: sliceTable })));
+  const restoration = machine.restore();
+  for (const chunk of chunks) restoration.chunk(chunk);
+  restoration.finish();
+  return drain(machine.snapshot());
 }
 
 export function drain(chunks: Iterator<Uint8Array>): Uint8Array[] {

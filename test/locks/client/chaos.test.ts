@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { Lock, LockMode, LockOptions } from "../../../src/locks/client/types.ts";
 import type { ErrorCode } from "../../../src/protocol/errors.ts";
+import { withoutRevision } from "../lock-log.ts";
 import { codeOf, type Fate, held, timersLeft, watch } from "../support.ts";
 import { type FakeCore, World } from "../world.ts";
 
@@ -110,7 +111,10 @@ async function check(seed: number, steals: boolean, cache: LockClientOptions["ca
   }
   assert.equal(await held(chaos.world), []);
   assert.is(await timersLeft(chaos.world), 0);
-  assert.is(chaos.world.log.snapshot().map(String).join(), new World().log.snapshot().map(String).join());
+  assert.is(
+    withoutRevision(chaos.world.log.snapshot()).map(String).join(),
+    new World().log.snapshot().map(String).join(),
+  );
   if (!steals) assert.ok(chaos.witness.grants > 10);
 }
 
