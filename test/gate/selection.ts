@@ -6,11 +6,24 @@
 export const QUICK = {
   /** Unit suites that only `test:full` runs. Node runs all others, so a new suite is in `npm test` by default. */
   slowSuites: [
+    "cli/locks.",
+    "cli/machine-option.",
+    "cli/recover.",
+    "edge/locks.",
+    "http/embedded.",
+    "locks/api-model.",
+    "offline/salvage.",
+    "rsm/fuzz.",
     "rsm/slow-learner.",
     "simulation/memory.",
-    "simulation/simulate.",
+    "simulation/scenarios/operations.",
+    "simulation/scenarios/replication.",
+    "simulation/simulate-outside.",
     "simulation/simulate-plans.",
     "simulation/simulate-upgrade.",
+    "simulation/simulate.",
+    "simulation/story.",
+    "simulation/trace.",
     "simulation/workers.",
   ],
 
@@ -18,13 +31,7 @@ export const QUICK = {
   onEveryRuntime: ["transports/", "storage/", "locks/", "compat/"],
 
   /** The exceptions to `onEveryRuntime`: long random searches over code that does no I/O. */
-  onNodeOnly: [
-    "locks/api-model.",
-    "locks/client/chaos.",
-    "locks/client/compared.",
-    "storage/damage-fuzz.",
-    "storage/log-crash.",
-  ],
+  onNodeOnly: ["locks/client/chaos.", "locks/client/compared.", "storage/damage-fuzz.", "storage/log-crash."],
 
   /** Scenarios on real processes, by the prefixes of their titles. An empty prefix selects the whole file. */
   scenarios: {
@@ -39,7 +46,7 @@ export const QUICK = {
   cache: "on",
 
   /** Simulator seeds, in addition to those that once found a bug. */
-  seeds: { fixed: 40, fresh: 40 },
+  seeds: { fixed: 20, fresh: 20 },
 } as const;
 
 /** Suites that mostly wait for processes, disks and sockets. Twice as many of them run at once. */
