@@ -225,6 +225,11 @@ const REGRESSIONS: readonly (Run & { readonly cause: string })[] = [
     wishes: {},
     cause: "false alarm: with minCopies 1, a disk was taken between its promise and the proposal of its node alone",
   },
+  {
+    seed: 1798291058197002,
+    wishes: { clients: 12, work: "locks", faults: ["client dies"] },
+    cause: "the workload took the refusal of a full session table for a violation",
+  },
 ];
 
 /** Known bugs, each caught within a few seeds by a rule of its own: so that none of them goes blind in silence. */

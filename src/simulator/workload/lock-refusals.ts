@@ -9,6 +9,7 @@ const EXPECTED: readonly string[] = [
   "LockLost",
   "SessionExpired",
   "Overloaded",
+  "QuotaExceeded",
   "Closed",
   "NoQuorum",
   "Busy",

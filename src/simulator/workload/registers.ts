@@ -302,6 +302,7 @@ export class Load {
       case "NoQuorum":
       case "Busy":
       case "Overloaded":
+      case "QuotaExceeded":
       case "Closed":
         if (!error.outcomeUnknown) this.refused++;
         return error.outcomeUnknown;

@@ -61,7 +61,15 @@ interface UserEnd {
 }
 
 /** What a client may meet when the cluster is in trouble: the round ends early, and that is all. */
-const TROUBLES: readonly string[] = ["Timeout", "SessionExpired", "NoQuorum", "Busy", "Overloaded", "Closed"];
+const TROUBLES: readonly string[] = [
+  "Timeout",
+  "SessionExpired",
+  "NoQuorum",
+  "Busy",
+  "Overloaded",
+  "QuotaExceeded",
+  "Closed",
+];
 
 /** Beside those, what a client may meet until the cluster runs the newest versions. */
 const UPGRADE_TROUBLES: readonly string[] = ["WrongMachine", "UnknownCommand", "InvalidInput"];
