@@ -10,8 +10,6 @@ import { command, defineMachine, query } from "viewstamp";
 import { type SimulationReport, simulate } from "viewstamp/simulator";
 import { empty, giveBack, restore, SEATS, seatOf, snapshot, type Theatre, take } from "./theatre.ts";
 
-const SEEDS = 30;
-
 const guest = v.object({ guest: v.number() });
 const queries = { seat: query(v.number(), (theatre: Theatre, guest) => seatOf(theatre, guest)) };
 const sit = command(guest, (theatre: Theatre, { guest }, ctx) => take(theatre, guest, ctx.now));
@@ -47,7 +45,6 @@ const byNumber = defineMachine({
 function test(machine: typeof right): Promise<SimulationReport> {
   return simulate({
     machine,
-    seeds: SEEDS,
     // Each client repeats this while nodes crash and the network fails.
     workload: async ({ client, random, sleep }) => {
       const guest = random.integer(1, 99);
