@@ -540,7 +540,9 @@ export class PrimaryFinder implements LinkOwner {
       // A primary that was reached directly before is more likely dead than out of reach.
       const againMs = this.#route === "direct" ? AGAIN_MS : RELAY_AGAIN_MS;
       const isDue = this.#options.environment.now() - this.#relayAskedAt >= againMs;
-      return isDue && home.speaks(2) && !this.#isUnderWay(home.url) ? home.url : undefined;
+      // Home may have died without closing its connection, so another address is tried after each failed dial to it.
+      const hasJustFailed = this.#failedDials > 0 && this.#lastDialed === home.url;
+      return isDue && !hasJustFailed && home.speaks(2) && !this.#isUnderWay(home.url) ? home.url : undefined;
     }
     if (this.#route === "relayed") return undefined;
     const url = this.#options.addresses.ofPrimary(this.#news);

@@ -230,6 +230,11 @@ const REGRESSIONS: readonly (Run & { readonly cause: string })[] = [
     wishes: { clients: 12, work: "locks", faults: ["client dies"] },
     cause: "the workload took the refusal of a full session table for a violation",
   },
+  {
+    seed: 1798291599801547,
+    wishes: {},
+    cause: "a client asked only its silently dead backup for a relay, and never tried the primary again",
+  },
 ];
 
 /** Known bugs, each caught within a few seeds by a rule of its own: so that none of them goes blind in silence. */
