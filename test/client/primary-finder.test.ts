@@ -187,6 +187,22 @@ test("when home is dead without a word and was no primary, its address is dialed
   assert.is(a.open.length, 1);
 });
 
+test("a client whose backup lost power during an outage finds the primary when that returns", async () => {
+  const { world, a, b, c } = cluster(1);
+  b.reply = { ...(b.reply as Welcome), protocol: 2 };
+  a.down = true;
+  c.down = true;
+  const call = watch(world.client().execute("m", "put", 1));
+  await world.settle();
+  // The connection to b stays open, but b refuses every new one.
+  b.down = true;
+  await world.pass(10_000);
+  assert.is(call.state, "waiting");
+  a.down = false;
+  await world.pass(15_000);
+  assert.is(call.state, "resolved");
+});
+
 test("NOTPRIMARY from a node that the news call primary makes it ask the others", async () => {
   const { world, a, b } = cluster();
   a.answer = (message, end) => (message.type === "request" ? [refuse(message, "NOTPRIMARY")] : obey(message, end));
