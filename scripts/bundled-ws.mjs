@@ -37,7 +37,8 @@ export function bundledWs() {
     entryPoints: Object.keys(sources).map((name) => ({ in: name, out: `vendor/${name}` })),
     chunkNames: "vendor/ws-[hash]",
     platform: "node",
-    define: { "process.env.WS_NO_BUFFER_UTIL": "true", "process.env.WS_NO_UTF_8_VALIDATE": "true" },
+    define: { "process.env.WS_NO_BUFFER_UTIL": "false", "process.env.WS_NO_UTF_8_VALIDATE": "true" },
+    alias: { bufferutil: "./scripts/shims/ws-mask.cjs" },
     // Removes the branches that the two definitions disable.
     minifySyntax: true,
     banner: { js: licenceOf("ws", "LICENSE") },

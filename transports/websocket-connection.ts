@@ -134,9 +134,17 @@ export class WebSocketConnection implements Connection {
 
   #attach(socket: WebSocket): void {
     this.#socket = socket;
-    socket.binaryType = "arraybuffer";
     socket.onopen = () => this.#open();
-    socket.onmessage = ({ data }) => this.#receive(data as string | ArrayBuffer);
+    if (typeof socket.on === "function") {
+      // `ws` copies each frame for an ArrayBuffer. A Buffer is not passed on as it is, because its `slice` does not copy.
+      socket.on("message", (data: Buffer, isBinary) =>
+        this.#receive(isBinary ? new Uint8Array(data.buffer, data.byteOffset, data.byteLength) : undefined),
+      );
+    } else {
+      socket.binaryType = "arraybuffer";
+      socket.onmessage = ({ data }) =>
+        this.#receive(typeof data === "string" ? undefined : new Uint8Array(data as ArrayBuffer));
+    }
     socket.onerror = ({ error, message }) => this.#fail(error, message);
     socket.onclose = ({ code, reason }) =>
       this.#end(this.#reason || reason || (meanings[code] ?? `closed with code ${code}`));
@@ -167,12 +175,13 @@ export class WebSocketConnection implements Connection {
     );
   }
 
-  #receive(data: string | ArrayBuffer): void {
+  /** `undefined` stands for a text frame. */
+  #receive(frame: Uint8Array | undefined): void {
     if (this.#phase !== "open") return;
     this.#unanswered = 0;
-    if (typeof data === "string") this.#leave(unsupportedData, "text frames are not supported");
-    else if (data.byteLength > MAX_FRAME_BYTES) this.#abort(this.#tooLarge(data.byteLength));
-    else this.#handler.received(new Uint8Array(data));
+    if (frame === undefined) this.#leave(unsupportedData, "text frames are not supported");
+    else if (frame.byteLength > MAX_FRAME_BYTES) this.#abort(this.#tooLarge(frame.byteLength));
+    else this.#handler.received(frame);
   }
 
   /** The socket closes itself after an error; if it opened once, it first tells the peer why. */
