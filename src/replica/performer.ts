@@ -24,7 +24,7 @@ export interface PerformerRooms {
   readonly tell: (event: ReplicaEvent) => void;
   readonly measured: (work: StateWork, ms: number) => void;
   /** The core has more to do. */
-  readonly goOn: () => void;
+  readonly goOn: (mayBeInThisTurn: boolean) => void;
   /** The life ends: nothing is performed any more. */
   readonly end: (last: LastEffect) => void;
 }
@@ -68,7 +68,7 @@ export function performWith(rooms: PerformerRooms): (effect: Effect, steppedAt: 
         durability.flush();
         return snapshots.install(effect.at);
       case "continue":
-        return goOn();
+        return goOn(effect.when === undefined);
       case "happened":
         if (effect.what.event !== "upgraded") return tell(effect.what);
         return tell({ ...effect.what, pauseMs: Math.max(0, environment.now() - steppedAt) });

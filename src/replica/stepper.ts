@@ -56,10 +56,10 @@ export class Stepper {
   }
 
   /** The core has more to do: in this turn if there is time, else in the next, after whatever has arrived meanwhile. */
-  goOn(): void {
+  goOn(mayBeInThisTurn: boolean): void {
     const { environment, sliceMs } = this.#options;
     const now = environment.now();
-    if (now - (this.#turnBegan ?? now) < sliceMs) this.accept(CONTINUE);
+    if (mayBeInThisTurn && now - (this.#turnBegan ?? now) < sliceMs) this.accept(CONTINUE);
     else this.#goesOn = true;
   }
 

@@ -78,7 +78,7 @@ export class Rooms {
       recordResult: resultRecorder(storage, (text) => tell({ event: "warning", text })),
       tell,
       measured: (work, ms) => accept({ type: "measured", work, ms }),
-      goOn: () => this.#stepper.goOn(),
+      goOn: (mayBeInThisTurn) => this.#stepper.goOn(mayBeInThisTurn),
       end: (effect) => owner.last(effect),
     });
     const { tap } = setup;

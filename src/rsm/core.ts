@@ -252,6 +252,7 @@ export class Core {
         return this.#replica.toldOfState(event);
       case "continue":
         this.#replica.continued();
+        this.#following?.continued();
         this.#serving?.continued(now);
         this.#localReads.continued(now);
         this.#digests.continued();

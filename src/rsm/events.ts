@@ -86,8 +86,11 @@ export type Effect =
   | { readonly type: "measure"; readonly work: StateWork }
   /** The data lacks what it must hold: set it aside and start again as a new incarnation. */
   | { readonly type: "setAside"; readonly reason: string }
-  /** There is more to do than belongs in one step, as entries to execute: say `continue` soon, in this turn if there is time. One at a time. */
-  | { readonly type: "continue" }
+  /**
+   * There is more work than fits in one step, such as entries to execute. Answer with `continue`: in this turn if there is
+   * time, but with `afterSending` only once the turn's messages have left. One at a time.
+   */
+  | { readonly type: "continue"; readonly when?: "afterSending" }
   /** Something worth telling people; never needed for correctness. */
   | { readonly type: "happened"; readonly what: Happening }
   /** The core stops for good: no more votes or replies. */

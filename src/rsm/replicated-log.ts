@@ -265,10 +265,10 @@ export class ReplicatedLog {
   }
 
   /** There is more to do than belongs in one step: `continue` will come. */
-  goOn(): void {
+  goOn(when?: "afterSending"): void {
     if (this.#continues) return;
     this.#continues = true;
-    this.output.push({ type: "continue" });
+    this.output.push(when === undefined ? { type: "continue" } : { type: "continue", when });
   }
 
   get isGoingOn(): boolean {

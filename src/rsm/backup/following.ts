@@ -29,6 +29,8 @@ export class Following {
   /** Where the primary's log ended when the view began; unknown until it speaks. */
   #start: number | undefined;
   #acked = 0;
+  /** The commit point of the last invoke. It takes effect after the acknowledgement, so that no client waits for execution here. */
+  #deferredCommit = 0;
   #ackDue = false;
   #levelAsked: Viewstamp | undefined;
   #activeKnown = false;
@@ -96,7 +98,7 @@ export class Following {
     const through = message.entries.at(-1)?.seqno ?? message.previous.seqno;
     this.#matched = Math.max(this.#matched, Math.min(through, log.end));
     this.#ackDue = true;
-    this.#follow(message.commit);
+    this.#deferredCommit = message.commit;
     this.#answerLevel();
   }
 
@@ -195,6 +197,11 @@ export class Following {
     this.#ackDue = false;
     this.#acked = seqno;
     this.#toPrimary({ type: "invoked", vid: this.view.vid, seqno });
+    if (this.#deferredCommit > this.#replica.commit) this.#replica.goOn("afterSending");
+  }
+
+  continued(): void {
+    this.#follow(this.#deferredCommit);
   }
 
   #learnStart(start: number): void {
