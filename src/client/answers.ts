@@ -47,7 +47,7 @@ export class Answers {
 
   /** `welcome` is that of the node which says it. What belongs to nothing that waits is a late repetition. */
   received(message: ServerMessage, welcome: Welcome | undefined): void {
-    const { driftPercent, maxBodyBytes } = welcome ?? { driftPercent: 0, maxBodyBytes: 0 };
+    const driftPercent = welcome?.driftPercent ?? 0;
     const thrown = this.#thrown;
     this.#thrown = message.type === "thrown" ? message : undefined;
     if ("code" in message && message.code === "UNAUTHORIZED") this.#owner.unauthorized();
@@ -73,7 +73,8 @@ export class Answers {
         this.#answered(message.xid, message.vid);
         return;
       case "opened":
-        if (this.#isAsking(message.xid)) this.#opened(message.session, message.ttlMs, driftPercent, maxBodyBytes);
+        if (this.#isAsking(message.xid))
+          this.#opened(message.session, message.ttlMs, driftPercent, welcome?.maxBodyBytes ?? 0);
         return;
       case "keptAlive":
         if (this.#isAsking(message.xid)) this.#keptAlive(driftPercent);

@@ -141,7 +141,7 @@ class Core implements AdminCore, EngineObserver {
       const body = this.#encode(machine, query, input);
       const what = `${machine}.${query}`;
       const call = this.#engine.begin(what, options, this.#resolver(machine, what, false, resolve), reject);
-      if (call !== undefined) this.#engine.ask(call, { type: "query", consistency, body });
+      if (call !== undefined) this.#engine.query(call, body, consistency);
     });
   }
 
@@ -166,7 +166,7 @@ class Core implements AdminCore, EngineObserver {
     return new Promise((resolve, reject) => {
       checkCallOptions(options);
       const call = this.#engine.begin(`${action} ${id}`, options, (vid) => resolve(vid as number), reject);
-      if (call !== undefined) this.#engine.ask(call, { type: "change", action, id, url });
+      if (call !== undefined) this.#engine.change(call, action, id, url);
     });
   }
 

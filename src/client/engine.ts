@@ -3,7 +3,14 @@
  * and deterministic; time, randomness and the network come from its options.
  * @module
  */
-import type { ClientMessage, Declined, RefusalCode, ServerMessage } from "../protocol/client-messages.ts";
+import type {
+  Change,
+  ClientMessage,
+  Declined,
+  Query,
+  RefusalCode,
+  ServerMessage,
+} from "../protocol/client-messages.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { SessionId } from "../protocol/session.ts";
@@ -31,7 +38,7 @@ import {
 import type { Link } from "./link.ts";
 import type { ClientOptions, ClientSettings } from "./options.ts";
 import { PrimaryFinder, type PrimaryFinderOwner } from "./primary-finder.ts";
-import { type Asked, Questions } from "./questions.ts";
+import { Questions } from "./questions.ts";
 import { ReplyWindow } from "./reply-window.ts";
 import { SessionKeeper } from "./session-keeper.ts";
 import { type Pull, Subscriptions } from "./subscriptions.ts";
@@ -41,9 +48,6 @@ export interface EngineObserver {
   sessionChanged(change: SessionChange): void;
   noticed(body: Uint8Array, session: SessionId): void;
 }
-
-/** A message without the number that the engine gives it. */
-type Unnumbered<T extends Asked> = T extends Asked ? Omit<T, "xid"> : never;
 
 /** What is left to do after `close`: end the session in good order. */
 interface Ending {
@@ -193,10 +197,14 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#pump();
   }
 
-  ask(call: Call, question: Unnumbered<Asked>): void {
-    if (question.type === "query" && this.#isTooLarge(call, question.body)) return;
-    // The spread comes last: on V8, adding a field after a spread gives each object its own hidden class.
-    this.#questions.add({ xid: this.#nextXid(), ...question }, call);
+  query(call: Call, body: Uint8Array, consistency: Query["consistency"]): void {
+    if (this.#isTooLarge(call, body)) return;
+    this.#questions.add({ type: "query", xid: this.#nextXid(), consistency, body }, call);
+    this.#pump();
+  }
+
+  change(call: Call, action: Change["action"], id: string, url: string): void {
+    this.#questions.add({ type: "change", xid: this.#nextXid(), action, id, url }, call);
     this.#pump();
   }
 

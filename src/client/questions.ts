@@ -3,27 +3,50 @@
  * @module
  */
 import type { Change, Query } from "../protocol/client-messages.ts";
+import { Queue } from "../util/queue.ts";
 import type { Call, Holder } from "./call.ts";
 
 export type Asked = Query | Change;
 
-interface Question {
+class Question implements Holder {
   readonly message: Asked;
   readonly call: Call;
-  sent: boolean;
-  /** A change may have been decided by an earlier asking. */
-  inDoubt: boolean;
+  /** Any node may answer it. */
+  readonly isLocal: boolean;
+  sent = false;
+  /** A change may have been decided by an earlier attempt. */
+  inDoubt = false;
+  /** It was answered or abandoned. A queue that still holds it skips it. */
+  isOver = false;
+  readonly #questions: Questions;
+
+  constructor(message: Asked, call: Call, questions: Questions) {
+    this.message = message;
+    this.call = call;
+    this.isLocal = message.type === "query" && message.consistency === "local";
+    this.#questions = questions;
+  }
+
+  abandon(): boolean {
+    this.#questions.abandon(this.message.xid);
+    return this.message.type === "change" && (this.sent || this.inDoubt);
+  }
 }
 
-export class Questions implements Holder {
+/** The queues are cleared of abandoned questions when they hold this many beyond twice the live ones. */
+const MAX_ABANDONED = 64;
+
+const RENEW_AFTER = 512;
+
+export class Questions {
   /** By xid, in the order they were asked. */
-  readonly #all = new Map<number, Question>();
-  readonly #byCall = new Map<Call, Question>();
+  #all: Map<number, Question> = new Map();
+  #removals = 0;
   /** Not sent on this connection: those for the primary, and those any node answers. */
-  readonly #forPrimary: Set<Question> = new Set();
-  readonly #forAny: Set<Question> = new Set();
+  readonly #forPrimary: Queue<Question> = new Queue();
+  readonly #forAny: Queue<Question> = new Queue();
   /** Those for any node that were refused: they wait for the back-off. */
-  readonly #refused: Set<Question> = new Set();
+  readonly #refused: Queue<Question> = new Queue();
   #inFlight = 0;
 
   get size(): number {
@@ -36,18 +59,18 @@ export class Questions implements Holder {
   }
 
   add(message: Asked, call: Call): void {
-    const question: Question = { message, call, sent: false, inDoubt: false };
-    call.holder = this;
+    const question = new Question(message, call, this);
+    call.holder = question;
     this.#all.set(message.xid, question);
-    this.#byCall.set(call, question);
-    (isLocal(question) ? this.#forAny : this.#forPrimary).add(question);
+    (question.isLocal ? this.#forAny : this.#forPrimary).push(question);
   }
 
-  abandon(call: Call): boolean {
-    const question = this.#byCall.get(call);
-    if (question === undefined) return false;
-    this.#remove(question);
-    return question.message.type === "change" && (question.sent || question.inDoubt);
+  abandon(xid: number): void {
+    this.answered(xid);
+    for (const queue of this.#unsent) {
+      if (queue.size <= 2 * this.#all.size + MAX_ABANDONED) continue;
+      for (const question of queue.takeAll()) if (!question.isOver) queue.push(question);
+    }
   }
 
   sendToAny(send: (message: Asked) => void, maxInFlight: number): void {
@@ -81,8 +104,7 @@ export class Questions implements Holder {
 
   /** Whether it waits for an answer that only the primary gives. */
   isForPrimary(xid: number): boolean {
-    const question = this.#all.get(xid);
-    return question !== undefined && !isLocal(question);
+    return this.#all.get(xid)?.isLocal === false;
   }
 
   /** It was refused and is to be asked again. `mayBeDone`: a change may have been decided. */
@@ -92,35 +114,34 @@ export class Questions implements Holder {
     question.sent = false;
     if (mayBeDone) question.inDoubt = true;
     this.#inFlight--;
-    (isLocal(question) ? this.#refused : this.#forPrimary).add(question);
+    (question.isLocal ? this.#refused : this.#forPrimary).push(question);
   }
 
   /** The back-off is over. */
   release(): void {
-    for (const question of this.#refused) this.#forAny.add(question);
-    this.#refused.clear();
+    for (const question of this.#refused.takeAll()) this.#forAny.push(question);
   }
 
   /** The connection is gone: everything unanswered is to be asked again. */
   resendAll(): void {
     this.#inFlight = 0;
-    for (const list of this.#unsent) list.clear();
+    for (const queue of this.#unsent) queue.takeAll();
     for (const question of this.#all.values()) {
       if (question.sent) question.inDoubt = true;
       question.sent = false;
-      (isLocal(question) ? this.#forAny : this.#forPrimary).add(question);
+      (question.isLocal ? this.#forAny : this.#forPrimary).push(question);
     }
   }
 
   /** Rejects every call that waits here. */
   failAll(reason: (outcomeUnknown: boolean) => Error): void {
-    for (const call of [...this.#byCall.keys()]) call.failed(reason(this.abandon(call)));
+    for (const question of [...this.#all.values()]) question.call.failed(reason(question.abandon()));
   }
 
-  #send(list: Set<Question>, send: (message: Asked) => void, maxInFlight: number): void {
-    for (const question of list) {
-      if (this.#inFlight >= maxInFlight) return;
-      list.delete(question);
+  #send(queue: Queue<Question>, send: (message: Asked) => void, maxInFlight: number): void {
+    while (queue.size > 0 && this.#inFlight < maxInFlight) {
+      const question = queue.shift() as Question;
+      if (question.isOver) continue;
       question.sent = true;
       this.#inFlight++;
       send(question.message);
@@ -129,16 +150,16 @@ export class Questions implements Holder {
 
   #remove(question: Question): void {
     this.#all.delete(question.message.xid);
-    this.#byCall.delete(question.call);
+    // On V8 the discarded tables of an old Map keep their values alive until a full collection. A young Map has no such cost.
+    if (++this.#removals > RENEW_AFTER + 4 * this.#all.size) {
+      this.#all = new Map(this.#all);
+      this.#removals = 0;
+    }
+    question.isOver = true;
     if (question.sent) this.#inFlight--;
-    else for (const list of this.#unsent) list.delete(question);
   }
 
-  get #unsent(): readonly Set<Question>[] {
+  get #unsent(): readonly Queue<Question>[] {
     return [this.#forPrimary, this.#forAny, this.#refused];
   }
-}
-
-function isLocal({ message }: Question): boolean {
-  return message.type === "query" && message.consistency === "local";
 }

@@ -6,6 +6,7 @@
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { measureEncoded } from "../../protocol/machine-memory.ts";
+import { Queue } from "../../util/queue.ts";
 import type { ReplicatedLog } from "../replicated-log.ts";
 import { retainedBytes } from "../state/sessions.ts";
 import type { Growth } from "../state-meter.ts";
@@ -28,8 +29,10 @@ export class MemoryLimits {
   readonly #replica: ReplicatedLog;
   /** The commands that are appended and not yet executed. */
   readonly #pending: Growth = { commands: 0, bytes: 0 };
-  /** The memory that the input of each of them takes, by seqno. */
-  readonly #inputs: Map<number, number> = new Map();
+  /** The memory that the input of each of them takes, in the order of the log. */
+  readonly #inputs: Queue<number> = new Queue();
+  /** Earlier commands were appended in another view. */
+  #firstSeqno: number | undefined;
   #expectedReplyBytes = 0;
 
   constructor(replica: ReplicatedLog) {
@@ -54,15 +57,15 @@ export class MemoryLimits {
     if (entry.kind !== "command") return;
     live.lastCommandAt = entry.seqno;
     const bytes = this.#replica.options.maxStateBytes === undefined ? 0 : inputBytes(entry.body);
-    this.#inputs.set(entry.seqno, bytes);
+    this.#firstSeqno ??= entry.seqno;
+    this.#inputs.push(bytes);
     this.#pending.commands++;
     this.#pending.bytes += bytes;
   }
 
   executed(entry: Entry, reply: Uint8Array | undefined): void {
-    const bytes = this.#inputs.get(entry.seqno);
-    if (bytes === undefined) return;
-    this.#inputs.delete(entry.seqno);
+    if (entry.kind !== "command" || this.#firstSeqno === undefined || entry.seqno < this.#firstSeqno) return;
+    const bytes = this.#inputs.shift() as number;
     this.#pending.commands--;
     this.#pending.bytes -= bytes;
     this.#replica.meter.correct(entry, bytes);

@@ -155,8 +155,8 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/questions.ts",
-        find: "      question.sent = false;\n      (isLocal",
-        replace: "      if (question.sent) continue;\n      (isLocal",
+        find: "      question.sent = false;\n      (question",
+        replace: "      if (question.sent) continue;\n      (question",
       },
     ],
   },
