@@ -43,8 +43,6 @@ export type Compare<Key> = (a: Key, b: Key) => number;
  * 9.5, and that before "10"
  */
 function byValue<Key>(a: Key, b: Key): number {
-  // Ordering two strings is the costly step, and this needs it only once.
-  if (typeof a === "string" && typeof b === "string") return a === b ? 0 : a < b ? -1 : 1;
   if (typeof a === typeof b) {
     if (a < b) return -1;
     if (a > b) return 1;
@@ -56,6 +54,51 @@ function byValue<Key>(a: Key, b: Key): number {
 }
 
 const PLACED: ReadonlySet<string> = new Set(["string", "number", "bigint"]);
+
+/**
+ * How many keys are at or before `key`. Strings and numbers each have a copy of this search, because an engine compiles a
+ * comparison best when it has seen only one type.
+ */
+function rankOf<Key>(keys: readonly Key[], key: Key, compare: Compare<Key>): number {
+  let low = 0;
+  for (let high = keys.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (compare(keys[middle]!, key) <= 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+function rankOfString(keys: readonly string[], key: string): number {
+  let low = 0;
+  for (let high = keys.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (keys[middle]! <= key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+function rankOfNumber(keys: readonly number[], key: number): number {
+  let low = 0;
+  for (let high = keys.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (keys[middle]! <= key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** `splice` would also create an array of the removed items. */
+function insertAt<Item>(items: Item[], index: number, item: Item): void {
+  for (let at = items.push(item) - 1; at > index; at--) items[at] = items[at - 1]!;
+  items[index] = item;
+}
+
+function removeAt(items: unknown[], index: number): void {
+  for (let at = index + 1; at < items.length; at++) items[at - 1] = items[at];
+  items.pop();
+}
 
 /**
  * A map in the order of its keys: `get`, `has`, `set`, `delete`, `size`, `clear`, and `entries(from)` in O(log n) each;
@@ -98,14 +141,14 @@ export class VersionedMap<Key, Value> {
   /** The value of a key, `undefined` if it is not there. */
   get(key: Key): Value | undefined {
     const leaf = this.#leafOf(key);
-    const index = this.#placeIn(leaf.keys, key);
+    const index = this.#rank(leaf.keys, key) - 1;
     return this.#isAt(leaf, index, key) ? leaf.values[index] : undefined;
   }
 
   /** Whether a key is there. */
   has(key: Key): boolean {
     const leaf = this.#leafOf(key);
-    return this.#isAt(leaf, this.#placeIn(leaf.keys, key), key);
+    return this.#isAt(leaf, this.#rank(leaf.keys, key) - 1, key);
   }
 
   /** Sets the value of a key. */
@@ -174,11 +217,12 @@ export class VersionedMap<Key, Value> {
 
   *#walk(node: Node<Key, Value>, from: Key | undefined): IterableIterator<[Key, Value]> {
     if (node.kind === "leaf") {
-      let index = from === undefined ? 0 : this.#placeIn(node.keys, from);
+      let index = from === undefined ? 0 : this.#rank(node.keys, from);
+      if (from !== undefined && this.#isAt(node, index - 1, from)) index--;
       for (; index < node.keys.length; index++) yield [node.keys[index]!, node.values[index]!];
       return;
     }
-    const first = from === undefined ? 0 : this.#childOf(node, from);
+    const first = from === undefined ? 0 : this.#rank(node.bounds, from);
     for (let index = first; index < node.children.length; index++) {
       yield* this.#walk(node.children[index]!, index === first ? from : undefined);
     }
@@ -186,31 +230,24 @@ export class VersionedMap<Key, Value> {
 
   #leafOf(key: Key): Leaf<Key, Value> {
     let node = this.#root;
-    while (node.kind === "branch") node = node.children[this.#childOf(node, key)]!;
+    while (node.kind === "branch") node = node.children[this.#rank(node.bounds, key)]!;
     return node;
   }
 
-  /** The index of the first key that is not before `key`. */
-  #placeIn(keys: readonly Key[], key: Key): number {
-    let low = 0;
-    let high = keys.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#compare(keys[middle]!, key) < 0) low = middle + 1;
-      else high = middle;
+  /** How many keys are at or before `key`. Of a branch's bounds, that is the index of the child to which the key belongs. */
+  #rank(keys: readonly Key[], key: Key): number {
+    if (this.#compare === byValue && keys.length > 0) {
+      const first = keys[0];
+      if (typeof key === "string" && typeof first === "string") return rankOfString(keys as readonly string[], key);
+      if (typeof key === "number" && typeof first === "number" && !Number.isNaN(key))
+        return rankOfNumber(keys as readonly number[], key);
     }
-    return low;
+    return rankOf(keys, key, this.#compare);
   }
 
-  /** The child under which `key` belongs: a key equal to a bound is to the right of it. */
-  #childOf(branch: Branch<Key, Value>, key: Key): number {
-    const index = this.#placeIn(branch.bounds, key);
-    const equal = index < branch.bounds.length && this.#compare(branch.bounds[index]!, key) === 0;
-    return equal ? index + 1 : index;
-  }
-
-  #isAt(leaf: Leaf<Key, Value>, index: number, key: Key): boolean {
-    return index < leaf.keys.length && this.#compare(leaf.keys[index]!, key) === 0;
+  #isAt({ keys }: Leaf<Key, Value>, index: number, key: Key): boolean {
+    if (index < 0) return false;
+    return this.#compare === byValue ? keys[index] === key : this.#compare(keys[index]!, key) === 0;
   }
 
   #leaf(keys: Key[], values: Value[]): Leaf<Key, Value> {
@@ -229,23 +266,24 @@ export class VersionedMap<Key, Value> {
   }
 
   #ownedChild(branch: Branch<Key, Value>, index: number): Node<Key, Value> {
-    return (branch.children[index] = this.#owned(branch.children[index]!));
+    const child = branch.children[index]!;
+    return child.epoch === this.#epoch ? child : (branch.children[index] = this.#owned(child));
   }
 
   /** Into an owned node; gives what was split off to the right of it. */
   #insert(node: Node<Key, Value>, key: Key, value: Value): { bound: Key; node: Node<Key, Value> } | undefined {
     if (node.kind === "leaf") {
-      const index = this.#placeIn(node.keys, key);
-      if (this.#isAt(node, index, key)) {
-        node.values[index] = value;
+      const index = this.#rank(node.keys, key);
+      if (this.#isAt(node, index - 1, key)) {
+        node.values[index - 1] = value;
         return undefined;
       }
-      node.keys.splice(index, 0, key);
-      node.values.splice(index, 0, value);
+      insertAt(node.keys, index, key);
+      insertAt(node.values, index, value);
       this.#size++;
       return node.keys.length > FULL ? this.#splitLeaf(node, index) : undefined;
     }
-    const index = this.#childOf(node, key);
+    const index = this.#rank(node.bounds, key);
     const right = this.#insert(this.#ownedChild(node, index), key, value);
     if (right === undefined) return undefined;
     node.bounds.splice(index, 0, right.bound);
@@ -269,12 +307,12 @@ export class VersionedMap<Key, Value> {
   /** Out of an owned node that has the key. */
   #remove(node: Node<Key, Value>, key: Key): void {
     if (node.kind === "leaf") {
-      const index = this.#placeIn(node.keys, key);
-      node.keys.splice(index, 1);
-      node.values.splice(index, 1);
+      const index = this.#rank(node.keys, key) - 1;
+      removeAt(node.keys, index);
+      removeAt(node.values, index);
       return;
     }
-    const index = this.#childOf(node, key);
+    const index = this.#rank(node.bounds, key);
     const child = this.#ownedChild(node, index);
     this.#remove(child, key);
     if (sizeOf(child) <= SPARSE) this.#join(node, index === 0 ? 0 : index - 1);
