@@ -5,6 +5,7 @@
 import * as v from "valibot";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { CommandContext, Machine, Touched, VersionedInput } from "../machine/definition.ts";
+import { withShortcut } from "../machine/input.ts";
 import { encodeValue } from "../protocol/codec/values.ts";
 import { VersionedMap } from "../util/versioned-map.ts";
 import type {
@@ -30,6 +31,7 @@ import { changedKeys, MAX_DELETES, type Store, storeOf } from "./state.ts";
 import { StoreRestoration, snapshotOf } from "./state-snapshot.ts";
 import { kvVersion1 } from "./v1.ts";
 import {
+  isPlainPut,
   type KvState,
   type KvVersioned,
   keySchema as key,
@@ -65,13 +67,10 @@ const ttlMs = v.optional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxVal
 const fence = v.optional(
   v.pipe(v.bigint("a fencing token is a bigint, such as lock.token"), v.minValue(1n), v.maxValue(2n ** 63n - 1n)),
 );
-const putSchema: v.GenericSchema<KvPut> = v.strictObject({
-  key,
-  value,
-  ttlMs,
-  ephemeral: v.optional(v.boolean()),
-  fence,
-});
+const putSchema: v.GenericSchema<KvPut> = withShortcut(
+  v.strictObject({ key, value, ttlMs, ephemeral: v.optional(v.boolean()), fence }),
+  isPlainPut,
+);
 const deleteSchema: v.GenericSchema<KvDelete> = v.strictObject({ key, delete: v.literal(true), fence });
 const writeSchema = v.lazy((write) => ("delete" in Object(write) ? deleteSchema : putSchema));
 const compareSchema: v.GenericSchema<KvCompareAndSet> = v.strictObject({ key, version, value: v.optional(value) });
@@ -216,6 +215,7 @@ function lowestVersion(name: string, input: unknown): VersionedInput {
     const isInVersion1 = Object.hasOwn(kvVersion1.commands, name) || Object.hasOwn(kvVersion1.queries, name);
     return { version: isInVersion1 ? 1 : 2, input };
   }
+  if (isPlainPut(input)) return { version: 1, input };
   const { ttlMs, ephemeral = false, fence, ...plain } = Object(input) as KvPut;
   const isInVersion1 = ttlMs === undefined && ephemeral === false && fence === undefined;
   return isInVersion1 ? { version: 1, input: plain } : { version: 2, input };

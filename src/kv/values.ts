@@ -3,6 +3,7 @@
  * @module
  */
 import * as v from "valibot";
+import { withShortcut } from "../machine/input.ts";
 import { knownSynchronous } from "../machine/valibot-parts.ts";
 import { Reader } from "../protocol/codec/bytes.ts";
 import { decodeValue, encodeValue, readValue } from "../protocol/codec/values.ts";
@@ -69,7 +70,7 @@ const ENTRY_BYTES = 16;
 
 const TOO_LARGE = `a value may have at most ${MAX_VALUE_BYTES} bytes, or ${MAX_VALUE_BYTES / 2} characters if it is a string`;
 
-export const keySchema: v.GenericSchema<string> = v.pipe(v.string(), v.maxLength(MAX_KEY_LENGTH));
+export const keySchema: v.GenericSchema<string> = withShortcut(v.pipe(v.string(), v.maxLength(MAX_KEY_LENGTH)), isKey);
 
 export const valueSchema: v.GenericSchema<KvValue> = knownSynchronous(
   v.pipe(
@@ -79,6 +80,18 @@ export const valueSchema: v.GenericSchema<KvValue> = knownSynchronous(
 );
 
 export const versionSchema: v.GenericSchema<number> = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+
+function isKey(given: unknown): given is string {
+  return typeof given === "string" && given.length <= MAX_KEY_LENGTH;
+}
+
+/** Whether this is a valid `put` with a key, a value and no other field. */
+export function isPlainPut(given: unknown): boolean {
+  if (typeof given !== "object" || given === null || Object.getPrototypeOf(given) !== Object.prototype) return false;
+  for (const field in given) if (field !== "key" && field !== "value") return false;
+  const { key, value } = given as Partial<KvEntry>;
+  return isKey(key) && isValue(value) && weightOf(value) <= MAX_VALUE_BYTES;
+}
 
 export function isValue(given: unknown): given is KvValue {
   return typeof given === "string" || given instanceof Uint8Array;

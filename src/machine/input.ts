@@ -36,11 +36,27 @@ const ASYNCHRONOUS: InputIssue = {
     "(zod also returns a promise when a refinement throws)",
 };
 
+const shortcuts: WeakMap<Schema, (input: unknown) => boolean> = new WeakMap();
+
+/**
+ * Lets the most common inputs of a built-in call skip their schema, which takes longer than the call itself. `isValid`
+ * may return true only for an input that the schema accepts and returns unchanged, apart from the order of its fields.
+ */
+export function withShortcut<Checked extends Schema>(schema: Checked, isValid: (input: unknown) => boolean): Checked {
+  shortcuts.set(schema, isValid);
+  return schema;
+}
+
 /**
  * Parses as a replica does when it executes a command. An asynchronous callback in a valibot schema passes here, because
  * logged commands must replay as they were answered. Never throws unless a schema's own function does.
  */
 export function parseInput(schema: Schema, input: unknown): ParsedInput {
+  return shortcuts.get(schema)?.(input) === true ? { value: input } : parseInFull(schema, input);
+}
+
+/** `parseInput` without a shortcut. */
+export function parseInFull(schema: Schema, input: unknown): ParsedInput {
   if (!isValibot(schema)) return parseStandard(schema, input);
   const result = safeParse(schema as GenericSchema, input, { abortEarly: true, abortPipeEarly: true });
   if (result.success) return { value: result.output };
@@ -62,7 +78,8 @@ function parseStandard(schema: Schema, input: unknown): ParsedInput {
 
 /** Parses input that is not in the log, and so also refuses it where a valibot schema turns out to be asynchronous. */
 export function parseNewInput(schema: Schema, input: unknown): ParsedInput {
-  return isValibot(schema) && reachesPromise(schema, input) ? { issue: ASYNCHRONOUS } : parseInput(schema, input);
+  if (shortcuts.get(schema)?.(input) === true) return { value: input };
+  return isValibot(schema) && reachesPromise(schema, input) ? { issue: ASYNCHRONOUS } : parseInFull(schema, input);
 }
 
 /** The issue if the schema turns out to be asynchronous for this input. Never throws. */

@@ -32,7 +32,6 @@ import { asynchronousIssue, issueText } from "./input.ts";
 import type { MachineHooks, Parts } from "./parts.ts";
 import { MachineRunner } from "./runner.ts";
 import { abandon, chunksOf, SnapshotRestoration, type StateStream } from "./snapshot.ts";
-import { mayReachPromise } from "./valibot-parts.ts";
 
 const NO_CALL = encodeReply({ type: "failed", code: "InvalidInput", text: "the bytes are no call of a machine" });
 
@@ -190,9 +189,7 @@ class Combination implements ReplicatedMachine {
   /** Whether no version of the command has a schema that could be asynchronous. A forwarded command is not looked into. */
   #isSynchronous(callee: Pick<Call, "machine" | "name"> | undefined): boolean {
     if (callee === undefined || callee.machine === SYSTEM_MACHINE) return false;
-    const { machine, name } = callee;
-    const chain = this.#all.get(machine)?.chain ?? [];
-    return !chain.some(({ commands }) => Object.hasOwn(commands, name) && mayReachPromise(commands[name]?.schema));
+    return this.#all.get(callee.machine)?.maybeAsynchronous.has(callee.name) !== true;
   }
 
   gauges(): readonly Gauge[] {
@@ -259,7 +256,8 @@ class Combination implements ReplicatedMachine {
   }
 
   #running(name: string): MachineRunner | undefined {
-    return this.#runners.find((runner) => runner.name === name);
+    for (const runner of this.#runners) if (runner.name === name) return runner;
+    return undefined;
   }
 
   #runOnly(versions: readonly MachineVersion[]): void {

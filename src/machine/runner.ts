@@ -3,7 +3,7 @@
  * @module
  */
 import type { NamePattern } from "../protocol/access.ts";
-import { type Call, encodeNotice, encodeReply } from "../protocol/calls.ts";
+import { type Call, encodeAnswer, encodeNotice, encodeReply } from "../protocol/calls.ts";
 import { assert, MachineError, ViewstampError } from "../protocol/errors.ts";
 import type { Applied, EntryContext, Exception, Gauge, Notice } from "../protocol/machine.ts";
 import { type Measured, measureValue } from "../protocol/machine-memory.ts";
@@ -17,6 +17,7 @@ import { issueText, parseInput, parseNewInput, replicatedIssueText } from "./inp
 import { type Handler, isThenable, type MachineFault, type MachineHooks, type Parts } from "./parts.ts";
 import { copying, emptyState, encodedState, isState, restorationOf, snapshotUnderWay, stateOf } from "./state.ts";
 import { Step } from "./step.ts";
+import { mayReachPromise } from "./valibot-parts.ts";
 
 const DEFAULT_MAX_REPLY_BYTES = 256 * 1024;
 
@@ -33,6 +34,8 @@ export class MachineRunner {
   readonly versions: readonly number[];
   /** Their definitions, in the same order. */
   readonly chain: readonly Parts[];
+  /** The commands whose schema might return a promise, in any version. */
+  readonly maybeAsynchronous: ReadonlySet<string>;
   /** Those of the version that runs. */
   #parts: Parts;
   readonly #step: Step;
@@ -47,6 +50,10 @@ export class MachineRunner {
     this.name = machine.name;
     this.chain = chainOf(machine);
     this.versions = this.chain.map(({ version }) => version);
+    const commands = this.chain.flatMap((parts) => Object.entries(parts.commands));
+    this.maybeAsynchronous = new Set(
+      commands.filter(([, { schema }]) => mayReachPromise(schema)).map(([name]) => name),
+    );
     this.#parts = machine as unknown as Parts;
     this.#trace = hooks.trace;
     this.#maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
@@ -70,7 +77,8 @@ export class MachineRunner {
     if (call === undefined) return { reply: unknownCall("command", this.#parts, name), notices: [] };
     const step = this.#step.begin(context, session);
     const reply = this.#run(call, name, input, step, context.viewstamp);
-    return { reply, notices: step.end(), ...(this.#thrown && { thrown: this.#thrown }) };
+    const notices = step.end();
+    return this.#thrown === undefined ? { reply, notices } : { reply, notices, thrown: this.#thrown };
   }
 
   ask(
@@ -222,9 +230,11 @@ export class MachineRunner {
 
   nextDeadline(): number | undefined {
     if (this.#parts.deadline === undefined) return undefined;
-    const due = this.#guard("deadline", undefined, () => this.#parts.deadline?.(this.#state));
+    const due = this.#guard("deadline", undefined, this.#deadline);
     return typeof due === "number" && Number.isFinite(due) ? due : undefined;
   }
+
+  readonly #deadline = (): unknown => this.#parts.deadline?.(this.#state);
 
   outstanding(session: SessionId): readonly Uint8Array[] {
     const encode = (value: unknown): Uint8Array => encodeNotice(this.name, value);
@@ -293,7 +303,7 @@ export class MachineRunner {
         throw new TypeError(
           "a handler returned a promise, but machines must be synchronous; do asynchronous work in the client",
         );
-      return this.#bounded(encodeReply({ type: "ok", value }));
+      return this.#bounded(isLogged ? encodeReply({ type: "ok", value }) : encodeAnswer(value));
     } catch (error) {
       return this.#refusal(name, error, viewstamp);
     }

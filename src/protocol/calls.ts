@@ -3,6 +3,7 @@
  * cluster, which passes the bytes on untouched.
  * @module
  */
+import { BytePool } from "../util/byte-pool.ts";
 import { badMessage } from "./codec/bytes.ts";
 import { decodeFirstItems, decodeValue, encodeValue } from "./codec/values.ts";
 import { ViewstampError } from "./errors.ts";
@@ -39,13 +40,16 @@ const FAILED = 2;
 
 const failures: readonly CallFailure[] = ["MachineFailed", "UnknownCommand", "InvalidInput", "WrongMachine"];
 
+/** For calls and the answers of queries. The replies of commands are retained, and would each keep a large buffer alive. */
+const shortLived: BytePool = /* @__PURE__ */ new BytePool();
+
 /**
  * The version is left out where it is 1.
  * @throws {ViewstampError} `InvalidInput` if the codec cannot carry the input
  */
 export function encodeCall(machine: string, name: string, input: unknown, version: number = 1): Uint8Array {
   try {
-    return encodeValue(version === 1 ? [machine, name, input] : [machine, name, input, version]);
+    return encodeValue(version === 1 ? [machine, name, input] : [machine, name, input, version], undefined, shortLived);
   } catch (error) {
     throw error instanceof ViewstampError ? inputRefused(`${machine}.${name}`, error) : error;
   }
@@ -60,11 +64,13 @@ function inputRefused(what: string, { code, message, data }: ViewstampError): Vi
 /** @throws {ViewstampError} `BadMessage` */
 export function decodeCall(bytes: Uint8Array): Call {
   const list = decodeList(bytes, "call");
-  const [machine, name, input, version = 1] = list;
+  const machine = list[0];
+  const name = list[1];
+  const version = list[3] === undefined ? 1 : list[3];
   if (list.length < 3 || list.length > 4 || typeof machine !== "string" || typeof name !== "string")
     throw badMessage("no call");
   if (typeof version !== "number" || !Number.isSafeInteger(version) || version < 1) throw badMessage("no call");
-  return { machine, name, input, version };
+  return { machine, name, input: list[2], version };
 }
 
 /** The machine and name of a call, without decoding its input. `undefined` if the bytes do not begin like a call. */
@@ -89,11 +95,19 @@ export function encodeReply(reply: CallReply): Uint8Array {
   }
 }
 
+/**
+ * `encodeReply` for the value of a query.
+ * @throws {ViewstampError} `InvalidInput` if the codec cannot carry the value
+ */
+export function encodeAnswer(value: unknown): Uint8Array {
+  return encodeValue([OK, value], undefined, shortLived);
+}
+
 /** @throws {ViewstampError} `BadMessage` */
 export function decodeReply(bytes: Uint8Array): CallReply {
   const list = decodeList(bytes, "reply");
+  if (list[0] === OK && list.length === 2) return { type: "ok", value: list[1] };
   const [type, first, second] = list;
-  if (type === OK && list.length === 2) return { type: "ok", value: first };
   if (type === REFUSED && list.length === 3 && typeof first === "string") {
     return { type: "refused", code: first, data: second };
   }

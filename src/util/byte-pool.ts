@@ -11,7 +11,8 @@ const LARGEST_SHARE = 1 / 8;
 export class BytePool {
   readonly #bufferBytes: number;
   #buffer: ArrayBuffer = new ArrayBuffer(0);
-  #used = 0;
+  /** Of `#buffer`. Reading `byteLength` is a call into the engine. */
+  #left = 0;
 
   /** A view keeps its whole buffer alive: large buffers are for things that live about equally long. */
   constructor(bufferBytes = 8192) {
@@ -21,12 +22,12 @@ export class BytePool {
   /** So many zeros. */
   take(length: number): Uint8Array<ArrayBuffer> {
     if (length > LARGEST_SHARE * this.#bufferBytes) return new Uint8Array(length);
-    if (this.#used + length > this.#buffer.byteLength) {
+    if (length >= this.#left) {
       this.#buffer = new ArrayBuffer(this.#bufferBytes);
-      this.#used = 0;
+      this.#left = this.#bufferBytes;
     }
-    const bytes = new Uint8Array(this.#buffer, this.#used, length);
-    this.#used += length;
+    const bytes = new Uint8Array(this.#buffer, this.#bufferBytes - this.#left, length);
+    this.#left -= length;
     return bytes;
   }
 }

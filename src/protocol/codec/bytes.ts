@@ -105,8 +105,8 @@ export class Writer {
   }
 
   /** A copy of what was written from `start` to `end`; a short one shares its buffer with others. */
-  copy(start = 0, end: number = this.length): Uint8Array<ArrayBuffer> {
-    const copy = copies.take(end - start);
+  copy(start = 0, end: number = this.length, pool: BytePool = copies): Uint8Array<ArrayBuffer> {
+    const copy = pool.take(end - start);
     this.copyTo(copy, start, end);
     return copy;
   }
@@ -123,8 +123,8 @@ export class Writer {
     return this.#buffer.subarray(start, end);
   }
 
-  finish(): Uint8Array<ArrayBuffer> {
-    return this.copy();
+  finish(pool?: BytePool): Uint8Array<ArrayBuffer> {
+    return this.copy(0, this.length, pool);
   }
 
   u8(value: number): void {
@@ -284,7 +284,10 @@ export class Reader {
   }
 
   varuint(): number {
-    const first = this.u8();
+    const at = this.offset;
+    if (at >= this.end) throw this.#cutShort(1);
+    const first = this.#source[at]!;
+    this.offset = at + 1;
     return first < 0x80 ? first : this.#longVaruint(first);
   }
 

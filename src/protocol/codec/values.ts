@@ -7,6 +7,7 @@
  * @module
  */
 
+import type { BytePool } from "../../util/byte-pool.ts";
 import { ViewstampError } from "../errors.ts";
 import { badMessage, Reader, utf8Length, Writer } from "./bytes.ts";
 
@@ -57,18 +58,18 @@ const SMALLEST_SHORT_INTEGER = -32;
 let idleWriter: Writer | undefined = new Writer(4096);
 
 /**
- * Encodes a value.
+ * Encodes a value. Give a `pool` if the result is short-lived.
  * @throws {ViewstampError} `InvalidInput` naming the place, for functions, symbols, class instances, values that
  * contain themselves
  */
-export function encodeValue(value: unknown, levels: number = MAX_DEPTH): Uint8Array<ArrayBuffer> {
+export function encodeValue(value: unknown, levels: number = MAX_DEPTH, pool?: BytePool): Uint8Array<ArrayBuffer> {
   // A getter may encode in turn, so the scratch writer is taken away while it is used.
   const writer = idleWriter ?? new Writer();
   idleWriter = undefined;
   try {
     writer.reset();
-    new Encoder(writer, levels).any(value);
-    return writer.finish();
+    writeValue(writer, value, levels);
+    return writer.finish(pool);
   } finally {
     if (writer.capacity <= KEPT_BYTES) idleWriter = writer;
   }
@@ -140,8 +141,8 @@ export function censusOf(bytes: Uint8Array): Census {
 }
 
 /** Appends a value to a larger message. */
-export function writeValue(writer: Writer, value: unknown): void {
-  new Encoder(writer, MAX_DEPTH).any(value);
+export function writeValue(writer: Writer, value: unknown, levels: number = MAX_DEPTH): void {
+  new Encoder(writer, levels).any(value);
 }
 
 /** Reads one value out of a larger message. */
@@ -152,8 +153,9 @@ export function readValue(reader: Reader): unknown {
 class Encoder {
   readonly #writer: Writer;
   readonly #levels: number;
-  /** Where the value being written stands, outermost first. */
-  readonly #path: unknown[] = [];
+  /** Where the value being written stands, outermost first. Its initial room saves growing it for most values. */
+  readonly #path: unknown[] = ["", "", "", ""];
+  #depth = 0;
 
   constructor(writer: Writer, levels: number) {
     this.#writer = writer;
@@ -235,7 +237,7 @@ class Encoder {
   }
 
   #object(value: object): void {
-    if (this.#path.length >= this.#levels) {
+    if (this.#depth >= this.#levels) {
       throw this.#refusal(`more than ${this.#levels} levels, or a value that contains itself`);
     }
     if (Array.isArray(value)) return this.#array(value);
@@ -271,7 +273,7 @@ class Encoder {
 
   #array(items: readonly unknown[]): void {
     this.#head(SHORT_ARRAY, ARRAY, items.length);
-    const depth = this.#path.push(0) - 1;
+    const depth = this.#depth++;
     let holes = 0;
     for (let index = 0; index < items.length; index++) {
       this.#path[depth] = index;
@@ -279,42 +281,43 @@ class Encoder {
         throw this.#refusal(`an array with more than ${MAX_HOLES} empty slots`);
       this.any(items[index]);
     }
-    this.#path.pop();
+    this.#depth--;
   }
 
   #plain(object: Readonly<Record<string, unknown>>): void {
     const keys = Object.keys(object);
     this.#head(SHORT_OBJECT, OBJECT, keys.length);
-    const depth = this.#path.push("") - 1;
+    const depth = this.#depth++;
     for (const key of keys) {
       this.#path[depth] = key;
       this.#string(key);
       this.any(object[key]);
     }
-    this.#path.pop();
+    this.#depth--;
   }
 
   #map(map: ReadonlyMap<unknown, unknown>): void {
     this.#writer.u8(MAP);
     this.#writer.varuint(map.size);
-    const depth = this.#path.push("") - 1;
+    const depth = this.#depth++;
     for (const [key, value] of map) {
       this.#path[depth] = key;
       this.any(key);
       this.any(value);
     }
-    this.#path.pop();
+    this.#depth--;
   }
 
   #set(set: ReadonlySet<unknown>): void {
     this.#writer.u8(SET);
     this.#writer.varuint(set.size);
-    const depth = this.#path.push(0) - 1;
+    const depth = this.#depth++;
+    this.#path[depth] = 0;
     for (const member of set) {
       this.any(member);
       this.#path[depth] = (this.#path[depth] as number) + 1;
     }
-    this.#path.pop();
+    this.#depth--;
   }
 
   #head(short: number, long: number, count: number): void {
@@ -327,8 +330,8 @@ class Encoder {
   }
 
   #refusal(what: string): ViewstampError {
-    const steps = this.#path.slice(0, 8).map(stepName).join("");
-    const place = `value${steps}${this.#path.length > 8 ? "…" : ""}`;
+    const steps = this.#path.slice(0, Math.min(this.#depth, 8)).map(stepName).join("");
+    const place = `value${steps}${this.#depth > 8 ? "…" : ""}`;
     return new ViewstampError("InvalidInput", `${place} cannot be encoded: ${what}`, { data: { path: place } });
   }
 }

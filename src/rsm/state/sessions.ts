@@ -180,7 +180,7 @@ export class SessionTable {
 
   /** To be called before a session is changed. */
   changes(session: Session): void {
-    for (const moment of this.#moments) moment.before(session);
+    if (this.#moments.size > 0) for (const moment of this.#moments) moment.before(session);
   }
 
   /** The sessions as they are now, whatever happens to them; drained or returned, it costs nothing more. */

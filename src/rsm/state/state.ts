@@ -3,7 +3,6 @@
  * @module
  */
 
-import type { ReadScope } from "../../protocol/access.ts";
 import { decodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import { decodeValue } from "../../protocol/codec/values.ts";
 import type { Entry } from "../../protocol/entry.ts";
@@ -40,12 +39,6 @@ export interface AppliedEntry {
   readonly notices: readonly Notice[];
   /** What the machine threw on this node, if the reply is `MachineFailed`. Not replicated. */
   readonly thrown?: Exception | undefined;
-}
-
-/** The client on whose behalf a query runs. */
-export interface Caller {
-  readonly scope?: ReadScope | undefined;
-  readonly onThrown?: (thrown: Exception) => void;
 }
 
 const NOTHING: AppliedEntry = { reply: undefined, duplicate: false, notices: [] };
@@ -108,9 +101,9 @@ export class ReplicatedState {
     return result;
   }
 
-  /** `time` is the current replicated time. It defaults to the time of the last entry. */
-  query(body: Uint8Array, time: number = this.#time, caller: Caller = {}): Uint8Array {
-    return this.machine.query(body, time, caller.scope, caller.onThrown);
+  /** Runs a query at the time of the last entry, unless `time` is given. */
+  query(body: Uint8Array, time: number = this.#time): Uint8Array {
+    return this.machine.query(body, time);
   }
 
   /** The state now, as chunks that stay as they are while it changes. */
