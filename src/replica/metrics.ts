@@ -100,6 +100,8 @@ export class Metrics {
   }
 
   stepped(core: CoreProgress, event: CoreEvent, effects: readonly Effect[], now: number): void {
+    // The entries that clients append in one turn are counted together, at its end.
+    if (event.type === "client" && effects.length === 0) return;
     if (event.type === "tick") {
       if (this.#tickedAt !== undefined) this.eventLoopDelay.observe(Math.max(0, now - this.#tickedAt - core.tickMs));
       this.#tickedAt = now;

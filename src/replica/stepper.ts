@@ -86,15 +86,16 @@ export class Stepper {
     this.#options.environment.endOfTurn(() => this.accept(CONTINUE));
   };
 
-  /** Whether something waits for the end of the turn: not after a tick at which nothing was due. */
+  /** Returns whether something waits for the end of the turn. */
   #drain(first: CoreEvent): boolean {
     let waits = false;
     this.#stepping = true;
     try {
       for (let event: CoreEvent | undefined = first; event !== undefined; event = this.#queue.shift()) {
-        const effects = this.#step(event);
-        waits ||= event.type !== "tick" || effects > 0;
+        if (this.#step(event) > 0) waits = true;
       }
+      waits ||= this.#turnPlanned || this.#options.core.awaitsTurn;
+      if (!waits) this.#turnBegan = undefined;
     } catch (error) {
       this.#options.failed(error);
       this.#queue = [];

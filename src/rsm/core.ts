@@ -5,6 +5,7 @@
  */
 import { Config, type ConfigMessage } from "../config/config.ts";
 import type { ClientMessage, News, NodeStatus } from "../protocol/client-messages.ts";
+import type { Entry } from "../protocol/entry.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
@@ -36,7 +37,7 @@ import { type LogStart, ReplicatedLog } from "./replicated-log.ts";
 import { newsOf, statusOf } from "./report.ts";
 import { Digests } from "./results/digests.ts";
 import { ResultRecord } from "./results/result-record.ts";
-import type { ReplicatedState } from "./state/state.ts";
+import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
 
 export interface CoreSetup extends LogStart {
   readonly self: Member;
@@ -195,6 +196,7 @@ export class Core {
     const mayGoOn = event.type === "continue" || !this.#replica.isGoingOn;
     try {
       this.#dispatch(event, now);
+      if (this.#hasOnlyQueued(event)) return this.output.drain();
       this.#advance(now, mayGoOn);
       // A tick is a turn of its own: what it stamps waits for nothing.
       if (event.type === "turn" || event.type === "tick") this.#flush(now);
@@ -210,6 +212,12 @@ export class Core {
     const first = effects[0];
     if (first?.type === "write") this.durability.issued(first.write, now);
     return effects;
+  }
+
+  /** A command that was appended, or a query that waits for its round, lets nothing else advance before the turn ends. */
+  #hasOnlyQueued(event: CoreEvent): boolean {
+    if (event.type !== "client" || !this.output.isEmpty) return false;
+    return event.message.type === "request" || event.message.type === "query";
   }
 
   #dispatch(event: CoreEvent, now: number): void {
@@ -462,10 +470,7 @@ export class Core {
     const leadership = this.#leadership;
     const serving = this.#serving;
     leadership?.advanceCommit(now);
-    this.#replica.execute(mayGoOn, (entry, applied) => {
-      serving?.onApplied(entry, applied, now);
-      this.#digests.executed(entry);
-    });
+    this.#replica.execute(mayGoOn, this.#executed);
     this.#replica.stopIfBeyondRepair();
     this.#following?.acknowledgeIfMoved();
     if (leadership === undefined || serving === undefined) return this.#tellFollowing();
@@ -477,6 +482,11 @@ export class Core {
     if (mayGoOn) serving.answerReads(now);
     serving.refresh(now, this.#impaired);
   }
+
+  readonly #executed = (entry: Entry, applied: AppliedEntry): void => {
+    this.#serving?.onApplied(entry, applied, this.#now);
+    this.#digests.executed(entry);
+  };
 
   #flush(now: number): void {
     this.#leadership?.flush(now);

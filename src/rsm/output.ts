@@ -9,6 +9,8 @@ import type { StorageRecord } from "../protocol/storage.ts";
 import type { NodeId } from "../protocol/view.ts";
 import type { Effect, Happening } from "./events.ts";
 
+const NO_EFFECTS: readonly Effect[] = [];
+
 export class Output implements ConfigOutput {
   #effects: Effect[] = [];
   #records: StorageRecord[] = [];
@@ -55,8 +57,13 @@ export class Output implements ConfigOutput {
     this.happened({ event: "path", name });
   }
 
+  get isEmpty(): boolean {
+    return this.#effects.length === 0 && this.#records.length === 0;
+  }
+
   /** The effects since the last call, the write first. */
-  drain(): Effect[] {
+  drain(): readonly Effect[] {
+    if (this.isEmpty) return NO_EFFECTS;
     const effects = this.#effects;
     this.#effects = [];
     if (this.#records.length === 0) return effects;
