@@ -26,8 +26,8 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/machine/replicated.ts",
-        find: "return this.#runners.find((runner) => runner.name === name);",
-        replace: "return this.#all.get(name);",
+        find: "for (const runner of this.#runners) if (runner.name === name) return runner;",
+        replace: "if (this.#all.has(name)) return this.#all.get(name);",
       },
     ],
   },
