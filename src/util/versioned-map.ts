@@ -19,8 +19,8 @@ const SPARSE = FULL / 4;
 interface Leaf<Key, Value> {
   readonly kind: "leaf";
   readonly epoch: number;
-  readonly keys: Key[];
-  readonly values: Value[];
+  keys: Key[];
+  values: Value[];
 }
 
 /** `bounds[i]` is above every key of `children[i]` and not above any of `children[i + 1]`. */
@@ -294,7 +294,10 @@ export class VersionedMap<Key, Value> {
   /** Keys that come in ascending order (a restore) leave full leaves behind, not half-full ones. */
   #splitLeaf(leaf: Leaf<Key, Value>, inserted: number): { bound: Key; node: Node<Key, Value> } {
     const at = inserted === leaf.keys.length - 1 ? inserted : leaf.keys.length >>> 1;
-    const right = this.#leaf(leaf.keys.splice(at), leaf.values.splice(at));
+    const right = this.#leaf(leaf.keys.slice(at), leaf.values.slice(at));
+    // Copies have no spare capacity, and many a left half is never written again.
+    leaf.keys = leaf.keys.slice(0, at);
+    leaf.values = leaf.values.slice(0, at);
     return { bound: right.keys[0]!, node: right };
   }
 
