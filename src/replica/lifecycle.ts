@@ -53,7 +53,6 @@ export class Life {
   #rooms: Rooms | undefined;
   #storage: "opening" | "open" | "refused" = "opening";
   #whenOpened: (() => void) | undefined;
-  #tickTimer: Timer | undefined;
   #stopTimer: Timer | undefined;
   #vigil: Timer | undefined;
   /** The core may have tried there and then whether a state of one piece can be migrated. */
@@ -177,7 +176,7 @@ export class Life {
       this.#rooms.mesh.setPeers(this.#setup.cluster);
       const isRestored = booted.durable.snapshot !== undefined;
       if (isRestored && this.#wakeMs >= 1) this.#rooms.accept({ type: "measured", work: "restore", ms: this.#wakeMs });
-      this.#tick();
+      this.#rooms.startTicking();
     } catch (error) {
       this.#fail(brokenInvariant(error));
     }
@@ -200,18 +199,6 @@ export class Life {
       own: { push: (message) => this.#answered(message) },
       monitor: this.monitor,
     });
-  }
-
-  #tick(): void {
-    if (this.#over || this.#rooms === undefined) return;
-    const { tickMs } = this.#rooms.core;
-    const idleMs = this.monitor.pace.idleTickMs(this.#setup.environment.now());
-    // A machine's deadline is met as closely on an idle node as on a busy one.
-    const waitMs =
-      idleMs === undefined || this.#machine.nextDeadline() !== undefined ? tickMs : Math.max(tickMs, idleMs);
-    this.#tickTimer = this.#setup.environment.setTimer(waitMs, () => this.#tick());
-    this.#rooms.accept({ type: "tick" });
-    this.monitor.metrics.tickPostponed(waitMs - tickMs);
   }
 
   /** A node whose data was set aside waits for one that has a copy: if none comes, its operator has to know. */
@@ -253,7 +240,6 @@ export class Life {
     if (this.#over) return;
     this.#over = true;
     this.#ending.abort(ending);
-    this.#tickTimer?.cancel();
     this.#stopTimer?.cancel();
     this.#vigil?.cancel();
     for (const answer of this.#asked.values()) answer(undefined);

@@ -41,7 +41,6 @@ export class Histogram implements Distribution {
 
 /** What the metrics read from the core after each step. */
 export interface CoreProgress {
-  readonly tickMs: number;
   readonly log?: { readonly end: number };
   readonly commit?: number;
   /** The view in which this node is the active primary. */
@@ -77,7 +76,6 @@ export class Metrics {
   readonly refusals: Map<string, number> = new Map(REFUSAL_CODES.map((code) => [code, 0]));
   viewChanges = 0;
   #knowsView = false;
-  #tickedAt: number | undefined;
   #logEnd = 0;
   /** The uncommitted entries of this view, oldest first, from index `#first` on. */
   #appended: Appended[] = [];
@@ -94,18 +92,9 @@ export class Metrics {
     this.refusals.set(name, (this.refusals.get(name) ?? 0) + 1);
   };
 
-  /** The next tick is planned this much later than usual, which is no delay of the event loop. */
-  tickPostponed(ms: number): void {
-    if (this.#tickedAt !== undefined) this.#tickedAt += ms;
-  }
-
   stepped(core: CoreProgress, event: CoreEvent, effects: readonly Effect[], now: number): void {
     // The entries that clients append in one turn are counted together, at its end.
     if (event.type === "client" && effects.length === 0) return;
-    if (event.type === "tick") {
-      if (this.#tickedAt !== undefined) this.eventLoopDelay.observe(Math.max(0, now - this.#tickedAt - core.tickMs));
-      this.#tickedAt = now;
-    }
     const logEnd = core.log?.end ?? 0;
     for (const effect of effects) {
       if (effect.type === "answer") {

@@ -17,7 +17,6 @@ import type { CoreEvent, Effect } from "../rsm/events.ts";
 import type { Session } from "../rsm/state/sessions.ts";
 import { type CoreProgress, Metrics } from "./metrics.ts";
 import { Readiness } from "./readiness.ts";
-import { TickPace } from "./tick-pace.ts";
 import { type PastView, ViewHistory } from "./view-history.ts";
 
 /** A node at one moment. */
@@ -74,18 +73,15 @@ export class Monitor {
   readonly metrics: Metrics = new Metrics();
   /** The requests of the HTTP API that are in progress. */
   httpRequests = 0;
-  readonly pace: TickPace;
   readonly #readiness: Readiness;
   readonly #views: ViewHistory = new ViewHistory();
 
   constructor(options: CoreOptions) {
     this.#readiness = new Readiness(options);
-    this.pace = new TickPace(options);
   }
 
   stepped(core: CoreProgress, event: CoreEvent, effects: readonly Effect[], now: number): void {
     this.metrics.stepped(core, event, effects, now);
-    this.pace.stepped(event, effects, now);
     this.#readiness.stepped(event, now);
     for (const effect of effects) if (effect.type === "happened") this.#views.record(effect.what, now);
   }

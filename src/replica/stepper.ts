@@ -5,16 +5,15 @@
  */
 import type { Environment } from "../protocol/environment.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
-import type { CoreLike, Tap } from "./contract.ts";
-import type { Monitor } from "./monitor.ts";
+import type { CoreLike } from "./contract.ts";
 
 export interface StepperOptions {
   readonly core: CoreLike;
   readonly environment: Environment;
   /** A turn in which the core has more to do than it likes to do at once goes on for about this long. */
   readonly sliceMs: number;
-  readonly tap: Tap | undefined;
-  readonly monitor: Monitor;
+  /** Sees each step before its effects are performed. */
+  readonly stepped: (event: CoreEvent, effects: readonly Effect[], now: number) => void;
   /** `steppedAt`: when the step that gave the effect began. */
   readonly perform: (effect: Effect, steppedAt: number) => void;
   /** The batch of the turn leaves. */
@@ -94,7 +93,7 @@ export class Stepper {
       for (let event: CoreEvent | undefined = first; event !== undefined; event = this.#queue.shift()) {
         if (this.#step(event) > 0) waits = true;
       }
-      waits ||= this.#turnPlanned || this.#options.core.awaitsTurn;
+      waits ||= this.#turnPlanned || (first.type !== "tick" && this.#options.core.awaitsTurn);
       if (!waits) this.#turnBegan = undefined;
     } catch (error) {
       this.#options.failed(error);
@@ -106,12 +105,11 @@ export class Stepper {
 
   /** Gives how many effects it had. */
   #step(event: CoreEvent): number {
-    const { core, environment, perform, tap, monitor } = this.#options;
+    const { core, environment, perform, stepped } = this.#options;
     const now = environment.now();
     this.#turnBegan ??= now;
     const effects = core.step(event, now);
-    tap?.stepped(core, event, effects);
-    monitor.stepped(core, event, effects, now);
+    stepped(event, effects, now);
     for (const effect of effects) {
       if (this.#over) break;
       perform(effect, now);

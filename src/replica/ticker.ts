@@ -1,15 +1,19 @@
 /**
- * How long a node waits between ticks. Most of an idle node's CPU time goes into waking up for ticks at which nothing is
- * due, so it ticks only twice per heartbeat.
+ * Decides when the core ticks. Most of an idle node's CPU time goes into waking up, so an idle primary ticks once per
+ * heartbeat, and an idle backup ticks when a heartbeat has woken it anyway.
  * @module
  */
+import type { Environment, Timer } from "../protocol/environment.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
 
-/** In `heartbeatMs`. A little over a half, because timers can fire early, and every second tick must find a heartbeat due. */
-const IDLE_TICK = 0.52;
+/** In `heartbeatMs`. A little over one, because timers can fire early, and every tick must find a heartbeat due. */
+const IDLE_TICK = 1.03;
 
-/** In `heartbeatMs`. One heartbeat can be half an interval late when the pace changes, which a lower `suspectMs` cannot spare. */
+/** In `heartbeatMs`. An idle backup that has had no heartbeat for this long returns to the normal pace. */
+const OVERDUE = 1.5;
+
+/** In `heartbeatMs`. A heartbeat can be an interval late when the pace changes, which a lower `suspectMs` cannot spare. */
 const MIN_SUSPECT = 4;
 
 /** The messages that flow in a cluster in which nothing happens. */
@@ -23,23 +27,72 @@ const ROUTINE: ReadonlySet<string> = new Set([
   "ping",
 ]);
 
-export class TickPace {
-  readonly #options: Pick<CoreOptions, "heartbeatMs" | "suspectMs">;
-  #busyAt: number | undefined;
+export interface TickerOptions {
+  readonly environment: Environment;
+  readonly options: Pick<CoreOptions, "heartbeatMs" | "suspectMs">;
+  /** The normal interval. */
+  readonly tickMs: number;
+  /** Whether a machine waits for a deadline, which must be met as closely on an idle node as on a busy one. */
+  readonly hasDeadline: () => boolean;
+  readonly tick: () => void;
+  /** A timer has fired this much later than planned. */
+  readonly late: (ms: number) => void;
+}
 
-  constructor(options: Pick<CoreOptions, "heartbeatMs" | "suspectMs">) {
+export class Ticker {
+  readonly #options: TickerOptions;
+  #timer: Timer | undefined;
+  #dueAt = 0;
+  #busyAt = 0;
+  #pace: "stopped" | "normal" | "idle" | "heartbeats" = "stopped";
+
+  constructor(options: TickerOptions) {
     this.#options = options;
   }
 
-  stepped(event: CoreEvent, effects: readonly Effect[], now: number): void {
-    if (this.#busyAt === undefined || !isRoutine(event) || effects.some(isNews)) this.#busyAt = now;
+  start(): void {
+    this.#busyAt = this.#options.environment.now();
+    this.#plan("normal", this.#busyAt);
+    this.#options.tick();
   }
 
-  /** The time until the next tick if the node is idle, and `undefined` if it must tick at its normal pace. */
-  idleTickMs(now: number): number | undefined {
-    const { heartbeatMs, suspectMs } = this.#options;
-    const isIdle = now - (this.#busyAt ?? now) > suspectMs && suspectMs >= MIN_SUSPECT * heartbeatMs;
-    return isIdle ? IDLE_TICK * heartbeatMs : undefined;
+  stop(): void {
+    this.#timer?.cancel();
+    this.#pace = "stopped";
+  }
+
+  stepped(event: CoreEvent, effects: readonly Effect[], now: number): void {
+    if (this.#pace === "stopped") return;
+    if (!isRoutine(event) || effects.some(isNews)) {
+      this.#busyAt = now;
+      if (this.#pace !== "normal") this.#plan("normal", now);
+    } else if (this.#pace !== "normal" && event.type === "message" && event.message.type === "heartbeat") {
+      this.#plan(this.#isIdle(now) ? "heartbeats" : "normal", now);
+      this.#options.tick();
+    }
+  }
+
+  readonly #fired = (): void => {
+    const now = this.#options.environment.now();
+    this.#options.late(Math.max(0, now - this.#dueAt));
+    if (this.#pace === "heartbeats") this.#busyAt = now;
+    this.#plan(this.#isIdle(now) ? "idle" : "normal", now);
+    this.#options.tick();
+  };
+
+  #isIdle(now: number): boolean {
+    const { heartbeatMs, suspectMs } = this.#options.options;
+    return now - this.#busyAt > suspectMs && suspectMs >= MIN_SUSPECT * heartbeatMs && !this.#options.hasDeadline();
+  }
+
+  #plan(pace: "normal" | "idle" | "heartbeats", now: number): void {
+    const { environment, options, tickMs } = this.#options;
+    const idleMs = (pace === "idle" ? IDLE_TICK : OVERDUE) * options.heartbeatMs;
+    const waitMs = pace === "normal" ? tickMs : Math.max(tickMs, idleMs);
+    this.#pace = pace;
+    this.#dueAt = now + waitMs;
+    this.#timer?.cancel();
+    this.#timer = environment.setTimer(waitMs, this.#fired);
   }
 }
 

@@ -22,6 +22,7 @@ import { Relay } from "./relay.ts";
 import { resultRecorder } from "./result-recorder.ts";
 import { Snapshots } from "./snapshots.ts";
 import { Stepper } from "./stepper.ts";
+import { Ticker } from "./ticker.ts";
 
 /** What leaves the rooms other than by transport and storage. */
 export interface RoomsOwner {
@@ -41,6 +42,7 @@ export class Rooms {
   readonly clients: Clients;
   readonly #relay: Relay;
   readonly #stepper: Stepper;
+  readonly #ticker: Ticker;
   readonly #outgoing: Outgoing;
   readonly #durability: Durability;
   readonly #snapshots: Snapshots;
@@ -81,17 +83,32 @@ export class Rooms {
       goOn: (mayBeInThisTurn) => this.#stepper.goOn(mayBeInThisTurn),
       end: (effect) => owner.last(effect),
     });
-    const { tap } = setup;
+    const { tap, options } = setup;
+    this.#ticker = new Ticker({
+      environment,
+      options,
+      tickMs: core.tickMs,
+      hasDeadline: () => machine.nextDeadline() !== undefined,
+      tick: () => accept({ type: "tick" }),
+      late: (ms) => monitor.metrics.eventLoopDelay.observe(ms),
+    });
     this.#stepper = new Stepper({
       core,
       environment,
       sliceMs,
-      tap,
-      monitor,
+      stepped: (event, effects, now) => {
+        tap?.stepped(core, event, effects);
+        monitor.stepped(core, event, effects, now);
+        this.#ticker.stepped(event, effects, now);
+      },
       perform,
       flush: () => this.#flush(),
       failed,
     });
+  }
+
+  startTicking(): void {
+    this.#ticker.start();
   }
 
   accept(event: CoreEvent): void {
@@ -101,6 +118,7 @@ export class Rooms {
   /** `abrupt`: not even what has been said leaves. `deserted`: nobody is connected any more. */
   close(reason: string, abrupt: boolean, deserted: () => void): void {
     this.#stepper.end();
+    this.#ticker.stop();
     if (!abrupt) this.#flush();
     this.#snapshots.abandon();
     this.mesh.close(reason, abrupt);

@@ -32,13 +32,6 @@ test("commit latency counts each entry from its own append, on the primary only 
   assert.equal(buckets.slice(1, 5).flat(), [0.5, 0, 1, 1, 2.5, 1, 5, 3]);
 });
 
-test("event-loop delay is the lateness of the ticks", () => {
-  const metrics = new Metrics();
-  for (const now of [1_000, 1_020, 1_039, 61_059]) metrics.stepped(primary(0, 0), { type: "tick" }, [], now);
-  const { count, sumMs, buckets } = metrics.eventLoopDelay;
-  assert.equal([count, sumMs, buckets.at(-1)], [3, 60_000, [10_000, 2]]);
-});
-
 test("refusals by the core and in handshakes share their codes", () => {
   const metrics = new Metrics();
   metrics.stepped(

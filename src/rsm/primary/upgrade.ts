@@ -23,6 +23,8 @@ export class Upgrade {
   /** Everyone whom the view's primary speaks to. */
   readonly #progress: ReadonlyMap<NodeId, Progress>;
   #attempt: Attempt | undefined;
+  /** The cluster runs the newest versions that this program has. That stays so, because versions never fall. */
+  #runsNewest = false;
 
   constructor(replica: ReplicatedLog, vid: number, progress: ReadonlyMap<NodeId, Progress>) {
     this.#replica = replica;
@@ -71,16 +73,19 @@ export class Upgrade {
   /** Newer versions than those of the log that every member is to run, as it has said on this connection. */
   #wanted(): readonly MachineVersion[] | undefined {
     const { readiness, switches, applied, state } = this.#replica;
-    const { willing } = readiness;
     // Asked at every tick, and nearly always this program knows nothing newer.
-    if (willing.every(({ versions }) => versions.length === 1) && willing.length === state.versions.length)
-      return undefined;
+    if (this.#runsNewest) return undefined;
+    const { willing } = readiness;
     // One at a time: an entry that is stamped and not executed may still be lost.
     if (switches.firstAfter(applied) !== undefined) return undefined;
     const programs = this.#members().map((member) => (member.located ? member.able : undefined));
     if (programs.includes(undefined)) return undefined;
     const to = newestCommon([willing, ...(programs as NonNullable<Progress["able"]>[])]);
-    if (to === undefined || sameVersions(to, state.versions)) return undefined;
+    if (to === undefined) return undefined;
+    if (sameVersions(to, state.versions)) {
+      this.#runsNewest = sameVersions(to, newestCommon([state.machine.able]) ?? []);
+      return undefined;
+    }
     // Who is on the way to the upgrade once more, after a restart, says less than what the cluster runs by now.
     return isOlder(to, state.versions) ? undefined : to;
   }

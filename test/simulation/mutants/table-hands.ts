@@ -10,10 +10,10 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [15],
     patches: [
       {
-        file: "src/replica/lifecycle.ts",
-        find: "this.#tickTimer = this.#setup.environment.setTimer(",
-        replace: `this.#setup.environment.setTimer(1e9, () => {});
-    this.#tickTimer = this.#setup.environment.setTimer(`,
+        file: "src/replica/ticker.ts",
+        find: "this.#timer = environment.setTimer(",
+        replace: `environment.setTimer(1e9, () => {});
+    this.#timer = environment.setTimer(`,
       },
     ],
   },
