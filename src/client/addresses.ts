@@ -74,6 +74,15 @@ export class Addresses {
     return undefined;
   }
 
+  /** Every address in turn, with those that failed last at the end. It does not advance the turn. */
+  byPreference(): string[] {
+    const all = [...this.#known.values()];
+    const inTurn = [...all.splice(this.#next % all.length), ...all];
+    return inTurn
+      .sort((a, b) => Number(a.failure !== undefined) - Number(b.failure !== undefined))
+      .map(({ url }) => url);
+  }
+
   /** Where the primary is to be found, as far as the news tell; `undefined` while nobody knows one. */
   ofPrimary(news: News): string | undefined {
     const met = this.#known.get(this.#byId.get(news.primary) ?? "");

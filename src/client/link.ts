@@ -31,6 +31,8 @@ export interface LinkOwner {
   ended(link: Link, end: LinkEnd): void;
   /** Whether something sent on this link has no answer yet. */
   isWaiting(link: Link): boolean;
+  /** The node has owed an answer and sent nothing for half of `silenceMs`. */
+  overdue?(link: Link): void;
 }
 
 export interface LinkOptions {
@@ -200,18 +202,22 @@ export class Link implements ConnectionHandler {
     this.#outbox = [];
     // From here on, not from `send`: the turn may have been a long one.
     if (messages.some(isAnsweredAtOnce)) this.#quietSince ??= this.#environment.now();
-    if (this.#silenceTimer === undefined) this.#watch(this.#options.silenceMs);
+    if (this.#silenceTimer === undefined) this.#watch(this.#options.silenceMs / 2);
     for (const frame of encodeClientFrames(messages)) this.#connection.send(frame);
   }
 
   #watch(ms: number): void {
-    this.#silenceTimer = patientTimer(this.#environment, ms, () => {
+    // Rounding can leave a remainder too small to advance a virtual clock.
+    this.#silenceTimer = patientTimer(this.#environment, Math.max(1, ms), () => {
       this.#silenceTimer = undefined;
       if (this.#quietSince === undefined) return;
-      const left = this.#options.silenceMs - (this.#environment.now() - this.#quietSince);
-      if (left > 0) this.#watch(left);
-      // Also if nobody waits any more: a node answers whatever it is sent, and the next call would be sent there in vain, too.
-      else this.#silent(this.#options.silenceMs);
+      const { silenceMs } = this.#options;
+      const left = silenceMs - this.quietMs;
+      // Even if no call waits any more: a node answers every message, so the next call would be lost there too.
+      if (left <= 0) return this.#silent(silenceMs);
+      if (left > silenceMs / 2) return this.#watch(left - silenceMs / 2);
+      this.#watch(left);
+      this.#owner.overdue?.(this);
     });
   }
 

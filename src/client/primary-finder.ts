@@ -2,6 +2,7 @@
  * Finds the primary and stays connected to it. `home` is the connection in use. While it does not lead to a primary that
  * serves, a `scout` connection probes another address. A slow scout is kept, the next address is dialed beside it, and the
  * first to answer counts. A client that cannot reach the primary asks another node to relay its connection.
+ * While the primary is slow to answer, a `Lookout` listens for its replacement.
  * @module
  */
 import type { News, ServerMessage } from "../protocol/client-messages.ts";
@@ -18,6 +19,7 @@ import { Backoff, redialMs } from "./backoff.ts";
 import { canonicalUrl } from "./cluster-list.ts";
 import { DirectRoute } from "./direct-route.ts";
 import { Link, type LinkEnd, type LinkOwner } from "./link.ts";
+import { Lookout } from "./lookout.ts";
 import { patientTimer } from "./patient-timer.ts";
 
 export interface PrimaryFinderOwner {
@@ -72,6 +74,10 @@ const RELAY_AGAIN_MS = 250;
 /** The most dials to one address that the transport has not completed, as during a slow DNS look-up. */
 const MAX_DIALING = 2;
 
+/** The pause between lookouts for one primary. It doubles, so that the clients of an overloaded primary do not flood the backups. */
+const LOOKOUT_PAUSE_MS = 10_000;
+const MAX_LOOKOUT_PAUSE_MS = 300_000;
+
 /**
  * How the client last reached a primary. `direct`: at the address that the primary advertises. `relayed`: through another
  * node. `unknown`: neither so far, so the given addresses may be those of a load balancer.
@@ -116,6 +122,11 @@ export class PrimaryFinder implements LinkOwner {
   #route: Route = "unknown";
   /** Exists only while home is relayed. */
   #direct: DirectRoute | undefined;
+  /** Exists only while home is overdue. */
+  #lookout: Lookout | undefined;
+  /** How many lookouts there have been for this home, and when the next may start. */
+  #lookouts = 0;
+  #nextLookoutAt = 0;
   /** When home's address was last dialed for a relay to the primary of the newest view. */
   #relayAskedAt: number = Number.NEGATIVE_INFINITY;
   /** Dials in a row that reached no node. */
@@ -232,8 +243,41 @@ export class PrimaryFinder implements LinkOwner {
 
   frameDone(link: Link): void {
     if (link !== this.#home) return;
+    this.#stopLookout();
     this.#owner.frameDone();
     this.#moveIfDrained();
+  }
+
+  overdue(home: Link): void {
+    const { addresses, authentication, environment } = this.#options;
+    const news = this.#news;
+    // A relay closes the connection by itself when the primary changes.
+    if (news === undefined || !this.isAtPrimary || this.#route === "relayed" || this.#lookout !== undefined) return;
+    const now = environment.now();
+    if (this.#lookouts > 0 && now < this.#nextLookoutAt) return;
+    const pause = { maxMs: MAX_LOOKOUT_PAUSE_MS, jitter: environment.random() };
+    this.#nextLookoutAt = now + backoffMs(LOOKOUT_PAUSE_MS, this.#lookouts++, pause);
+    const toPrimary = [home.url, ...addresses.routesTo(news)];
+    const urls = addresses.byPreference().filter((url) => !toPrimary.includes(url));
+    this.#lookout = new Lookout({
+      news,
+      dial: (owner) => {
+        const url = urls.shift();
+        return url !== undefined && authentication.prepareDial() ? this.#connect(url, false, owner) : undefined;
+      },
+      replaced: (link, newer) => {
+        this.#dropScout("the primary is elsewhere");
+        this.#scout = link;
+        link.handOver(this);
+        this.welcomed(link, link.welcome as Welcome);
+        if (this.#scout === link) this.#told(link, newer);
+      },
+    });
+  }
+
+  #stopLookout(): void {
+    this.#lookout?.stop();
+    this.#lookout = undefined;
   }
 
   isWaiting(link: Link): boolean {
@@ -398,6 +442,8 @@ export class PrimaryFinder implements LinkOwner {
   #setHome(link: Link | undefined): void {
     this.#direct?.stop();
     this.#direct = undefined;
+    this.#stopLookout();
+    this.#lookouts = 0;
     this.#home = link;
     this.#options.authentication.attach(link);
   }

@@ -204,7 +204,7 @@ test("a wall clock that was set back hides no later sleep from who waits for a c
     body: encodeReply({ type: "ok", value: true }),
   });
   await world.settle();
-  assert.equal([once.state, numbers(a.requests())], ["waiting", "1 2"], "it claims anew");
+  assert.equal([once.state, a.requests().at(-1)?.number], ["waiting", 2], "it claims anew");
 });
 
 test("a wall clock that jumps while the session is kept alive counts from the next confirmation", async () => {
