@@ -169,6 +169,7 @@ export class Config {
   linkDown(id: NodeId, refused: boolean, now: number): void {
     this.liveness.linkDown(id, refused, now);
     this.#founding?.linkDown(id);
+    if (refused) this.act(now);
   }
 
   heardDown(id: NodeId): void {
@@ -220,9 +221,14 @@ export class Config {
     this.#askForView(now);
     const founded = this.#tryToFound(now);
     if (founded !== undefined) return founded;
+    this.act(now);
+    return undefined;
+  }
+
+  /** Starts or advances a view change. Call it on evidence of a failure, so that clients do not wait for the next tick. */
+  act(now: number): void {
     if (this.isMember()) this.suspicions.watch(now);
     this.#campaigns.tick(now);
-    return undefined;
   }
 
   /** Only the primary, which has stopped stamping: propose the view with this learner. */
