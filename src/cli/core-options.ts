@@ -14,6 +14,10 @@ type Name = keyof CoreOptions;
 const meanings: Readonly<Record<Name, readonly [help: string, fallback?: string]>> = {
   heartbeatMs: ["the primary sends a heartbeat every N ms"],
   suspectMs: ["suspect that a node has failed after N ms without a message"],
+  minSuspectMs: [
+    "suspect a silent backup that holds up writes after N ms at the earliest",
+    "200, or --suspect-ms if that is set",
+  ],
   minCopies: ["the fewest replicas in a view; must match on all nodes", "2, or 1 in a one-node cluster"],
   forgetAfterMs: ["stop counting a node for majorities after N ms without a message", "never"],
   driftPercent: ["the largest difference in clock rates, in percent; must match on all nodes"],

@@ -14,6 +14,7 @@ import {
   type View,
 } from "../protocol/view.ts";
 import type { SeededRandom } from "../util/random.ts";
+import { AckPace } from "./ack-pace.ts";
 import { Liveness } from "./liveness.ts";
 import type { NewestView } from "./newest-view.ts";
 import { forget } from "./next-view.ts";
@@ -39,6 +40,7 @@ export class Suspicions {
   /** Members that answer but do not log, or that are leaving. */
   readonly #unfit: Map<NodeId, Unfit> = new Map();
   readonly #suspected: Set<NodeId> = new Set();
+  readonly #paces: Map<NodeId, AckPace> = new Map();
   #primarySuspectedSince: number | undefined;
   #turnJitter = 0;
 
@@ -61,6 +63,16 @@ export class Suspicions {
 
   isSuspected(id: NodeId): boolean {
     return this.#suspected.has(id) || this.#unfit.has(id);
+  }
+
+  /** The pace outlives views, so that a backup that was removed for a pause is known to be slow when it returns. */
+  paceOf(id: NodeId): AckPace {
+    let pace = this.#paces.get(id);
+    if (pace === undefined) {
+      pace = new AckPace();
+      this.#paces.set(id, pace);
+    }
+    return pace;
   }
 
   markUnfit(id: NodeId, why: WhyUnfit, reason: string): void {

@@ -123,6 +123,7 @@ const schema = v.strictObject({
   signal: v.optional(v.custom<AbortSignal>((value) => hasMethods(value, "addEventListener"), "must be an AbortSignal")),
   heartbeatMs: v.optional(whole(5, 60_000)),
   suspectMs: v.optional(whole(15, 600_000)),
+  minSuspectMs: v.optional(whole(200, 600_000)),
   minCopies: v.optional(whole(1, 100)),
   forgetAfterMs: v.optional(whole(1000, 365 * LONGEST_MS)),
   driftPercent: v.optional(v.pipe(v.number(percent), v.minValue(0, percent), v.maxValue(50, percent))),
@@ -289,6 +290,7 @@ function coreOptionsOf(given: ReplicaOptions, nodes: number): CoreOptions {
     ...CORE_DEFAULTS,
     ...memoryDefaults(heapLimitBytes()),
     minCopies: Math.min(CORE_DEFAULTS.minCopies, nodes),
+    minSuspectMs: given.suspectMs ?? CORE_DEFAULTS.minSuspectMs,
     ...chosen,
   };
   checkRelations(options, nodes);

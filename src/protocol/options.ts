@@ -17,6 +17,12 @@ export interface CoreOptions {
    */
   readonly suspectMs: number;
   /**
+   * A backup that falls silent while writes wait for it is suspected after three times its slowest recent acknowledgement, but
+   * not before this long or two heartbeats. A value of `suspectMs` or more turns that off.
+   * @default 200, or `suspectMs` if that is set
+   */
+  readonly minSuspectMs?: number | undefined;
+  /**
    * No view has fewer members than this; 1 in a one-node cluster. Must agree within a cluster. With 1 a single
    * lost disk can end a cluster of any size.
    * @default 2, or 1 in a one-node cluster
@@ -118,6 +124,7 @@ export interface CoreOptions {
 export const CORE_DEFAULTS: CoreOptions = {
   heartbeatMs: 100,
   suspectMs: 500,
+  minSuspectMs: 200,
   minCopies: 2,
   forgetAfterMs: undefined,
   driftPercent: 1,

@@ -329,6 +329,7 @@ function drawOptions(random: Random, nodes: number, valueBytes: number): CoreOpt
     ...CORE_DEFAULTS,
     heartbeatMs: random.pick([50, 100, 100]),
     suspectMs: random.pick([300, 500, 500, 1000]),
+    minSuspectMs: random.fork("min suspect").pick([undefined, CORE_DEFAULTS.minSuspectMs]),
     minCopies: drawCopies(random.fork("min copies"), nodes),
     // Of three nobody is ever forgotten.
     forgetAfterMs: nodes === 3 ? undefined : random.fork("forgetting").pick([undefined, 600, 1500]),

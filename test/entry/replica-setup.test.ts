@@ -34,6 +34,13 @@ test("what a user leaves out has a default", () => {
   assert.match(setup.runtime, /^(node|bun|deno) \d+\.\d+/);
 });
 
+test("setting suspectMs turns the early suspicion of backups off, unless minSuspectMs is set too", () => {
+  assert.is(setupOf(good).options.minSuspectMs, 200);
+  assert.is(setupOf({ ...good, suspectMs: 500 }).options.minSuspectMs, 500);
+  assert.is(setupOf({ ...good, suspectMs: 2000, minSuspectMs: 300 }).options.minSuspectMs, 300);
+  assert.match(refusal({ minSuspectMs: 199 }).message, "minSuspectMs");
+});
+
 test("a cluster of one node keeps one copy, and may listen on any free port", () => {
   const setup = setupOf({ ...good, cluster: { a: "ws://127.0.0.1:0" } });
   assert.is(setup.options.minCopies, 1);

@@ -21,7 +21,7 @@ const RARE_PATHS: readonly string[] = [
     "noticesSentAgain",
   ],
   ...["previousMissing", "readWaitsForExecution", "relocated", "repliedAgain", "sessionExpired", "snapshotInstalled"],
-  ...["snapshotOffered", "staleTailDropped", "stickyRefusal"],
+  ...["snapshotOffered", "staleTailDropped", "stickyRefusal", "pausedBackupSuspected"],
   ...["copyBegun", "machineUpgraded"],
   ...["divergedLive", "divergedInReplay", "divergenceRepaired", "leadPassedOn"],
 ];

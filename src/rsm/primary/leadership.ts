@@ -28,6 +28,7 @@ import {
 import type { ReplicatedLog } from "../replicated-log.ts";
 import { noLeaderText } from "../results/texts.ts";
 import { Admission } from "./admission.ts";
+import { PausedBackups } from "./paused-backups.ts";
 import { Progress } from "./progress.ts";
 import { Repairs } from "./repairs.ts";
 import { continueTransfer, resumeTransfer, startTransfer } from "./transfer.ts";
@@ -66,6 +67,7 @@ export class Leadership {
   readonly #replica: ReplicatedLog;
   readonly #progress: Map<NodeId, Progress> = new Map();
   readonly #repairs: Repairs;
+  readonly #pausedBackups: PausedBackups;
   /** Since when this primary has diverged and knows no member to lead instead. */
   #withoutSuccessorSince: number | undefined;
   #deadlock = "";
@@ -82,6 +84,7 @@ export class Leadership {
     this.start = replica.log.end;
     this.#waitingSince = now;
     this.#repairs = new Repairs(replica, view);
+    this.#pausedBackups = new PausedBackups(replica, view, this.#progress);
     this.admission = new Admission(replica, view.vid);
     this.upgrade = new Upgrade(replica, view.vid, this.#progress);
     for (const member of view.members) {
@@ -261,8 +264,11 @@ export class Leadership {
   onInvoked(from: Identity, message: Invoked, now: number): void {
     const progress = this.progressOf(from);
     if (progress === undefined || message.seqno > this.#replica.log.end) return;
+    const { suspicions } = this.#replica.config;
+    // A learner acknowledges slowly while it catches up, which says nothing about its pace as a backup.
+    if (!progress.isLearner) suspicions.paceOf(from.id).record(progress.lagMs(now), now);
     progress.acknowledge(message.seqno, now);
-    if (progress.waitingSince === undefined) this.#replica.config.suspicions.markFit(from.id);
+    if (progress.waitingSince === undefined) suspicions.markFit(from.id);
   }
 
   onLeveled(from: Identity, message: Leveled, now: number): void {
@@ -348,6 +354,7 @@ export class Leadership {
   tick(now: number, impaired: boolean): void {
     this.#dropSilentLearners(now);
     this.#watchBackups(now);
+    this.#pausedBackups.tick(now);
     for (const progress of this.#progress.values()) {
       const due = now - progress.heartbeatAt >= this.#replica.options.heartbeatMs;
       if (due || progress.commitSent < this.#replica.commit) this.#heartbeat(progress, now, impaired);

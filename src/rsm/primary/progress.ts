@@ -68,6 +68,8 @@ export class Progress {
   owed = false;
   /** It holds the log through this place durably, compared equal with this primary's; -1 until it has said so. */
   acked = -1;
+  /** How many acknowledgements over this connection have moved `acked`. */
+  acknowledgements = 0;
   commitSent = 0;
   heartbeatAt: number = Number.NEGATIVE_INFINITY;
   /** Since when it owes an answer without making progress, over this connection. */
@@ -144,6 +146,7 @@ export class Progress {
     this.able = undefined;
     this.readied = undefined;
     this.hasResults = false;
+    this.acknowledgements = 0;
     this.owesSince ??= this.waitingSince;
     this.waitingSince = undefined;
     if (this.transfer !== undefined) this.transfer.broken = true;
@@ -195,6 +198,7 @@ export class Progress {
     const moved = seqno > this.acked;
     if (moved) {
       this.acked = seqno;
+      this.acknowledgements++;
       this.gotOnAt = now;
     }
     let done = 0;

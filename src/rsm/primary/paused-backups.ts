@@ -1,0 +1,75 @@
+/**
+ * Suspects a paused backup before `suspectMs` has passed, because every write waits for it (docs/internals/view-change.md).
+ * A backup counts as paused only while it sends nothing at all. One with a slow disk still answers heartbeats.
+ * @module
+ */
+import type { NodeId, View } from "../../protocol/view.ts";
+import type { ReplicatedLog } from "../replicated-log.ts";
+import type { Progress } from "./progress.ts";
+
+/** A backup may be silent for this many times its slowest recent acknowledgement. */
+const PACE_FACTOR = 3;
+
+/** The acknowledgements, in this view and on this connection, after which a backup's pace counts as known. */
+const MIN_SAMPLES = 16;
+
+/** Heartbeats queue behind entries, and small entries say nothing about bandwidth. Assume a slow link of 1 MB/s. */
+const BYTES_PER_MS = 1000;
+
+/** A tick that comes this share of the shortest limit after the last one means that the primary itself was held up. */
+const LATE_TICK = 1 / 3;
+
+export class PausedBackups {
+  readonly #replica: ReplicatedLog;
+  readonly #view: View;
+  readonly #progress: ReadonlyMap<NodeId, Progress>;
+  /** The last tick at which a backup's silence could not be held against it. */
+  readonly #excusedAt: Map<NodeId, number> = new Map();
+  /** The shortest limit. It spans two heartbeats, so that a running backup has had one to answer. */
+  readonly #floorMs: number;
+  #tickedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(replica: ReplicatedLog, view: View, progress: ReadonlyMap<NodeId, Progress>) {
+    const { heartbeatMs, suspectMs, minSuspectMs = suspectMs } = replica.options;
+    this.#replica = replica;
+    this.#view = view;
+    this.#progress = progress;
+    this.#floorMs = Math.max(minSuspectMs, 2 * heartbeatMs);
+  }
+
+  tick(now: number): void {
+    const { config, options, output, snapshotPauseMs } = this.#replica;
+    // After its own pause a process runs timers before it reads the answers that arrived meanwhile.
+    const isLate = now - this.#tickedAt > LATE_TICK * this.#floorMs;
+    this.#tickedAt = now;
+    for (const backup of this.#progress.values()) {
+      const { who, waitingSince } = backup;
+      if (backup.isLearner || waitingSince === undefined || config.suspicions.isSuspected(who.id)) continue;
+      if (isLate || backup.acknowledgements < MIN_SAMPLES || !this.#areOthersAhead(backup, now))
+        this.#excusedAt.set(who.id, now);
+      const owedMs = now - Math.max(waitingSince, this.#excusedAt.get(who.id) ?? waitingSince);
+      const silentMs = Math.min(owedMs, config.liveness.silence(who, now));
+      const pace = config.suspicions.paceOf(who.id);
+      // A backup has the same state as the primary, so a snapshot blocks it about as long, however rare that is.
+      const slowestMs = Math.max(pace.slowestMs, snapshotPauseMs);
+      const limitMs = Math.max(this.#floorMs, PACE_FACTOR * slowestMs + backup.inFlightBytes / BYTES_PER_MS);
+      if (silentMs < limitMs || limitMs >= options.suspectMs) continue;
+      // If it returns, it gets more time: a backup that often pauses this long must not be removed each time.
+      pace.record(silentMs, now);
+      output.path("pausedBackupSuspected");
+      config.suspicions.markUnfit(who.id, "idle", `silent for ${Math.floor(silentMs)} ms while writes wait for it`);
+      config.act(now);
+    }
+  }
+
+  /** Whether enough members to decide and form a view have logged more than this backup. Otherwise removing it gains nothing. */
+  #areOthersAhead({ acked }: Progress, now: number): boolean {
+    const { config, durability, options } = this.#replica;
+    if (durability.seqno <= acked) return false;
+    let ahead = 1;
+    for (const other of this.#progress.values()) {
+      if (!other.isLearner && other.acked > acked && config.liveness.silence(other.who, now) < this.#floorMs) ahead++;
+    }
+    return ahead >= options.minCopies && 2 * ahead > this.#view.acceptors.length;
+  }
+}
