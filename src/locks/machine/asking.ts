@@ -24,6 +24,14 @@ export function isUndecided(table: LockTable, name: string): boolean {
   return new Outlook(table).isUndecided(name);
 }
 
+/** `Outlook.isOpen` for one request. A plain request behind a lock that is in use needs no search. */
+export function isOpen(table: LockTable, name: string, waiter: Waiter): boolean {
+  const lock = table.get(name);
+  const isPlain = !waiter.probes && !isThief(waiter) && waiter.group === 0;
+  if (isPlain && isUsedAgainst(lock, lock.queue.first ?? waiter)) return false;
+  return new Outlook(table).isOpen(name, waiter);
+}
+
 /**
  * Whether a thief has to wait for the answer of those who may have the lock unused. What its own client has it uses, or it
  * would have given it back before: whoever that excludes waits for certain, or goes, if he does not wait.

@@ -5,7 +5,7 @@
  */
 import { MachineError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import { askFor, isUndecided, mayBeUnused, Outlook, revoke } from "./asking.ts";
+import { askFor, isOpen, isUndecided, mayBeUnused, Outlook, revoke } from "./asking.ts";
 import { letIn, tellRobbed, tenureOf } from "./line.ts";
 import type { Queue } from "./queue.ts";
 import {
@@ -18,6 +18,7 @@ import {
   type Lock,
   type LockTable,
   type Named,
+  NOBODY,
   partsIn,
   permitsOf,
   type Tenure,
@@ -62,7 +63,7 @@ export function acquire(table: LockTable, session: SessionId, wanted: Acquisitio
     return { status: "unavailable" };
   standInLine(table, name, waiter, at);
   if (waiter.probes) askFor(table, [name], at);
-  return { status: "queued", isOpen: new Outlook(table).isOpen(name, waiter) };
+  return { status: "queued", isOpen: isOpen(table, name, waiter) };
 }
 
 /** The same for several locks in one step: all of them, or none yet. */
@@ -116,10 +117,10 @@ function waiterOf(session: SessionId, wanted: Acquisition | GroupAcquisition, at
 
 function grantNow(table: LockTable, name: string, waiter: Waiter, at: At): AcquireReply {
   const lock = table.get(name);
-  const tenure = tenureOf({ ...waiter, keeps: waiter.keeps && lock.holders.length === 0 }, at, false);
+  const tenure = tenureOf(waiter.keeps && lock.holders.length > 0 ? { ...waiter, keeps: false } : waiter, at, false);
   table.waits.add(at.now - waiter.since);
   table.enter(waiter, name);
-  table.put(name, { ...lock, holders: [...lock.holders, tenure] });
+  table.put(name, { ...lock, holders: lock.holders.length === 0 ? [tenure] : [...lock.holders, tenure] });
   return granted(tenure);
 }
 
@@ -315,6 +316,7 @@ function without(lock: Lock, isIt: (one: Named) => boolean): Lock | undefined {
 function but<One>(all: readonly One[], isOut: (one: One) => boolean): readonly One[] {
   const first = all.findIndex(isOut);
   if (first === -1) return all;
+  if (all.length === 1) return NOBODY;
   const rest = all.slice(first + 1);
   return [...all.slice(0, first), ...(rest.some(isOut) ? rest.filter((one) => !isOut(one)) : rest)];
 }

@@ -39,19 +39,30 @@ interface Entered {
  * who do not wait, and so on. The tokens of this entry are shared out when it is known among how many; then those who have
  * inquired hear that they wait.
  */
-export function letIn(table: LockTable, changed: Iterable<string>, at: At): void {
-  const names = [...changed];
+export function letIn(table: LockTable, changed: readonly string[], at: At): void {
   // The usual release: nobody waits.
-  if (!table.isHeldUp && names.every((name) => table.get(name).queue.length === 0)) return;
+  if (!table.isHeldUp && changed.every((name) => table.get(name).queue.length === 0)) return;
+  const names = [...changed];
   const entered: Entered = { byLock: new NameMap(), turns: [] };
   for (let next = 0; next < names.length; next++) {
     // One by one: the arguments of a call are too many for an engine long before the members of a line are.
     for (const other of advance(table, names[next]!, entered, at)) names.push(other);
-    if (next === names.length - 1) for (const other of hurry(table, names, entered, at)) names.push(other);
+    if (next < names.length - 1 || onlyWait(table, names)) continue;
+    for (const other of hurry(table, names, entered, at)) names.push(other);
   }
   if (entered.turns.length > 0) tell(table, entered, at);
+  if (onlyWait(table, names)) return;
   const outlook = new Outlook(table);
   for (const name of withHeldUp(table, names)) answerInquiries(table, name, outlook, at);
+}
+
+/** Whether no `ifAvailable`, `steal` or `inquire` is queued at these locks, or could depend on them. */
+function onlyWait(table: LockTable, names: readonly string[]): boolean {
+  if (table.isHeldUp) return false;
+  return names.every((name) => {
+    const { probes, thieves, inquiries } = table.get(name).queue;
+    return probes + thieves + inquiries === 0;
+  });
 }
 
 /** These, and those that may depend on them. */
@@ -156,15 +167,19 @@ function enter(table: LockTable, name: string, count: number, entered: Entered, 
 
 /** In the order in which they were let in, so that a client has all of a group before what came later; then the robbed. */
 function tell(table: LockTable, { byLock, turns }: Entered, at: At): void {
+  if (turns.length === 1) {
+    // The usual hand-over: one turn at one lock, in which nobody can have been robbed.
+    const name = turns[0]![0];
+    tellGranted(name, shareTokens(table, name, byLock.get(name)!, at), at);
+    return;
+  }
   const granted = new NameMap<readonly Tenure[]>();
   for (const [name, waiters] of byLock) granted.set(name, shareTokens(table, name, waiters, at));
   const told = new NameMap<number>();
   for (const [name, count] of turns) {
     const from = told.get(name) ?? 0;
     told.set(name, from + count);
-    for (const { session, xid, token, keep } of granted.get(name)!.slice(from, from + count)) {
-      at.notify(session, { type: "granted", name, xid, token, keep });
-    }
+    tellGranted(name, granted.get(name)!.slice(from, from + count), at);
   }
   for (const [name, waiters] of byLock) tellRobbed(name, granted.get(name)!.slice(0, robbedOf(waiters)), at);
 }
@@ -180,6 +195,10 @@ function shareTokens(table: LockTable, name: string, entered: readonly Waiter[],
   const stolen = [...lock.stolen.slice(0, lock.stolen.length - robbed), ...tenures.slice(0, robbed)];
   table.put(name, { ...lock, holders, stolen });
   return tenures;
+}
+
+function tellGranted(name: string, granted: readonly Tenure[], at: At): void {
+  for (const { session, xid, token, keep } of granted) at.notify(session, { type: "granted", name, xid, token, keep });
 }
 
 export function tellRobbed(name: string, robbed: readonly Tenure[], at: At): void {
@@ -247,7 +266,7 @@ function declinable(lock: Lock): number {
 export function tenureOf(waiter: Waiter, at: At, waited: boolean, index = 0, count = 1): Tenure {
   const { session, xid, mode, owner, permits, delayMs, keeps } = waiter;
   const part = Math.floor(TOKENS_PER_ENTRY / count);
-  const token = firstToken(at) + BigInt(index * part);
+  const token = index === 0 ? firstToken(at) : firstToken(at) + BigInt(index * part);
   const keep = keeps ? part : 0;
   return {
     session,

@@ -227,5 +227,5 @@ function earlier(one: number | undefined, other: number | undefined): number | u
 }
 
 function at(ctx: StepContext): At {
-  return { now: ctx.now, seqno: ctx.viewstamp.seqno, notify: (session, notice) => ctx.notify(session, notice) };
+  return { now: ctx.now, seqno: ctx.viewstamp.seqno, notify: ctx.notify };
 }

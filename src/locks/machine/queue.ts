@@ -207,7 +207,10 @@ export class Queue implements Iterable<Waiter> {
 }
 
 function countOf(items: readonly Waiter[], from: number, to: number): Count {
-  let [probes, thieves, inquiries, groups] = [0, 0, 0, 0];
+  let probes = 0;
+  let thieves = 0;
+  let inquiries = 0;
+  let groups = 0;
   for (let index = from; index < to; index++) {
     const waiter = items[index]!;
     if (waiter.probes) probes++;

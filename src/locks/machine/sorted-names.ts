@@ -49,27 +49,43 @@ export function compareNameKeys(a: NameKey, b: NameKey): number {
   return left.length - right.length;
 }
 
-export class SortedNames<Value> implements Iterable<[string, Value]> {
+export class SortedNames<Value extends NonNullable<unknown>> implements Iterable<[string, Value]> {
   readonly #map: VersionedMap<NameKey, Value> = new VersionedMap<NameKey, Value>(compareNameKeys);
+  /** The key that was used last, and its value. A command reads the same lock many times. */
+  #lastKey: NameKey | undefined;
+  #lastValue: Value | undefined;
 
   get size(): number {
     return this.#map.size;
   }
 
   get(name: string): Value | undefined {
-    return this.#map.get(keyOfName(name));
+    if (this.#map.size === 0) return undefined;
+    const key = keyOfName(name);
+    if (key !== this.#lastKey) this.#remember(key, this.#map.get(key));
+    return this.#lastValue;
   }
 
   has(name: string): boolean {
-    return this.#map.has(keyOfName(name));
+    return this.get(name) !== undefined;
   }
 
   set(name: string, value: Value): void {
-    this.#map.set(keyOfName(name), value);
+    const key = keyOfName(name);
+    this.#map.set(key, value);
+    this.#remember(key, value);
   }
 
   delete(name: string): void {
-    this.#map.delete(keyOfName(name));
+    if (this.#map.size === 0) return;
+    const key = keyOfName(name);
+    this.#map.delete(key);
+    this.#remember(key, undefined);
+  }
+
+  #remember(key: NameKey, value: Value | undefined): void {
+    this.#lastKey = key;
+    this.#lastValue = value;
   }
 
   entries(from: string): IterableIterator<[string, Value]> {

@@ -83,7 +83,7 @@ export interface Lock {
   readonly barred: Bar | undefined;
 }
 
-const NOBODY: readonly never[] = [];
+export const NOBODY: readonly never[] = [];
 const UNWANTED: Lock = { holders: NOBODY, queue: Queue.EMPTY, stolen: NOBODY, declined: NOBODY, barred: undefined };
 
 /** How many requests a session has at each name, and in all; none of them has a greater number than `newest`. */
