@@ -2,8 +2,8 @@
  * The claims of one client, by number, and those of them that the cluster has not answered.
  * @module
  */
-import { NameMap } from "../machine/name-map.ts";
 import type { Claim } from "./claim.ts";
+import { NameCounts } from "./name-counts.ts";
 import { InOrder } from "./order.ts";
 
 export class ClaimBook {
@@ -16,7 +16,7 @@ export class ClaimBook {
   /** Those of them that the cluster can tell more about if it inquires, and has not been asked to. */
   readonly #open: Set<Claim> = new Set();
   /** By name, how many are asked for and neither granted nor given up. */
-  readonly #acquiring: NameMap<number> = new NameMap();
+  readonly #acquiring: NameCounts = new NameCounts();
   #xids = 0;
 
   /** How many there are. */
@@ -51,15 +51,12 @@ export class ClaimBook {
     this.add(claim);
     this.#unheard.add(claim);
     this.#unanswered.add(claim);
-    this.#acquiring.set(claim.name, (this.#acquiring.get(claim.name) ?? 0) + 1);
+    this.#acquiring.add(claim.name);
   }
 
   /** It is asked for no more. */
   acquired({ name, state }: Claim): void {
-    if (state !== "acquiring") return;
-    const others = (this.#acquiring.get(name) ?? 0) - 1;
-    if (others > 0) this.#acquiring.set(name, others);
-    else this.#acquiring.delete(name);
+    if (state === "acquiring") this.#acquiring.remove(name);
   }
 
   /** Whether a claim to this lock is asked for. */

@@ -45,6 +45,10 @@ export class Cache {
     this.#limits = limits;
   }
 
+  get isEmpty(): boolean {
+    return this.#keepings.size === 0;
+  }
+
   /** Whether the lock is in service here. */
   has(name: string): boolean {
     return this.#keepings.has(name);

@@ -11,12 +11,13 @@ import type { ClientCore } from "../../client/contract.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import { NameMap, NameSet } from "../machine/name-map.ts";
+import { NameSet } from "../machine/name-map.ts";
 import type { LockMode } from "../machine/words.ts";
 import type { Cache } from "./cache.ts";
 import type { Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
 import { closedError } from "./errors.ts";
+import { NameCounts } from "./name-counts.ts";
 import { isPassing } from "./outbox.ts";
 import { type QueuedRequest, RequestQueue } from "./queue.ts";
 
@@ -26,8 +27,8 @@ export class Line {
   readonly #cache: Cache;
   readonly #backoff: Backoff;
   readonly #waiting: RequestQueue = new RequestQueue();
-  /** By name, those that wait here, for a kept lock, or at the cluster, and will not be told that it is not available. */
-  readonly #lasting: NameMap<Set<QueuedRequest>> = new NameMap();
+  /** The requests without `ifAvailable` that still wait: here, for a cached lock, or at the cluster. */
+  readonly #lasting: Readonly<Record<LockMode, NameCounts>> = { exclusive: new NameCounts(), shared: new NameCounts() };
   #places = 0;
   /** Granted, and handed over in a turn to come. */
   #late = 0;
@@ -63,6 +64,12 @@ export class Line {
   /** A new request: to the end. */
   join(request: QueuedRequest): void {
     request.place = this.newPlace();
+    // Only the cluster can decide it, so there is no reason to hold it back.
+    if (request.isLasting && this.#cache.isEmpty) {
+      this.#begun(request);
+      this.#sendOrQueue(request);
+      return;
+    }
     // Whoever has a signal may use it in the turn of the request, and no kept lock is faster than that.
     const isHeldBack = request.isRevocable || this.#cache.isLongTurn;
     // By its turn the use may be over: it would have what it could not have when it was made. To look is to look at the clock
@@ -94,19 +101,16 @@ export class Line {
   }
 
   /** Whether an earlier request that will have its lock, and has not yet, excludes this one. */
-  isBarred(request: QueuedRequest): boolean {
-    for (const name of request.names)
-      for (const earlier of this.#lasting.get(name) ?? []) if (earlier.excludes(request)) return true;
-    return false;
+  isBarred({ names, mode }: QueuedRequest): boolean {
+    const { exclusive, shared } = this.#lasting;
+    return names.some((name) => exclusive.has(name) || (mode === "exclusive" && shared.has(name)));
   }
 
   /** It has what it asked for, or will not get it. */
   ended(request: QueuedRequest): void {
-    for (const name of request.names) {
-      const lasting = this.#lasting.get(name);
-      lasting?.delete(request);
-      if (lasting?.size === 0) this.#lasting.delete(name);
-    }
+    if (!request.isCounted) return;
+    request.isCounted = false;
+    for (const name of request.names) this.#lasting[request.mode].remove(name);
   }
 
   /** One that has lost its claim, or what it waited for: back to where it was among the others. */
@@ -193,10 +197,17 @@ export class Line {
   }
 
   #begun(request: QueuedRequest): void {
-    for (const name of request.names) {
-      const lasting = this.#lasting.get(name) ?? new Set();
-      this.#lasting.set(name, lasting.add(request));
-    }
+    if (request.isCounted) return;
+    request.isCounted = true;
+    for (const name of request.names) this.#lasting[request.mode].add(name);
+  }
+
+  /** With an empty cache and an empty queue, a new request goes straight to the cluster. */
+  #sendOrQueue(request: QueuedRequest): void {
+    // First, because this can end the session and run listeners that change the rest.
+    const { session } = this.#claims;
+    if (session !== undefined && !this.isClosed && this.#waiting.first === undefined) request.claim(session);
+    else this.rejoin(request);
   }
 
   #holdForTurn(request: QueuedRequest): void {
@@ -238,15 +249,19 @@ export class Line {
 
   /** What it asks for is not kept any more: those that came before it for any of that go before, with all that they ask for. */
   #send(request: QueuedRequest, session: SessionId): void {
+    this.#waiting.remove(request);
+    if (!this.#waiting.isWanted(request.names)) {
+      this.#cache.withdrawAll(request.names);
+      request.claim(session);
+      return;
+    }
     const names = new NameSet(request.names);
     const sent = [request];
-    this.#waiting.remove(request);
-    if (this.#waiting.isWanted(request.names))
-      for (const earlier of [...this.#waiting.undecided].reverse()) {
-        if (earlier.place >= request.place || !earlier.names.some((name) => names.has(name))) continue;
-        sent.push(earlier);
-        for (const name of earlier.names) names.add(name);
-      }
+    for (const earlier of [...this.#waiting.undecided].reverse()) {
+      if (earlier.place >= request.place || !earlier.names.some((name) => names.has(name))) continue;
+      sent.push(earlier);
+      for (const name of earlier.names) names.add(name);
+    }
     for (const one of sent) this.#waiting.remove(one);
     this.#cache.withdrawAll(names);
     for (const one of sent.reverse()) one.claim(session);

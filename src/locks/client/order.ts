@@ -20,11 +20,17 @@ export class InOrder<One extends { readonly place: number }> implements Iterable
 
   /** Behind those of the same place. */
   add(one: One): void {
-    this.#all.splice(this.#indexOf(one.place + 1), 0, one);
+    const { last } = this;
+    if (last === undefined || last.place <= one.place) this.#all.push(one);
+    else this.#all.splice(this.#indexOf(one.place + 1), 0, one);
   }
 
   /** Whether it was there. */
   remove(one: One): boolean {
+    if (this.#all[0] === one) {
+      this.#all.shift();
+      return true;
+    }
     for (let index = this.#indexOf(one.place); this.#all[index]?.place === one.place; index++) {
       if (this.#all[index] !== one) continue;
       this.#all.splice(index, 1);
@@ -41,7 +47,8 @@ export class InOrder<One extends { readonly place: number }> implements Iterable
 
   /** The first that is not before this place. */
   #indexOf(place: number): number {
-    let [low, high] = [0, this.#all.length];
+    let low = 0;
+    let high = this.#all.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (this.#all[middle]!.place < place) low = middle + 1;

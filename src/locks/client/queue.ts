@@ -4,8 +4,8 @@
  */
 
 import type { SessionId } from "../../protocol/session.ts";
-import { NameMap } from "../machine/name-map.ts";
 import type { LockMode } from "../machine/words.ts";
+import { NameCounts } from "./name-counts.ts";
 import { InOrder } from "./order.ts";
 
 /** What the client's queue needs from a request. `LineRequest` implements and documents the members. */
@@ -13,6 +13,7 @@ export interface QueuedRequest {
   place: number;
   isFresh: boolean;
   isDeclined: boolean;
+  isCounted: boolean;
   readonly names: readonly string[];
   readonly mode: LockMode;
   readonly isOver: boolean;
@@ -21,7 +22,6 @@ export interface QueuedRequest {
   readonly isExcluded: boolean;
   readonly isRevocable: boolean;
   readonly findsInUse: boolean;
-  excludes(other: QueuedRequest): boolean;
   isDecidedHere(): boolean;
   decideHere(): void;
   claim(session: SessionId): void;
@@ -34,7 +34,7 @@ export class RequestQueue {
   /** Of them, those of which it is not known what they come to. None changes that while it stands here. */
   readonly #undecided: InOrder<QueuedRequest> = new InOrder();
   /** How many of those ask for each name: nobody looks through all of them for what most do not ask for. */
-  readonly #counts: NameMap<number> = new NameMap();
+  readonly #counts: NameCounts = new NameCounts();
 
   get first(): QueuedRequest | undefined {
     return this.#all.first;
@@ -52,17 +52,13 @@ export class RequestQueue {
     this.#all.add(request);
     if (request.isDecided) return;
     this.#undecided.add(request);
-    for (const name of request.names) this.#counts.set(name, (this.#counts.get(name) ?? 0) + 1);
+    for (const name of request.names) this.#counts.add(name);
   }
 
   /** Nothing, if it does not stand here. */
   remove(request: QueuedRequest): void {
     if (!this.#all.remove(request) || !this.#undecided.remove(request)) return;
-    for (const name of request.names) {
-      const count = this.#counts.get(name)! - 1;
-      if (count === 0) this.#counts.delete(name);
-      else this.#counts.set(name, count);
-    }
+    for (const name of request.names) this.#counts.remove(name);
   }
 
   /** Takes out those that `isTaken`, in their order. */

@@ -47,6 +47,8 @@ export abstract class LineRequest implements QueuedRequest {
   isFresh = false;
   /** It does not wait, and cannot have what it asks for: it is told so in its turn. */
   isDeclined = false;
+  /** Whether the line counts it among the requests that an `ifAvailable` request must not pass. */
+  isCounted = false;
   protected readonly desk: Desk;
   readonly #wish: Wish;
   readonly #isCallback: boolean;
@@ -114,11 +116,6 @@ export abstract class LineRequest implements QueuedRequest {
 
   get mode(): Wish["mode"] {
     return this.#wish.mode;
-  }
-
-  /** Whether the two requests cannot hold the same lock together. */
-  excludes(other: QueuedRequest): boolean {
-    return this.mode === "exclusive" || other.mode === "exclusive";
   }
 
   /** Whoever made it may take it back. */
@@ -255,6 +252,7 @@ export function releaseAll(uses: readonly (Use | undefined)[]): void {
 /** A request for one lock. */
 export class LockRequest extends LineRequest implements LocalWaiter {
   readonly terms: Terms;
+  readonly names: readonly string[];
   keeping: Keeping | undefined;
   readonly #outcome: Outcome;
   #claim: Claim | undefined;
@@ -262,11 +260,8 @@ export class LockRequest extends LineRequest implements LocalWaiter {
   constructor(terms: Terms, desk: Desk, outcome: Outcome, since?: number) {
     super(terms, desk, outcome.isCallback, since);
     this.terms = terms;
+    this.names = [terms.name];
     this.#outcome = outcome;
-  }
-
-  get names(): readonly string[] {
-    return [this.terms.name];
   }
 
   protected get how(): Terms["how"] {
