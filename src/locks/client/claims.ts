@@ -33,9 +33,6 @@ import { Patience } from "./patience.ts";
 import { endUses, Returns, tenureOf } from "./returns.ts";
 import { Worth } from "./worth.ts";
 
-/** What requests for one lock and for several have in common on the wire. */
-type Wanted<How> = Pick<Acquisition, "xid" | "mode" | "owner" | "ageMs" | "delayMs"> & { readonly how: How };
-
 /** A kept lock as its own client knows it. */
 export interface KeptLock extends KeptTenure {
   /** Its uses, and who waits for it here; nothing if it is free. */
@@ -127,10 +124,11 @@ export class Claims implements ClaimKeeper {
   open(session: SessionId, terms: Terms, ageMs: number, waiter: ClaimWaiter): Claim {
     this.#makeRoom(1);
     const claim = this.#ask(session, terms.name, terms, waiter);
-    const { permits } = terms;
-    const keep = permits === 0 && this.#mayKeep(terms) && this.#worth?.mayKeep(terms.name) === true;
-    const wanted = { name: terms.name, ...this.#wanted(claim, terms, ageMs), keep, ...(permits > 0 && { permits }) };
-    const input: Acquisition = wanted;
+    const { name, mode, how, permits, lockDelayMs, owner = this.#owner } = terms;
+    const keep = permits === 0 && this.#mayKeep(terms) && this.#worth?.mayKeep(name) === true;
+    let input: Acquisition = { name, xid: claim.xid, mode, owner, how, ageMs, keep };
+    if (lockDelayMs > 0) input = { ...input, delayMs: lockDelayMs };
+    if (permits > 0) input = { ...input, permits };
     this.#outbox
       .post(session, "acquire", input, () => claim.state === "acquiring")
       .then(
@@ -142,12 +140,13 @@ export class Claims implements ClaimKeeper {
 
   /** Asks for several locks at once. */
   openAll(session: SessionId, terms: GroupTerms, ageMs: number, waiters: readonly ClaimWaiter[]): Claim[] {
-    const { names } = terms;
+    const { names, mode, how, lockDelayMs, owner = this.#owner } = terms;
     this.#makeRoom(names.length);
     const claims = waiters.map((waiter, index) => this.#ask(session, names[index] as string, terms, waiter));
     // Each is counted.
     const keep = this.#mayKeep(terms) && names.filter((name) => !this.#worth?.mayKeep(name)).length === 0;
-    const input: GroupAcquisition = { names, ...this.#wanted(claims[0] as Claim, terms, ageMs), keep };
+    let input: GroupAcquisition = { names, xid: claims[0]!.xid, mode, owner, how, ageMs, keep };
+    if (lockDelayMs > 0) input = { ...input, delayMs: lockDelayMs };
     this.#outbox
       .post(session, "acquireAll", input, () => claims.some(({ state }) => state === "acquiring"))
       .then(
@@ -178,11 +177,6 @@ export class Claims implements ClaimKeeper {
    */
   #mayKeep({ lockDelayMs, owner }: Wish): boolean {
     return lockDelayMs === 0 && owner === undefined && this.#core.environment.now() >= this.#keepsNothingUntil;
-  }
-
-  #wanted<How>({ xid }: Claim, wish: Wish & { readonly how: How }, ageMs: number): Wanted<How> {
-    const { mode, how, lockDelayMs, owner = this.#owner } = wish;
-    return { xid, mode, owner, how, ageMs, ...(lockDelayMs > 0 && { delayMs: lockDelayMs }) };
   }
 
   /** A kept claim with more uses at a time could not be settled. */

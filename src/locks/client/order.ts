@@ -1,10 +1,16 @@
 /**
- * What was asked for, in the order in which it was. There may be thousands, and most come to the end and leave from the front.
+ * A list sorted by `place`. Most items join at the end and leave from the front. For short-lived items it is cheaper
+ * than a `Set`: V8 replaces a set's table as items come and go, and the old tables keep those items alive until a full
+ * garbage collection.
  * @module
  */
 
 export class InOrder<One extends { readonly place: number }> implements Iterable<One> {
   readonly #all: One[] = [];
+
+  get size(): number {
+    return this.#all.length;
+  }
 
   get first(): One | undefined {
     return this.#all[0];

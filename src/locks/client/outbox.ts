@@ -9,6 +9,7 @@ import { MAX_TIMEOUT_MS } from "../../client/options.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { type ErrorCode, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
+import { InOrder } from "./order.ts";
 
 type LockCommand = "acquire" | "acquireAll" | "cancel" | "inquire" | "refill" | "release" | "settle";
 
@@ -22,7 +23,7 @@ const passing: readonly ErrorCode[] = ["Busy", "NoQuorum", "Overloaded", "Timeou
 const returning: readonly LockCommand[] = ["cancel", "release", "settle"];
 
 interface Post {
-  readonly number: number;
+  readonly place: number;
   readonly session: SessionId;
   readonly command: LockCommand;
   readonly input: unknown;
@@ -34,10 +35,10 @@ interface Post {
 export class Outbox {
   readonly #core: ClientCore;
   readonly #backoff: Backoff;
-  /** By number. */
+  /** In the order of posting. */
   #waiting: Post[] = [];
   #posted = 0;
-  readonly #underWay: Set<Post> = new Set();
+  readonly #underWay: InOrder<Post> = new InOrder();
   #pause: Timer | undefined;
 
   constructor(core: ClientCore) {
@@ -56,7 +57,7 @@ export class Outbox {
     isWanted: () => boolean = () => true,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ number: this.#posted++, session, command, input, isWanted, resolve, reject });
+      this.#waiting.push({ place: this.#posted++, session, command, input, isWanted, resolve, reject });
       this.#send();
     });
   }
@@ -64,7 +65,7 @@ export class Outbox {
   /** Tells, whenever it is asked, whether a command that was posted before this moment is still without an answer. */
   backlog(): () => boolean {
     const end = this.#posted;
-    return () => [...this.#underWay, ...this.#waiting].some(({ number }) => number < end);
+    return () => [...this.#underWay, ...this.#waiting].some(({ place }) => place < end);
   }
 
   /** The session is over: its commands are answered so. */
@@ -97,13 +98,13 @@ export class Outbox {
     const { session, command, input } = post;
     this.#core.execute("locks", command, input, { timeoutMs: MAX_TIMEOUT_MS, session }).then(
       (reply) => {
-        this.#underWay.delete(post);
+        this.#underWay.remove(post);
         this.#backoff.reset();
         post.resolve(reply);
         this.#send();
       },
       (error: unknown) => {
-        this.#underWay.delete(post);
+        this.#underWay.remove(post);
         if (isPassing(error) || (returning.includes(post.command) && isRefusal(error))) this.#sendLater(post);
         else post.reject(error);
         this.#send();
@@ -113,7 +114,7 @@ export class Outbox {
 
   /** Puts the post back where it was, and waits with all of them, so that their order is kept. */
   #sendLater(post: Post): void {
-    const index = this.#waiting.findIndex((other) => other.number > post.number);
+    const index = this.#waiting.findIndex((other) => other.place > post.place);
     this.#waiting.splice(index === -1 ? this.#waiting.length : index, 0, post);
     if (this.#pause !== undefined) return;
     this.#backoff.tried();

@@ -7,12 +7,13 @@ import type { Request, Settlement, TenureName } from "../machine/words.ts";
 import type { ClaimBook } from "./book.ts";
 import { Claim, type ClaimKeeper, type Use } from "./claim.ts";
 import { isOver, type LossReason, lossOf } from "./errors.ts";
+import { InOrder } from "./order.ts";
 import type { Outbox } from "./outbox.ts";
 
 export class Returns {
   readonly #book: ClaimBook;
   readonly #outbox: Outbox;
-  readonly #underWay: Set<Claim> = new Set();
+  readonly #underWay: InOrder<Claim> = new InOrder();
 
   constructor(book: ClaimBook, outbox: Outbox) {
     this.#book = book;
@@ -42,7 +43,7 @@ export class Returns {
       },
     );
     this.#underWay.add(claim);
-    const ended = (): unknown => this.#underWay.delete(claim);
+    const ended = (): unknown => this.#underWay.remove(claim);
     // Whoever asks for the promise sees its rejection; nobody has to ask.
     claim.returned.then(ended, ended);
     return claim.returned;
