@@ -44,4 +44,19 @@ test("SortedNames orders names as strings are ordered, so snapshots and listings
   );
 });
 
+test("SortedNames reads what was written last, whichever name was used before", () => {
+  const reads = fc.array(fc.tuple(fc.constantFrom("set", "delete", "get"), fc.nat(3)), { maxLength: 60, size: "max" });
+  fc.assert(
+    fc.property(fc.tuple(name, name, name, name), reads, (names, calls) => {
+      const [actual, expected] = [new SortedNames<number>(), new Map<string, number>()];
+      for (const [at, [call, index]] of calls.entries()) {
+        const key = names[index];
+        if (call === "get") assert.equal([actual.get(key), actual.has(key)], [expected.get(key), expected.has(key)]);
+        else for (const map of [actual, expected]) call === "set" ? map.set(key, at) : map.delete(key);
+      }
+    }),
+    { seed: 1, numRuns: 100 },
+  );
+});
+
 test.run();
