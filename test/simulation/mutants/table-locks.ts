@@ -141,7 +141,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
       {
         file: LINE,
         find: `at.notify(session, { type: "granted", name, xid, token, keep });`,
-        replace: "",
+        replace: "{}",
       },
     ],
   },
