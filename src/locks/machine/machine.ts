@@ -6,6 +6,7 @@
 import * as v from "valibot";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
+import { withShortcut } from "../../machine/input.ts";
 import { inquire } from "./asking.ts";
 import type { FlightFinish, FlightJoin, FlightLeave, FlightLookup, FlightStatus } from "./flight-messages.ts";
 import { finishSchema, joinSchema, leaveSchema, lookupSchema } from "./flight-schemas.ts";
@@ -15,6 +16,7 @@ import { outstandingNotices, refill, settle, survey } from "./keeping.ts";
 import { exclusiveHolder, listPage } from "./list.ts";
 import { shownName } from "./names.ts";
 import { MAX_CLAIMS, onceSchema } from "./once.ts";
+import { isPlainAcquisition, isTenureName } from "./plain-inputs.ts";
 import { restoreTable, sliceTable, sliceWithRevision } from "./snapshot.ts";
 import { type At, LockTable } from "./state.ts";
 import {
@@ -164,6 +166,8 @@ function defineVersion2(): LockMachine {
 
 /** The released version. Its replies, notifications and snapshots must never change. */
 function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries, LockNotice> {
+  withShortcut(acquisitionSchema, isPlainAcquisition);
+  withShortcut(tenureSchema, isTenureName);
   return defineMachine({
     name: "locks",
     version: 1,
