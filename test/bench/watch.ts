@@ -7,7 +7,6 @@
 //   --per-connection=1   idle watchers on each connection
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
@@ -16,6 +15,7 @@ import { connect, type MachineClient } from "../../src/entry/client.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { Cluster } from "../harness/cluster.ts";
 import { quantile } from "./rates.ts";
+import { cpuMs, residentMiB } from "./resources.ts";
 
 type Client = MachineClient<typeof kv>;
 
@@ -37,7 +37,6 @@ const CONCURRENT_CONNECTS = 25;
 const DELAY_SAMPLES = 500;
 const MEMORY_STEPS = 4;
 const PUTS_PER_MEMORY_STEP = Number(options["memory-puts"]);
-const MS_PER_CLOCK_TICK = 10;
 const value = "x".repeat(100);
 
 const median = (all: readonly number[]): number =>
@@ -46,15 +45,6 @@ const median = (all: readonly number[]): number =>
     0.5,
   );
 const print = (rows: string[][]): void => console.log(`${columns(rows).join("\n")}\n`);
-
-function cpuMs(pid: number): number {
-  const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]!.split(" ");
-  return (Number(fields[11]) + Number(fields[12])) * MS_PER_CLOCK_TICK;
-}
-
-function residentMiB(pid: number): number {
-  return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]) / 1024;
-}
 
 /** The child process: it starts its watchers, reports that, and waits to be killed. */
 async function beWatchers(cluster: string): Promise<void> {
