@@ -32,6 +32,8 @@ export interface CoreLike extends CoreProgress {
   readonly tickMs: number;
   /** Whether the end of this turn has anything to do: if not, `turn` is not said. */
   readonly awaitsTurn: boolean;
+  /** The entries that are appended and not executed, while this node accepts commands; otherwise 0. */
+  readonly backlog?: number;
   /**
    * Known from genesis or joining on. Others are told it once it is durable; those of another cluster are nobody to talk to
    * from the moment on that it is known.
@@ -80,6 +82,10 @@ export interface HandLimits {
   readonly sliceEntries: number;
   /** It looks at so many sessions in one go. */
   readonly sliceSessions: number;
+  /** The most commands of clients that one event-loop iteration takes. */
+  readonly maxCommandsPerTurn: number;
+  /** Further commands wait while this many entries are appended and not executed. */
+  readonly maxBacklog: number;
 }
 
 export const HAND_LIMITS: HandLimits = {
@@ -91,6 +97,8 @@ export const HAND_LIMITS: HandLimits = {
   sliceMs: 3,
   sliceEntries: 16,
   sliceSessions: 256,
+  maxCommandsPerTurn: 512,
+  maxBacklog: 4_096,
 };
 
 /** Everything that a replica is started with; defaults are chosen in `src/entry`. */

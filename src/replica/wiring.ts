@@ -15,6 +15,7 @@ import type { Monitor } from "./monitor.ts";
 import { Clients } from "./net/clients.ts";
 import type { LocalNode } from "./net/handshake.ts";
 import { Door } from "./net/inbound.ts";
+import { Intake } from "./net/intake.ts";
 import { Mesh } from "./net/mesh.ts";
 import { Outgoing, type Sink } from "./net/outbox.ts";
 import { type LastEffect, performWith } from "./performer.ts";
@@ -44,11 +45,12 @@ export class Rooms {
   readonly #stepper: Stepper;
   readonly #ticker: Ticker;
   readonly #outgoing: Outgoing;
+  readonly #intake: Intake;
   readonly #durability: Durability;
   readonly #snapshots: Snapshots;
 
   constructor(setup: ReplicaSetup, core: CoreLike, self: Member, machine: ReplicatedMachine, owner: RoomsOwner) {
-    const { environment, storage, limits } = setup;
+    const { environment, storage, limits, options, tap } = setup;
     const credentials = localNodeOf(setup, core, self, machine);
     const tell = (event: ReplicaEvent): void => owner.tell(event);
     const accept = (event: CoreEvent): void => this.#stepper.accept(event);
@@ -57,6 +59,15 @@ export class Rooms {
     const { monitor } = owner;
     this.core = core;
     this.#outgoing = new Outgoing(limits.maxQueuedBytes, () => this.#stepper.plan());
+    this.#intake = new Intake({
+      maxPerTurn: limits.maxCommandsPerTurn,
+      maxBacklog: limits.maxBacklog,
+      maxBytes: options.maxPendingBytes,
+      backlog: () => core.backlog ?? 0,
+      accept,
+      planTurn: () => this.#stepper.plan(),
+      nextTurn: (callback) => environment.endOfTurn(callback),
+    });
     this.#durability = new Durability({
       storage,
       environment,
@@ -68,7 +79,17 @@ export class Rooms {
     this.#snapshots = new Snapshots({ storage, environment, sliceMs, accept, failed: diskFailed });
     this.mesh = makeMesh(setup, credentials, this.#outgoing, accept, tell);
     this.#relay = makeRelay(setup, core);
-    const clients = makeClients(setup, core, machine, this.mesh, this.#relay, this.#outgoing, accept, owner);
+    const clients = makeClients(
+      setup,
+      core,
+      machine,
+      this.mesh,
+      this.#relay,
+      this.#outgoing,
+      this.#intake,
+      accept,
+      owner,
+    );
     this.clients = clients;
     this.door = makeDoor(setup, credentials, this.mesh, clients, this.#relay, tell, monitor);
     const perform = performWith({
@@ -83,7 +104,6 @@ export class Rooms {
       goOn: (mayBeInThisTurn) => this.#stepper.goOn(mayBeInThisTurn),
       end: (effect) => owner.last(effect),
     });
-    const { tap, options } = setup;
     this.#ticker = new Ticker({
       environment,
       options,
@@ -130,6 +150,7 @@ export class Rooms {
     this.#outgoing.flush();
     this.#durability.flush();
     this.#relay.followView();
+    this.#intake.turnEnded();
   }
 }
 
@@ -184,6 +205,7 @@ function makeClients(
   mesh: Mesh,
   relay: Relay,
   outgoing: Outgoing,
+  intake: Intake,
   accept: Accept,
   { own, monitor }: RoomsOwner,
 ): Clients {
@@ -195,6 +217,7 @@ function makeClients(
   return new Clients(
     {
       outgoing,
+      intake,
       ...bounds,
       guard,
       anonymousPeers,

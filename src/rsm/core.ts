@@ -162,6 +162,11 @@ export class Core {
     return this.#serving?.isTaking === true;
   }
 
+  /** The entries that are appended and not executed, while this node accepts commands; otherwise 0. */
+  get backlog(): number {
+    return this.isTaking ? this.log.end - this.applied : 0;
+  }
+
   clusterId(mustBeDurable: boolean): ClusterId | undefined {
     return mustBeDurable && this.durability.write < this.config.clusterIdWrite ? undefined : this.config.clusterId;
   }

@@ -15,7 +15,6 @@ const { values: options } = parseArgs({
   options: { seconds: { type: "string", default: "8" }, rounds: { type: "string", default: "3" } },
 });
 const CLIENTS = 25;
-/** The second is more than the default `maxPendingEntries`, so the primary has to refuse some. */
 const IN_FLIGHT = [2_500, 25_000];
 const value = "x".repeat(128);
 
@@ -24,7 +23,7 @@ const clients: MachineClient<typeof kv>[] = [];
 try {
   await cluster.start();
   for (let count = 0; count < CLIENTS; count++) clients.push(await connect({ cluster: cluster.urls, machine: kv }));
-  const rows = [["in flight", "puts per second", "median ms", "p99 ms", "failed", "largest RSS in MiB", "views"]];
+  const rows = [["in flight", "puts per second", "median ms", "p99 ms", "failed", "largest RSS in MiB", "view"]];
   for (let round = 0; round < Number(options.rounds); round++) {
     for (const inFlight of IN_FLIGHT) {
       let failed = 0;
@@ -32,7 +31,8 @@ try {
         clients[loop % CLIENTS]!.put({ key: `key ${loop % 1000}`, value }).catch(() => failed++);
       const { perSecond, medianMs, p99Ms } = await measureRate("put", inFlight, Number(options.seconds), put);
       const largest = Math.max(...cluster.ids.map((id) => residentMiB(cluster.node(id).pid)));
-      const figures = [inFlight, perSecond, medianMs, p99Ms, failed, largest, cluster.viewsSeen().length];
+      const view = Math.max(...cluster.viewsSeen().map(({ vid }) => vid));
+      const figures = [inFlight, perSecond, medianMs, p99Ms, failed, largest, view];
       rows.push(figures.map((figure) => figure.toFixed(0)));
     }
   }

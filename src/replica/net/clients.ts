@@ -24,10 +24,12 @@ import { ClientGuard, type GuardOptions, type Refusal } from "./client-guard.ts"
 import { ClientSubscriptions } from "./client-subscriptions.ts";
 import { messageFor } from "./downgrade.ts";
 import type { Guest, Seat } from "./inbound.ts";
+import type { Intake } from "./intake.ts";
 import { Outbox, type Outgoing, type Sink } from "./outbox.ts";
 
 export interface ClientsOptions {
   readonly outgoing: Outgoing;
+  readonly intake: Intake;
   readonly maxClients: number;
   /** The process's limit on open files, if that is what set `maxClients`. */
   readonly maxOpenFiles?: number | undefined;
@@ -64,6 +66,11 @@ const SHARED_BYTES = 512 * 1024 * 1024;
 const VISITORS = 16;
 
 const TOO_MUCH_UNREAD: Refusal = { code: "OVERLOADED", text: "too many answers are unread on this connection" };
+
+const TOO_MANY_WAITING: Refusal = {
+  code: "OVERLOADED",
+  text: "too many requests are waiting to commit (see maxPendingBytes)",
+};
 
 /** `status` names at most this many addresses of anonymous clients. */
 const MAX_ANONYMOUS_LISTED = 100;
@@ -126,6 +133,7 @@ export class Clients {
   forget(client: Client): void {
     this.#sinks.delete(client.number);
     this.#connected.delete(client);
+    this.#options.intake.clientGone(client.number);
     this.#options.accept({ type: "clientGone", client: client.number });
   }
 
@@ -268,6 +276,8 @@ class Client implements Guest, Sink<ServerMessage> {
     if (message.type === "ping") this.#revokeIfExpired();
     const refusal = message.type === "unsubscribe" ? undefined : (this.#checkLimits(message) ?? guard?.check(message));
     if (refusal !== undefined) return this.#refuse(message, refusal);
+    if (message.type === "request")
+      return this.#options.intake.offer(this.number, message) ? undefined : this.#refuse(message, TOO_MANY_WAITING);
     const scope = guard?.scope;
     const checked = isRead(message) && scope !== undefined ? { ...message, scope } : message;
     this.#subscriptions.passed(message);

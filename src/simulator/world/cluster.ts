@@ -266,6 +266,8 @@ export class SimCluster {
         sliceMs: 0,
         sliceEntries: slices.pick([1, 2, 16]),
         sliceSessions: slices.pick([1, 2, HAND_LIMITS.sliceSessions]),
+        maxCommandsPerTurn: slices.pick([1, 3, HAND_LIMITS.maxCommandsPerTurn]),
+        maxBacklog: slices.pick([4, HAND_LIMITS.maxBacklog, HAND_LIMITS.maxBacklog]),
       },
       segmentBytes,
       framed: (frame: Uint8Array, messages: readonly PeerMessage[]) => {

@@ -1,0 +1,96 @@
+/**
+ * Passes clients' commands to the core no faster than the cluster commits them. Taken all at once, a burst would keep the
+ * primary from its heartbeats and the backups from their acknowledgements, and overload would turn into view changes.
+ * Keep-alives and reads do not wait here.
+ * @module
+ */
+import type { Request } from "../../protocol/client-messages.ts";
+import type { CoreEvent } from "../../rsm/events.ts";
+import { FairQueue } from "../../rsm/fair-queue.ts";
+
+/** The memory of a waiting command besides its body. */
+const COMMAND_BYTES = 256;
+
+export interface IntakeOptions {
+  /** The most commands that the core gets in one event-loop iteration. */
+  readonly maxPerTurn: number;
+  /** Commands wait while this many entries are appended and not executed. */
+  readonly maxBacklog: number;
+  /** The most memory that waiting commands may take. */
+  readonly maxBytes: number;
+  /** The entries that are appended and not executed; 0 if the core would refuse a command, so that it does so at once. */
+  readonly backlog: () => number;
+  readonly accept: (event: CoreEvent) => void;
+  /** Makes sure that `turnEnded` is called. */
+  readonly planTurn: () => void;
+  /** Calls back after the I/O that is ready. */
+  readonly nextTurn: (callback: () => void) => void;
+}
+
+interface Command {
+  readonly type: "client";
+  readonly client: number;
+  readonly message: Request;
+}
+
+export class Intake {
+  readonly #options: IntakeOptions;
+  readonly #waiting: FairQueue<Command> = new FairQueue();
+  #bytes = 0;
+  #passedInTurn = 0;
+  #isResuming = false;
+
+  constructor(options: IntakeOptions) {
+    this.#options = options;
+  }
+
+  /** Returns false, and drops the command, if too many wait already. */
+  offer(client: number, message: Request): boolean {
+    const command: Command = { type: "client", client, message };
+    if (this.#waiting.size === 0 && this.#hasRoom) {
+      this.#pass(command);
+      return true;
+    }
+    if (this.#waiting.size > 0 && this.#bytes + bytesOf(command) > this.#options.maxBytes) return false;
+    this.#bytes += bytesOf(command);
+    this.#waiting.push(command);
+    this.#options.planTurn();
+    return true;
+  }
+
+  /** The client sends these again on its next connection. */
+  clientGone(client: number): void {
+    for (const command of this.#waiting.remove(client)) this.#bytes -= bytesOf(command);
+  }
+
+  turnEnded(): void {
+    this.#passedInTurn = 0;
+    if (this.#waiting.size === 0 || this.#isResuming || !this.#hasRoom) return;
+    this.#isResuming = true;
+    this.#options.nextTurn(() => this.#resume());
+  }
+
+  #resume(): void {
+    this.#isResuming = false;
+    while (this.#waiting.size > 0 && this.#hasRoom) {
+      const command = this.#waiting.shift() as Command;
+      this.#bytes -= bytesOf(command);
+      this.#pass(command);
+    }
+    this.#options.planTurn();
+  }
+
+  #pass(command: Command): void {
+    this.#passedInTurn++;
+    this.#options.accept(command);
+  }
+
+  get #hasRoom(): boolean {
+    const { maxPerTurn, maxBacklog, backlog } = this.#options;
+    return this.#passedInTurn < maxPerTurn && backlog() < maxBacklog;
+  }
+}
+
+function bytesOf({ message }: Command): number {
+  return message.body.length + COMMAND_BYTES;
+}

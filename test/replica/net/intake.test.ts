@@ -1,0 +1,91 @@
+// Commands reach the core no faster than it commits them.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { Intake } from "../../../src/replica/net/intake.ts";
+import { Stage, visit } from "../stories.ts";
+
+const session = { vid: 1, seqno: 1 };
+const request = (number: number, bytes = 0) =>
+  ({ type: "request", session, number, acknowledgedThrough: 0, skip: false, body: new Uint8Array(bytes) }) as const;
+
+function intakeWith({ maxPerTurn = 100, maxBacklog = 100, maxBytes = 1e6 }) {
+  const core = { backlog: 0, passed: [] as string[], wantsTurn: false };
+  const deferred: (() => void)[] = [];
+  const intake = new Intake({
+    maxPerTurn,
+    maxBacklog,
+    maxBytes,
+    backlog: () => core.backlog,
+    accept: (event) => {
+      core.backlog++;
+      if (event.type === "client" && event.message.type === "request")
+        core.passed.push(`${event.client}.${event.message.number}`);
+    },
+    planTurn: () => {
+      core.wantsTurn = true;
+    },
+    nextTurn: (callback) => deferred.push(callback),
+  });
+  const offer = (client: number, ...numbers: number[]) => numbers.map((one) => intake.offer(client, request(one)));
+  /** Returns the commands that the next turn begins with. */
+  const nextTurn = () => {
+    core.passed = [];
+    core.wantsTurn = false;
+    intake.turnEnded();
+    for (const callback of deferred.splice(0)) callback();
+    return core.passed;
+  };
+  return { intake, core, offer, nextTurn };
+}
+
+test("a burst is spread over turns, in each client's order, and a quiet client does not wait behind it", () => {
+  const { core, offer, nextTurn } = intakeWith({ maxPerTurn: 2 });
+  offer(1, 1, 2, 3, 4, 5);
+  offer(2, 1);
+  assert.equal([core.passed, core.wantsTurn], [["1.1", "1.2"], true]);
+  assert.equal([nextTurn(), core.wantsTurn], [["1.3", "2.1"], true]);
+  assert.equal(nextTurn(), ["1.4", "1.5"]);
+  assert.equal([nextTurn(), core.wantsTurn], [[], false]);
+});
+
+test("commands wait for the backlog without spinning, and a later one does not overtake them", () => {
+  const { core, offer, nextTurn } = intakeWith({ maxBacklog: 2 });
+  offer(1, 1, 2, 3);
+  assert.equal([nextTurn(), core.wantsTurn], [[], false]);
+  core.backlog = 0;
+  offer(1, 4);
+  assert.equal(core.passed, []);
+  assert.equal(nextTurn(), ["1.3", "1.4"]);
+});
+
+test("waiting commands take bounded memory, which a client that leaves gives back", () => {
+  const { intake, core, offer, nextTurn } = intakeWith({ maxBacklog: 1, maxBytes: 600 });
+  assert.equal(offer(1, 1, 2, 3, 4), [true, true, true, false]);
+  intake.clientGone(1);
+  assert.equal(offer(2, 1, 2, 3), [true, true, false]);
+  core.backlog = 0;
+  assert.equal(nextTurn(), ["2.1"]);
+});
+
+test("a command of any size may wait if no other does", () => {
+  const { intake, offer } = intakeWith({ maxBacklog: 1, maxBytes: 600 });
+  offer(1, 1);
+  assert.ok(intake.offer(1, request(2, 1000)));
+});
+
+test("a node passes a keep-alive ahead of waiting commands, and those once its backlog has gone", async () => {
+  const stage = new Stage();
+  await stage.start();
+  const client = await visit(stage);
+  const seen = () => stage.core.of("client").map(({ message }) => message.type);
+  Object.assign(stage.core, { backlog: 1e6 });
+  client.send(request(1), { type: "keepAlive", xid: 1, session });
+  await stage.world.run(5);
+  assert.equal(seen(), ["keepAlive"]);
+  Object.assign(stage.core, { backlog: 0 });
+  client.ask(2);
+  await stage.world.run(5);
+  assert.equal(seen(), ["keepAlive", "askStatus", "request"]);
+});
+
+test.run();
