@@ -45,6 +45,8 @@ export interface MachineHooks {
 export interface Handler<Context> extends CommandDeclaration<unknown> {
   (state: object, input: unknown, ctx: Context): unknown;
   readonly schema: Schema;
+  /** See `withCanWait`. */
+  readonly canWait?: (state: object, input: unknown) => boolean;
 }
 
 type Typed =

@@ -192,6 +192,12 @@ class Combination implements ReplicatedMachine {
     return this.#all.get(callee.machine)?.maybeAsynchronous.has(callee.name) !== true;
   }
 
+  canWait(command: Uint8Array): boolean {
+    const callee = calleeOf(command);
+    if (callee === undefined) return false;
+    return this.#running(callee.machine)?.canWait(callee.name, () => decoded(command)?.input) === true;
+  }
+
   gauges(): readonly Gauge[] {
     return this.#runners.flatMap((runner) => runner.gauges());
   }

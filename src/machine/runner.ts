@@ -97,6 +97,12 @@ export class MachineRunner {
     return reply;
   }
 
+  /** `input` is called only for a command that has the hint. */
+  canWait(name: string, input: () => unknown): boolean {
+    const canWait = this.#parts.commands[name]?.canWait;
+    return canWait !== undefined && this.#guard(name, undefined, () => canWait(this.#state, input())) === true;
+  }
+
   changedNames(after: number): readonly string[] | undefined {
     if (this.#step.viewstamp.seqno <= after) return [];
     const names = (): readonly string[] | undefined => {

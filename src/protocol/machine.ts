@@ -123,6 +123,8 @@ export interface ReplicatedMachine {
   access(kind: "command" | "query", body: Uint8Array): CallAccess;
   /** Why a command must not be appended: its schema is asynchronous for this input. Never throws, changes nothing. */
   refusal?(command: Uint8Array): string | undefined;
+  /** Whether the command's commit may wait a moment for other commands. Never throws, changes nothing. */
+  canWait?(command: Uint8Array): boolean;
   /** The machines' figures, each named `MACHINE.NAME`. Never throws, changes nothing. */
   gauges(): readonly Gauge[];
   /**

@@ -3,7 +3,7 @@
  * in this turn has been handled, the core is told so, and what it wrote and said leaves in one batch.
  * @module
  */
-import type { Environment } from "../protocol/environment.ts";
+import type { Environment, Timer } from "../protocol/environment.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
 import type { CoreLike } from "./contract.ts";
 
@@ -16,6 +16,8 @@ export interface StepperOptions {
   readonly stepped: (event: CoreEvent, effects: readonly Effect[], now: number) => void;
   /** `steppedAt`: when the step that gave the effect began. */
   readonly perform: (effect: Effect, steppedAt: number) => void;
+  /** Whether this command may wait up to `WAIT_MS` to share a commit with others. */
+  readonly canWait: (command: Uint8Array) => boolean;
   /** The batch of the turn leaves. */
   readonly flush: () => void;
   /** The core or the hands threw: a broken invariant. */
@@ -25,12 +27,17 @@ export interface StepperOptions {
 const TURN: CoreEvent = { type: "turn" };
 const CONTINUE: CoreEvent = { type: "continue" };
 
+/** The shortest timer that every runtime has. */
+const WAIT_MS = 1;
+
 export class Stepper {
   readonly #options: StepperOptions;
   /** What effects give rise to waits its turn: the core is never entered from inside itself. */
   #queue: CoreEvent[] = [];
   #stepping = false;
   #turnPlanned = false;
+  /** Runs while the batch has only commands that can wait. */
+  #wait: Timer | undefined;
   /** Of the first step of this turn. */
   #turnBegan: number | undefined;
   /** The core goes on in the next turn. */
@@ -44,13 +51,33 @@ export class Stepper {
   accept(event: CoreEvent): void {
     if (this.#over) return;
     if (this.#stepping) this.#queue.push(event);
-    else if (this.#drain(event)) this.plan();
+    else if (this.#drain(event) && !this.#turnPlanned) {
+      if (this.#canWait(event)) this.#planLater();
+      else this.plan();
+    }
+  }
+
+  #canWait(event: CoreEvent): boolean {
+    if (event.type !== "client" || event.message.type !== "request" || this.#goesOn || this.#over) return false;
+    return this.#options.canWait(event.message.body);
+  }
+
+  /** Any other event ends the wait, and its batch includes the commands that have waited. */
+  #planLater(): void {
+    this.#turnBegan = undefined;
+    this.#wait ??= this.#options.environment.setTimer(WAIT_MS, () => this.plan());
+  }
+
+  #stopWaiting(): void {
+    this.#wait?.cancel();
+    this.#wait = undefined;
   }
 
   /** Something waits for the end of this turn. */
   plan(): void {
     if (this.#turnPlanned || this.#over) return;
     this.#turnPlanned = true;
+    this.#stopWaiting();
     this.#options.environment.endOfTurn(this.#endTurn);
   }
 
@@ -65,6 +92,7 @@ export class Stepper {
   /** Nothing is stepped or performed any more, not even the rest of what is under way. */
   end(): void {
     this.#over = true;
+    this.#stopWaiting();
     this.#queue = [];
   }
 

@@ -122,6 +122,7 @@ export class Rooms {
         this.#ticker.stepped(event, effects, now);
       },
       perform,
+      canWait: (command) => machine.canWait?.(command) === true,
       flush: () => this.#flush(),
       failed,
     });

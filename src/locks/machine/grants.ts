@@ -14,6 +14,7 @@ import {
   conflicts,
   isCompatible,
   isThief,
+  isUse,
   isUsedAgainst,
   type Lock,
   type LockTable,
@@ -64,6 +65,17 @@ export function acquire(table: LockTable, session: SessionId, wanted: Acquisitio
   standInLine(table, name, waiter, at);
   if (waiter.probes) askFor(table, [name], at);
   return { status: "queued", isOpen: isOpen(table, name, waiter) };
+}
+
+/**
+ * Whether an `acquire` would only join the queue behind an exclusive holder. It cannot be granted before that holder's
+ * release, so the two can share a commit. A cached lock does not count, because the request is what revokes it.
+ */
+export function willQueue(table: LockTable, input: unknown): boolean {
+  const { name, how } = (input ?? {}) as Partial<Record<keyof Acquisition, unknown>>;
+  if (how !== "wait" || typeof name !== "string") return false;
+  const holder = table.get(name).holders[0];
+  return holder?.mode === "exclusive" && isUse(holder);
 }
 
 /** The same for several locks in one step: all of them, or none yet. */

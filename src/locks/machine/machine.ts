@@ -4,6 +4,7 @@
  */
 
 import * as v from "valibot";
+import { withCanWait } from "../../machine/can-wait.ts";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
 import { withShortcut } from "../../machine/input.ts";
@@ -11,7 +12,7 @@ import { inquire } from "./asking.ts";
 import type { FlightFinish, FlightJoin, FlightLeave, FlightLookup, FlightStatus } from "./flight-messages.ts";
 import { finishSchema, joinSchema, leaveSchema, lookupSchema } from "./flight-schemas.ts";
 import { MAX_FLIGHTS } from "./flights.ts";
-import { acquire, acquireAll, cancel, endSession, release, timeIsUp } from "./grants.ts";
+import { acquire, acquireAll, cancel, endSession, release, timeIsUp, willQueue } from "./grants.ts";
 import { outstandingNotices, refill, settle, survey } from "./keeping.ts";
 import { exclusiveHolder, listPage } from "./list.ts";
 import { shownName } from "./names.ts";
@@ -173,9 +174,12 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
     version: 1,
     init: () => new LockTable(),
     commands: {
-      acquire: command(acquisitionSchema, (table, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx)), {
-        names: ({ name, how }) => [how === "steal" ? { admin: true } : shownName(name)],
-      }),
+      acquire: withCanWait(
+        command(acquisitionSchema, (table: LockTable, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx)), {
+          names: ({ name, how }) => [how === "steal" ? { admin: true } : shownName(name)],
+        }),
+        willQueue,
+      ),
       acquireAll: command(groupAcquisitionSchema, (table, all, ctx) => acquireAll(table, ctx.session, all, at(ctx)), {
         names: ({ names }) => names.map(shownName),
       }),

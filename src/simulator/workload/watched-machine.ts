@@ -106,6 +106,10 @@ export class WatchedMachine implements ReplicatedMachine {
     return this.#machine.refusal?.(command);
   }
 
+  canWait(command: Uint8Array): boolean {
+    return this.#machine.canWait?.(command) === true;
+  }
+
   gauges(): readonly Gauge[] {
     return this.#machine.gauges();
   }
