@@ -3,9 +3,8 @@
  * cluster, which passes the bytes on untouched.
  * @module
  */
-import { BytePool } from "../util/byte-pool.ts";
 import { badMessage } from "./codec/bytes.ts";
-import { decodeFirstItems, decodeValue, encodeValue } from "./codec/values.ts";
+import { decodeFirstItems, decodeValue, encodeShortLived, encodeValue } from "./codec/values.ts";
 import { ViewstampError } from "./errors.ts";
 
 /** A command or query: which machine, what, with which input. */
@@ -40,16 +39,13 @@ const FAILED = 2;
 
 const failures: readonly CallFailure[] = ["MachineFailed", "UnknownCommand", "InvalidInput", "WrongMachine"];
 
-/** For calls and the answers of queries. The replies of commands are retained, and would each keep a large buffer alive. */
-const shortLived: BytePool = /* @__PURE__ */ new BytePool();
-
 /**
  * The version is left out where it is 1.
  * @throws {ViewstampError} `InvalidInput` if the codec cannot carry the input
  */
 export function encodeCall(machine: string, name: string, input: unknown, version: number = 1): Uint8Array {
   try {
-    return encodeValue(version === 1 ? [machine, name, input] : [machine, name, input, version], undefined, shortLived);
+    return encodeShortLived(version === 1 ? [machine, name, input] : [machine, name, input, version]);
   } catch (error) {
     throw error instanceof ViewstampError ? inputRefused(`${machine}.${name}`, error) : error;
   }
@@ -96,11 +92,11 @@ export function encodeReply(reply: CallReply): Uint8Array {
 }
 
 /**
- * `encodeReply` for the value of a query.
+ * `encodeReply` for the value of a query, which is sent and not retained.
  * @throws {ViewstampError} `InvalidInput` if the codec cannot carry the value
  */
 export function encodeAnswer(value: unknown): Uint8Array {
-  return encodeValue([OK, value], undefined, shortLived);
+  return encodeShortLived([OK, value]);
 }
 
 /** @throws {ViewstampError} `BadMessage` */

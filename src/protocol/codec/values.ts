@@ -7,7 +7,7 @@
  * @module
  */
 
-import type { BytePool } from "../../util/byte-pool.ts";
+import { BytePool } from "../../util/byte-pool.ts";
 import { ViewstampError } from "../errors.ts";
 import { badMessage, Reader, utf8Length, Writer } from "./bytes.ts";
 
@@ -55,14 +55,25 @@ const SET = 0xce;
 const DATE = 0xcf;
 const SMALLEST_SHORT_INTEGER = -32;
 
+const shortLived: BytePool = /* @__PURE__ */ new BytePool();
+
 let idleWriter: Writer | undefined = new Writer(4096);
 
 /**
- * Encodes a value. Give a `pool` if the result is short-lived.
+ * Encodes a value.
  * @throws {ViewstampError} `InvalidInput` naming the place, for functions, symbols, class instances, values that
  * contain themselves
  */
-export function encodeValue(value: unknown, levels: number = MAX_DEPTH, pool?: BytePool): Uint8Array<ArrayBuffer> {
+export function encodeValue(value: unknown, levels: number = MAX_DEPTH): Uint8Array<ArrayBuffer> {
+  return encode(value, levels, undefined);
+}
+
+/** Like `encodeValue`, but faster. The result keeps a larger shared buffer alive, so it must not be retained. */
+export function encodeShortLived(value: unknown): Uint8Array<ArrayBuffer> {
+  return encode(value, MAX_DEPTH, shortLived);
+}
+
+function encode(value: unknown, levels: number, pool: BytePool | undefined): Uint8Array<ArrayBuffer> {
   // A getter may encode in turn, so the scratch writer is taken away while it is used.
   const writer = idleWriter ?? new Writer();
   idleWriter = undefined;
