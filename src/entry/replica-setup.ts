@@ -181,6 +181,8 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
         maxOpenFiles,
         listed.length,
       ),
+      // Commands wait in order rather than be refused, so this stays well below the limit at which the core refuses.
+      maxBacklog: Math.max(HAND_LIMITS.maxBacklog, Math.floor(core.maxPendingEntries / 5)),
       // Three times there and back: for TCP, the WebSocket and the hello.
       helloMs: Math.max(HAND_LIMITS.helloMs, 4 * core.suspectMs),
     },

@@ -56,12 +56,13 @@ export interface CoreOptions {
    */
   readonly maxInFlightBytes: number;
   /**
-   * The most entries that are appended but not yet executed. Further requests are refused, and clients retry.
+   * The most entries that are appended but not yet executed. Further requests are refused, and clients retry. Before
+   * that, commands wait on the primary while a fifth of this many, and at least 4,096, are being replicated.
    * @default 20_000
    */
   readonly maxPendingEntries: number;
   /**
-   * The most bytes that are appended but not yet executed, and separately the most bytes of waiting queries.
+   * The most bytes that are appended but not yet executed, and separately those of waiting commands and of waiting queries.
    * @default 33_554_432 (32 MiB)
    */
   readonly maxPendingBytes: number;

@@ -276,7 +276,7 @@ class Client implements Guest, Sink<ServerMessage> {
     if (message.type === "ping") this.#revokeIfExpired();
     const refusal = message.type === "unsubscribe" ? undefined : (this.#checkLimits(message) ?? guard?.check(message));
     if (refusal !== undefined) return this.#refuse(message, refusal);
-    if (message.type === "request")
+    if (message.type === "request" || message.type === "end")
       return this.#options.intake.offer(this.number, message) ? undefined : this.#refuse(message, TOO_MANY_WAITING);
     const scope = guard?.scope;
     const checked = isRead(message) && scope !== undefined ? { ...message, scope } : message;

@@ -4,7 +4,7 @@
  * Keep-alives and reads do not wait here.
  * @module
  */
-import type { Request } from "../../protocol/client-messages.ts";
+import type { ClientMessage } from "../../protocol/client-messages.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
 import { FairQueue } from "../../rsm/fair-queue.ts";
 
@@ -27,10 +27,13 @@ export interface IntakeOptions {
   readonly nextTurn: (callback: () => void) => void;
 }
 
+/** The end of a session waits here too, so that it does not overtake the session's commands. */
+export type Ordered = Extract<ClientMessage, { type: "request" | "end" }>;
+
 interface Command {
   readonly type: "client";
   readonly client: number;
-  readonly message: Request;
+  readonly message: Ordered;
 }
 
 export class Intake {
@@ -45,7 +48,7 @@ export class Intake {
   }
 
   /** Returns false, and drops the command, if too many wait already. */
-  offer(client: number, message: Request): boolean {
+  offer(client: number, message: Ordered): boolean {
     const command: Command = { type: "client", client, message };
     if (this.#waiting.size === 0 && this.#hasRoom) {
       this.#pass(command);
@@ -92,5 +95,5 @@ export class Intake {
 }
 
 function bytesOf({ message }: Command): number {
-  return message.body.length + COMMAND_BYTES;
+  return COMMAND_BYTES + (message.type === "request" ? message.body.length : 0);
 }

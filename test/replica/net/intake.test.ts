@@ -73,19 +73,19 @@ test("a command of any size may wait if no other does", () => {
   assert.ok(intake.offer(1, request(2, 1000)));
 });
 
-test("a node passes a keep-alive ahead of waiting commands, and those once its backlog has gone", async () => {
+test("a node passes a keep-alive ahead of waiting commands, but not the end of their session", async () => {
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage);
   const seen = () => stage.core.of("client").map(({ message }) => message.type);
   Object.assign(stage.core, { backlog: 1e6 });
-  client.send(request(1), { type: "keepAlive", xid: 1, session });
+  client.send(request(1), { type: "end", xid: 3, session }, { type: "keepAlive", xid: 1, session });
   await stage.world.run(5);
   assert.equal(seen(), ["keepAlive"]);
   Object.assign(stage.core, { backlog: 0 });
   client.ask(2);
   await stage.world.run(5);
-  assert.equal(seen(), ["keepAlive", "askStatus", "request"]);
+  assert.equal(seen(), ["keepAlive", "askStatus", "request", "end"]);
 });
 
 test.run();
