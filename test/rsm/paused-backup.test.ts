@@ -91,6 +91,18 @@ test("a backup has three times as long as a snapshot has blocked the primary", (
   assertWithin(removalMs(s), 360, 400);
 });
 
+test("a pause of both backups is held against neither, although one was heard a moment later", () => {
+  const s = story();
+  s.pause("c");
+  s.send();
+  s.world.run(30);
+  s.send();
+  s.world.run(10);
+  s.pause("b");
+  s.world.run(400);
+  assert.is(early(s.world), 0);
+});
+
 test("a large entry gets time to cross a slow link", () => {
   assertWithin(removalMs(story(), "x".repeat(250_000)), 260, 310);
 });

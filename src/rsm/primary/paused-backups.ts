@@ -1,6 +1,6 @@
 /**
  * Suspects a paused backup before `suspectMs` has passed, because every write waits for it (docs/internals/view-change.md).
- * A backup counts as paused only while it sends nothing at all. One with a slow disk still answers heartbeats.
+ * A backup counts as paused only while it sends nothing at all. One with a slow sync still answers heartbeats.
  * @module
  */
 import type { NodeId, View } from "../../protocol/view.ts";
@@ -66,9 +66,11 @@ export class PausedBackups {
   #areOthersAhead({ acked }: Progress, now: number): boolean {
     const { config, durability, options } = this.#replica;
     if (durability.seqno <= acked) return false;
+    // A command or snapshot that blocks all backups silences them a moment apart, and none of them is to blame.
+    const heardWithinMs = this.#floorMs - options.heartbeatMs / 2;
     let ahead = 1;
     for (const other of this.#progress.values()) {
-      if (!other.isLearner && other.acked > acked && config.liveness.silence(other.who, now) < this.#floorMs) ahead++;
+      if (!other.isLearner && other.acked > acked && config.liveness.silence(other.who, now) < heardWithinMs) ahead++;
     }
     return ahead >= options.minCopies && 2 * ahead > this.#view.acceptors.length;
   }
