@@ -157,7 +157,8 @@ class Core implements AdminCore, EngineObserver {
         }
       };
       const { known = "", timeoutMs = this.#timeoutMs } = options;
-      const body = this.#encode(machine, query, input);
+      // A pull may wait for days, and must not keep a shared buffer alive.
+      const body = this.#encode(machine, query, input).slice();
       this.#engine.pull({ ...options, what, body, known, timeoutMs, resolve: published, reject });
     });
   }
