@@ -8,7 +8,16 @@ import { type FileId, type FileKind, HEAD_BYTES, ID_BYTES, ID_OFFSET } from "../
 import type { DiskReader, Got } from "../storage/disk.ts";
 import { Damage, OtherKind, Unreadable } from "../storage/faults.ts";
 import { type Checkpoint, type LogRecord, readRecords } from "../storage/records.ts";
-import { type Block, findBlock, type Range, readBlock, readFileId, scanBlocks } from "../storage/scan.ts";
+import {
+  type Block,
+  type FileHead,
+  findBlock,
+  findPadding,
+  type Range,
+  readBlock,
+  readFileHead,
+  scanBlocks,
+} from "../storage/scan.ts";
 import { decodeCheckpoint } from "../storage/segment.ts";
 import { errorOf, then } from "../storage/steps.ts";
 
@@ -20,6 +29,8 @@ export interface Piece {
     | { readonly type: "block"; readonly mark: number; readonly records: readonly LogRecord[] }
     /** The first block of a segment. */
     | { readonly type: "checkpoint"; readonly checkpoint: Checkpoint }
+    /** The zeros at the end of a segment whose format allows them. */
+    | { readonly type: "padding" }
     /** Bytes that are not what was written here, or were never written whole. */
     | { readonly type: "bad"; readonly why: string }
     /** The disk cannot give these bytes back, and what stands behind them is not looked at. */
@@ -34,8 +45,8 @@ export interface Surveyed {
 
 /** Shows every piece in order. The error is the disk's; damage is a piece. */
 export function survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) => void, done: Done): void {
-  readFileId(disk, file.name, file.kind, (error, id) => {
-    if (id !== undefined) return walk(disk, file, id, visit, done);
+  readFileHead(disk, file.name, file.kind, (error, head) => {
+    if (head !== undefined) return walk(disk, file, head, visit, done);
     if (!(error instanceof Damage)) return done(error);
     if (error instanceof Unreadable) {
       visit({ offset: 0, bytes: file.bytes, content: { type: "unreadable", why: error.message } });
@@ -46,7 +57,7 @@ export function survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) =
     idOfFirstBlock(disk, file, (failure, known) => {
       if (known !== undefined && !(error instanceof OtherKind)) {
         bad(HEAD_BYTES);
-        return walk(disk, file, known, visit, done);
+        return walk(disk, file, { id: known, isPadded: false }, visit, done);
       }
       // Without the id no block can be told from bytes that look like one.
       const isDamage = failure === undefined || failure instanceof Damage;
@@ -69,7 +80,7 @@ function idOfFirstBlock(disk: DiskReader, { name, bytes: limit }: Surveyed, done
 function walk(
   disk: DiskReader,
   { name, kind, bytes: limit }: Surveyed,
-  id: FileId,
+  { id, isPadded }: FileHead,
   visit: (piece: Piece) => void,
   done: Done,
 ): void {
@@ -99,11 +110,28 @@ function walk(
 
   const skip = (from: number): void => {
     findBlock(disk, rangeFrom(from), (error, block) => {
-      if (error !== undefined) return failed(error);
-      const end = block?.offset ?? limit;
-      visit({ offset: from, bytes: end - from, content: { type: "bad", why: "no intact block" } });
-      if (block === undefined) done(undefined);
-      else goOn(end);
+      if (error !== undefined) failed(error);
+      else if (block !== undefined) showGap(from, block.offset, block.offset);
+      else if (!isPadded) showGap(from, limit, limit);
+      else
+        findPadding(
+          disk,
+          rangeFrom(from),
+          then(failed, (start) => showGap(from, start, limit)),
+        );
+    });
+  };
+
+  /** Bad bytes up to `padding`, and zeros from there to `end`. */
+  const showGap = (from: number, padding: number, end: number): void => {
+    // A running node may have overwritten its padding since this place was read.
+    readBlock(disk, rangeFrom(from), (_, block) => {
+      if (block !== undefined) return goOn(from);
+      if (from < padding)
+        visit({ offset: from, bytes: padding - from, content: { type: "bad", why: "no intact block" } });
+      if (padding < end) visit({ offset: padding, bytes: end - padding, content: { type: "padding" } });
+      if (end < limit) goOn(end);
+      else done(undefined);
     });
   };
 

@@ -222,12 +222,17 @@ class Tally {
   #records = 0;
   #entries = 0;
   #highestMark = 0;
+  #paddingAt: number | undefined;
   readonly #bad: { readonly offset: number; readonly bytes: number; readonly why: string; isUnreadable: boolean }[] =
     [];
 
   add({ offset, bytes, content }: Piece): void {
     if (content.type === "bad" || content.type === "unreadable") {
       this.#bad.push({ offset, bytes, why: content.why, isUnreadable: content.type === "unreadable" });
+      return;
+    }
+    if (content.type === "padding") {
+      this.#paddingAt = offset;
       return;
     }
     this.#blocks++;
@@ -249,8 +254,11 @@ class Tally {
     });
     // The next segment says how long this one was; of the last its mark does.
     const least = isLast ? marked : (limit ?? 0);
-    if (least > bytes)
-      faults.push({ offset: bytes, bytes: least - bytes, what: "damaged", why: "the file is truncated" });
+    const end = this.#paddingAt ?? bytes;
+    if (least > end) {
+      const why = least > bytes ? "the file is truncated" : "zeros in the place of data";
+      faults.push({ offset: end, bytes: least - end, what: "damaged", why });
+    }
     const has = (what: Fault["what"]): boolean => faults.some((fault) => fault.what === what);
     const sound = has("torn") ? "torn" : "sound";
     const own = has("damaged") || (kind === "mark" && faults.length > 0) ? "damaged" : sound;
@@ -270,7 +278,9 @@ function judgementOf(finding: Finding, files: readonly FileReport[]): Pick<Verif
   if (note !== undefined && !hasBegun(verdict)) return { verdict: "aside", reason: note.reason };
   if (verdict.type === "empty") return { verdict: "empty", reason: "there is no data" };
   const { last, end } = verdict.replayed;
-  const excess = (finding.inventory.bytesOf.get(last.name) ?? 0) - end;
+  const lastFault = files.find(({ name }) => name === last.name)?.faults.at(-1);
+  const paddingAt = lastFault === undefined ? end : lastFault.offset + lastFault.bytes;
+  const excess = (last.isPadded ? paddingAt : (finding.inventory.bytesOf.get(last.name) ?? 0)) - end;
   // Less than nothing where a node runs: the file has grown since it was measured.
   if (excess <= 0) {
     // Sound data has no other file that is damaged, but for a note that is not needed any more.

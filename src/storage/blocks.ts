@@ -15,6 +15,8 @@ import { Newer } from "./faults.ts";
 const MAGIC = [0x56, 0x53, 0x54, 0x41, 0x4d, 0x50];
 /** Since 2 a segment says which one it is. */
 const FORMAT = 2;
+/** For segments only: format 2, but the blocks may be followed by zeros that are no torn write. */
+const PADDED_FORMAT = 3;
 export const HEAD_BYTES = 20;
 export const BLOCK_HEAD_BYTES = 32;
 /** The offset of the file id within a block. */
@@ -40,11 +42,11 @@ export function hexOfId(id: FileId): string {
   return Array.from(id, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
-export function headOf(kind: FileKind, id: FileId): Uint8Array {
+export function headOf(kind: FileKind, id: FileId, isPadded = false): Uint8Array {
   const head = new Uint8Array(HEAD_BYTES);
   head.set(MAGIC);
   head[6] = KINDS[kind];
-  head[7] = FORMAT;
+  head[7] = isPadded ? PADDED_FORMAT : FORMAT;
   head.set(id, 8);
   putU32(head, 16, crc32(head, 0, 16));
   return head;
@@ -53,8 +55,14 @@ export function headOf(kind: FileKind, id: FileId): Uint8Array {
 /** The file's id, or `undefined` if this is no head of that kind. @throws {Newer} for a later format */
 export function readHead(bytes: Uint8Array, kind: FileKind): FileId | undefined {
   if (!isHead(bytes)) return undefined;
-  if (bytes[7]! > FORMAT) throw new Newer(`it has file format ${bytes[7]}, and this version reads format ${FORMAT}`);
+  const newest = bytes[6] === KINDS.log ? PADDED_FORMAT : FORMAT;
+  if (bytes[7]! > newest) throw new Newer(`it has file format ${bytes[7]}, and this version reads format ${newest}`);
   return bytes[6] === KINDS[kind] ? bytes.slice(8, 16) : undefined;
+}
+
+/** Whether the file with this head may end in padding. */
+export function isPaddedHead(bytes: Uint8Array): boolean {
+  return bytes[7] === PADDED_FORMAT;
 }
 
 /** Of what kind a file with this head is; `undefined` if it is no head. */

@@ -7,6 +7,9 @@ import type { Storage } from "../protocol/storage.ts";
 import { fileDisk } from "./file/disk.ts";
 import { logStorage } from "./log-storage.ts";
 
+/** Enough for thousands of small commits, and little enough that syncing it delays one by a few milliseconds at most. */
+const PADDING_BYTES = 512 * 1024;
+
 /**
  * Stores a replica's data in a directory. Acknowledged writes survive crashes and power loss. The replica creates a
  * missing directory when it starts, with mode 0700, and creates files with mode 0600. Existing modes are not changed.
@@ -37,5 +40,6 @@ export function fileStorage(directory: string): Storage {
       return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
     },
     defer: (callback) => setImmediate(callback),
+    paddingBytes: PADDING_BYTES,
   });
 }

@@ -27,6 +27,8 @@ export interface LogStorageOptions {
   readonly defer: (callback: () => void) => void;
   /** A segment of the log that has grown by this is followed by a new one; 16 MiB by default. */
   readonly segmentBytes?: number;
+  /** How many zeros are appended ahead of the log at a time, which makes syncs cheaper; none by default. */
+  readonly paddingBytes?: number;
 }
 
 const SEGMENT_BYTES = 16 << 20;
@@ -60,12 +62,12 @@ class LogStorage implements Storage {
     done: (error: Error | undefined, state: DurableState | undefined) => void,
     failed: (error: Error) => void = () => {},
   ): void {
-    const { disk, randomId } = this.#options;
+    const { disk, randomId, paddingBytes = 0 } = this.#options;
     const refuse = (error: Error): void => done(asStorageError(error, disk.name), undefined);
     let lost: Error | undefined;
     const locked: Done = (error) => {
       if (error !== undefined) return refuse(error);
-      recover(disk, randomId, (damage, recovered) => {
+      recover(disk, randomId, paddingBytes > 0, (damage, recovered) => {
         const fault = damage ?? lost;
         const refused = (): void => disk.unlock(() => refuse(fault!));
         if (recovered === undefined) return refused();
@@ -150,11 +152,12 @@ class LogStorage implements Storage {
   }
 
   #begin({ remembered, segment, mark, snapshot, nextSnapshot }: Recovered): void {
-    const { disk, randomId, defer, segmentBytes = SEGMENT_BYTES } = this.#options;
+    const { disk, randomId, defer, segmentBytes = SEGMENT_BYTES, paddingBytes = 0 } = this.#options;
     const failed = (error: Error): Error => this.#fail(error);
     // Bytes that a former owner had under way end up in a segment that is closed, behind its end.
     const isClosed = disk.isSeized === true;
-    this.#log = new LogWriter({ disk, remembered, segment, isClosed, mark, segmentBytes, randomId, defer, failed });
+    const sizes = { segmentBytes, paddingBytes };
+    this.#log = new LogWriter({ disk, remembered, segment, isClosed, mark, ...sizes, randomId, defer, failed });
     this.#resultFile = new ResultFile(disk, randomId);
     this.#snapshot = snapshot;
     this.#nextSnapshot = nextSnapshot;

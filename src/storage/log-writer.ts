@@ -10,6 +10,7 @@ import { Batch } from "./batch.ts";
 import type { Disk } from "./disk.ts";
 import type { MarkFile } from "./mark.ts";
 import { segmentName } from "./names.ts";
+import { PaddedFile } from "./padded-file.ts";
 import type { LogRecord } from "./records.ts";
 import type { Remembered } from "./remembered.ts";
 import { isFull } from "./scarcity.ts";
@@ -28,6 +29,7 @@ export interface LogWriterOptions {
   readonly mark: MarkFile;
   /** A segment that has grown by this is followed by a new one. */
   readonly segmentBytes: number;
+  readonly paddingBytes: number;
   readonly randomId: () => string;
   /** Calls back soon, not from inside the call. */
   readonly defer: (callback: () => void) => void;
@@ -44,6 +46,7 @@ export class LogWriter {
   readonly #options: LogWriterOptions;
   readonly #batch: Batch = new Batch();
   #segment: OpenSegment;
+  #file: PaddedFile;
   #isClosed: boolean;
   /** How long the segment is, and durable. */
   #bytes: number;
@@ -58,6 +61,7 @@ export class LogWriter {
   constructor(options: LogWriterOptions) {
     this.#options = options;
     this.#segment = options.segment;
+    this.#file = this.#fileOf(options.segment);
     this.#isClosed = options.isClosed;
     this.#bytes = options.segment.bytes;
   }
@@ -75,8 +79,16 @@ export class LogWriter {
     else this.#idle = callback;
   }
 
+  /** A disk that has failed is not written to again, so its segment keeps the padding. */
   close(done: Done): void {
-    this.#segment.file.close((error) => this.#options.mark.close((fault) => done(error ?? fault)));
+    const close = (failure?: Error): void =>
+      this.#file.close((error) => this.#options.mark.close((fault) => done(failure ?? error ?? fault)));
+    if (this.#failure === undefined) this.#file.trim(close);
+    else close();
+  }
+
+  #fileOf({ file, bytes, isPadded }: OpenSegment): PaddedFile {
+    return new PaddedFile(file, bytes, isPadded ? this.#options.paddingBytes : 0);
   }
 
   #next(): void {
@@ -106,7 +118,8 @@ export class LogWriter {
     });
     if (fault !== undefined) return defer(() => this.#fail(fault));
     const needless = remembered.uncalledFor;
-    const { file, id, number } = this.#segment;
+    const { id, number } = this.#segment;
+    const file = this.#file;
     const written = this.#batch.finish(id, this.#bytes, this.#bytes);
     const bytes = this.#bytes + written.length;
     inTurn(
@@ -133,8 +146,9 @@ export class LogWriter {
   /** The new segment is durable before the old one is sealed, so a sealed one without a next is damage. */
   #roll(): void {
     this.#isBusy = true;
-    const { disk, remembered, randomId } = this.#options;
+    const { disk, remembered, randomId, paddingBytes } = this.#options;
     const old = this.#segment;
+    const file = this.#file;
     const checkpoint = remembered.checkpoint(old.number + 1, this.#bytes);
     const failed: Done = (error) => this.#fail(error!);
     makeSegment(
@@ -142,11 +156,17 @@ export class LogWriter {
       old.number + 1,
       checkpoint,
       randomId(),
+      paddingBytes > 0,
       then(failed, (made) => {
         this.#batch.add({ kind: "seal", next: made.number });
         const seal = this.#batch.finish(old.id, this.#bytes, this.#bytes);
         inTurn(
-          [(next) => old.file.append(seal, next), (next) => old.file.sync(next), (next) => old.file.close(next)],
+          [
+            (next) => file.trim(next),
+            (next) => file.append(seal, next),
+            (next) => file.sync(next),
+            (next) => file.close(next),
+          ],
           (error) => {
             if (error === undefined) this.#begin(made);
             else made.file.close(() => this.#fail(error));
@@ -161,6 +181,7 @@ export class LogWriter {
     remembered.closeSegment(this.#segment.number);
     this.#batch.clear();
     this.#segment = segment;
+    this.#file = this.#fileOf(segment);
     this.#isClosed = false;
     this.#bytes = segment.bytes;
     this.#remove(remembered.uncalledFor, () => this.#finished());

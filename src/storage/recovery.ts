@@ -29,13 +29,13 @@ export interface Recovered {
   readonly nextSnapshot: number;
 }
 
-export function recover(disk: Disk, randomId: () => string, done: Got<Recovered>): void {
+export function recover(disk: Disk, randomId: () => string, wantsPadding: boolean, done: Got<Recovered>): void {
   examine(
     disk,
     { keepsEntries: true },
     then(
       (error) => done(error, undefined),
-      (finding) => new Recovery(disk, randomId, finding, done).run(),
+      (finding) => new Recovery(disk, randomId, wantsPadding, finding, done).run(),
     ),
   );
 }
@@ -43,14 +43,16 @@ export function recover(disk: Disk, randomId: () => string, done: Got<Recovered>
 class Recovery {
   readonly #disk: Disk;
   readonly #randomId: () => string;
+  readonly #wantsPadding: boolean;
   readonly #done: Got<Recovered>;
   readonly #finding: Finding;
   readonly #inventory: Inventory;
   #note: Note | undefined;
 
-  constructor(disk: Disk, randomId: () => string, finding: Finding, done: Got<Recovered>) {
+  constructor(disk: Disk, randomId: () => string, wantsPadding: boolean, finding: Finding, done: Got<Recovered>) {
     this.#disk = disk;
     this.#randomId = randomId;
+    this.#wantsPadding = wantsPadding;
     this.#done = done;
     this.#finding = finding;
     this.#inventory = finding.inventory;
@@ -83,6 +85,7 @@ class Recovery {
       number,
       remembered.checkpoint(number, 0),
       this.#randomId(),
+      this.#wantsPadding,
       then(
         (error) => this.#fail(error),
         (segment) => this.#finish(remembered, segment, undefined),
@@ -123,7 +126,8 @@ class Recovery {
           ...this.#leftovers(snapshot),
           ...(added.length === 0 ? [] : [(next: Done) => file.append(added, next), (next: Done) => file.sync(next)]),
         ];
-        const segment = { number: last.number, id: last.id, file, from: last.from, bytes: end + added.length };
+        const { number, id, from, isPadded } = last;
+        const segment = { number, id, file, from, bytes: end + added.length, isPadded };
         inTurn(steps, (error) => {
           if (error === undefined) this.#finish(remembered, segment, snapshot);
           else file.close(() => failed(error));

@@ -10,6 +10,7 @@ import {
   type FileKind,
   HEAD_BYTES,
   ID_OFFSET,
+  isPaddedHead,
   kindIn,
   parseBlock,
   readHead,
@@ -43,16 +44,26 @@ export interface Block extends FoundBlock {
   readonly offset: number;
 }
 
+export interface FileHead {
+  readonly id: FileId;
+  readonly isPadded: boolean;
+}
+
 /** An error is `Damage` if the file has no head of its kind, `Newer` if it is of a later format. */
-export function readFileId(disk: DiskReader, name: string, kind: FileKind, done: Got<FileId>): void {
+export function readFileHead(disk: DiskReader, name: string, kind: FileKind, done: Got<FileHead>): void {
   disk.read(name, 0, HEAD_BYTES, (error, bytes) => {
     if (error !== undefined) return done(error, undefined);
     let id: FileId | undefined;
     const fault = errorOf(() => {
       id = readHead(bytes!, kind);
     });
-    done(fault ?? (id === undefined ? headFault(name, bytes!) : undefined), id);
+    if (id === undefined) done(fault ?? headFault(name, bytes!), undefined);
+    else done(undefined, { id, isPadded: isPaddedHead(bytes!) });
   });
+}
+
+export function readFileId(disk: DiskReader, name: string, kind: FileKind, done: Got<FileId>): void {
+  readFileHead(disk, name, kind, (error, head) => done(error, head?.id));
 }
 
 function headFault(name: string, head: Uint8Array): Damage {
@@ -80,12 +91,13 @@ export function scanTorn(
     if (error !== undefined || end === undefined || end === range.limit) return done(error, end);
     highestMark(disk, { ...range, from: end }, marked, (failure, mark) => {
       const rotten = failure === undefined && mark! > end;
-      if (rotten)
-        done(
-          new Damage(`${range.name} is corrupt at byte ${end}, although it was flushed through byte ${mark}`),
-          undefined,
-        );
-      else done(failure, end);
+      if (!rotten) return done(failure, end);
+      // A running node may have overwritten its padding since this place was read.
+      readBlock(disk, { ...range, from: end }, (_, block) => {
+        if (block !== undefined) return done(undefined, end);
+        const text = `${range.name} is corrupt at byte ${end}, although it was flushed through byte ${mark}`;
+        done(new Damage(text), undefined);
+      });
     });
   });
 }
@@ -177,6 +189,18 @@ export function findBlock(disk: DiskReader, range: Range, done: Got<Block | unde
   };
 
   next();
+}
+
+/** Where the zeros at the end of the range begin; its limit if it does not end in a zero. */
+export function findPadding(disk: DiskReader, range: Range, done: Got<number>): void {
+  const from = Math.max(range.from, range.limit - PIECE_BYTES);
+  if (from >= range.limit) return done(undefined, range.from);
+  disk.read(range.name, from, range.limit - from, (error, piece) => {
+    if (error !== undefined) return done(error, undefined);
+    const last = piece!.findLastIndex((byte) => byte !== 0);
+    if (last >= 0) done(undefined, from + last + 1);
+    else findPadding(disk, { ...range, limit: from }, done);
+  });
 }
 
 /** The start of the first block head in the piece whose id is this one, or -1. */

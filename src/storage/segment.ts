@@ -3,6 +3,7 @@
  * @module
  */
 import { Reader, Writer } from "../protocol/codec/bytes.ts";
+import { featureLevel } from "../protocol/machine-versions.ts";
 import type { Done } from "../protocol/storage.ts";
 import { Batch } from "./batch.ts";
 import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";
@@ -10,8 +11,8 @@ import type { Disk, DiskFile, DiskReader, Got } from "./disk.ts";
 import { Damage, Unreadable } from "./faults.ts";
 import { segmentName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
-import { type Checkpoint, readCheckpoint, readRecords, writeCheckpoint } from "./records.ts";
-import { type Block, readBlock, readFileId, scanBlocks } from "./scan.ts";
+import { type Checkpoint, type Facts, readCheckpoint, readRecords, writeCheckpoint } from "./records.ts";
+import { type Block, readBlock, readFileHead, scanBlocks } from "./scan.ts";
 import { errorOf, inTurn, then } from "./steps.ts";
 
 /** The segment that is written. */
@@ -23,12 +24,15 @@ export interface OpenSegment {
   readonly from: number;
   /** How long it is, and durable. */
   readonly bytes: number;
+  /** Whether its format allows padding. */
+  readonly isPadded: boolean;
 }
 
 export interface SegmentHead {
   readonly number: number;
   readonly name: string;
   readonly id: FileId;
+  readonly isPadded: boolean;
   readonly checkpoint: Checkpoint;
   /** Where the blocks after the checkpoint begin. */
   readonly from: number;
@@ -40,26 +44,33 @@ export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
   return writer.finish();
 }
 
+/** The first release cannot read a padded segment, so its data gets one only when there is no rolling back to it anyway. */
+function mayPad({ machines }: Facts): boolean {
+  return machines === undefined || featureLevel(machines.origin) + featureLevel(machines.promised) > 0;
+}
+
 /** Makes a segment that begins with the checkpoint, durable with its name. */
 export function makeSegment(
   disk: Disk,
   number: number,
   checkpoint: Checkpoint,
   randomId: string,
+  wantsPadding: boolean,
   done: Got<OpenSegment>,
 ): void {
+  const isPadded = wantsPadding && mayPad(checkpoint.facts);
   const id = fileIdOf(randomId);
   const content = encodeCheckpoint(checkpoint);
   const block = blockOf(content, id, HEAD_BYTES, HEAD_BYTES);
   const bytes = new Uint8Array(HEAD_BYTES + block.length);
-  bytes.set(headOf("log", id));
+  bytes.set(headOf("log", id, isPadded));
   bytes.set(block, HEAD_BYTES);
   const failed: Done = (error) => done(error, undefined);
   makeFile(
     disk,
     segmentName(number),
     bytes,
-    then(failed, (file) => done(undefined, { number, id, file, from: bytes.length, bytes: bytes.length })),
+    then(failed, (file) => done(undefined, { number, id, file, from: bytes.length, bytes: bytes.length, isPadded })),
   );
 }
 
@@ -93,11 +104,11 @@ export function sealSegment(disk: Disk, { name, id }: SegmentHead, limit: number
 export function readSegmentHead(disk: DiskReader, number: number, limit: number, done: Got<SegmentHead>): void {
   const name = segmentName(number);
   const failed: Done = (error) => done(error, undefined);
-  readFileId(
+  readFileHead(
     disk,
     name,
     "log",
-    then(failed, (id) =>
+    then(failed, ({ id, isPadded }) =>
       readBlock(
         disk,
         { name, id, from: HEAD_BYTES, limit },
@@ -111,7 +122,7 @@ export function readSegmentHead(disk: DiskReader, number: number, limit: number,
             done(new Damage(`the header of ${name} is corrupt`), undefined);
           else if (wasWritten !== undefined && wasWritten !== number)
             done(new Damage(`${name} was written as ${segmentName(wasWritten)}`), undefined);
-          else done(undefined, { number, name, id, checkpoint, from: HEAD_BYTES + block!.bytes });
+          else done(undefined, { number, name, id, isPadded, checkpoint, from: HEAD_BYTES + block!.bytes });
         }),
       ),
     ),

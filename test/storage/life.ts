@@ -10,13 +10,13 @@ import { after, chunkOf, EMPTY, entriesFrom, type Happening, single, textOf, vie
 
 export const SMALL_SEGMENT = 500;
 
-export function storageOn(disk: CrashDisk, segmentBytes: number = SMALL_SEGMENT): Storage {
+export function storageOn(disk: CrashDisk, segmentBytes: number = SMALL_SEGMENT, paddingBytes = 0): Storage {
   const random = randomOf(1);
   const digits = (): string =>
     Math.floor(random() * 2 ** 32)
       .toString(16)
       .padStart(8, "0");
-  return logStorage({ disk, randomId: () => digits() + digits(), defer: queueMicrotask, segmentBytes });
+  return logStorage({ disk, randomId: () => digits() + digits(), defer: queueMicrotask, segmentBytes, paddingBytes });
 }
 
 /** What is on the disk after all of this and an orderly end. */

@@ -9,28 +9,30 @@ import { after, type Happening, textOf, viewNumbered } from "./model.ts";
 const crashes = suite("log storage after a crash");
 
 /** A life that power is lost in, and how much of it was acknowledged by then. */
-async function liveUntil(crashAt: number, segmentBytes: number): Promise<{ disk: CrashDisk; acknowledged: number }> {
+async function liveUntil(crashAt: number, segmentBytes: number, paddingBytes = 0) {
   const disk = new CrashDisk();
   disk.crashAt = crashAt;
   let acknowledged = 0;
-  const living = live(storageOn(disk, segmentBytes), (count) => {
+  const living = live(storageOn(disk, segmentBytes, paddingBytes), (count) => {
     acknowledged = count;
   });
   await Promise.race([disk.crashed, living]);
   return { disk, acknowledged };
 }
 
-for (const [size, segmentBytes] of [
-  ["small", SMALL_SEGMENT],
-  ["large", 1 << 20],
+for (const [size, segmentBytes, paddingBytes] of [
+  ["small", SMALL_SEGMENT, 0],
+  ["large", 1 << 20, 0],
+  ["small padded", SMALL_SEGMENT, 5000],
+  ["large padded", 1 << 20, 1500],
 ] as const) {
   crashes(
     `at any operation has everything acknowledged and no more than was written, in ${size} segments`,
     async () => {
-      const { operations } = (await liveUntil(Number.POSITIVE_INFINITY, segmentBytes)).disk;
+      const { operations } = (await liveUntil(Number.POSITIVE_INFINITY, segmentBytes, paddingBytes)).disk;
       assert.ok(operations > 50, `${operations} operations`);
       for (let crashAt = 1; crashAt <= operations; crashAt++) {
-        const { disk, acknowledged } = await liveUntil(crashAt, segmentBytes);
+        const { disk, acknowledged } = await liveUntil(crashAt, segmentBytes, paddingBytes);
         for (let seed = 0; seed < 4; seed++) {
           const left = seed === 0 ? disk.afterKill() : disk.afterCrash(randomOf(crashAt * 10 + seed));
           const storage = storageOn(left);
@@ -44,11 +46,11 @@ for (const [size, segmentBytes] of [
   );
 
   crashes(`of just its process gives nothing away that a loss of power could take, in ${size} segments`, async () => {
-    const { operations } = (await liveUntil(Number.POSITIVE_INFINITY, segmentBytes)).disk;
+    const { operations } = (await liveUntil(Number.POSITIVE_INFINITY, segmentBytes, paddingBytes)).disk;
     for (let crashAt = 1; crashAt <= operations; crashAt++) {
-      const { disk } = await liveUntil(crashAt, segmentBytes);
+      const { disk } = await liveUntil(crashAt, segmentBytes, paddingBytes);
       const restarted = disk.afterKill();
-      const storage = storageOn(restarted, segmentBytes);
+      const storage = storageOn(restarted, segmentBytes, paddingBytes);
       const newest: Happening = { kind: "view", view: viewNumbered(9) };
       const state = after(await open(storage), newest);
       await perform(storage, [newest]);

@@ -207,7 +207,7 @@ rot("of the note, or its loss, sets everything aside again where nothing has beg
 rot("is not what a later format is: that is refused and left alone", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
   const bytes = files.get("log-00000001")!.slice();
-  bytes[7] = 3;
+  bytes[7] = 4;
   new DataView(bytes.buffer).setUint32(16, crc32(bytes, 0, 16));
   const disk = new CrashDisk(new Map([["log-00000001", bytes]]));
   const error = await open(storageOn(disk)).catch((fault: unknown) => fault);

@@ -21,6 +21,8 @@ export function dumpLines(file: string, { offset, bytes, content }: Piece): stri
       return [`${at} ${bytes} bytes that are not a valid block: ${content.why}`];
     case "unreadable":
       return [`${at} ${bytes} bytes at or after an unreadable position: ${content.why}`];
+    case "padding":
+      return [];
     case "checkpoint": {
       const { base, runs, facts } = content.checkpoint;
       const end = runs.at(-1);
@@ -130,6 +132,8 @@ export function dumpObjects(file: string, { offset, bytes, content }: Piece): un
     case "bad":
     case "unreadable":
       return [{ file, offset, kind: content.type, bytes, why: content.why }];
+    case "padding":
+      return [];
     case "checkpoint":
       return [{ file, offset, kind: "checkpoint", ...content.checkpoint }];
     case "block":

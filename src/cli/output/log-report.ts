@@ -88,7 +88,7 @@ export function blockLine(file: string, { offset, bytes, content }: Piece): stri
   const where = `${file} ${offset} +${bytes}`;
   if (content.type === "bad") return `${where} not a valid block: ${content.why}`;
   if (content.type === "unreadable") return `${where} unreadable: ${content.why}`;
-  if (content.type === "checkpoint") return `${where} checkpoint`;
+  if (content.type === "checkpoint" || content.type === "padding") return `${where} ${content.type}`;
   const counts = new Map<string, number>();
   for (const { kind } of content.records) counts.set(kind, (counts.get(kind) ?? 0) + 1);
   const held = [...counts].map(([kind, count]) => `${kind} ${count}`).join(", ");

@@ -151,8 +151,9 @@ export class SimDisk {
     // The end of the log is where torn and rotten are hardest to tell apart.
     const log = this.random.chance(0.5) ? this.#newestLog() : undefined;
     const inode = log ?? this.random.pick(files);
-    const least = log === undefined ? 0 : Math.max(0, log.length - END_BYTES);
-    inode.flip(this.random.integer(least, inode.length - 1), this.random.integer(0, 7));
+    const end = log?.dataLength ?? inode.length;
+    const least = log === undefined ? 0 : Math.max(0, end - END_BYTES);
+    inode.flip(this.random.integer(least, end - 1), this.random.integer(0, 7));
     return true;
   }
 
@@ -173,8 +174,8 @@ export class SimDisk {
     this.writeBack();
     const log = this.#newestLog();
     if (log === undefined) return false;
-    const { length } = log;
-    log.truncate(this.random.integer(Math.max(0, length - END_BYTES), length - 1));
+    const { length, dataLength } = log;
+    log.truncate(this.random.integer(Math.max(0, dataLength - END_BYTES), dataLength - 1));
     if (this.random.chance(0.5)) log.append(new Uint8Array(length - log.length));
     this.writeBack();
     return true;
@@ -183,7 +184,7 @@ export class SimDisk {
   #newestLog(): Inode | undefined {
     const names = [...this.#files.keys()].filter((name) => name.startsWith("log-") && !name.endsWith(".tmp"));
     const inode = this.#files.get(names.sort().at(-1) ?? "");
-    return inode !== undefined && inode.length > 0 ? inode : undefined;
+    return inode !== undefined && inode.dataLength > 0 ? inode : undefined;
   }
 
   #lock(life: Life, done: Done): void {

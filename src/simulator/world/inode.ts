@@ -44,6 +44,11 @@ export class Inode {
     return this.#length;
   }
 
+  /** The length without the zeros at the end, such as the padding of a log. */
+  get dataLength(): number {
+    return this.#bytes.subarray(0, this.#length).findLastIndex((byte) => byte !== 0) + 1;
+  }
+
   append(bytes: Uint8Array): void {
     const at = this.#length;
     this.#length += bytes.length;

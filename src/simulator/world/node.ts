@@ -258,6 +258,7 @@ export class SimNode {
         this.host.world.after(0, () => life.enter(callback));
       },
       segmentBytes: this.#setup.segmentBytes,
+      paddingBytes: Math.min(this.#setup.segmentBytes, PADDING_BYTES),
     });
   }
 
@@ -294,6 +295,9 @@ const RESTART_MS = 100;
 
 /** Until its operator has read why the old program does not start. */
 const REFUSED_MS = 500;
+
+/** Small, so that a run often reaches the end of the padding. */
+const PADDING_BYTES = 3000;
 
 /** Errors that only a bug can bring about here, where programs fit together and all bytes are whole. */
 const BUGS: readonly string[] = ["Internal", "Diverged", "BadMessage", "WrongCluster", "WrongMachine", "WrongProtocol"];

@@ -1,0 +1,63 @@
+/**
+ * Appends to a segment by overwriting zeros that were appended ahead of time. To sync a file that has grown, a journaling
+ * file system must also commit its journal; a file that keeps its size needs only its data written.
+ * @module
+ */
+import type { Done } from "../protocol/storage.ts";
+import type { DiskFile } from "./disk.ts";
+import { isFull } from "./scarcity.ts";
+import { inTurn, type Step } from "./steps.ts";
+
+/** Padding doubles the bytes written, which pays only if it spares at least this many syncs their journal commit. */
+const MIN_APPENDS = 8;
+
+export class PaddedFile implements Pick<DiskFile, "append" | "sync" | "close"> {
+  readonly #file: DiskFile;
+  #paddingBytes: number;
+  /** Where the data ends. Only zeros follow, up to `#size`. */
+  #end: number;
+  #size: number;
+
+  /** The file has `bytes` of data and no padding yet. With `paddingBytes` 0 it never gets any. */
+  constructor(file: DiskFile, bytes: number, paddingBytes: number) {
+    this.#file = file;
+    this.#paddingBytes = paddingBytes;
+    this.#end = bytes;
+    this.#size = bytes;
+  }
+
+  append(bytes: Uint8Array, done: Done): void {
+    const file = this.#file;
+    const at = this.#end;
+    const room = this.#size - at;
+    this.#end += bytes.length;
+    if (room > 0 && bytes.length <= room) return file.overwrite(at, bytes, done);
+    this.#size = this.#end;
+    const steps: Step[] = [(next) => file.append(bytes.subarray(room), next)];
+    if (room > 0) steps.unshift((next) => file.overwrite(at, bytes.subarray(0, room), next));
+    if (bytes.length * MIN_APPENDS < this.#paddingBytes) steps.push((next) => this.#pad(next));
+    inTurn(steps, done);
+  }
+
+  sync(done: Done): void {
+    this.#file.sync(done);
+  }
+
+  /** Cuts off the padding and adds no more. Calls back at once if there is none. */
+  trim(done: Done): void {
+    this.#paddingBytes = 0;
+    if (this.#size === this.#end) return done(undefined);
+    this.#size = this.#end;
+    this.#file.truncate(this.#end, done);
+  }
+
+  close(done: Done): void {
+    this.#file.close(done);
+  }
+
+  #pad(done: Done): void {
+    this.#size += this.#paddingBytes;
+    // A disk without room for the padding may still have room for the log.
+    this.#file.append(new Uint8Array(this.#paddingBytes), (error) => (isFull(error) ? this.trim(done) : done(error)));
+  }
+}

@@ -1,0 +1,106 @@
+// Segments of format 3, which may end in zeros.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { type Verification, verify } from "../../src/offline/verification.ts";
+import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
+import type { DiskReader } from "../../src/storage/disk.ts";
+import { CrashDisk } from "./crash-disk.ts";
+import { close, open, write } from "./drive.ts";
+import { at, storageOn } from "./life.ts";
+import { entriesFrom } from "./model.ts";
+
+const PADDING = 4000;
+const LARGE = 1 << 20;
+const FIRST = "log-00000001";
+
+async function started(disk = new CrashDisk(), segmentBytes = LARGE, paddingBytes = PADDING) {
+  const storage = storageOn(disk, segmentBytes, paddingBytes);
+  let end = (await open(storage)).entries.length;
+  const append = async (count = 1) => {
+    for (let done = 0; done < count; done++)
+      await write(storage, { kind: "append", entries: entriesFrom(at(end === 0 ? 0 : 1, end++), 1, 1, 40) });
+  };
+  const segments = () => [...disk.contents].filter(([name]) => name.startsWith("log-")).sort();
+  const formats = () => segments().map(([, bytes]) => bytes[7]);
+  return { disk, storage, append, formats, size: () => disk.contents.get(FIRST)!.length };
+}
+
+function verified(disk: DiskReader): Promise<Verification> {
+  return new Promise((resolve, reject) =>
+    verify(
+      disk,
+      () => {},
+      (error, found) => (found === undefined ? reject(error) : resolve(found)),
+    ),
+  );
+}
+
+const entriesIn = async (disk: CrashDisk) => (await open(storageOn(disk, LARGE, PADDING))).entries.length;
+
+test("small writes do not grow the file, and a clean stop cuts the padding off", async () => {
+  const [padded, plain] = [await started(), await started(new CrashDisk(), LARGE, 0)];
+  await padded.append();
+  const size = padded.size();
+  await padded.append(19);
+  assert.is(padded.size(), size);
+  await close(padded.storage);
+  await plain.append(20);
+  assert.equal([padded.size(), padded.formats(), plain.formats()], [plain.size(), [3], [2]]);
+});
+
+test("after a kill the padding is neither torn nor damage, but bytes in it are torn and zeroed data is damage", async () => {
+  const { disk, append, size } = await started();
+  await append(3);
+  const changed = (change: (bytes: Uint8Array) => void) => {
+    const bytes = disk.contents.get(FIRST)!.slice();
+    change(bytes);
+    return new CrashDisk(disk.contents.set(FIRST, bytes));
+  };
+  const seen = async (left: CrashDisk) => {
+    const { verdict, files } = await verified(left);
+    return [verdict, files.find(({ name }) => name === FIRST)?.state, await entriesIn(left)];
+  };
+  assert.equal(await seen(changed(() => {})), ["sound", "sound", 3]);
+  assert.equal(await seen(changed((bytes) => bytes.fill(1, size() - 9, size() - 8))), ["torn", "torn", 3]);
+  assert.equal(await seen(changed((bytes) => bytes.fill(0, size() - PADDING))), ["damaged", "damaged", 0]);
+});
+
+test("the data of a running node is sound, although it overwrites padding that has just been read", async () => {
+  const { disk, append } = await started();
+  await append(3);
+  let writes = 0;
+  const read: DiskReader["read"] = (name, offset, length, done) =>
+    disk.read(name, offset, length, async (error, bytes) => {
+      if (name === FIRST && writes++ < 15) await append(2);
+      done(error, bytes);
+    });
+  const { verdict, reason } = await verified({ name: disk.name, list: (done) => disk.list(done), read });
+  assert.equal([verdict, reason], ["sound", "all data is intact"]);
+});
+
+test("a disk without room for the padding still takes the log", async () => {
+  const { disk, append, size } = await started();
+  let appends = 0;
+  disk.code = "ENOSPC";
+  disk.fails = (operation) => operation.startsWith("append") && ++appends === 2;
+  await append(3);
+  assert.ok(appends > 2 && size() < PADDING);
+  assert.is(await entriesIn(disk.afterKill()), 3);
+});
+
+test("data of format 2 stays in it until the cluster has left the first release behind, and loses nothing", async () => {
+  const origin = [{ name: "kv", version: 1 }];
+  const old = await started(new CrashDisk(), 300, 0);
+  await write(old.storage, { kind: "machines", origin, promised: [] });
+  await old.append(2);
+  await close(old.storage);
+  const { disk, storage, append, formats } = await started(old.disk, 300);
+  await append(10);
+  assert.ok(formats().length > 2 && formats().every((format) => format === 2));
+  await write(storage, { kind: "machines", origin, promised: [...origin, { name: SYSTEM_MACHINE, version: 1 }] });
+  await append(10);
+  assert.is(formats().at(-1), 3);
+  assert.is(await entriesIn(disk.afterKill()), 22);
+});
+
+test.run();
