@@ -67,7 +67,8 @@ export class FaultyDisk implements Disk {
   #wrapped(file: DiskFile): DiskFile {
     return {
       append: (bytes, done) => this.#growing(done, () => file.append(bytes, done)),
-      overwrite: (offset, bytes, done) => this.#unlessHanging(() => file.overwrite(offset, bytes, done)),
+      // A full copy-on-write file system refuses this too.
+      overwrite: (offset, bytes, done) => this.#growing(done, () => file.overwrite(offset, bytes, done)),
       sync: (done) => this.#syncing(done, () => file.sync(done)),
       truncate: (bytes, done) => this.#unlessHanging(() => file.truncate(bytes, done)),
       close: (done) => this.#unlessHanging(() => file.close(done)),

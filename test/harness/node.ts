@@ -71,7 +71,9 @@ class Node {
     if (data === undefined) return memoryStorage();
     this.#disk = new FaultyDisk(fileDisk(data));
     const { randomId } = systemEnvironment;
-    return logStorage({ disk: this.#disk, randomId: () => randomId(), defer: (callback) => setImmediate(callback) });
+    const defer = (callback: () => void) => setImmediate(callback);
+    // Less padding than fileStorage has, so that kills often come while it is being extended.
+    return logStorage({ disk: this.#disk, randomId: () => randomId(), defer, paddingBytes: 32 * 1024 });
   }
 
   #happened(id: string, event: ReplicaEvent): void {

@@ -216,7 +216,7 @@ function damageLog(directory: string): void {
     .sort()
     .at(-1)!;
   const bytes = readFileSync(join(directory, name));
-  const place = Math.floor(bytes.length * 0.8);
+  const place = Math.floor(bytes.findLastIndex((byte) => byte !== 0) * 0.8);
   bytes[place]! ^= 16;
   writeFileSync(join(directory, name), bytes);
 }

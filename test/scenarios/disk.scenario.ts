@@ -1,5 +1,5 @@
 // Storage that fails, fills up, hangs, rots or is lost (scenarios 25 and 33 to 35).
-import { closeSync, openSync, readdirSync, readSync, statSync, writeSync } from "node:fs";
+import { closeSync, openSync, readdirSync, readFileSync, readSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -107,7 +107,7 @@ function flipOneBit(cluster: Cluster, id: string): void {
   const directory = cluster.dataOf(id);
   const name = readdirSync(directory).find((file) => file.startsWith("log-"))!;
   const path = join(directory, name);
-  const at = Math.floor((statSync(path).size / 2) * (0.5 + Math.random()));
+  const at = Math.floor((readFileSync(path).findLastIndex((byte) => byte !== 0) / 2) * (0.5 + Math.random()));
   const file = openSync(path, "r+");
   const byte = new Uint8Array(1);
   readSync(file, byte, 0, 1, at);
@@ -125,7 +125,7 @@ for (const victim of ["p0", "p2"]) {
     flipOneBit(cluster, victim);
     await cluster.restart(victim);
     const { reason } = await cluster.node(victim).happened("setAside");
-    assert.match(String(reason), /damaged|missing|not/);
+    assert.match(String(reason), /corrupt/);
     await cluster.view("p0", "p1", "p2");
     assert.is(await within(STEP_MS, "a read", client.tally.sum("t")), 200);
     await client.tally.add({ name: "t", by: 1 });
