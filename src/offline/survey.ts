@@ -57,7 +57,7 @@ export function survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) =
     idOfFirstBlock(disk, file, (failure, known) => {
       if (known !== undefined && !(error instanceof OtherKind)) {
         bad(HEAD_BYTES);
-        return walk(disk, file, { id: known, isPadded: false }, visit, done);
+        return walk(disk, file, { id: known, isPadded: file.kind === "log" }, visit, done);
       }
       // Without the id no block can be told from bytes that look like one.
       const isDamage = failure === undefined || failure instanceof Damage;
@@ -124,9 +124,12 @@ function walk(
 
   /** Bad bytes up to `padding`, and zeros from there to `end`. */
   const showGap = (from: number, padding: number, end: number): void => {
-    // A running node may have overwritten its padding since this place was read.
-    readBlock(disk, rangeFrom(from), (_, block) => {
-      if (block !== undefined) return goOn(from);
+    // A running node may have overwritten its padding since this place was read, and gone beyond the measured size.
+    readBlock(disk, { name, id, from, limit: isPadded ? Number.POSITIVE_INFINITY : limit }, (_, block) => {
+      if (block !== undefined) {
+        take({ ...block, offset: from });
+        return reached < limit ? goOn(reached) : done(undefined);
+      }
       if (from < padding)
         visit({ offset: from, bytes: padding - from, content: { type: "bad", why: "no intact block" } });
       if (padding < end) visit({ offset: padding, bytes: end - padding, content: { type: "padding" } });

@@ -278,21 +278,23 @@ function judgementOf(finding: Finding, files: readonly FileReport[]): Pick<Verif
   if (note !== undefined && !hasBegun(verdict)) return { verdict: "aside", reason: note.reason };
   if (verdict.type === "empty") return { verdict: "empty", reason: "there is no data" };
   const { last, end } = verdict.replayed;
-  const lastFault = files.find(({ name }) => name === last.name)?.faults.at(-1);
-  const paddingAt = lastFault === undefined ? end : lastFault.offset + lastFault.bytes;
-  const excess = (last.isPadded ? paddingAt : (finding.inventory.bytesOf.get(last.name) ?? 0)) - end;
+  const isMarked = files.some(
+    ({ name, state }) => finding.inventory.marks.map(markName).includes(name) && state === "sound",
+  );
+  const faults = files.find(({ name }) => name === last.name)?.faults ?? [];
+  const torn = faults[0]?.offset === end ? faults.at(-1) : undefined;
+  const tornBytes = torn === undefined ? 0 : torn.offset + torn.bytes - end;
+  // Without a watermark, padding cannot be told from a last write that was zeroed.
+  const excess = last.isPadded && isMarked ? tornBytes : (finding.inventory.bytesOf.get(last.name) ?? 0) - end;
   // Less than nothing where a node runs: the file has grown since it was measured.
   if (excess <= 0) {
     // Sound data has no other file that is damaged, but for a note that is not needed any more.
-    const isMarked = files.every(({ name, state }) => state !== "damaged" || name === NOTE_NAME);
-    const reason = isMarked
+    const isIntact = files.every(({ name, state }) => state !== "damaged" || name === NOTE_NAME);
+    const reason = isIntact
       ? "all data is intact"
       : "the watermark file is corrupt and will be rebuilt at the next start; no data is lost";
     return { verdict: "sound", reason };
   }
-  const isMarked = files.some(
-    ({ name, state }) => finding.inventory.marks.map(markName).includes(name) && state === "sound",
-  );
   const which = isMarked
     ? "that were never acknowledged"
     : "that may have been acknowledged (the watermark file is missing or corrupt)";

@@ -62,12 +62,12 @@ class LogStorage implements Storage {
     done: (error: Error | undefined, state: DurableState | undefined) => void,
     failed: (error: Error) => void = () => {},
   ): void {
-    const { disk, randomId, paddingBytes = 0 } = this.#options;
+    const { disk, randomId } = this.#options;
     const refuse = (error: Error): void => done(asStorageError(error, disk.name), undefined);
     let lost: Error | undefined;
     const locked: Done = (error) => {
       if (error !== undefined) return refuse(error);
-      recover(disk, randomId, paddingBytes > 0, (damage, recovered) => {
+      recover(disk, randomId, (damage, recovered) => {
         const fault = damage ?? lost;
         const refused = (): void => disk.unlock(() => refuse(fault!));
         if (recovered === undefined) return refused();

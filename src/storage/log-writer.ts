@@ -5,6 +5,7 @@
  * after the mark that covers it is written.
  * @module
  */
+import { featureLevel } from "../protocol/machine-versions.ts";
 import type { Done } from "../protocol/storage.ts";
 import { Batch } from "./batch.ts";
 import type { Disk } from "./disk.ts";
@@ -79,7 +80,7 @@ export class LogWriter {
     else this.#idle = callback;
   }
 
-  /** A disk that has failed is not written to again, so its segment keeps the padding. */
+  /** A log that has failed is not written to again, so it keeps its padding. */
   close(done: Done): void {
     const close = (failure?: Error): void =>
       this.#file.close((error) => this.#options.mark.close((fault) => done(failure ?? error ?? fault)));
@@ -91,9 +92,20 @@ export class LogWriter {
     return new PaddedFile(file, bytes, isPadded ? this.#options.paddingBytes : 0);
   }
 
+  /** The first release cannot read a padded segment, so there is none while a node could still go back to that release. */
+  get #mayPad(): boolean {
+    const { paddingBytes, remembered } = this.#options;
+    const { machines } = remembered.facts;
+    const hasSwitched = machines !== undefined && featureLevel(machines.origin) + featureLevel(machines.promised) > 0;
+    return paddingBytes > 0 && (hasSwitched || this.#segment.isPadded);
+  }
+
   #next(): void {
     if (this.#isBusy || this.#failure !== undefined) return;
-    const isFull = this.#isClosed || this.#bytes - this.#segment.from >= this.#options.segmentBytes;
+    const { segmentBytes, paddingBytes } = this.#options;
+    // A segment that cannot be padded ends early, once the log is in enough use for padding to pay.
+    const maxBytes = !this.#segment.isPadded && this.#mayPad ? Math.min(segmentBytes, paddingBytes / 8) : segmentBytes;
+    const isFull = this.#isClosed || this.#bytes - this.#segment.from >= maxBytes;
     if (this.#queue.length === 0) this.#becameIdle();
     else if (isFull) this.#roll();
     else this.#commit(this.#nextBatch());
@@ -146,7 +158,7 @@ export class LogWriter {
   /** The new segment is durable before the old one is sealed, so a sealed one without a next is damage. */
   #roll(): void {
     this.#isBusy = true;
-    const { disk, remembered, randomId, paddingBytes } = this.#options;
+    const { disk, remembered, randomId } = this.#options;
     const old = this.#segment;
     const file = this.#file;
     const checkpoint = remembered.checkpoint(old.number + 1, this.#bytes);
@@ -156,7 +168,7 @@ export class LogWriter {
       old.number + 1,
       checkpoint,
       randomId(),
-      paddingBytes > 0,
+      this.#mayPad,
       then(failed, (made) => {
         this.#batch.add({ kind: "seal", next: made.number });
         const seal = this.#batch.finish(old.id, this.#bytes, this.#bytes);

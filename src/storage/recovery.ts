@@ -29,13 +29,13 @@ export interface Recovered {
   readonly nextSnapshot: number;
 }
 
-export function recover(disk: Disk, randomId: () => string, wantsPadding: boolean, done: Got<Recovered>): void {
+export function recover(disk: Disk, randomId: () => string, done: Got<Recovered>): void {
   examine(
     disk,
     { keepsEntries: true },
     then(
       (error) => done(error, undefined),
-      (finding) => new Recovery(disk, randomId, wantsPadding, finding, done).run(),
+      (finding) => new Recovery(disk, randomId, finding, done).run(),
     ),
   );
 }
@@ -43,16 +43,14 @@ export function recover(disk: Disk, randomId: () => string, wantsPadding: boolea
 class Recovery {
   readonly #disk: Disk;
   readonly #randomId: () => string;
-  readonly #wantsPadding: boolean;
   readonly #done: Got<Recovered>;
   readonly #finding: Finding;
   readonly #inventory: Inventory;
   #note: Note | undefined;
 
-  constructor(disk: Disk, randomId: () => string, wantsPadding: boolean, finding: Finding, done: Got<Recovered>) {
+  constructor(disk: Disk, randomId: () => string, finding: Finding, done: Got<Recovered>) {
     this.#disk = disk;
     this.#randomId = randomId;
-    this.#wantsPadding = wantsPadding;
     this.#done = done;
     this.#finding = finding;
     this.#inventory = finding.inventory;
@@ -85,7 +83,7 @@ class Recovery {
       number,
       remembered.checkpoint(number, 0),
       this.#randomId(),
-      this.#wantsPadding,
+      false,
       then(
         (error) => this.#fail(error),
         (segment) => this.#finish(remembered, segment, undefined),

@@ -94,9 +94,10 @@ export function scanTorn(
       if (!rotten) return done(failure, end);
       // A running node may have overwritten its padding since this place was read.
       readBlock(disk, { ...range, from: end }, (_, block) => {
-        if (block !== undefined) return done(undefined, end);
         const text = `${range.name} is corrupt at byte ${end}, although it was flushed through byte ${mark}`;
-        done(new Damage(text), undefined);
+        const fault = block === undefined ? new Damage(text) : errorOf(() => take({ ...block, offset: end }));
+        if (fault !== undefined) done(fault, undefined);
+        else scanTorn(disk, { ...range, from: end + block!.bytes }, mark!, take, done);
       });
     });
   });

@@ -3,7 +3,6 @@
  * @module
  */
 import { Reader, Writer } from "../protocol/codec/bytes.ts";
-import { featureLevel } from "../protocol/machine-versions.ts";
 import type { Done } from "../protocol/storage.ts";
 import { Batch } from "./batch.ts";
 import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";
@@ -11,7 +10,7 @@ import type { Disk, DiskFile, DiskReader, Got } from "./disk.ts";
 import { Damage, Unreadable } from "./faults.ts";
 import { segmentName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
-import { type Checkpoint, type Facts, readCheckpoint, readRecords, writeCheckpoint } from "./records.ts";
+import { type Checkpoint, readCheckpoint, readRecords, writeCheckpoint } from "./records.ts";
 import { type Block, readBlock, readFileHead, scanBlocks } from "./scan.ts";
 import { errorOf, inTurn, then } from "./steps.ts";
 
@@ -44,21 +43,15 @@ export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
   return writer.finish();
 }
 
-/** The first release cannot read a padded segment, so its data gets one only when there is no rolling back to it anyway. */
-function mayPad({ machines }: Facts): boolean {
-  return machines === undefined || featureLevel(machines.origin) + featureLevel(machines.promised) > 0;
-}
-
 /** Makes a segment that begins with the checkpoint, durable with its name. */
 export function makeSegment(
   disk: Disk,
   number: number,
   checkpoint: Checkpoint,
   randomId: string,
-  wantsPadding: boolean,
+  isPadded: boolean,
   done: Got<OpenSegment>,
 ): void {
-  const isPadded = wantsPadding && mayPad(checkpoint.facts);
   const id = fileIdOf(randomId);
   const content = encodeCheckpoint(checkpoint);
   const block = blockOf(content, id, HEAD_BYTES, HEAD_BYTES);

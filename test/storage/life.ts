@@ -3,6 +3,8 @@ import * as assert from "uvu/assert";
 import type { DurableState, Storage } from "../../src/protocol/storage.ts";
 import type { Viewstamp } from "../../src/protocol/view.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
+import { Remembered } from "../../src/storage/remembered.ts";
+import { makeSegment } from "../../src/storage/segment.ts";
 import { differenceOf } from "../protocol/arbitraries.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, open, perform, readChunk, save, write } from "./drive.ts";
@@ -17,6 +19,16 @@ export function storageOn(disk: CrashDisk, segmentBytes: number = SMALL_SEGMENT,
       .toString(16)
       .padStart(8, "0");
   return logStorage({ disk, randomId: () => digits() + digits(), defer: queueMicrotask, segmentBytes, paddingBytes });
+}
+
+/** An empty log of format 3, as a node has it after the switch. */
+export function paddedDisk(): Promise<CrashDisk> {
+  const disk = new CrashDisk();
+  return new Promise((resolve) =>
+    makeSegment(disk, 1, new Remembered().checkpoint(1, 0), "0123456789abcdef", true, () =>
+      resolve(new CrashDisk(disk.contents)),
+    ),
+  );
 }
 
 /** What is on the disk after all of this and an orderly end. */

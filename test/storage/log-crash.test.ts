@@ -3,14 +3,14 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, open, perform } from "./drive.ts";
-import { assertChunks, assertPrefix, live, SMALL_SEGMENT, storageOn } from "./life.ts";
+import { assertChunks, assertPrefix, live, paddedDisk, SMALL_SEGMENT, storageOn } from "./life.ts";
 import { after, type Happening, textOf, viewNumbered } from "./model.ts";
 
 const crashes = suite("log storage after a crash");
 
 /** A life that power is lost in, and how much of it was acknowledged by then. */
 async function liveUntil(crashAt: number, segmentBytes: number, paddingBytes = 0) {
-  const disk = new CrashDisk();
+  const disk = paddingBytes > 0 ? await paddedDisk() : new CrashDisk();
   disk.crashAt = crashAt;
   let acknowledged = 0;
   const living = live(storageOn(disk, segmentBytes, paddingBytes), (count) => {

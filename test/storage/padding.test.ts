@@ -6,14 +6,15 @@ import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import type { DiskReader } from "../../src/storage/disk.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, open, write } from "./drive.ts";
-import { at, storageOn } from "./life.ts";
+import { at, paddedDisk, storageOn } from "./life.ts";
 import { entriesFrom } from "./model.ts";
 
 const PADDING = 4000;
 const LARGE = 1 << 20;
 const FIRST = "log-00000001";
 
-async function started(disk = new CrashDisk(), segmentBytes = LARGE, paddingBytes = PADDING) {
+async function started(given?: CrashDisk, segmentBytes = LARGE, paddingBytes = PADDING) {
+  const disk = given ?? (await paddedDisk());
   const storage = storageOn(disk, segmentBytes, paddingBytes);
   let end = (await open(storage)).entries.length;
   const append = async (count = 1) => {
@@ -63,19 +64,49 @@ test("after a kill the padding is neither torn nor damage, but bytes in it are t
   assert.equal(await seen(changed(() => {})), ["sound", "sound", 3]);
   assert.equal(await seen(changed((bytes) => bytes.fill(1, size() - 9, size() - 8))), ["torn", "torn", 3]);
   assert.equal(await seen(changed((bytes) => bytes.fill(0, size() - PADDING))), ["damaged", "damaged", 0]);
+  const unmarked = await verified(new CrashDisk(new Map([[FIRST, disk.contents.get(FIRST)!]])));
+  assert.match(unmarked.reason, "may have been acknowledged");
 });
 
-test("the data of a running node is sound, although it overwrites padding that has just been read", async () => {
-  const { disk, append } = await started();
-  await append(3);
-  let writes = 0;
-  const read: DiskReader["read"] = (name, offset, length, done) =>
-    disk.read(name, offset, length, async (error, bytes) => {
-      if (name === FIRST && writes++ < 15) await append(2);
-      done(error, bytes);
+test("the data of a running node is sound, although it overwrites and extends padding that has just been read", async () => {
+  for (const perRead of [1, 2, 7]) {
+    const { disk, append } = await started();
+    await append(3);
+    let reads = 0;
+    const read: DiskReader["read"] = (name, offset, length, done) =>
+      disk.read(name, offset, length, async (error, bytes) => {
+        if (name === FIRST && reads++ < 30) await append(perRead);
+        done(error, bytes);
+      });
+    const { verdict, reason } = await verified({ name: disk.name, list: (done) => disk.list(done), read });
+    assert.equal([verdict, reason], ["sound", "all data is intact"]);
+  }
+});
+
+test("a block that is read wrongly once, and then rightly, costs none of the entries after it", async () => {
+  const { disk, storage, append } = await started();
+  await append(20);
+  await close(storage);
+  const flaky = new CrashDisk(disk.contents);
+  const read = flaky.read.bind(flaky);
+  let flips = 0;
+  flaky.read = (name, offset, length, done) =>
+    read(name, offset, length, (error, bytes) => {
+      const isHit = name === FIRST && offset > 20 && flips++ === 0;
+      done(error, isHit ? bytes!.map((byte, index) => (index === 400 ? byte ^ 1 : byte)) : bytes);
     });
-  const { verdict, reason } = await verified({ name: disk.name, list: (done) => disk.list(done), read });
-  assert.equal([verdict, reason], ["sound", "all data is intact"]);
+  assert.is(await entriesIn(flaky), 20);
+  assert.ok(flips > 0);
+});
+
+test("a new directory has format 2 until it is known to be of a cluster that has no way back", async () => {
+  const { storage, append, formats } = await started(new CrashDisk());
+  await write(storage, { kind: "identity", incarnation: "0123456789abcdef", clusterId: undefined });
+  await append(20);
+  assert.equal(formats(), [2]);
+  await write(storage, { kind: "machines", origin: [{ name: SYSTEM_MACHINE, version: 1 }], promised: [] });
+  await append();
+  assert.equal(formats(), [2, 3]);
 });
 
 test("a disk without room for the padding still takes the log", async () => {
