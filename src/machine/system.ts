@@ -9,10 +9,22 @@ import type { AnyMachine } from "./definition.ts";
 import { GatewayState, restoration, slicesOf } from "./gateway/state.ts";
 import { checkMachines } from "./replicated.ts";
 
-export const system: AnyMachine = /* @__PURE__ */ renamed(
-  /* @__PURE__ */ defineMachine({
+/** The newest feature level that this build supports. */
+export const NEWEST_FEATURE_LEVEL = 2;
+
+/** The machines of a replica: the given ones and the system machine. A lower `level` imitates an older release. */
+export function withSystem(
+  machines: AnyMachine | readonly AnyMachine[],
+  level: number = NEWEST_FEATURE_LEVEL,
+): readonly AnyMachine[] {
+  return [...checkMachines(machines), renamed(systemAt(level))];
+}
+
+/** Every version has the same state and snapshot format. A later version only adds to what the state may hold. */
+function systemAt(version: number): AnyMachine {
+  return defineMachine({
     name: "system",
-    version: 1,
+    version,
     init: () => new GatewayState(),
     // The gateway executes the commands and ticks, because they involve other machines.
     commands: {},
@@ -20,12 +32,8 @@ export const system: AnyMachine = /* @__PURE__ */ renamed(
     tick: () => {},
     snapshot: slicesOf,
     restore: restoration,
-  }),
-);
-
-/** The machines of a replica: the given ones and the system machine. */
-export function withSystem(machines: AnyMachine | readonly AnyMachine[]): readonly AnyMachine[] {
-  return [...checkMachines(machines), system];
+    ...(version > 1 && { previous: systemAt(version - 1), migrate: (state: object) => state as GatewayState }),
+  });
 }
 
 /** `defineMachine` refuses the reserved name, so that no user can take it. */

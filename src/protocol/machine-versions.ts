@@ -14,6 +14,23 @@ export function featureLevel(versions: readonly MachineVersion[]): number {
   return versionOf(versions, SYSTEM_MACHINE);
 }
 
+/** The feature level that introduces each feature. A released level never changes, and never gains a feature. */
+export const FEATURE_LEVELS = {
+  resultChecks: 1,
+  paddedLog: 1,
+  httpGateway: 1,
+  calendarTime: 2,
+  handOver: 2,
+  plainLeases: 2,
+} as const;
+
+export type Feature = keyof typeof FEATURE_LEVELS;
+
+/** Whether a cluster that runs these versions may use the feature: every member has durably promised to support it. */
+export function hasFeature(versions: readonly MachineVersion[], feature: Feature): boolean {
+  return featureLevel(versions) >= FEATURE_LEVELS[feature];
+}
+
 /** The machines that users see. */
 export function withoutSystem<Named extends { readonly name: string }>(machines: readonly Named[]): Named[] {
   return machines.filter(({ name }) => name !== SYSTEM_MACHINE);

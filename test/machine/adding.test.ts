@@ -6,11 +6,11 @@ import { command, defineMachine, query } from "../../src/machine/define.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
 import type { MachineFault } from "../../src/machine/parts.ts";
 import { replicated } from "../../src/machine/replicated.ts";
-import { system, withSystem } from "../../src/machine/system.ts";
+import { NEWEST_FEATURE_LEVEL, withSystem } from "../../src/machine/system.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { decodeUpgrade, encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
 import type { ReplicatedMachine } from "../../src/protocol/machine.ts";
-import { featureLevel, isOlder, newestCommon, versionsText } from "../../src/protocol/machine-versions.ts";
+import { featureLevel, hasFeature, isOlder, newestCommon, versionsText } from "../../src/protocol/machine-versions.ts";
 import { drain, throwsCode } from "./support.ts";
 
 type Count = { count: number };
@@ -135,11 +135,20 @@ test("the system machine is added like any other, and is not enough in common fo
   const machine = begun([...withSystem(old)]);
   assert.is(featureLevel(machine.versions), 0);
   assert.ok(machine.upgrade(newestCommon([machine.able])!));
-  assert.is(featureLevel(machine.versions), system.version);
+  assert.is(featureLevel(machine.versions), NEWEST_FEATURE_LEVEL);
   assert.is(versionsText(machine.versions), '"old" version 1');
   assert.is(newestCommon([machine.able, replicated(withSystem(added)).able]), undefined);
   throwsCode(() => restore(begun([old]), machine), "WrongMachine", /feature level/);
-  throwsCode(() => counter(system.name), "InvalidOptions");
+  throwsCode(() => counter("~system"), "InvalidOptions");
+});
+
+test("a feature waits for the level that introduces it", () => {
+  const machine = replicated(withSystem(old));
+  machine.begin(newestCommon([machine.able, replicated(withSystem(old, 1)).able])!);
+  assert.ok(hasFeature(machine.versions, "httpGateway"));
+  assert.not.ok(hasFeature(machine.versions, "plainLeases"));
+  assert.ok(machine.upgrade(newestCommon([machine.able])!));
+  assert.ok(hasFeature(machine.versions, "plainLeases"));
 });
 
 test("the entry says which machine it adds", () => {
