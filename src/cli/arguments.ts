@@ -3,6 +3,7 @@
  * @module
  */
 import { parseArgs } from "node:util";
+import { nearest } from "../util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
 import {
   flagsOf,
@@ -14,7 +15,6 @@ import {
   variableOf,
 } from "./option-spec.ts";
 import { combineSettings } from "./settings.ts";
-import { nearest } from "./spelling.ts";
 
 export interface Shape {
   readonly options: OptionSpecs;

@@ -3,9 +3,9 @@
  * @module
  */
 import { dirname, resolve } from "node:path";
+import { kebab, nearest } from "../util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
 import { type OptionSpec, type OptionSpecs, type Setting, type Settings, specOf, variableOf } from "./option-spec.ts";
-import { kebab, nearest } from "./spelling.ts";
 import { readTextFile } from "./text-file.ts";
 
 /** @throws {UsageError} */

@@ -4,13 +4,13 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
+import { nearest } from "../util/spelling.ts";
 import { parseArguments } from "./arguments.ts";
 import { type Command, definitions, helpOf, usageOf } from "./command.ts";
 import { exitCode, exitCodeOf, exitCodeTable, UsageError } from "./exit-codes.ts";
 import { Interrupted } from "./interruption.ts";
 import type { Variables } from "./option-spec.ts";
 import type { Terminal } from "./output/terminal.ts";
-import { nearest } from "./spelling.ts";
 import { VERSION } from "./version.ts";
 
 /** Runs the program; never rejects. */

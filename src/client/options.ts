@@ -6,11 +6,13 @@ import type { ClientParts } from "../machine/definition.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
-import { CORE_DEFAULTS } from "../protocol/options.ts";
+import { isSignal, kindOf, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
+import { SESSION_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { addressesOf, type ClusterAddresses, type GivenAddress } from "./cluster-list.ts";
 import type { CallOptions, CommandOptions, QueryOptions } from "./contract.ts";
 
+export { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
 export { type ClusterAddresses, canonicalUrl } from "./cluster-list.ts";
 
 /** A credential (a JWT), or a function that returns a fresh one each time it is called. */
@@ -63,9 +65,6 @@ export interface ClientSettings extends Readonly<Record<NumberOption, number>> {
   readonly addresses: readonly GivenAddress[];
 }
 
-/** Timers of all runtimes fire at once beyond this. */
-export const MAX_TIMEOUT_MS: number = 2 ** 31 - 1;
-
 /** Nodes do not read a longer credential. */
 export const MAX_CREDENTIAL_LENGTH = 8192;
 
@@ -76,7 +75,7 @@ const limits: Readonly<Record<NumberOption, { least: number; most: number; usual
   sessionTtlMs: { ...TTL_LIMITS, usual: 10_000 },
   timeoutMs: { least: 1, most: MAX_TIMEOUT_MS, usual: 30_000 },
   // The cluster counts numbers from the last acknowledgement it has executed, which is up to one window behind ours.
-  maxOutstanding: { least: 1, most: CORE_DEFAULTS.maxSessionReplies / 2 - 1, usual: 1024 },
+  maxOutstanding: { least: 1, most: SESSION_DEFAULTS.maxSessionReplies / 2 - 1, usual: 1024 },
   silenceMs: { least: 1, most: MAX_TIMEOUT_MS, usual: 1000 },
   closeMs: { least: 0, most: MAX_TIMEOUT_MS, usual: 1000 },
 };
@@ -106,7 +105,7 @@ export function settingsOf(
 function rangeOf(name: NumberOption): string {
   const { least, most } = limits[name];
   if (name !== "sessionTtlMs") return `a ${name === "maxOutstanding" ? "whole " : ""}number from ${least} to ${most}`;
-  const { minSessionTtlMs, maxSessionTtlMs } = CORE_DEFAULTS;
+  const { minSessionTtlMs, maxSessionTtlMs } = SESSION_DEFAULTS;
   return `a number from ${minSessionTtlMs} to ${maxSessionTtlMs} (nodes can widen this range with minSessionTtlMs and maxSessionTtlMs)`;
 }
 
@@ -119,30 +118,6 @@ export function checkCredential(credential: unknown): void {
   if (credential === undefined || typeof credential === "function" || typeof credential === "string") return;
   const hint = credential instanceof Promise ? "a promise; await it, or pass the function itself" : kindOf(credential);
   throw invalid(`credential must be a string or a function that returns one, not ${hint}`, { option: "credential" });
-}
-
-/** A value as the user wrote it, for an error message: the string `"5000"` must not look like the number 5000. */
-export function shownValue(value: unknown): string {
-  if (typeof value === "string") return `${JSON.stringify(value.slice(0, 100))} (a string)`;
-  if (typeof value === "bigint") return `${value}n (a bigint)`;
-  if (typeof value === "function") return "a function";
-  if (Array.isArray(value)) return "an array";
-  return typeof value === "object" && value !== null ? "an object" : String(value);
-}
-
-/** @throws {ViewstampError} `InvalidOptions` for an option that does not exist: a mistyped one must not be ignored */
-export function refuseUnknown(given: unknown, known: readonly string[], whose: string): void {
-  if (typeof given !== "object" || given === null || Array.isArray(given))
-    throw invalid(`${whose} takes an object of options, not ${kindOf(given)}`, {});
-  for (const name of Object.keys(given)) {
-    if (!known.includes(name))
-      throw invalid(`${whose} has no option ${JSON.stringify(name)}; there are: ${known.join(", ")}`, { option: name });
-  }
-}
-
-function kindOf(value: unknown): string {
-  if (Array.isArray(value)) return "a list";
-  return value === null ? "null" : typeof value;
 }
 
 const callOptionNames = ["signal", "timeoutMs"];
@@ -180,14 +155,6 @@ function checkOptions(options: CallOptions, known: readonly string[]): void {
     });
   if (signal !== undefined && !isSignal(signal))
     throw invalid(`signal must be an AbortSignal, not ${shownValue(signal)}`, { option: "signal" });
-}
-
-/** By its name and shape: one of another realm, of a polyfill, or a browser's `TaskSignal` is one too. */
-export function isSignal(value: unknown): value is AbortSignal {
-  if (!/^\[object (Abort|Task)Signal\]$/.test(Object.prototype.toString.call(value))) return false;
-  const { aborted, addEventListener, removeEventListener } = value as Partial<AbortSignal>;
-  const isTarget = typeof addEventListener === "function" && typeof removeEventListener === "function";
-  return typeof aborted === "boolean" && isTarget;
 }
 
 export function invalid(text: string, data: Readonly<Record<string, unknown>>): ViewstampError {

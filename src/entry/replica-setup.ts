@@ -2,7 +2,6 @@
  * Validates the options of a replica and fills in the defaults.
  * @module
  */
-import * as v from "valibot";
 import { webSocket } from "../../transports/websocket.ts";
 import { normalizeAddress, parseNamedCluster } from "../client/cluster-list.ts";
 import { canonicalUrl } from "../client/options.ts";
@@ -10,9 +9,16 @@ import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";
 import { checkMachines, replicated } from "../machine/replicated.ts";
 import { withSystem } from "../machine/system.ts";
-import { ViewstampError } from "../protocol/errors.ts";
 import { withoutSystem } from "../protocol/machine-versions.ts";
-import { CORE_DEFAULTS, type CoreOptions } from "../protocol/options.ts";
+import {
+  checkNumber,
+  checkOption,
+  checkWhole,
+  invalidOption,
+  refuseUnknown,
+  shownValue,
+} from "../protocol/option-checks.ts";
+import { CORE_DEFAULTS, CORE_OPTIONS, type CoreOptions } from "../protocol/options.ts";
 import type { Storage } from "../protocol/storage.ts";
 import { MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
@@ -77,72 +83,26 @@ type Named = Omit<ReplicaOptions, "cluster"> & { readonly cluster: Readonly<Reco
 
 const MAX_ID_LENGTH = 64;
 const MAX_URL_LENGTH = 2048;
-const LONGEST_MS = 24 * 3600 * 1000;
-const MOST_BYTES = 1024 * 1024 * 1024;
-/** A returning peer may be sent this much twice at once; beyond `maxQueuedBytes` it would be disconnected each time. */
-const MOST_IN_FLIGHT = HAND_LIMITS.maxQueuedBytes / 4;
-/** What is around a body, an entry or a message in a frame fits into this. */
-const FRAME_SLACK = 16 * 1024;
+/** Room in a frame for the headers around a body, an entry or a message. */
+const FRAME_OVERHEAD_BYTES = 16 * 1024;
 
-function whole(least: number, most: number): v.GenericSchema<number> {
-  const text = `must be a whole number from ${least} to ${most}`;
-  return v.pipe(v.number(text), v.integer(text), v.minValue(least, text), v.maxValue(most, text));
-}
-
-const percent = "must be a number from 0 to 50";
-const id = v.pipe(
-  v.string("must be a string"),
-  v.regex(/^[\w.-]+$/, 'must be letters, digits, ".", "_" and "-"'),
-  v.maxLength(MAX_ID_LENGTH, `must have at most ${MAX_ID_LENGTH} characters`),
-);
-const address = v.pipe(
-  v.string("must be an address"),
-  v.maxLength(MAX_URL_LENGTH, `must have at most ${MAX_URL_LENGTH} characters`),
-  v.check((url) => canonicalUrl(url) !== undefined, 'must be an address like "ws://host:7001"'),
-);
-
-const schema = v.strictObject({
-  id,
-  cluster: v.pipe(
-    v.custom<object>((value) => !Array.isArray(value), 'must name each node: { a: "ws://host:7001", … }'),
-    v.record(id, address, 'must name each node: { a: "ws://host:7001", … }'),
-  ),
-  machine: v.optional(v.unknown()),
-  machines: v.optional(v.unknown()),
-  storage: v.custom<Storage>((value) => hasMethods(value, "open", "write"), "must be a storage: fileStorage(dir)"),
-  transport: v.optional(
-    v.custom<Transport>((value) => hasMethods(value, "dial", "listen"), "must be a transport: webSocket()"),
-  ),
-  listen: v.optional(address),
-  advertise: v.optional(address),
-  maxClients: v.optional(whole(1, 1_000_000)),
-  // Checked by `parseSecrets`, whose errors never show the value.
-  secret: v.optional(v.unknown()),
-  allowAnonymous: v.optional(v.boolean("must be true or false")),
-  observer: v.optional(v.function("must be a function")),
-  signal: v.optional(v.custom<AbortSignal>((value) => hasMethods(value, "addEventListener"), "must be an AbortSignal")),
-  heartbeatMs: v.optional(whole(5, 60_000)),
-  suspectMs: v.optional(whole(15, 600_000)),
-  minSuspectMs: v.optional(whole(200, 600_000)),
-  minCopies: v.optional(whole(1, 100)),
-  forgetAfterMs: v.optional(whole(1000, 365 * LONGEST_MS)),
-  driftPercent: v.optional(v.pipe(v.number(percent), v.minValue(0, percent), v.maxValue(50, percent))),
-  maxBodyBytes: v.optional(whole(1024, MAX_FRAME_BYTES / 2)),
-  maxInvokeBytes: v.optional(whole(1024, MAX_FRAME_BYTES / 2)),
-  maxInFlightBytes: v.optional(whole(1024, MOST_IN_FLIGHT)),
-  maxPendingEntries: v.optional(whole(1, 10_000_000)),
-  maxPendingBytes: v.optional(whole(1024, MOST_BYTES)),
-  maxSessionReplies: v.optional(whole(1, 1_000_000)),
-  maxRetainedReplyBytes: v.optional(whole(1024, Number.MAX_SAFE_INTEGER)),
-  maxStateBytes: v.optional(whole(1024, Number.MAX_SAFE_INTEGER)),
-  snapshotEveryEntries: v.optional(whole(16, Number.MAX_SAFE_INTEGER)),
-  acceptResultsThrough: v.optional(whole(1, Number.MAX_SAFE_INTEGER)),
-  maxSessions: v.optional(whole(1, 10_000_000)),
-  maxSubscriptions: v.optional(whole(0, 10_000_000)),
-  minSessionTtlMs: v.optional(whole(50, LONGEST_MS)),
-  maxSessionTtlMs: v.optional(whole(50, LONGEST_MS)),
-  snapshotEveryBytes: v.optional(whole(1024, Number.MAX_SAFE_INTEGER)),
-});
+const CORE_NAMES = Object.keys(CORE_OPTIONS) as (keyof CoreOptions)[];
+const NODE_NAMES: readonly Exclude<keyof ReplicaOptions, keyof CoreOptions>[] = [
+  "id",
+  "cluster",
+  "machine",
+  "machines",
+  "storage",
+  "transport",
+  "listen",
+  "advertise",
+  "maxClients",
+  "secret",
+  "allowAnonymous",
+  "observer",
+  "signal",
+];
+const CLUSTER_EXAMPLE = '{ a: "ws://host:7001", … }';
 
 /**
  * Everything a replica needs, defaults filled in.
@@ -152,14 +112,14 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
   const options = withStandardAddresses(given);
   checkShape(options);
   if (options.secret !== undefined && security === undefined)
-    throw invalid("secret", "only startReplica takes a secret: an in-process cluster has no network to protect");
+    throw invalidOption("secret", "only startReplica takes a secret: an in-process cluster has no network to protect");
   if (options.allowAnonymous === true && security === undefined)
-    throw invalid("allowAnonymous", "allowAnonymous needs a secret: without one, a node admits everyone anyway");
+    throw invalidOption("allowAnonymous", "allowAnonymous needs a secret: without one, a node admits everyone anyway");
   const { cluster, machine, machines, storage, transport = webSocket(), observer } = options;
   const { own, listen, advertise } = addressesOf(options);
   checkDialed(options, transport);
   if ((machine === undefined) === (machines === undefined))
-    throw invalid("machine", "give exactly one of the options machine and machines");
+    throw invalidOption("machine", "give exactly one of the options machine and machines");
   const all = checkMachines(machines ?? (machine as AnyMachine));
   const listed = Object.entries(cluster).map(([id, url]): Address => ({ id, url }));
   const core = coreOptionsOf(options, listed.length);
@@ -218,32 +178,53 @@ function withStandardAddresses(given: ReplicaOptions): Named {
   } as Named;
 }
 
-function checkShape(options: unknown): void {
-  const parsed = v.safeParse(schema, options, { abortPipeEarly: true });
-  const issue = parsed.issues?.[0];
-  if (issue === undefined) return;
-  const path = v.getDotPath(issue);
-  if (path === null) throw invalid("options", "the options of a replica must be an object");
-  const name = path.split(".")[0] as string;
-  if (issue.type === "strict_object") {
-    const known = Object.keys(schema.entries);
-    if (!known.includes(name))
-      throw invalid(name, `a replica has no option "${name}"; its options are: ${known.join(", ")}`);
-    throw invalid(name, `${name} is missing${Object.hasOwn(usual, name) ? `: give one, such as ${usual[name]}` : ""}`);
+/** `parseSecrets` checks the secret, because its errors never show the value. */
+function checkShape(options: Named): void {
+  if (typeof options !== "object" || options === null)
+    throw invalidOption("options", "the options of a replica must be an object");
+  refuseUnknown(options, [...NODE_NAMES, ...CORE_NAMES], "a replica");
+  for (const [name, example] of Object.entries({
+    id: '"a"',
+    cluster: CLUSTER_EXAMPLE,
+    storage: 'fileStorage("data/a")',
+  })) {
+    if (!(name in options)) throw invalidOption(name, `${name} is missing: give one, such as ${example}`);
   }
-  throw invalid(name, `${path} ${issue.message}, not ${shown(issue.input)}`);
+  const { id, cluster, storage, transport, listen, advertise, maxClients, allowAnonymous, observer, signal } = options;
+  checkId("id", "id", id);
+  if (typeof cluster !== "object" || cluster === null || Array.isArray(cluster))
+    throw invalidOption("cluster", `cluster must name each node: ${CLUSTER_EXAMPLE}, not ${shownValue(cluster)}`);
+  for (const [node, url] of Object.entries(cluster)) {
+    checkId("cluster", "an id in cluster", node);
+    checkAddress("cluster", `cluster.${node}`, url);
+  }
+  checkOption(hasMethods(storage, "open", "write"), "storage", "a storage: fileStorage(dir)", storage);
+  if (transport !== undefined)
+    checkOption(hasMethods(transport, "dial", "listen"), "transport", "a transport: webSocket()", transport);
+  if (listen !== undefined) checkAddress("listen", "listen", listen);
+  if (advertise !== undefined) checkAddress("advertise", "advertise", advertise);
+  if (maxClients !== undefined) checkWhole("maxClients", maxClients, 1, 1_000_000);
+  if (allowAnonymous !== undefined)
+    checkOption(typeof allowAnonymous === "boolean", "allowAnonymous", "true or false", allowAnonymous);
+  if (observer !== undefined) checkOption(typeof observer === "function", "observer", "a function", observer);
+  if (signal !== undefined) checkOption(hasMethods(signal, "addEventListener"), "signal", "an AbortSignal", signal);
+  for (const name of CORE_NAMES) {
+    const { range, allowsFractions } = CORE_OPTIONS[name];
+    if (options[name] !== undefined) (allowsFractions ? checkNumber : checkWhole)(name, options[name], ...range);
+  }
 }
 
-const usual: Readonly<Record<string, string>> = {
-  storage: 'fileStorage("data/a")',
-  cluster: '{ a: "ws://host:7001", … }',
-};
+function checkId(option: string, label: string, id: unknown): void {
+  const refuse = (rule: string): Error => invalidOption(option, `${label} must ${rule}, not ${shownValue(id)}`);
+  if (typeof id !== "string") throw refuse("be a string");
+  if (!/^[\w.-]+$/.test(id)) throw refuse('be letters, digits, ".", "_" and "-"');
+  if (id.length > MAX_ID_LENGTH) throw refuse(`have at most ${MAX_ID_LENGTH} characters`);
+}
 
-function shown(value: unknown): string {
-  if (typeof value === "string") return JSON.stringify(value.slice(0, 100));
-  if (typeof value === "function") return "a function";
-  if (Array.isArray(value)) return "a list";
-  return typeof value === "object" && value !== null ? "an object" : String(value);
+function checkAddress(option: string, label: string, url: unknown): void {
+  const refuse = (rule: string): Error => invalidOption(option, `${label} must ${rule}, not ${shownValue(url)}`);
+  if (typeof url === "string" && url.length > MAX_URL_LENGTH) throw refuse(`have at most ${MAX_URL_LENGTH} characters`);
+  if (typeof url !== "string" || canonicalUrl(url) === undefined) throw refuse('be an address like "ws://host:7001"');
 }
 
 interface Addresses {
@@ -254,11 +235,11 @@ interface Addresses {
 
 function addressesOf({ id, cluster, listen, advertise }: Named): Addresses {
   const urls = Object.entries(cluster);
-  if (urls.length === 0) throw invalid("cluster", "cluster is empty: name every node with its address");
+  if (urls.length === 0) throw invalidOption("cluster", "cluster is empty: name every node with its address");
   const own = Object.hasOwn(cluster, id) ? cluster[id] : undefined;
   const at = listen ?? own;
   if (at === undefined)
-    throw invalid(
+    throw invalidOption(
       "cluster",
       `cluster has no node "${id}": add it to the list, or set listen if the node joins through "viewstamp members add"`,
     );
@@ -266,14 +247,17 @@ function addressesOf({ id, cluster, listen, advertise }: Named): Addresses {
   for (const [node, url] of urls) {
     const other = byUrl.get(canonicalUrl(url) as string);
     if (other !== undefined)
-      throw invalid("cluster", `"${other}" and "${node}" have the same address: give each node its own`);
+      throw invalidOption("cluster", `"${other}" and "${node}" have the same address: give each node its own`);
     byUrl.set(canonicalUrl(url) as string, node);
     if (urls.length > 1 && new URL(url).port === "0")
-      throw invalid("cluster", `the address of "${node}" has port 0: the other nodes need its real port`);
+      throw invalidOption("cluster", `the address of "${node}" has port 0: the other nodes need its real port`);
   }
   const told = advertise ?? own;
   if (told === undefined && /^(0\.0\.0\.0|\[::\])$/.test(new URL(at).hostname))
-    throw invalid("advertise", `${at} listens on all interfaces: set advertise to the address that other nodes dial`);
+    throw invalidOption(
+      "advertise",
+      `${at} listens on all interfaces: set advertise to the address that other nodes dial`,
+    );
   return { own, listen: at, advertise: told !== undefined && new URL(told).port === "0" ? undefined : told };
 }
 
@@ -281,13 +265,14 @@ function addressesOf({ id, cluster, listen, advertise }: Named): Addresses {
 function checkDialed({ cluster, advertise }: Named, transport: Transport): void {
   for (const url of [...Object.values(cluster), ...(advertise === undefined ? [] : [advertise])]) {
     const refusal = new URL(url).port === "0" ? undefined : transport.refusal?.(url);
-    if (refusal !== undefined) throw invalid(url === advertise ? "advertise" : "cluster", refusal);
+    if (refusal !== undefined) throw invalidOption(url === advertise ? "advertise" : "cluster", refusal);
   }
 }
 
 function coreOptionsOf(given: ReplicaOptions, nodes: number): CoreOptions {
-  const names = Object.keys(CORE_DEFAULTS) as (keyof CoreOptions)[];
-  const chosen = Object.fromEntries(names.flatMap((name) => (given[name] === undefined ? [] : [[name, given[name]]])));
+  const chosen = Object.fromEntries(
+    CORE_NAMES.flatMap((name) => (given[name] === undefined ? [] : [[name, given[name]]])),
+  );
   const options: CoreOptions = {
     ...CORE_DEFAULTS,
     ...memoryDefaults(heapLimitBytes()),
@@ -303,18 +288,22 @@ function checkRelations(options: CoreOptions, nodes: number): void {
   const { heartbeatMs, suspectMs, minCopies, forgetAfterMs, minSessionTtlMs, maxSessionTtlMs } = options;
   const { maxBodyBytes, maxInvokeBytes, maxInFlightBytes, maxPendingBytes } = options;
   if (suspectMs <= 2 * heartbeatMs)
-    throw invalid("suspectMs", `suspectMs (${suspectMs}) must exceed twice heartbeatMs (${heartbeatMs})`);
+    throw invalidOption("suspectMs", `suspectMs (${suspectMs}) must exceed twice heartbeatMs (${heartbeatMs})`);
   if (minCopies > nodes)
-    throw invalid("minCopies", `minCopies (${minCopies}) must not exceed the ${nodes} nodes of the cluster`);
+    throw invalidOption("minCopies", `minCopies (${minCopies}) must not exceed the ${nodes} nodes of the cluster`);
   if (forgetAfterMs !== undefined && forgetAfterMs <= 2 * suspectMs)
-    throw invalid("forgetAfterMs", `forgetAfterMs (${forgetAfterMs}) must exceed twice suspectMs (${suspectMs})`);
+    throw invalidOption("forgetAfterMs", `forgetAfterMs (${forgetAfterMs}) must exceed twice suspectMs (${suspectMs})`);
   if (minSessionTtlMs > maxSessionTtlMs)
-    throw invalid("minSessionTtlMs", `minSessionTtlMs (${minSessionTtlMs}) must not exceed maxSessionTtlMs`);
-  if (maxInvokeBytes + maxBodyBytes > MAX_FRAME_BYTES - FRAME_SLACK)
-    throw invalid("maxBodyBytes", `maxBodyBytes and maxInvokeBytes must fit into one frame of ${MAX_FRAME_BYTES}`);
+    throw invalidOption("minSessionTtlMs", `minSessionTtlMs (${minSessionTtlMs}) must not exceed maxSessionTtlMs`);
+  if (maxInvokeBytes + maxBodyBytes > MAX_FRAME_BYTES - FRAME_OVERHEAD_BYTES)
+    throw invalidOption(
+      "maxBodyBytes",
+      `maxBodyBytes and maxInvokeBytes must fit into one frame of ${MAX_FRAME_BYTES}`,
+    );
   if (maxInFlightBytes < maxInvokeBytes || maxInFlightBytes < maxBodyBytes)
-    throw invalid("maxInFlightBytes", "maxInFlightBytes must be at least maxInvokeBytes and maxBodyBytes");
-  if (maxPendingBytes < maxBodyBytes) throw invalid("maxPendingBytes", "maxPendingBytes must be at least maxBodyBytes");
+    throw invalidOption("maxInFlightBytes", "maxInFlightBytes must be at least maxInvokeBytes and maxBodyBytes");
+  if (maxPendingBytes < maxBodyBytes)
+    throw invalidOption("maxPendingBytes", "maxPendingBytes must be at least maxBodyBytes");
 }
 
 function hasMethods(value: unknown, ...names: readonly string[]): boolean {
@@ -338,7 +327,3 @@ function lineOf(error: unknown): string {
 
 const MIGRATE_ADVICE =
   ". The previous version keeps running: fix migrate under the same version number, then restart the nodes one by one";
-
-function invalid(option: string, text: string): ViewstampError {
-  return new ViewstampError("InvalidOptions", text, { data: { option } });
-}

@@ -1,7 +1,8 @@
 /**
- * Options of a replica's core and their defaults. Times are milliseconds, sizes are bytes.
+ * Options of a replica's core, with their defaults, ranges and help texts. Times are milliseconds, sizes are bytes.
  * @module
  */
+import { MAX_FRAME_BYTES } from "./transport.ts";
 
 /** Tuning of the replication protocol. Times are milliseconds, sizes are bytes. */
 export interface CoreOptions {
@@ -122,26 +123,129 @@ export interface CoreOptions {
   readonly acceptResultsThrough?: number | undefined;
 }
 
-export const CORE_DEFAULTS: CoreOptions = {
-  heartbeatMs: 100,
-  suspectMs: 500,
-  minSuspectMs: 200,
-  minCopies: 2,
-  forgetAfterMs: undefined,
-  driftPercent: 1,
-  maxBodyBytes: 256 * 1024,
-  maxInvokeBytes: 256 * 1024,
-  maxInFlightBytes: 4 * 1024 * 1024,
-  maxPendingEntries: 20_000,
-  maxPendingBytes: 32 * 1024 * 1024,
-  maxSessionReplies: 4096,
-  maxRetainedReplyBytes: 64 * 1024 * 1024,
-  maxStateBytes: undefined,
-  maxSessions: 100_000,
-  maxSubscriptions: 50_000,
-  minSessionTtlMs: 500,
-  maxSessionTtlMs: 600_000,
-  snapshotEveryBytes: 32 * 1024 * 1024,
-  snapshotEveryEntries: undefined,
-  acceptResultsThrough: undefined,
-};
+/** One row of `CORE_OPTIONS`. */
+export interface OptionRow {
+  readonly default: number | undefined;
+  readonly range: readonly [min: number, max: number];
+  readonly allowsFractions?: boolean;
+  /** The CLI's help for the flag, whose value is called N. */
+  readonly help: string;
+  /** The default as the help states it, where that is not the number in `default`. */
+  readonly defaultText?: string;
+}
+
+/** The defaults that clients check their own options against. They stand apart so that client bundles omit the table. */
+export const SESSION_DEFAULTS = { maxSessionReplies: 4096, minSessionTtlMs: 500, maxSessionTtlMs: 600_000 } as const;
+
+const KIB = 1024;
+const MIB = 1_048_576;
+const DAY_MS = 86_400_000;
+const UNLIMITED = Number.MAX_SAFE_INTEGER;
+
+/** The defaults, the replica's range checks and the CLI's flags are all derived from this table. */
+export const CORE_OPTIONS: Readonly<Record<keyof CoreOptions, OptionRow>> = /* @__PURE__ */ optionTable();
+
+export const CORE_DEFAULTS: CoreOptions = /* @__PURE__ */ defaultsOf(CORE_OPTIONS);
+
+function defaultsOf(table: typeof CORE_OPTIONS): CoreOptions {
+  return Object.fromEntries(Object.entries(table).map(([name, row]) => [name, row.default])) as unknown as CoreOptions;
+}
+
+function optionTable(): typeof CORE_OPTIONS {
+  return {
+    heartbeatMs: { default: 100, range: [5, 60_000], help: "the primary sends a heartbeat every N ms" },
+    suspectMs: {
+      default: 500,
+      range: [15, 600_000],
+      help: "suspect that a node has failed after N ms without a message",
+    },
+    minSuspectMs: {
+      default: 200,
+      range: [200, 600_000],
+      help: "suspect a silent backup that holds up writes after N ms at the earliest",
+      defaultText: "200, or --suspect-ms if that is set",
+    },
+    minCopies: {
+      default: 2,
+      range: [1, 100],
+      help: "the fewest replicas in a view; must match on all nodes",
+      defaultText: "2, or 1 in a one-node cluster",
+    },
+    forgetAfterMs: {
+      default: undefined,
+      range: [1000, 365 * DAY_MS],
+      help: "stop counting a node for majorities after N ms without a message",
+      defaultText: "never",
+    },
+    driftPercent: {
+      default: 1,
+      range: [0, 50],
+      allowsFractions: true,
+      help: "the largest difference in clock rates, in percent; must match on all nodes",
+    },
+    maxBodyBytes: {
+      default: 256 * KIB,
+      range: [KIB, MAX_FRAME_BYTES / 2],
+      help: "the largest command, query or reply; must match on all nodes",
+    },
+    maxInvokeBytes: {
+      default: 256 * KIB,
+      range: [KIB, MAX_FRAME_BYTES / 2],
+      help: "the largest batch of log entries sent to a backup",
+    },
+    // A returning peer may be sent two windows at once, and they must stay well below the driver's `maxQueuedBytes`.
+    maxInFlightBytes: {
+      default: 4 * MIB,
+      range: [KIB, 4 * MIB],
+      help: "the most unacknowledged bytes sent to one backup",
+    },
+    maxPendingEntries: { default: 20_000, range: [1, 10_000_000], help: "the most entries that wait to be applied" },
+    maxPendingBytes: { default: 32 * MIB, range: [KIB, 1024 * MIB], help: "the most bytes that wait to be applied" },
+    maxSessionReplies: {
+      default: SESSION_DEFAULTS.maxSessionReplies,
+      range: [1, 1_000_000],
+      help: "the most unacknowledged replies retained for one session",
+    },
+    maxSessions: { default: 100_000, range: [1, 10_000_000], help: "the most sessions open at once" },
+    maxSubscriptions: { default: 50_000, range: [0, 10_000_000], help: "the most watches and live queries at once" },
+    minSessionTtlMs: {
+      default: SESSION_DEFAULTS.minSessionTtlMs,
+      range: [50, DAY_MS],
+      help: "the shortest session TTL that a client may request",
+    },
+    maxSessionTtlMs: {
+      default: SESSION_DEFAULTS.maxSessionTtlMs,
+      range: [50, DAY_MS],
+      help: "the longest session TTL that a client may request",
+    },
+    maxStateBytes: {
+      default: undefined,
+      range: [KIB, UNLIMITED],
+      help: "refuse commands that grow the state once it takes N bytes of memory",
+      defaultText: "a quarter of the heap limit",
+    },
+    maxRetainedReplyBytes: {
+      default: 64 * MIB,
+      range: [KIB, UNLIMITED],
+      help: "delay new commands while unacknowledged replies take N bytes",
+      defaultText: "64 MiB, at most 1/16 of the heap limit",
+    },
+    acceptResultsThrough: {
+      default: undefined,
+      range: [1, UNLIMITED],
+      help: "last resort: accept a replay whose results differ from those served, up to log index N",
+      defaultText: "none",
+    },
+    snapshotEveryBytes: {
+      default: 32 * MIB,
+      range: [KIB, UNLIMITED],
+      help: "take a snapshot when the log has grown by N bytes",
+    },
+    snapshotEveryEntries: {
+      default: undefined,
+      range: [16, UNLIMITED],
+      help: "take a snapshot after at most N log entries",
+      defaultText: "one per 8 KiB of heap limit",
+    },
+  };
+}

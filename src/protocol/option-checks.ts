@@ -1,0 +1,78 @@
+/**
+ * The checks that every public function applies to its options. Each failure is an `InvalidOptions` error that names the option
+ * in its text and in `data.option`.
+ * @module
+ */
+import { ViewstampError } from "./errors.ts";
+
+/** A longer delay overflows the timers of every runtime, which then fire at once. */
+export const MAX_TIMEOUT_MS: number = 2 ** 31 - 1;
+
+export function invalidOption(
+  option: string,
+  text: string,
+  data: Readonly<Record<string, unknown>> = {},
+): ViewstampError {
+  return new ViewstampError("InvalidOptions", text, { data: { option, ...data } });
+}
+
+/** Throws "`option` must be `expected`, not `value`" unless `isValid`. The text shows the value, so do not use it for secrets. */
+export function checkOption(isValid: boolean, option: string, expected: string, value: unknown): asserts isValid {
+  if (!isValid) throw invalidOption(option, `${option} must be ${expected}, not ${shownValue(value)}`);
+}
+
+/** Returns `value` if it is a number from `min` to `max`. */
+export function checkNumber(option: string, value: unknown, min: number, max: number): number {
+  checkOption(
+    typeof value === "number" && value >= min && value <= max,
+    option,
+    `a number from ${min} to ${max}`,
+    value,
+  );
+  return value;
+}
+
+/** Returns `value` if it is a whole number from `min` to `max`. */
+export function checkWhole(option: string, value: unknown, min: number, max: number): number {
+  const isValid = typeof value === "number" && Number.isInteger(value) && value >= min && value <= max;
+  checkOption(isValid, option, `a whole number from ${min} to ${max}`, value);
+  return value;
+}
+
+/** Accepts `undefined`. */
+export function checkSignal(signal: unknown): void {
+  checkOption(signal === undefined || isSignal(signal), "signal", "an AbortSignal", signal);
+}
+
+/** Checks the tag and the shape, so that a signal of another realm or of a polyfill passes, and a browser's `TaskSignal` too. */
+export function isSignal(value: unknown): value is AbortSignal {
+  if (!/^\[object (Abort|Task)Signal\]$/.test(Object.prototype.toString.call(value))) return false;
+  const { aborted, addEventListener, removeEventListener } = value as Partial<AbortSignal>;
+  const isTarget = typeof addEventListener === "function" && typeof removeEventListener === "function";
+  return typeof aborted === "boolean" && isTarget;
+}
+
+/** Refuses anything but an object with only `known` keys, so that a mistyped option is never ignored. `owner` names the function. */
+export function refuseUnknown(given: unknown, known: readonly string[], owner: string): void {
+  if (typeof given !== "object" || given === null || Array.isArray(given))
+    throw new ViewstampError("InvalidOptions", `${owner} takes an object of options, not ${kindOf(given)}`);
+  for (const name of Object.keys(given)) {
+    if (!known.includes(name))
+      throw invalidOption(name, `${owner} has no option ${JSON.stringify(name)}; there are: ${known.join(", ")}`);
+  }
+}
+
+/** A value as the user wrote it, for an error message: the string `"5000"` must not look like the number 5000. */
+export function shownValue(value: unknown): string {
+  if (typeof value === "string") return `${JSON.stringify(value.slice(0, 100))} (a string)`;
+  if (typeof value === "bigint") return `${value}n (a bigint)`;
+  if (typeof value === "function") return "a function";
+  if (Array.isArray(value)) return "an array";
+  return typeof value === "object" && value !== null ? "an object" : String(value);
+}
+
+/** The type of a value that may be secret, for an error message. */
+export function kindOf(value: unknown): string {
+  if (Array.isArray(value)) return "a list";
+  return value === null ? "null" : typeof value;
+}
