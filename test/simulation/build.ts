@@ -4,18 +4,8 @@
  * shipped has them.
  * @module
  */
-import { readFile } from "node:fs/promises";
-import { resolve } from "node:path";
-import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
-
-/** One change of a source file; `find` occurs in it exactly once. */
-export interface Patch {
-  /** From the root of the repository. */
-  readonly file: string;
-  readonly find: string;
-  readonly replace: string;
-}
+import { type Patch, patchedFiles, ROOT } from "./mutants/patch.ts";
 
 export interface BundleOptions {
   /** From the root of the repository. */
@@ -23,8 +13,6 @@ export interface BundleOptions {
   readonly outfile: string;
   readonly patches?: readonly Patch[];
 }
-
-export const ROOT: string = fileURLToPath(new URL("../../", import.meta.url));
 
 /** @throws if a patch does not fit, or if what comes out is no program */
 export async function bundleSimulator({ entry, outfile, patches = [] }: BundleOptions): Promise<void> {
@@ -40,22 +28,6 @@ export async function bundleSimulator({ entry, outfile, patches = [] }: BundleOp
     logLevel: "error",
     plugins: [planting(patched)],
   });
-}
-
-/** The patched text of each file that has patches, by its absolute path. */
-export async function patchedFiles(patches: readonly Patch[]): Promise<ReadonlyMap<string, string>> {
-  const texts = new Map<string, string>();
-  for (const patch of patches) {
-    const path = resolve(ROOT, patch.file);
-    texts.set(path, applyPatch(texts.get(path) ?? (await readFile(path, "utf8")), patch));
-  }
-  return texts;
-}
-
-function applyPatch(text: string, { file, find, replace }: Patch): string {
-  const parts = text.split(find);
-  if (parts.length !== 2) throw new Error(`a patch of ${file} fits ${parts.length - 1} times: ${find}`);
-  return parts.join(replace);
 }
 
 function planting(patched: ReadonlyMap<string, string>): Plugin {

@@ -12,7 +12,7 @@ import { Random } from "../../src/simulator/world/random.ts";
 import { CAN_LIST_PROCESSES } from "../gate/process.ts";
 import { within } from "../harness/within.ts";
 import { findRuntime, type RuntimeName } from "../runtimes.ts";
-import type { Patch } from "./build.ts";
+import type { Patch } from "./mutants/patch.ts";
 import { runMutants } from "./mutants/run.ts";
 import { parseOptions, wishArguments } from "./options.ts";
 import { workerCommand } from "./worker-runtime.ts";

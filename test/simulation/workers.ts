@@ -11,7 +11,8 @@ import { createInterface } from "node:readline";
 import { addTotals, noTotals, type Totals } from "../../src/simulator/campaign.ts";
 import type { PlanWishes } from "../../src/simulator/plan.ts";
 import type { RuntimeName } from "../runtimes.ts";
-import { bundleSimulator, type Patch } from "./build.ts";
+import { bundleSimulator } from "./build.ts";
+import type { Patch } from "./mutants/patch.ts";
 import { wishArguments } from "./options.ts";
 import { workerCommand } from "./worker-runtime.ts";
 

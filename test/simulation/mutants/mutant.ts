@@ -3,7 +3,7 @@
  * @module
  */
 import type { PlanWishes } from "../../../src/simulator/plan.ts";
-import type { Patch } from "../build.ts";
+import type { Patch } from "./patch.ts";
 
 /** The number of rules in docs/internals/invariants.md. */
 export const RULES = 23;

@@ -4,8 +4,8 @@
 import { transform } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { patchedFiles } from "../build.ts";
 import { RULES } from "./mutant.ts";
+import { patchedFiles } from "./patch.ts";
 import { MUTANTS } from "./table.ts";
 
 const LEAST = 45;

@@ -28,11 +28,9 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: LINE,
-        find: "  return end === -1 ? queue.length : end;\n}\n\n/** How many from the head of the queue probe,",
-        replace: `  return end === -1 ? queue.length : queue.slice().filter(({ mode }) => mode === "shared").length;
-}
-
-/** How many from the head of the queue probe,`,
+        within: "grantable",
+        find: "return end === -1 ? queue.length : end;",
+        replace: `return end === -1 ? queue.length : queue.slice().filter(({ mode }) => mode === "shared").length;`,
       },
     ],
   },

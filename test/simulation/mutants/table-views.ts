@@ -11,8 +11,9 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/paxos/acceptor.ts",
-        find: "    this.#promised = ballot;\n    // One ballot",
-        replace: "    // One ballot",
+        within: "accept",
+        find: "this.#promised = ballot;",
+        replace: "",
       },
     ],
   },

@@ -1,0 +1,43 @@
+/**
+ * A patch that uses a name which the code no longer has would throw at run time, and that would count as a catch.
+ */
+import { readFileSync } from "node:fs";
+import ts from "typescript";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { patchedFiles, ROOT } from "./patch.ts";
+import { MUTANTS } from "./table.ts";
+
+/** TypeScript's codes for an unknown name, property or export, and for a wrong number of arguments. */
+const UNKNOWN_NAME = [2304, 2305, 2339, 2551, 2552, 2554, 2662, 2663, 2724, 18004, 18013];
+
+test("every mutant uses only names that exist", async () => {
+  const { config } = ts.readConfigFile(`${ROOT}tsconfig.json`, ts.sys.readFile);
+  const { options } = ts.parseJsonConfigFileContent(config, ts.sys, ROOT);
+  const roots = [...new Set(MUTANTS.flatMap(({ patches }) => patches.map(({ file }) => ROOT + file)))];
+  const host = ts.createCompilerHost(options);
+  const parsed = new Map<string, ts.SourceFile>();
+  const parse = (path: string, text: string) => ts.createSourceFile(path, text, ts.ScriptTarget.Latest);
+  const unknown: string[] = [];
+  let oldProgram: ts.Program | undefined;
+  for (const { name, patches } of MUTANTS) {
+    const patched = await patchedFiles(patches);
+    const getSourceFile = (path: string) => {
+      if (patched.has(path)) return parse(path, patched.get(path)!);
+      if (!parsed.has(path)) parsed.set(path, parse(path, readFileSync(path, "utf8")));
+      return parsed.get(path);
+    };
+    const program = ts.createProgram(roots, options, { ...host, getSourceFile }, oldProgram);
+    oldProgram = program;
+    for (const path of patched.keys()) {
+      for (const { code, messageText } of program.getSemanticDiagnostics(program.getSourceFile(path))) {
+        const text = ts.flattenDiagnosticMessageText(messageText, " ");
+        // A mutant may make a branch unreachable, where every value has the type `never`.
+        if (UNKNOWN_NAME.includes(code) && !text.includes("'never'")) unknown.push(`${name}: ${text}`);
+      }
+    }
+  }
+  assert.is(unknown.join("\n"), "");
+});
+
+test.run();
