@@ -2,4 +2,4 @@
  * The version that `viewstamp --version` prints; a test compares it with package.json.
  * @module
  */
-export const VERSION = "0.2.0";
+export const VERSION = "0.3.0";
