@@ -63,11 +63,13 @@ export function startCore(options: ClientOptions): AdminCore {
 
 /**
  * Starts a client and waits until a first node has accepted it, so that a wrong address or machine is found out early.
+ * With `lazy`, it does not wait.
  * @throws {ViewstampError} `InvalidOptions`, `Timeout` after `timeoutMs`, or why every node refused: `WrongMachine`,
  * `WrongCluster`, `WrongProtocol`
  */
 export async function connectCore(options: ClientOptions): Promise<ClientCore> {
   const core = startCore(options);
+  if (options.lazy === true) return core;
   try {
     await core.connected();
     return core;

@@ -37,6 +37,7 @@ import {
 } from "./explain.ts";
 import type { Link } from "./link.ts";
 import type { ClientOptions, ClientSettings } from "./options.ts";
+import { OutageWatch } from "./outage-watch.ts";
 import { PrimaryFinder, type PrimaryFinderOwner } from "./primary-finder.ts";
 import { Questions } from "./questions.ts";
 import { ReplyWindow } from "./reply-window.ts";
@@ -82,6 +83,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   readonly #send: (message: ClientMessage) => void;
   readonly #nextXid: () => number;
   readonly #observer: EngineObserver;
+  readonly #outages: OutageWatch | undefined;
   #refusal: Refusal | undefined;
   #closed = false;
   #ending: Ending | undefined;
@@ -125,6 +127,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     });
     this.#hold = new Hold(environment, () => this.#tryAgain());
     this.#send = (message) => this.#finder.home?.send(message);
+    this.#outages = options.onTrouble && new OutageWatch(environment, () => this.trouble, options.onTrouble);
   }
 
   start(): void {
@@ -221,6 +224,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   close(done: () => void): void {
     this.#keeper.check();
     this.#closed = true;
+    this.#outages?.stop();
     const session = this.#keeper.let("the client was closed");
     session?.requests.failAll(closedError);
     this.#failOthers(closedError);
@@ -321,6 +325,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#inFrame = false;
     this.#keeper.acknowledgeWhenIdle();
     this.#pump();
+    this.#outages?.checkRecovery();
   }
 
   progress(): void {

@@ -42,9 +42,19 @@ export interface ClientTuning {
   readonly silenceMs?: number;
   /** How many milliseconds `close` waits for the cluster to end the session. Default 1000. */
   readonly closeMs?: number;
+  /**
+   * Gives the client at once, without waiting for a node, so that an application can start while its cluster is down. Calls
+   * wait for the cluster as in any outage. A wrong address, machine or credential then shows in the first call. Default `false`.
+   */
+  readonly lazy?: boolean | undefined;
+  /**
+   * Called with the cause when the cluster has not been serving this client for 2 s, also during the first connection.
+   * Called with `undefined` when the cluster serves again.
+   */
+  readonly onTrouble?: ((trouble: ViewstampError | undefined) => void) | undefined;
 }
 
-type NumberOption = Exclude<keyof ClientTuning, "credential">;
+type NumberOption = Exclude<keyof ClientTuning, "credential" | "lazy" | "onTrouble">;
 
 /** What a client's core needs to know about a machine. */
 export interface CalledMachine extends MachineVersion {
@@ -81,14 +91,19 @@ const limits: Readonly<Record<NumberOption, { least: number; most: number; usual
 };
 
 /** The names of the options in `ClientTuning`. */
-export const TUNING_NAMES: readonly string[] = ["credential", ...Object.keys(limits)];
+export const TUNING_NAMES: readonly string[] = ["credential", "lazy", "onTrouble", ...Object.keys(limits)];
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export function settingsOf(
   cluster: ClusterAddresses,
   tuning: ClientTuning & { readonly transport?: Transport | undefined },
 ): ClientSettings {
-  checkCredential(tuning.credential);
+  const { credential, lazy = false, onTrouble } = tuning;
+  checkCredential(credential);
+  if (typeof lazy !== "boolean")
+    throw invalid(`lazy must be true or false, not ${shownValue(lazy)}`, { option: "lazy" });
+  if (onTrouble !== undefined && typeof onTrouble !== "function")
+    throw invalid(`onTrouble must be a function, not ${shownValue(onTrouble)}`, { option: "onTrouble" });
   const numbers = {} as Record<NumberOption, number>;
   for (const name of Object.keys(limits) as NumberOption[]) {
     const { least, most, usual } = limits[name];

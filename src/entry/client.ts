@@ -47,8 +47,9 @@ export interface ConnectManyOptions<Of extends readonly AnyMachine[]> extends Cl
 const optionNames: readonly string[] = ["cluster", "machine", "machines", "transport", ...TUNING_NAMES];
 
 /**
- * Connects to a cluster, and resolves once a node has accepted the client. The client finds the primary and follows it
- * through fail-overs. Its methods and their types come from the machine. It keeps the process alive until it is closed.
+ * Connects to a cluster, and resolves once a node has accepted the client, or at once with `lazy`. The client finds the
+ * primary and follows it through fail-overs. Its methods and their types come from the machine.
+ * It keeps the process alive until it is closed.
  *
  * @example
  * ```ts

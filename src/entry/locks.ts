@@ -48,8 +48,8 @@ export interface ConnectLocksOptions extends ClientTuning, LockClientOptions {
 const optionNames: readonly string[] = ["cluster", "transport", "owner", "cache", ...TUNING_NAMES];
 
 /**
- * Connects to a cluster that runs the lock machine, and resolves once a session is open. The client keeps the process
- * alive until it is closed.
+ * Connects to a cluster that runs the lock machine, and resolves once a session is open, or at once with `lazy`.
+ * The client keeps the process alive until it is closed.
  *
  * @example
  * ```ts
@@ -69,8 +69,8 @@ export async function connectLocks(options: ConnectLocksOptions): Promise<Cluste
   const end = environment.now() + settingsOf(rest.cluster, rest).timeoutMs;
   const core = await connectCore({ ...rest, transport, environment, machines });
   try {
-    // A wait for a lock has no limit of its own: a cluster that does not serve is found out here.
-    await core.openSession({ timeoutMs: Math.max(1, end - environment.now()) });
+    // Waiting for a lock has no time limit by default, so a cluster that does not serve is reported here.
+    if (options.lazy !== true) await core.openSession({ timeoutMs: Math.max(1, end - environment.now()) });
     return new ClusterLocks(core, { owner, cache });
   } catch (error) {
     await core.close();

@@ -1,0 +1,97 @@
+// Starting without a cluster, and observing outages.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connectCore } from "../../src/client/core.ts";
+import { connect } from "../../src/entry/client.ts";
+import { startCluster } from "../../src/entry/cluster.ts";
+import { kv } from "../../src/entry/kv.ts";
+import { connectLocks, locks } from "../../src/entry/locks.ts";
+import { World, watch } from "./world.ts";
+
+function nodeThatIsDown() {
+  const world = new World();
+  const node = world.node("a");
+  node.down = true;
+  const reports = [];
+  const { environment, transport } = world;
+  const options = { cluster: [node.url], environment, transport, machines: [{ name: "m", version: 1 }] };
+  return { world, node, reports, options: { ...options, onTrouble: (error) => reports.push(error?.message) } };
+}
+
+test("a lazy client exists at once, and its calls wait for the cluster within their own limit", async () => {
+  const { world, node, options } = nodeThatIsDown();
+  const core = await connectCore({ ...options, lazy: true });
+  const short = watch(core.execute("m", "do", 1));
+  const long = watch(core.execute("m", "do", 2, { timeoutMs: 90_000 }));
+  await world.pass(60_000);
+  assert.equal([short.code, short.error?.outcomeUnknown, long.state], ["Timeout", false, "waiting"]);
+  node.down = false;
+  await world.pass(4000);
+  assert.is(long.value, 2);
+});
+
+test("the first call of a lazy client reports why the nodes refuse it", async () => {
+  const { world, node, options } = nodeThatIsDown();
+  node.down = false;
+  node.reply = { accepted: false, code: "WrongMachine", text: "no machine m" };
+  const core = await connectCore({ ...options, lazy: true });
+  await world.pass(5000);
+  const call = watch(core.ask("m", "get", 1));
+  await world.pass(2000);
+  assert.is(call.code, "WrongMachine");
+});
+
+test("a first connection is reported once after 2 s, and again when it succeeds", async () => {
+  const { world, node, reports, options } = nodeThatIsDown();
+  const connecting = watch(connectCore(options));
+  await world.pass(1999);
+  assert.equal(reports, []);
+  await world.pass(1);
+  assert.equal(reports, ["no node answers: memory://a (connection refused)"]);
+  await world.pass(10_000);
+  node.down = false;
+  while (connecting.state === "waiting") await world.pass(10);
+  assert.equal(reports.slice(1), [undefined]);
+});
+
+test("a short outage is not reported, a long one is, and nothing is after close", async () => {
+  const { world, node, reports, options } = nodeThatIsDown();
+  const core = await connectCore({ ...options, lazy: true });
+  for (const ms of [500, 500, 500, 500, 500, 5000]) {
+    assert.equal(reports, []);
+    node.kill();
+    await world.pass(ms);
+    node.down = false;
+    await world.pass(4000);
+  }
+  assert.equal([reports.length, reports[1]], [2, undefined]);
+  node.kill();
+  void core.close();
+  await world.pass(5000);
+  assert.equal([reports.length, world.timers], [2, 0]);
+});
+
+test("lazy and onTrouble are checked", async () => {
+  const { options } = nodeThatIsDown();
+  for (const wrong of [{ lazy: "true" }, { onTrouble: true }]) {
+    const error = await connectCore({ ...options, ...wrong }).catch((error) => error);
+    assert.equal([error.code, error.data.option], ["InvalidOptions", Object.keys(wrong)[0]]);
+  }
+});
+
+test("connect and connectLocks start before their cluster, and work once it runs", async () => {
+  const cluster = await startCluster({ nodes: 1, machines: [locks, kv] });
+  await cluster.kill("a");
+  const options = { cluster: cluster.urls, transport: cluster.transport, lazy: true };
+  const [manager, store] = [await connectLocks(options), await connect({ ...options, machine: kv })];
+  try {
+    const calls = Promise.all([manager.request("x", (lock) => lock.name), store.get("missing")]);
+    await cluster.restart("a");
+    assert.equal(await calls, ["x", undefined]);
+  } finally {
+    await Promise.all([manager.close(), store.close()]);
+    await cluster.close();
+  }
+});
+
+test.run();
