@@ -2,9 +2,9 @@
  * Asks the listed nodes for their status, and then the other nodes that they know.
  * @module
  */
-import { clusterStatus, type StatusAnswer } from "../client/admin.ts";
-import { type GivenAddress, leavesTls } from "../client/cluster-list.ts";
-import { type ClusterReport, nodeAnswer, reportOf } from "../client/cluster-report.ts";
+import { clusterStatus, type StatusAnswer } from "../client/admin/admin.ts";
+import { type ClusterReport, nodeAnswer, reportOf } from "../client/admin/cluster-report.ts";
+import { type GivenAddress, leavesTls } from "../client/connection/cluster-list.ts";
 import { systemEnvironment } from "../entry/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { ClusterAccess } from "./connection.ts";

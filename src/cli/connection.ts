@@ -4,7 +4,12 @@
  */
 import { type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
 import { ADDRESS_FORM, parseAddress } from "../../transports/websocket-address.ts";
-import { type GivenAddress, normalizeAddress, parseClusterList, parseNamedCluster } from "../client/cluster-list.ts";
+import {
+  type GivenAddress,
+  normalizeAddress,
+  parseClusterList,
+  parseNamedCluster,
+} from "../client/connection/cluster-list.ts";
 import { type ClientCredential, MAX_TIMEOUT_MS } from "../client/options.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { Arguments } from "./arguments.ts";

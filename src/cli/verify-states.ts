@@ -4,10 +4,10 @@
  * @module
  */
 
-import type { ClusterReport } from "../client/cluster-report.ts";
-import { credentialOnce } from "../client/credential.ts";
-import { FINAL_REFUSALS } from "../client/explain.ts";
-import { Link, type LinkEnd, type LinkOwner } from "../client/link.ts";
+import type { ClusterReport } from "../client/admin/cluster-report.ts";
+import { credentialOnce } from "../client/connection/credential.ts";
+import { Link, type LinkEnd, type LinkOwner } from "../client/connection/link.ts";
+import { FINAL_REFUSALS } from "../client/errors.ts";
 import { MAX_TIMEOUT_MS } from "../client/options.ts";
 import { systemEnvironment } from "../entry/environment.ts";
 import type { AskDigest, AskStatus, End, Open, ServerMessage } from "../protocol/client-messages.ts";

@@ -8,7 +8,6 @@ import type { Environment } from "../protocol/environment.ts";
 import { MachineError, ViewstampError } from "../protocol/errors.ts";
 import { fingerprintOf } from "../protocol/fingerprint.ts";
 import type { SessionId } from "../protocol/session.ts";
-import type { Resolve } from "./call.ts";
 import type {
   CallOptions,
   ClientCore,
@@ -34,7 +33,8 @@ import {
   shownValue,
   TUNING_NAMES,
 } from "./options.ts";
-import { outcomeOf } from "./outcome.ts";
+import type { Resolve } from "./session/call.ts";
+import { outcomeOf } from "./session/outcome.ts";
 
 type NoticeHandler = (notice: unknown, session: SessionId) => void;
 

@@ -16,13 +16,14 @@ import { ViewstampError } from "../protocol/errors.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { MAX_FRAME_BYTES } from "../protocol/transport.ts";
 import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
-import { Addresses } from "./addresses.ts";
-import { type AnswerOwner, Answers } from "./answers.ts";
-import { Authentication, type AuthenticationOwner } from "./authentication.ts";
-import { Hold } from "./backoff.ts";
-import { Call, type CallDesk, type Resolve, WaitingCalls } from "./call.ts";
+import { Addresses } from "./connection/addresses.ts";
+import { Authentication, type AuthenticationOwner } from "./connection/authentication.ts";
+import { Hold } from "./connection/backoff.ts";
+import type { Link } from "./connection/link.ts";
+import { OutageWatch } from "./connection/outage-watch.ts";
+import { PrimaryFinder, type PrimaryFinderOwner } from "./connection/primary-finder.ts";
+import { ReplyWindow } from "./connection/reply-window.ts";
 import type { CallOptions, LiveSession, SessionChange } from "./contract.ts";
-import { Deadlines } from "./deadlines.ts";
 import {
   causeOf,
   closedError,
@@ -34,15 +35,14 @@ import {
   sameError,
   timeoutError,
   unansweredError,
-} from "./explain.ts";
-import type { Link } from "./link.ts";
+} from "./errors.ts";
 import type { ClientOptions, ClientSettings } from "./options.ts";
-import { OutageWatch } from "./outage-watch.ts";
-import { PrimaryFinder, type PrimaryFinderOwner } from "./primary-finder.ts";
-import { Questions } from "./questions.ts";
-import { ReplyWindow } from "./reply-window.ts";
-import { SessionKeeper } from "./session-keeper.ts";
-import { type Pull, Subscriptions } from "./subscriptions.ts";
+import { type AnswerOwner, Answers } from "./session/answers.ts";
+import { Call, type CallDesk, type Resolve, WaitingCalls } from "./session/call.ts";
+import { Deadlines } from "./session/deadlines.ts";
+import { Questions } from "./session/questions.ts";
+import { SessionKeeper } from "./session/session-keeper.ts";
+import { type Pull, Subscriptions } from "./session/subscriptions.ts";
 
 export interface EngineObserver {
   /** A loss is told before anything else is done because of it. */

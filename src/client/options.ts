@@ -9,11 +9,11 @@ import type { MachineVersion } from "../protocol/machine.ts";
 import { isSignal, kindOf, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
 import { SESSION_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
-import { addressesOf, type ClusterAddresses, type GivenAddress } from "./cluster-list.ts";
+import { addressesOf, type ClusterAddresses, type GivenAddress } from "./connection/cluster-list.ts";
 import type { CallOptions, CommandOptions, QueryOptions } from "./contract.ts";
 
 export { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
-export { type ClusterAddresses, canonicalUrl } from "./cluster-list.ts";
+export { type ClusterAddresses, canonicalUrl } from "./connection/cluster-list.ts";
 
 /** A credential (a JWT), or a function that returns a fresh one each time it is called. */
 export type ClientCredential = string | (() => string | Promise<string>);

@@ -3,7 +3,7 @@
  * @module
  */
 import { checkedController } from "../locks/client/checked-signal.ts";
-import { withJson } from "../locks/client/shown.ts";
+import { withJson } from "../locks/client/inspect.ts";
 import type { LockMode } from "../locks/client/types.ts";
 import type { Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";

@@ -6,7 +6,7 @@
  * @module
  */
 import type { ClientCredential } from "../client/options.ts";
-import { withJson } from "../locks/client/shown.ts";
+import { withJson } from "../locks/client/inspect.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
 import { backoffMs } from "../util/backoff.ts";

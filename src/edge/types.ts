@@ -2,8 +2,9 @@
  * Public types of the edge client.
  * @module
  */
-import type { ClusterAddresses } from "../client/cluster-list.ts";
+
 import type { Caller } from "../client/connect.ts";
+import type { ClusterAddresses } from "../client/connection/cluster-list.ts";
 import type { CallOptions } from "../client/contract.ts";
 import type { ClientCredential } from "../client/options.ts";
 import type { KvCommands, KvQueries } from "../kv/calls.ts";

@@ -10,7 +10,7 @@
  * ```
  * @module
  */
-import { addressesOf, normalizeAddress } from "../client/cluster-list.ts";
+import { addressesOf, normalizeAddress } from "../client/connection/cluster-list.ts";
 import { kvCalls, machineCalls } from "../edge/calls.ts";
 import { check, checkOptions } from "../edge/checks.ts";
 import { type LockCallback, requestLock } from "../edge/locks.ts";
@@ -49,8 +49,8 @@ function globalFetch(url: string, init: RequestInit): Promise<Response> {
   return fetch(url, init);
 }
 
-export type { ClusterAddresses } from "../client/cluster-list.ts";
 export type { Caller } from "../client/connect.ts";
+export type { ClusterAddresses } from "../client/connection/cluster-list.ts";
 export type { CallOptions } from "../client/contract.ts";
 export type { ClientCredential } from "../client/options.ts";
 export type * from "../edge/types.ts";

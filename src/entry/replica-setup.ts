@@ -3,7 +3,7 @@
  * @module
  */
 import { webSocket } from "../../transports/websocket.ts";
-import { normalizeAddress, parseNamedCluster } from "../client/cluster-list.ts";
+import { normalizeAddress, parseNamedCluster } from "../client/connection/cluster-list.ts";
 import { canonicalUrl } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { copyState } from "../../src/client/backup.ts";
+import { copyState } from "../../src/client/admin/backup.ts";
 import { systemEnvironment } from "../../src/entry/environment.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";

@@ -5,7 +5,7 @@ import { buildSync } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
-import type { ClusterReport } from "../../src/client/cluster-report.ts";
+import type { ClusterReport } from "../../src/client/admin/cluster-report.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { Child } from "../harness/child.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";

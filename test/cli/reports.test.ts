@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { factOf, storyOf } from "../../src/cli/output/facts.ts";
 import { reportLines } from "../../src/cli/output/status-report.ts";
 import { makeStyle } from "../../src/cli/output/terminal.ts";
-import { type NodeAnswer, reportOf } from "../../src/client/cluster-report.ts";
+import { type NodeAnswer, reportOf } from "../../src/client/admin/cluster-report.ts";
 import type { NodeStatus } from "../../src/protocol/client-messages.ts";
 import type { Member, View } from "../../src/protocol/view.ts";
 

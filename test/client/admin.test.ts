@@ -1,7 +1,7 @@
 // What an operator asks.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { changeMembership, clusterStatus, type StatusAnswer } from "../../src/client/admin.ts";
+import { changeMembership, clusterStatus, type StatusAnswer } from "../../src/client/admin/admin.ts";
 import { MAX_TIMEOUT_MS } from "../../src/client/options.ts";
 import type { NodeStatus } from "../../src/protocol/client-messages.ts";
 import { type Node, obey, World, watch } from "./world.ts";

@@ -1,7 +1,7 @@
 // Credentials, their renewal, session tickets, and the refusals that are never retried.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { clusterStatus } from "../../src/client/admin.ts";
+import { clusterStatus } from "../../src/client/admin/admin.ts";
 import { cluster, numbers, obey, onlySessions, refuse, SESSION, World, watch } from "./world.ts";
 
 const UNAUTHORIZED = { accepted: false, code: "Unauthorized", text: "the credential has expired" };

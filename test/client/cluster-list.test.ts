@@ -1,7 +1,12 @@
 // Cluster lists as people type them.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { addressesOf, normalizeAddress, parseClusterList, parseNamedCluster } from "../../src/client/cluster-list.ts";
+import {
+  addressesOf,
+  normalizeAddress,
+  parseClusterList,
+  parseNamedCluster,
+} from "../../src/client/connection/cluster-list.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { World } from "./world.ts";
 

@@ -1,7 +1,7 @@
 // The heap of time limits.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { Deadlines, type Limited } from "../../src/client/deadlines.ts";
+import { Deadlines, type Limited } from "../../src/client/session/deadlines.ts";
 import { World } from "./world.ts";
 
 class Item implements Limited {

@@ -2,9 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, issueCredential, memoryStorage, startReplica } from "../../mod.ts";
-import { clusterStatus } from "../../src/client/admin.ts";
-import { copyState } from "../../src/client/backup.ts";
-import { clientHello } from "../../src/client/hello.ts";
+import { clusterStatus } from "../../src/client/admin/admin.ts";
+import { copyState } from "../../src/client/admin/backup.ts";
+import { clientHello } from "../../src/client/connection/hello.ts";
 import { systemEnvironment as environment } from "../../src/entry/environment.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks } from "../../src/entry/locks.ts";

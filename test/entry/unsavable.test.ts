@@ -12,7 +12,7 @@ import {
   startCluster,
   startReplica,
 } from "../../mod.ts";
-import { copyState } from "../../src/client/backup.ts";
+import { copyState } from "../../src/client/admin/backup.ts";
 import { systemEnvironment } from "../../src/entry/environment.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
 

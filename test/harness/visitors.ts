@@ -1,6 +1,6 @@
 // Clients of a cluster under test, all gone at the end. They live in the test's process; one that must die without a
 // word gets a transport that can.
-import { clusterStatus } from "../../src/client/admin.ts";
+import { clusterStatus } from "../../src/client/admin/admin.ts";
 import { connect, type MachinesClient } from "../../src/entry/client.ts";
 import { systemEnvironment } from "../../src/entry/environment.ts";
 import { type ClusterLocks, type ConnectLocksOptions, connectLocks } from "../../src/entry/locks.ts";

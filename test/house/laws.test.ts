@@ -29,9 +29,9 @@ law("goes one way through the core", () => {
 
 law("keeps the edges apart", () => {
   assert.not(breaks("src/locks/client/client.ts", "../client/session.ts"));
-  assert.ok(breaks("src/client/session.ts", "../replica/replica.ts"));
+  assert.ok(breaks("src/client/session/session.ts", "../replica/replica.ts"));
   assert.ok(breaks("src/replica/replica.ts", "../simulator/world.ts"));
-  assert.ok(breaks("src/client/session.ts", "../../transports/memory.ts"));
+  assert.ok(breaks("src/client/session/session.ts", "../../transports/memory.ts"));
   assert.ok(breaks("transports/memory.ts", "../src/replica/replica.ts"));
   assert.not(breaks("src/entry/cluster.ts", "../../transports/memory.ts"));
   assert.not(breaks("src/simulator/world/world.ts", "../replica/replica.ts"));
@@ -44,7 +44,7 @@ law("keeps the edges apart", () => {
 law("lets only dependencies in, and sockets only into their transport", () => {
   assert.not(breaks("src/machine/define.ts", "valibot"));
   assert.ok(breaks("src/machine/define.ts", "typescript"));
-  assert.ok(breaks("src/client/session.ts", "ws"));
+  assert.ok(breaks("src/client/session/session.ts", "ws"));
   assert.not(breaks("transports/websocket/listen.ts", "ws"));
 });
 
@@ -184,10 +184,10 @@ runtimes("are seen elsewhere", () => {
     'import { open } from "node:fs";',
     "globalThis; Buffer.from([]);",
   ]) {
-    assert.is(runtimeNamesIn(source("src/client/session.ts", text)).length, 1, text);
+    assert.is(runtimeNamesIn(source("src/client/session/session.ts", text)).length, 1, text);
     assert.is(runtimeNamesIn(source("src/storage/file.ts", text)).length, 0, text);
   }
-  assert.equal(runtimeNamesIn(source("src/client/session.ts", "queue.process(); process(1); // Deno")), []);
+  assert.equal(runtimeNamesIn(source("src/client/session/session.ts", "queue.process(); process(1); // Deno")), []);
 });
 
 runtimes.run();

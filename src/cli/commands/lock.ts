@@ -5,7 +5,7 @@
 
 import type { AcquiredLocks, ClusterLocks, GroupOptions } from "../../entry/locks.ts";
 import { titled } from "../../locks/client/errors.ts";
-import { robbedOf } from "../../locks/client/held.ts";
+import { robbedOf } from "../../locks/client/held-locks.ts";
 import type { Arguments } from "../arguments.ts";
 import { runChild } from "../child/run.ts";
 import type { Command } from "../command.ts";

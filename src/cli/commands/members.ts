@@ -2,8 +2,8 @@
  * `viewstamp members`: lists the nodes of a cluster, or changes its membership.
  * @module
  */
-import { changeMembership, clusterStatus, type MembershipChange } from "../../client/admin.ts";
-import { newestStatus } from "../../client/newest-status.ts";
+import { changeMembership, clusterStatus, type MembershipChange } from "../../client/admin/admin.ts";
+import { newestStatus } from "../../client/admin/newest-status.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";

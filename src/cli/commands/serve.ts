@@ -5,7 +5,7 @@
 
 import { issueCredential } from "../../auth/credentials.ts";
 import type { Secrets } from "../../auth/secrets.ts";
-import { clusterStatus, type StatusAnswer } from "../../client/admin.ts";
+import { clusterStatus, type StatusAnswer } from "../../client/admin/admin.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import { type Replica, startReplica } from "../../entry/replica.ts";
 import type { Storage } from "../../protocol/storage.ts";

@@ -5,7 +5,7 @@
 
 import { stat } from "node:fs/promises";
 import { basename, dirname, resolve, sep } from "node:path";
-import { type CopiedState, copyState } from "../../client/backup.ts";
+import { type CopiedState, copyState } from "../../client/admin/backup.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import { type Backup, BackupWriter, readBackup, readBackupChunk } from "../../offline/backup.ts";
 import { clusterOfCopy, type NewCluster, type SavedState } from "../../offline/new-cluster.ts";

@@ -11,7 +11,7 @@ import {
   type NodeAnswer,
   repairs,
   whyNoView,
-} from "../../client/cluster-report.ts";
+} from "../../client/admin/cluster-report.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { columns } from "./table.ts";

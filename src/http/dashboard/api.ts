@@ -2,7 +2,7 @@
  * The JSON between the dashboard's page and the node that served it. Both ship together, so this is not a public API.
  * @module
  */
-import type { ClusterReport, NodeAnswer } from "../../client/cluster-report.ts";
+import type { ClusterReport, NodeAnswer } from "../../client/admin/cluster-report.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { PastView } from "../../replica/view-history.ts";
 

@@ -4,7 +4,7 @@
  */
 import type { Principal } from "../../auth/credentials.ts";
 import { forbiddenText, missingRight, readScope } from "../../auth/rights.ts";
-import { outcomeOf } from "../../client/outcome.ts";
+import { outcomeOf } from "../../client/session/outcome.ts";
 import type { Need } from "../../protocol/access.ts";
 import { encodeCall } from "../../protocol/calls.ts";
 import { ViewstampError } from "../../protocol/errors.ts";

@@ -2,8 +2,8 @@
  * The state of the cluster as one node sees it. The node asks the others, because the browser may not reach them.
  * @module
  */
-import { clusterStatus } from "../../client/admin.ts";
-import { nodeAnswer, reportOf } from "../../client/cluster-report.ts";
+import { clusterStatus } from "../../client/admin/admin.ts";
+import { nodeAnswer, reportOf } from "../../client/admin/cluster-report.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { compareIds, type NodeId } from "../../protocol/view.ts";

@@ -9,8 +9,8 @@ import { shownName } from "../machine/names.ts";
 import type { LockMode } from "../machine/words.ts";
 import { type CheckedController, checkedController } from "./checked-signal.ts";
 import { releasedError } from "./errors.ts";
+import { showFacts } from "./inspect.ts";
 import type { Terms } from "./options.ts";
-import { showFacts } from "./shown.ts";
 import type { AcquiredLock } from "./types.ts";
 
 /** Whoever waits for a lock; told one of these once. */

@@ -24,14 +24,14 @@ import {
   type TenureName,
   type TokenBlock,
 } from "../machine/words.ts";
-import { ClaimBook } from "./book.ts";
+import { Worth } from "./cache/policy.ts";
 import { Claim, type ClaimKeeper, type ClaimWaiter, Use } from "./claim.ts";
+import { ClaimBook } from "./claim-table.ts";
+import { Outbox } from "./command-queue.ts";
 import { closedError, type LossReason, lossOf, refusalOf } from "./errors.ts";
+import { Patience } from "./inquiry-timeouts.ts";
 import type { CacheLimits, GroupTerms, Terms, Wish } from "./options.ts";
-import { Outbox } from "./outbox.ts";
-import { Patience } from "./patience.ts";
-import { endUses, Returns, tenureOf } from "./returns.ts";
-import { Worth } from "./worth.ts";
+import { endUses, Returns, tenureOf } from "./releases.ts";
 
 /** A kept lock as its own client knows it. */
 export interface KeptLock extends KeptTenure {

@@ -3,14 +3,13 @@
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
-import { Cache } from "./cache.ts";
+import { Cache } from "./cache/cache.ts";
+import { callingUnder, type Ending, endingOfThief, requested } from "./callback.ts";
 import type { Use } from "./claim.ts";
 import { Claims } from "./claims.ts";
 import { closedError, isOfEndedSession } from "./errors.ts";
 import { GroupRequest } from "./group.ts";
-import { HeldLocks } from "./held.ts";
-import { callingUnder, type Ending, endingOfThief, requested } from "./hold.ts";
-import { Line } from "./line.ts";
+import { HeldLocks } from "./held-locks.ts";
 import {
   type LockClientOptions,
   readCallback,
@@ -26,6 +25,7 @@ import {
 } from "./options.ts";
 import { querySnapshot } from "./query.ts";
 import { type Desk, LockRequest, type Outcome } from "./request.ts";
+import { Line } from "./scheduler.ts";
 import { Semaphore } from "./semaphore.ts";
 import type {
   AcquiredLock,

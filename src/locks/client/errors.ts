@@ -5,7 +5,7 @@
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { semaphoreIn, shownName } from "../machine/names.ts";
 import { MAX_REQUESTS_PER_SESSION } from "../machine/words.ts";
-import { withJson } from "./shown.ts";
+import { withJson } from "./inspect.ts";
 
 /** Why a lock was lost. */
 export type LossReason = "session" | "stolen" | "closed" | "maxHoldMs";

@@ -21,7 +21,7 @@ import {
   pageSchema,
 } from "../machine/words.ts";
 import type { KeptLock } from "./claims.ts";
-import { withJson } from "./shown.ts";
+import { withJson } from "./inspect.ts";
 import type { LockInfo, LockQueryOptions, LockSnapshot } from "./types.ts";
 
 /** Clients that do not answer for so long are taken to use what they keep: the cluster cannot give it away either. */

@@ -6,7 +6,7 @@
 import type { SessionId } from "../../protocol/session.ts";
 import type { LockMode } from "../machine/words.ts";
 import { NameCounts } from "./name-counts.ts";
-import { InOrder } from "./order.ts";
+import { InOrder } from "./ordered-list.ts";
 
 /** What the client's queue needs from a request. `LineRequest` implements and documents the members. */
 export interface QueuedRequest {

@@ -6,13 +6,13 @@ import { offAbort, onAbort } from "../../client/aborts.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import type { Cache } from "./cache.ts";
+import type { Cache } from "./cache/cache.ts";
 import type { Claim, Keeping, LocalWaiter, Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
 import { closedError, isOfEndedSession, isStolen, titled } from "./errors.ts";
-import type { Line } from "./line.ts";
 import type { Terms, Wish } from "./options.ts";
 import type { QueuedRequest } from "./queue.ts";
+import type { Line } from "./scheduler.ts";
 
 /** How a request ends: one of the two is called, once. */
 export interface Outcome<Given = Use> {

@@ -7,7 +7,7 @@ import type { Environment } from "../../protocol/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { type CheckedController, checkedController } from "../client/checked-signal.ts";
 import { releasedError } from "../client/errors.ts";
-import { showFacts } from "../client/shown.ts";
+import { showFacts } from "../client/inspect.ts";
 import type { AcquiredLock } from "../client/types.ts";
 import { isFinal } from "./observer.ts";
 import { firstOf, pause } from "./pause.ts";

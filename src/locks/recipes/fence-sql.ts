@@ -5,7 +5,7 @@
  */
 import { refuseUnknown, shownValue } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import { withJson } from "../client/shown.ts";
+import { withJson } from "../client/inspect.ts";
 import { type FenceHolder, readHolder } from "./fence.ts";
 
 /**

@@ -6,7 +6,7 @@
 import { shownValue } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { quoted } from "../client/errors.ts";
-import { withJson } from "../client/shown.ts";
+import { withJson } from "../client/inspect.ts";
 import type { LockMode } from "../machine/words.ts";
 
 /** The token and mode of a writer. A held lock can be passed directly. */

@@ -7,7 +7,7 @@ import type { ClientCore } from "../../client/contract.ts";
 import { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { isDenied } from "../client/errors.ts";
-import { withJson } from "../client/shown.ts";
+import { withJson } from "../client/inspect.ts";
 import { type ExclusiveHolder, pageSchema } from "../machine/words.ts";
 import { Changes } from "./changes.ts";
 import { firstOf, pause } from "./pause.ts";

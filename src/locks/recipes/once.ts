@@ -4,7 +4,7 @@
  */
 import type { ClientCore } from "../../client/contract.ts";
 import { refuseUnknown, shownValue } from "../../client/options.ts";
-import { Trust, WakefulClock } from "../../client/trust.ts";
+import { Trust, WakefulClock } from "../../client/session/trust.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { quoted } from "../client/errors.ts";
 import { lengthOrValue } from "../client/options.ts";

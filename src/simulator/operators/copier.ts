@@ -2,7 +2,7 @@
  * An operator who asks for copies of the state while things go wrong, and for one more when all is well.
  * @module
  */
-import { type CopiedState, copyState } from "../../client/backup.ts";
+import { type CopiedState, copyState } from "../../client/admin/backup.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Network } from "../world/network.ts";
 import { Host, type Life } from "../world/process.ts";

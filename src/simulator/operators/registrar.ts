@@ -2,7 +2,7 @@
  * An operator who removes nodes while things go wrong, and lets each of them come back.
  * @module
  */
-import { changeMembership } from "../../client/admin.ts";
+import { changeMembership } from "../../client/admin/admin.ts";
 import type { Change } from "../../protocol/client-messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { NodeId, View } from "../../protocol/view.ts";

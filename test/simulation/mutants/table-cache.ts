@@ -7,7 +7,7 @@ import type { Mutant } from "./mutant.ts";
 const LINE = "src/locks/machine/line.ts";
 const KEEPING = "src/locks/machine/keeping.ts";
 const CLAIMS = "src/locks/client/claims.ts";
-const CACHE = "src/locks/client/cache.ts";
+const CACHE = "src/locks/client/cache/cache.ts";
 
 export const CACHE_MUTANTS: readonly Mutant[] = [
   {

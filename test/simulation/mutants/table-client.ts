@@ -4,8 +4,8 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const SESSION = "src/client/session.ts";
-const TRUST = "src/client/trust.ts";
+const SESSION = "src/client/session/session.ts";
+const TRUST = "src/client/session/trust.ts";
 
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
@@ -68,7 +68,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     rules: [7, 8, 9],
     patches: [
       {
-        file: "src/client/requests.ts",
+        file: "src/client/session/requests.ts",
         find: `return this.#inDoubt || this.state !== "unsent";`,
         replace: "return this.#inDoubt;",
       },
@@ -79,7 +79,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     rules: [15],
     patches: [
       {
-        file: "src/client/requests.ts",
+        file: "src/client/session/requests.ts",
         find: 'if (pending.state === "sent") pending.unsend(true);',
         replace: 'if (pending.state === "sent" && pending.call === undefined) pending.unsend(true);',
       },
@@ -90,7 +90,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     rules: [15],
     patches: [
       {
-        file: "src/client/requests.ts",
+        file: "src/client/session/requests.ts",
         find: "if (pending.number < this.#firstUnsent) this.#firstUnsent = pending.number;",
         replace: "",
       },

@@ -46,7 +46,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     rules: [10],
     patches: [
       {
-        file: "src/client/backup.ts",
+        file: "src/client/admin/backup.ts",
         find: "} else if (sameVersions(machines, this.#machines ?? [])) {\n      this.#finish(undefined, { at: this.#at, chunks: this.#next, machines });",
         replace:
           "} else if (this.#machines !== undefined) {\n      this.#finish(undefined, { at: this.#at, chunks: this.#next, machines: this.#machines });",

@@ -57,7 +57,7 @@ export const FOUND_MUTANTS: readonly Mutant[] = [
     why: "by how much the wall clock runs ahead was counted from the last keep-alive alone",
     patches: [
       {
-        file: "src/client/trust.ts",
+        file: "src/client/session/trust.ts",
         find: "if (Math.abs(moved) < LEAST_MS) return moved;",
         replace: "if (moved < LEAST_MS) return moved;",
       },

@@ -143,7 +143,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [9, 12],
     patches: [
       {
-        file: "src/client/requests.ts",
+        file: "src/client/session/requests.ts",
         find: "acknowledgedThrough: this.#oldest - 1, skip",
         replace: "acknowledgedThrough: number - 1, skip",
       },
@@ -154,7 +154,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [15],
     patches: [
       {
-        file: "src/client/questions.ts",
+        file: "src/client/session/questions.ts",
         find: "      question.sent = false;\n      (question",
         replace: "      if (question.sent) continue;\n      (question",
       },
@@ -165,7 +165,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [8, 9],
     patches: [
       {
-        file: "src/client/session-keeper.ts",
+        file: "src/client/session/session-keeper.ts",
         find: "expiredError(id, reason, outcomeUnknown)",
         replace: 'expiredError(id, reason, outcomeUnknown && reason === "")',
       },

@@ -268,7 +268,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     rules: [13],
     patches: [
       {
-        file: "src/locks/client/returns.ts",
+        file: "src/locks/client/releases.ts",
         find: "for (const use of uses) use.tellLoss();",
         replace: "",
       },
@@ -298,7 +298,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
         replace: "",
       },
       {
-        file: "src/locks/client/line.ts",
+        file: "src/locks/client/scheduler.ts",
         find: "for (const use of uses) use.lookAtClock();\n",
         replace: "",
       },

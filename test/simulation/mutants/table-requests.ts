@@ -5,7 +5,7 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const HOLD = "src/locks/client/hold.ts";
+const HOLD = "src/locks/client/callback.ts";
 const REQUEST = "src/locks/client/request.ts";
 const REDLOCK = "src/locks/recipes/redlock.ts";
 const OBSERVER = "src/locks/recipes/observer.ts";
@@ -32,7 +32,7 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
     rules: [9, 13],
     patches: [
       {
-        file: "src/locks/client/held.ts",
+        file: "src/locks/client/held-locks.ts",
         find: "for (const use of uses) use.onLoss((loss) => this.#lost(loss));",
         replace: "uses[0].onLoss((loss) => this.#lost(loss));",
       },

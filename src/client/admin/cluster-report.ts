@@ -1,0 +1,177 @@
+/**
+ * Combines the answers of many nodes into one report with the cluster's problems, for the CLI and the dashboard.
+ * @module
+ */
+import type { NodeStatus } from "../../protocol/client-messages.ts";
+import type { ErrorCode } from "../../protocol/errors.ts";
+import type { Divergence } from "../../protocol/results.ts";
+import type { NodeId } from "../../protocol/view.ts";
+import type { StatusAnswer } from "./admin.ts";
+import { newestStatus } from "./newest-status.ts";
+
+/** The `trouble` of a node that refused the credential. */
+export const ACCESS_DENIED = "access denied";
+
+/** What one node said, or why it said nothing. */
+export interface NodeAnswer {
+  readonly url: string;
+  readonly id: NodeId | undefined;
+  readonly status: NodeStatus | undefined;
+  /** In a word or two; empty for a node that answered. */
+  readonly trouble: string;
+  /** What the connection or the node said of that; empty if that is all. */
+  readonly reason: string;
+}
+
+/** `id` is the node that is expected at the address, if that is known. */
+export function nodeAnswer({ url, status, error }: StatusAnswer, id: NodeId | undefined): NodeAnswer {
+  const trouble = error === undefined ? "" : (TROUBLES[error.code] ?? error.message);
+  const reason = error === undefined || error.message === trouble ? "" : error.message;
+  return { url, id: status?.id ?? id, status, trouble, reason };
+}
+
+const TROUBLES: Partial<Record<ErrorCode, string>> = {
+  NoQuorum: "unreachable",
+  Timeout: "no answer",
+  Unauthorized: ACCESS_DENIED,
+  Forbidden: ACCESS_DENIED,
+};
+
+export interface ClusterReport {
+  /** What somebody should look at, a sentence for each; empty if all is well. */
+  readonly problems: readonly string[];
+  /** Whether the primary of the newest view takes requests. */
+  readonly serving: boolean;
+  /** The newest view that any node told of; 0 if none is known. */
+  readonly vid: number;
+  readonly primary: NodeId | undefined;
+  readonly members: readonly NodeId[];
+  readonly acceptors: readonly NodeId[];
+  readonly barred: readonly NodeId[];
+  readonly invited: readonly NodeId[];
+  /** The nodes that have computed other results than the cluster served since they started, repaired or not. */
+  readonly diverged: readonly (Divergence & { readonly id: NodeId })[];
+  readonly nodes: readonly NodeAnswer[];
+}
+
+export function reportOf(nodes: readonly NodeAnswer[]): ClusterReport {
+  const statuses = nodes.flatMap(({ status }) => status ?? []);
+  const newest = newestStatus(statuses);
+  const ids = (list: readonly { readonly id: NodeId }[] = []): NodeId[] => list.map(({ id }) => id);
+  const picture: Picture = {
+    serving: statuses.some(
+      ({ role, active, vid, clusterId }) =>
+        role === "primary" && active && vid === newest?.vid && clusterId === newest.clusterId,
+    ),
+    vid: newest?.vid ?? 0,
+    primary: newest?.primary,
+    members: ids(newest?.members),
+    acceptors: ids(newest?.acceptors),
+    barred: newest?.barred ?? [],
+    invited: ids(newest?.invited),
+    diverged: statuses.flatMap(({ id, divergence }) => (divergence === undefined ? [] : [{ id, ...divergence }])),
+    nodes,
+  };
+  return { problems: problemsOf(picture), ...picture };
+}
+
+type Picture = Omit<ClusterReport, "problems">;
+
+function problemsOf(picture: Picture): string[] {
+  const { vid, members, barred, nodes, serving } = picture;
+  const stuck = serving ? [] : [whyNoView(picture)?.text ?? `view ${vid}: ${membersText(picture)}, not serving`];
+  const missing = nodes.flatMap(({ id, url, status, trouble }) => {
+    if (id !== undefined && barred.includes(id)) return [];
+    const isOutside = vid > 0 && (id === undefined || !members.includes(id));
+    const parts = [trouble, isOutside ? "not in the view" : "", status?.trouble ?? ""].filter((part) => part !== "");
+    return parts.length === 0 ? [] : [`${id ?? url}: ${parts.join(", ")}`];
+  });
+  return [
+    ...stuck,
+    ...clusters(picture),
+    ...lostMajority(picture),
+    ...missing,
+    ...repairs(picture),
+    ...limitsReached(picture),
+  ];
+}
+
+/** A node that is not repaired yet says so in its `trouble`. */
+export function repairs({ diverged }: Picture): string[] {
+  return diverged.flatMap(({ id, seqno, runtime, expectedRuntime, repaired }) => {
+    const served = expectedRuntime === "" ? "" : ` on ${expectedRuntime}`;
+    const text = `${id}: computed other results on ${runtime} than were served${served}, at or before log index ${seqno}, and was repaired; run the same build and runtime on all nodes`;
+    return repaired ? [text] : [];
+  });
+}
+
+export function membersText({ members, primary }: Picture): string {
+  return `members ${members.join(" ")}, primary ${primary}`;
+}
+
+/** Why no view is known; `undefined` if one is. */
+export function whyNoView({ vid, nodes }: Picture): { readonly text: string; readonly isFailure: boolean } | undefined {
+  if (vid > 0) return undefined;
+  if (nodes.some(({ status }) => (status?.trouble ?? "") !== ""))
+    return {
+      text: "no view is known: no node that answers has healthy data; see viewstamp log --help",
+      isFailure: true,
+    };
+  if (nodes.every(({ status }) => status === undefined))
+    return {
+      text: nodes.some(({ trouble }) => trouble === ACCESS_DENIED) ? ACCESS_DENIED : "no node answers",
+      isFailure: true,
+    };
+  const text =
+    nodes.length > 1 && nodes.every(({ status }) => status !== undefined)
+      ? "no view is known although all nodes are running; check that they all have the same --cluster"
+      : "no view is known: a new cluster starts once all its nodes are running";
+  return { text, isFailure: false };
+}
+
+/** Each restored by itself, or one with old data: they refuse each other, and the headline is about one of them only. */
+export function clusters({ nodes }: Picture): string[] {
+  const statuses = nodes.flatMap(({ status }) => status ?? []);
+  const known = [...new Set(statuses.map(({ clusterId }) => clusterId))].filter((clusterId) => clusterId !== "");
+  if (known.length < 2) return [];
+  const nodesOf = (clusterId: string): string =>
+    statuses.flatMap((status) => (status.clusterId === clusterId ? status.id : [])).join(" ");
+  const parts = known.map((clusterId) => `${nodesOf(clusterId)} in ${clusterId}`);
+  return [`these nodes belong to different clusters and refuse each other: ${parts.join(", ")}`];
+}
+
+/** Acceptors that have come back without their data do not count: with too many of them nobody can choose a next view. */
+export function lostMajority({ serving, nodes }: Picture): string[] {
+  const all = nodes.flatMap(({ status }) => status ?? []);
+  const { acceptors = [], clusterId } = newestStatus(all) ?? {};
+  // Who has data of another cluster has lost none of this one's.
+  const statuses = all.filter((status) => status.clusterId === "" || status.clusterId === clusterId);
+  const lost = acceptors.filter(({ id, incarnation }) =>
+    statuses.some((status) => status.id === id && status.incarnation !== incarnation),
+  );
+  if (serving || lost.length === 0 || 2 * (acceptors.length - lost.length) > acceptors.length) return [];
+  const ids = lost.map(({ id }) => id).join(" ");
+  return [
+    `there is no majority, because the data of ${ids} is gone; restore that data, or see viewstamp recover --help`,
+  ];
+}
+
+/** What happens at each limit, and what to do. A gauge that is not listed here is still reported. */
+const atLimit: Readonly<Record<string, string>> = {
+  sessions: "new sessions are refused; close idle clients or raise --max-sessions",
+  subscriptions: "new watches and live queries are refused; end unused ones or raise --max-subscriptions",
+  state_bytes: "writes that grow the state are refused; delete data, or raise --max-state-bytes and the heap limit",
+  retained_reply_bytes: "new commands wait until clients acknowledge their replies; see --max-retained-reply-bytes",
+  clients: "new clients are refused; close idle clients, or raise --max-clients and the open file limit",
+  "locks.once_claims": "new runOnce keys are refused until older claims expire",
+};
+
+export function limitsReached({ nodes }: Picture): string[] {
+  return nodes.flatMap(({ id, status }) =>
+    (status?.gauges ?? []).flatMap(({ name, value, limit }) => {
+      if (limit === undefined || value < limit) return [];
+      const effect = Object.hasOwn(atLimit, name) ? `: ${atLimit[name]}` : "";
+      return [`${id}: ${name} is at its limit (${value} of ${limit})${effect}`];
+    }),
+  );
+}

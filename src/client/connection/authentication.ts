@@ -1,0 +1,251 @@
+/**
+ * Supplies the credential for each new connection, and renews it on the open connection before it expires.
+ * @module
+ */
+import type { Authenticated, Declined, ServerMessage } from "../../protocol/client-messages.ts";
+import type { Environment, Timer } from "../../protocol/environment.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { backoffMs } from "../../util/backoff.ts";
+import { type ClientCredential, MAX_TIMEOUT_MS } from "../options.ts";
+import { WakefulClock } from "../session/trust.ts";
+import { credentialText, fetchCredential } from "./credential.ts";
+import type { Link } from "./link.ts";
+
+export interface AuthenticationOwner {
+  /** Whatever waited for a credential can go on. */
+  credentialReady(): void;
+  /** The client has no valid credential, and the attempt to get one failed. */
+  credentialFailed(error: ViewstampError): void;
+}
+
+/** The credential function is called again if it has not returned after this long. */
+const FETCH_TIMEOUT_MS = 10_000;
+const MIN_FETCH_TIMEOUT_MS = 250;
+const MIN_RENEWAL_MS = 50;
+const FIRST_RETRY_MS = 100;
+/** The longest wait between failed attempts: short while calls wait for a credential, long while the old one is valid. */
+const MAX_BLOCKED_RETRY_MS = 2000;
+const MAX_RETRY_MS = 30_000;
+/** If a node refuses a credential that is younger than this, fetching another one would not help. */
+const FRESH_MS = 1000;
+const NEVER: number = Number.POSITIVE_INFINITY;
+
+/** The progress of a renewal. A fixed credential stays `idle`. */
+type Renewal =
+  | { readonly state: "idle" }
+  | { readonly state: "scheduled" | "backingOff"; readonly timer: Timer }
+  | { readonly state: "fetching"; readonly timer: Timer }
+  | { readonly state: "offered"; readonly xid: number; readonly credential: string }
+  | { readonly state: "closed" };
+
+export class Authentication {
+  readonly #environment: Environment;
+  readonly #clock: WakefulClock;
+  readonly #source: Exclude<ClientCredential, string> | undefined;
+  readonly #nextXid: () => number;
+  readonly #owner: AuthenticationOwner;
+  #renewal: Renewal = { state: "idle" };
+  /** The newest credential, and when it expires on `#clock`, as far as a node has said. */
+  #credential: string | undefined;
+  #expiresAt: number = NEVER;
+  #fetchedAt = 0;
+  /** The connection that is in use. */
+  #link: Link | undefined;
+  /** Failed renewals since a node last accepted a credential. */
+  #failures = 0;
+  #hasReplaced = false;
+
+  constructor(
+    given: ClientCredential | undefined,
+    environment: Environment,
+    nextXid: () => number,
+    owner: AuthenticationOwner,
+  ) {
+    this.#environment = environment;
+    this.#clock = WakefulClock.of(environment);
+    this.#nextXid = nextXid;
+    this.#owner = owner;
+    if (typeof given === "function") this.#source = given;
+    else this.#credential = credentialText(given);
+  }
+
+  /** The credential for the next hello. */
+  get credential(): string | undefined {
+    return this.#credential;
+  }
+
+  /** Whether an `authenticate` message has no answer yet. */
+  get isWaiting(): boolean {
+    return this.#renewal.state === "offered";
+  }
+
+  /** Why calls cannot be sent, if the credential function is the reason. */
+  get problem(): ViewstampError | undefined {
+    if (!this.#isBlocked || this.#renewal.state === "offered") return undefined;
+    return new ViewstampError("Unauthorized", "the credential function has not returned a valid credential yet");
+  }
+
+  /** Whether a node can be dialed now. If not, the owner is told when that changes. */
+  prepareDial(): boolean {
+    if (!this.#lacksCredential) return true;
+    this.#hurry();
+    return false;
+  }
+
+  /**
+   * Whether messages can be sent on the current connection. If not, the owner is told when that changes. Timers stop while a
+   * process is suspended, so the credential can expire before its renewal has begun.
+   */
+  prepareSend(): boolean {
+    if (!this.#isLinkExpired) return true;
+    this.#hurry();
+    return false;
+  }
+
+  /** The client now uses this connection, or none. */
+  attach(link: Link | undefined): void {
+    this.#link = link;
+    if (this.#source === undefined) return;
+    if (this.#renewal.state === "offered") this.#enter({ state: "idle" });
+    if (link === undefined) return;
+    if (link.credential === this.#credential) this.#accepted(link);
+    else this.#offer(link);
+  }
+
+  /** Handles the answer to a renewal, and returns whether the message was one. */
+  received(message: ServerMessage): boolean {
+    if (message.type !== "authenticated" && message.type !== "declined") return false;
+    const renewal = this.#renewal;
+    if (renewal.state !== "offered" || renewal.xid !== message.xid) return false;
+    this.#answered(this.#link as Link, renewal.credential, message);
+    return true;
+  }
+
+  /** A node refused the hello of this link. Returns whether one more attempt with a newer credential may succeed. */
+  replaceRejected(link: Link): boolean {
+    if (this.#source === undefined) return false;
+    if (link.credential !== this.#credential) return true;
+    if (this.#hasReplaced || this.#clock.latest() - this.#fetchedAt < FRESH_MS) return false;
+    this.#hasReplaced = true;
+    this.#expiresAt = 0;
+    return true;
+  }
+
+  /** The nodes refuse the credential, so the next dial needs a new one. */
+  invalidate(): void {
+    this.#expiresAt = 0;
+  }
+
+  /** Renews ahead of schedule, because the node has refused a call for the credential. */
+  renew(): void {
+    if (this.#source !== undefined) this.#hurry();
+  }
+
+  close(): void {
+    this.#enter({ state: "closed" });
+  }
+
+  get #lacksCredential(): boolean {
+    return this.#source !== undefined && (this.#credential === undefined || this.#clock.latest() >= this.#expiresAt);
+  }
+
+  get #isLinkExpired(): boolean {
+    return this.#source !== undefined && this.#clock.latest() >= (this.#link?.credentialExpiresAt ?? NEVER);
+  }
+
+  get #isBlocked(): boolean {
+    return this.#link === undefined ? this.#lacksCredential : this.#isLinkExpired;
+  }
+
+  #enter(renewal: Renewal): void {
+    if (this.#renewal.state !== "closed" && "timer" in this.#renewal) this.#renewal.timer.cancel();
+    if (this.#renewal.state !== "closed") this.#renewal = renewal;
+    else if ("timer" in renewal) renewal.timer.cancel();
+  }
+
+  #hurry(): void {
+    if (this.#renewal.state === "idle" || this.#renewal.state === "scheduled") this.#fetch();
+  }
+
+  #fetch(): void {
+    // A call that hangs must leave time for another one before the credential expires.
+    const leftMs = this.#isBlocked ? NEVER : Math.max(MIN_FETCH_TIMEOUT_MS, this.#halfLifeMs());
+    const timeoutMs = Math.min(FETCH_TIMEOUT_MS, leftMs);
+    const timer = this.#environment.setTimer(timeoutMs, () => {
+      const text = `the credential function did not return within ${Math.round(timeoutMs)} ms`;
+      this.#failed(new ViewstampError("Unauthorized", text), timeoutMs === FETCH_TIMEOUT_MS);
+    });
+    const renewal: Renewal = { state: "fetching", timer };
+    const replaces = this.#credential;
+    this.#enter(renewal);
+    fetchCredential(this.#source as Exclude<ClientCredential, string>).then(
+      (credential) => {
+        // A late result is still used, unless a later call has already delivered one.
+        const isCurrent = this.#renewal === renewal || (this.#credential === replaces && !this.isWaiting);
+        if (isCurrent && this.#renewal.state !== "closed") this.#fetched(credential);
+      },
+      (error: ViewstampError) => {
+        if (this.#renewal === renewal) this.#failed(error, true);
+      },
+    );
+  }
+
+  #fetched(credential: string): void {
+    const link = this.#link;
+    this.#enter({ state: "idle" });
+    this.#credential = credential;
+    this.#expiresAt = NEVER;
+    this.#fetchedAt = this.#clock.latest();
+    if (link?.credential === credential && !this.#isLinkExpired) this.#accepted(link);
+    else if (link !== undefined) this.#offer(link);
+    this.#owner.credentialReady();
+  }
+
+  #offer(link: Link): void {
+    if (!link.speaks(2) || this.#credential === undefined) return;
+    const xid = this.#nextXid();
+    this.#enter({ state: "offered", xid, credential: this.#credential });
+    link.send({ type: "authenticate", xid, credential: this.#credential });
+  }
+
+  #answered(link: Link, credential: string, message: Authenticated | Declined): void {
+    if (message.type === "authenticated") {
+      this.#enter({ state: "idle" });
+      link.authenticated(credential, message.expiresInMs);
+      this.#accepted(link);
+      return;
+    }
+    // A fail-over must not present the credential that was just refused.
+    this.#credential = link.credential;
+    this.#expiresAt = link.credentialExpiresAt;
+    const text = `${link.url} refused the credential that the credential function returned: ${message.text}`;
+    this.#failed(new ViewstampError("Unauthorized", text), message.code === "UNAUTHORIZED");
+  }
+
+  #accepted(link: Link): void {
+    this.#expiresAt = link.credentialExpiresAt;
+    this.#failures = 0;
+    this.#hasReplaced = false;
+    if (this.#renewal.state === "fetching") return;
+    if (this.#expiresAt === NEVER) this.#enter({ state: "idle" });
+    else this.#fetchAfter("scheduled", this.#halfLifeMs());
+  }
+
+  /** `isFinal`: calls that wait for a credential are rejected. */
+  #failed(error: ViewstampError, isFinal: boolean): void {
+    const isExpired = this.#lacksCredential;
+    const maxMs = isExpired ? MAX_BLOCKED_RETRY_MS : Math.min(MAX_RETRY_MS, this.#halfLifeMs());
+    const jitter = this.#environment.random();
+    this.#fetchAfter("backingOff", backoffMs(FIRST_RETRY_MS, this.#failures++, { maxMs, jitter }));
+    if (isFinal && this.#isBlocked) this.#owner.credentialFailed(error);
+  }
+
+  #fetchAfter(state: "scheduled" | "backingOff", ms: number): void {
+    this.#enter({ state, timer: this.#environment.setTimer(Math.min(ms, MAX_TIMEOUT_MS), () => this.#fetch()) });
+  }
+
+  /** Half of the time that the credential has left. */
+  #halfLifeMs(): number {
+    return Math.max(MIN_RENEWAL_MS, (this.#expiresAt - this.#clock.latest()) / 2);
+  }
+}

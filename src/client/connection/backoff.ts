@@ -1,0 +1,105 @@
+/**
+ * How long to wait before trying again: the first retry is immediate, then longer each time, with seeded jitter.
+ * @module
+ */
+import type { Environment, Timer } from "../../protocol/environment.ts";
+import { backoffMs } from "../../util/backoff.ts";
+
+const FIRST_MS = 5;
+const MAX_MS = 200;
+
+export class Backoff {
+  readonly #environment: Environment;
+  #tries = 0;
+
+  constructor(environment: Environment) {
+    this.#environment = environment;
+  }
+
+  /** Something went well, or there is news: the next try need not wait. */
+  reset(): void {
+    this.#tries = 0;
+  }
+
+  /** Whether the next try waits as long as any. */
+  get isLong(): boolean {
+    return this.#tries > 0 && backoffMs(FIRST_MS, this.#tries - 1) >= MAX_MS;
+  }
+
+  tried(): void {
+    this.#tries++;
+  }
+
+  /** How many milliseconds the next try waits, 0 for the first. Each call rolls the dice again. */
+  delay(): number {
+    if (this.#tries === 0) return 0;
+    return backoffMs(FIRST_MS, this.#tries - 1, { maxMs: MAX_MS, jitter: this.#environment.random() });
+  }
+}
+
+/** The first failed dials are repeated at the pace of `Backoff`. A fail-over needs no more of them in a row. */
+const QUICK_DIALS = 6;
+/** A short outage is over within this many further dials. */
+const SHORT_OUTAGE_DIALS = 10;
+const SHORT_OUTAGE_MAX_MS = 1000;
+const OUTAGE_MAX_MS = 3000;
+
+/**
+ * The least wait before the next dial after `failures` dials in a row did not reach a node. Chromium delays each new
+ * WebSocket exponentially in the page's ratio of failed to successful dials, by 1 to 5 s once the ratio is 16. A client with
+ * an open session passes `sessionTtlMs`, and dials often enough to reconnect before the session expires.
+ */
+export function redialMs(failures: number, sessionTtlMs: number | undefined, environment: Environment): number {
+  const doublings = failures - QUICK_DIALS;
+  if (doublings < 0) return 0;
+  const idleMaxMs = doublings < SHORT_OUTAGE_DIALS ? SHORT_OUTAGE_MAX_MS : OUTAGE_MAX_MS;
+  const maxMs = sessionTtlMs === undefined ? idleMaxMs : Math.min(OUTAGE_MAX_MS, Math.max(MAX_MS, sessionTtlMs / 10));
+  return backoffMs(MAX_MS, doublings, { maxMs, jitter: environment.random() });
+}
+
+/** Holds everything back after a refusal, for as long as the back-off says. */
+export class Hold {
+  readonly #environment: Environment;
+  readonly #over: () => void;
+  readonly #backoff: Backoff;
+  #held = false;
+  #timer: Timer | undefined;
+
+  constructor(environment: Environment, over: () => void) {
+    this.#environment = environment;
+    this.#over = over;
+    this.#backoff = new Backoff(environment);
+  }
+
+  get isHeld(): boolean {
+    return this.#held;
+  }
+
+  /** There was a refusal. Several in one turn count as one. */
+  start(): void {
+    if (this.#held) return;
+    this.#held = true;
+    const wait = this.#backoff.delay();
+    this.#backoff.tried();
+    if (wait === 0) this.#environment.endOfTurn(() => this.#end());
+    else this.#timer = this.#environment.setTimer(wait, () => this.#end());
+  }
+
+  /** Ends it without a word. */
+  lift(): void {
+    this.#held = false;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** The last try went well. */
+  progress(): void {
+    this.#backoff.reset();
+  }
+
+  #end(): void {
+    if (!this.#held) return;
+    this.lift();
+    this.#over();
+  }
+}

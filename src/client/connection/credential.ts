@@ -1,0 +1,51 @@
+/**
+ * Reads a credential from the `credential` option. No message here contains the credential itself.
+ * @module
+ */
+import type { Environment } from "../../protocol/environment.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { type ClientCredential, MAX_CREDENTIAL_LENGTH } from "../options.ts";
+
+/** Drops the line end that a credential read from a file has. An empty credential is none. */
+export function credentialText(given: string | undefined): string | undefined {
+  return given?.trim() || undefined;
+}
+
+/**
+ * Calls the user's credential function.
+ * @throws {ViewstampError} `Unauthorized`, with the function's own error as its cause
+ */
+export async function fetchCredential(source: () => unknown): Promise<string> {
+  let result: unknown;
+  try {
+    result = await source();
+  } catch (cause) {
+    const why = (cause as Partial<Error> | undefined)?.message ?? cause;
+    const text = `the credential function failed${typeof why === "string" ? `: ${why}` : ""}`;
+    throw new ViewstampError("Unauthorized", text, { cause });
+  }
+  const credential = typeof result === "string" ? credentialText(result) : undefined;
+  if (credential !== undefined && credential.length <= MAX_CREDENTIAL_LENGTH) return credential;
+  const got = typeof result === "string" ? `${credential?.length ?? 0} characters` : typeof result;
+  const text = `the credential function must return a string of 1 to ${MAX_CREDENTIAL_LENGTH} characters, not ${got}`;
+  throw new ViewstampError("Unauthorized", text);
+}
+
+/**
+ * The credential for a connection that is too short-lived to renew it.
+ * @throws {ViewstampError} `Unauthorized` if a function fails or takes longer than `timeoutMs`
+ */
+export function credentialOnce(
+  given: ClientCredential | undefined,
+  environment: Environment,
+  timeoutMs: number,
+): Promise<string | undefined> {
+  if (typeof given !== "function") return Promise.resolve(credentialText(given));
+  return new Promise((resolve, reject) => {
+    const text = `the credential function did not return within ${timeoutMs} ms`;
+    const timer = environment.setTimer(timeoutMs, () => reject(new ViewstampError("Unauthorized", text)));
+    fetchCredential(given)
+      .finally(() => timer.cancel())
+      .then(resolve, reject);
+  });
+}

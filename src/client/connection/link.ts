@@ -1,0 +1,247 @@
+/**
+ * One connection to one node: hello, batches, and the two time limits after which a silent node is given up.
+ * @module
+ */
+import type { ClientMessage, ConnectionMessage, ServerMessage } from "../../protocol/client-messages.ts";
+import { decodeHelloReply, encodeHello } from "../../protocol/codec/hello-codec.ts";
+import { decodeServerFrame, encodeClientFrames } from "../../protocol/codec/wire.ts";
+import type { Environment, Timer } from "../../protocol/environment.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { HelloReply, Welcome } from "../../protocol/hello.ts";
+import type { Closed, Connection, ConnectionHandler, Transport } from "../../protocol/transport.ts";
+import { WakefulClock } from "../session/trust.ts";
+import { clientHello, type Greeting } from "./hello.ts";
+import { patientTimer } from "./io-timer.ts";
+
+/** Why a link came to its end. `rejection`: the node refuses this client for good. */
+export interface LinkEnd {
+  /** `full`: it has so many clients that it takes no more. */
+  readonly kind: "refused" | "closed" | "silent" | "rejected" | "garbled" | "full";
+  readonly reason: string;
+  readonly rejection: ViewstampError | undefined;
+}
+
+export interface LinkOwner {
+  /** The hello was accepted. */
+  welcomed(link: Link, welcome: Welcome): void;
+  received(link: Link, message: ServerMessage): void;
+  /** All messages of one frame have been handed over. */
+  frameDone(link: Link): void;
+  /** Once, and nothing after it; never after `drop`. */
+  ended(link: Link, end: LinkEnd): void;
+  /** Whether something sent on this link has no answer yet. */
+  isWaiting(link: Link): boolean;
+  /** The node has owed an answer and sent nothing for half of `silenceMs`. */
+  overdue?(link: Link): void;
+}
+
+export interface LinkOptions {
+  readonly url: string;
+  readonly greeting: Greeting;
+  /** From the dial to the first news, or whatever else the owner waits for before it calls `settled`. A slow dial is extra. */
+  readonly helloMs: number;
+  readonly silenceMs: number;
+}
+
+/** Refusals that pass: the node is only asked again later. */
+const passing: ReadonlySet<string> = new Set(["Busy", "Overloaded", "Closed", "NoQuorum", "Timeout"]);
+
+export class Link implements ConnectionHandler {
+  readonly url: string;
+  hasOpened = false;
+  welcome: Welcome | undefined;
+  /** The credential that the node has for this connection, and when it expires on the `WakefulClock`. */
+  credential: string | undefined;
+  credentialExpiresAt: number = Number.POSITIVE_INFINITY;
+  readonly #environment: Environment;
+  #owner: LinkOwner;
+  readonly #options: LinkOptions;
+  readonly #connection: Connection;
+  #outbox: (ClientMessage | ConnectionMessage)[] = [];
+  #flushing = false;
+  #over = false;
+  /** The transport bounds the dial itself, so the hello deadline starts again when the connection opens. */
+  readonly #isDialBounded: boolean;
+  #helloTimer: Timer | undefined;
+  #silenceTimer: Timer | undefined;
+  /** The longest that an answer took; `undefined` before the first. */
+  slowestMs: number | undefined;
+  /** Since when something sent waits and nothing at all has come; `undefined` while nothing waits. */
+  #quietSince: number | undefined;
+
+  constructor(transport: Transport, environment: Environment, options: LinkOptions, owner: LinkOwner) {
+    this.url = options.url;
+    this.#environment = environment;
+    this.#owner = owner;
+    this.#options = options;
+    this.credential = options.greeting.credential;
+    this.#awaitHello();
+    this.#connection = transport.dial(options.url, this);
+    this.#isDialBounded = this.dialing !== undefined;
+  }
+
+  /** What the transport is still waiting for, such as a DNS look-up. */
+  get dialing(): string | undefined {
+    return this.#connection.dialing;
+  }
+
+  /** For how long the node has owed an answer and sent nothing. */
+  get quietMs(): number {
+    return this.#quietSince === undefined ? 0 : this.#environment.now() - this.#quietSince;
+  }
+
+  /** Whether the node understands the messages of this protocol version. */
+  speaks(protocol: number): boolean {
+    return (this.welcome?.protocol ?? 0) >= protocol;
+  }
+
+  authenticated(credential: string | undefined, expiresInMs: number | undefined): void {
+    this.credential = credential;
+    this.credentialExpiresAt =
+      WakefulClock.of(this.#environment).earliest() + (expiresInMs ?? Number.POSITIVE_INFINITY);
+  }
+
+  handOver(owner: LinkOwner): void {
+    this.#owner = owner;
+  }
+
+  /** The first exchange is complete; from now on only unanswered questions make silence suspicious. */
+  settled(): void {
+    this.#helloTimer?.cancel();
+    this.#helloTimer = undefined;
+  }
+
+  /** Leaves at the end of this turn, together with all others of the turn. */
+  send(message: ClientMessage | ConnectionMessage): void {
+    if (this.#over) return;
+    this.#outbox.push(message);
+    if (this.#flushing) return;
+    this.#flushing = true;
+    this.#environment.endOfTurn(() => this.#flush());
+  }
+
+  /** Ends it without a word to the owner. */
+  drop(reason: string, abrupt = false): void {
+    if (this.#over) return;
+    this.#stop();
+    this.#connection.close(reason, abrupt);
+  }
+
+  opened(): void {
+    if (this.#over) return;
+    this.hasOpened = true;
+    if (this.#isDialBounded) this.#awaitHello();
+    this.#connection.send(encodeHello(clientHello(this.#options.greeting)));
+  }
+
+  received(frame: Uint8Array): void {
+    if (this.#over) return;
+    if (this.welcome === undefined) {
+      const reply = this.#understand(frame, decodeHelloReply);
+      if (reply !== undefined) this.#greeted(reply);
+    } else {
+      const messages = this.#understand(frame, decodeServerFrame);
+      if (messages !== undefined) this.#deliver(messages);
+    }
+  }
+
+  closed(closed: Closed): void {
+    this.#end({ kind: closed.refused ? "refused" : "closed", reason: closed.reason, rejection: undefined });
+  }
+
+  /** The transport ends a dial that takes too long itself, and allows more time for a DNS look-up than this deadline does. */
+  #awaitHello(): void {
+    const { helloMs } = this.#options;
+    this.#helloTimer?.cancel();
+    this.#helloTimer = patientTimer(this.#environment, helloMs, () => {
+      if (this.dialing === undefined) this.#silent(helloMs);
+    });
+  }
+
+  #understand<T>(frame: Uint8Array, decode: (frame: Uint8Array) => T): T | undefined {
+    try {
+      return decode(frame);
+    } catch (error) {
+      if (!(error instanceof ViewstampError)) throw error;
+      this.#end({ kind: "garbled", reason: error.message, rejection: undefined });
+      return undefined;
+    }
+  }
+
+  #greeted(reply: HelloReply): void {
+    if (reply.accepted) {
+      this.welcome = reply;
+      this.#owner.welcomed(this, reply);
+      return;
+    }
+    const reason = `refuses this client: ${reply.text}`;
+    const error = new ViewstampError(reply.code, `${this.url} ${reason}`, { data: { url: this.url } });
+    const kind = reply.code === "Overloaded" ? "full" : "rejected";
+    this.#end({ kind, reason, rejection: passing.has(reply.code) ? undefined : error });
+  }
+
+  #deliver(messages: readonly ServerMessage[]): void {
+    if (this.#quietSince !== undefined)
+      this.slowestMs = Math.max(this.slowestMs ?? 0, this.#environment.now() - this.#quietSince);
+    for (const message of messages) {
+      if (this.#over) return;
+      if (message.type === "authenticated" && message.xid === 0)
+        this.authenticated(this.credential, message.expiresInMs);
+      else this.#owner.received(this, message);
+    }
+    if (this.#over) return;
+    this.#owner.frameDone(this);
+    this.#quietSince = this.#owner.isWaiting(this) ? this.#environment.now() : undefined;
+  }
+
+  #flush(): void {
+    this.#flushing = false;
+    if (this.#over) return;
+    const messages = this.#outbox;
+    if (messages.length === 0) return;
+    this.#outbox = [];
+    // From here on, not from `send`: the turn may have been a long one.
+    if (messages.some(isAnsweredAtOnce)) this.#quietSince ??= this.#environment.now();
+    if (this.#silenceTimer === undefined) this.#watch(this.#options.silenceMs / 2);
+    for (const frame of encodeClientFrames(messages)) this.#connection.send(frame);
+  }
+
+  #watch(ms: number): void {
+    // Rounding can leave a remainder too small to advance a virtual clock.
+    this.#silenceTimer = patientTimer(this.#environment, Math.max(1, ms), () => {
+      this.#silenceTimer = undefined;
+      if (this.#quietSince === undefined) return;
+      const { silenceMs } = this.#options;
+      const left = silenceMs - this.quietMs;
+      // Even if no call waits any more: a node answers every message, so the next call would be lost there too.
+      if (left <= 0) return this.#silent(silenceMs);
+      if (left > silenceMs / 2) return this.#watch(left - silenceMs / 2);
+      this.#watch(left);
+      this.#owner.overdue?.(this);
+    });
+  }
+
+  #silent(ms: number): void {
+    this.#end({ kind: "silent", reason: `no answer within ${ms} ms`, rejection: undefined });
+  }
+
+  #end(end: LinkEnd): void {
+    if (this.#over) return;
+    this.#stop();
+    this.#connection.close(end.reason, true);
+    this.#owner.ended(this, end);
+  }
+
+  #stop(): void {
+    this.#over = true;
+    this.#outbox = [];
+    this.settled();
+    this.#silenceTimer?.cancel();
+    this.#silenceTimer = undefined;
+  }
+}
+
+/** Silence after any other message says nothing about the node. */
+function isAnsweredAtOnce(message: ClientMessage | ConnectionMessage): boolean {
+  return message.type === "subscribe" ? message.known === "" : message.type !== "unsubscribe";
+}

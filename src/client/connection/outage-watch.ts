@@ -1,0 +1,57 @@
+/**
+ * Reports outages to the `onTrouble` option of a client.
+ * @module
+ */
+import type { Environment, Timer } from "../../protocol/environment.ts";
+import type { ViewstampError } from "../../protocol/errors.ts";
+import { Handlers } from "../handlers.ts";
+import type { ClientTuning } from "../options.ts";
+
+/** A fail-over takes less time than this, so it is not reported. */
+const REPORT_AFTER_MS = 2000;
+const CHECK_EVERY_MS = 500;
+
+export class OutageWatch {
+  readonly #environment: Environment;
+  readonly #cause: () => ViewstampError | undefined;
+  readonly #handlers: Handlers<[ViewstampError | undefined]>;
+  #timer: Timer | undefined;
+  /** The consecutive checks that found a problem. Checks are counted and not timed, so a pause of this process adds only one. */
+  #failedChecks = 0;
+
+  /** `cause` returns the reason why calls are not being answered, if there is one. */
+  constructor(
+    environment: Environment,
+    cause: () => ViewstampError | undefined,
+    onTrouble: NonNullable<ClientTuning["onTrouble"]>,
+  ) {
+    this.#environment = environment;
+    this.#cause = cause;
+    this.#handlers = new Handlers(environment);
+    this.#handlers.add(onTrouble);
+    this.#check();
+  }
+
+  /** Reports a recovery without waiting for the next check. */
+  checkRecovery(): void {
+    if (this.#timer !== undefined && this.#failedChecks > 0 && this.#cause() === undefined) this.#recovered();
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #check(): void {
+    this.#timer = this.#environment.setTimer(CHECK_EVERY_MS, () => this.#check(), true);
+    const cause = this.#cause();
+    if (cause === undefined) this.#recovered();
+    else if (this.#failedChecks++ * CHECK_EVERY_MS === REPORT_AFTER_MS) this.#handlers.call(cause);
+  }
+
+  #recovered(): void {
+    const wasReported = this.#failedChecks * CHECK_EVERY_MS > REPORT_AFTER_MS;
+    this.#failedChecks = 0;
+    if (wasReported) this.#handlers.call(undefined);
+  }
+}

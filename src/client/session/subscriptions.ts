@@ -1,0 +1,199 @@
+/**
+ * The client's side of subscriptions (docs/internals/subscriptions.md). A pull is one `subscribe` message. It is sent again
+ * on each new connection until it is answered, and while pulls wait, a heartbeat checks that the primary is still serving.
+ * @module
+ */
+import type { Declined, Pong, Published, Thrown } from "../../protocol/client-messages.ts";
+import type { Environment, Timer } from "../../protocol/environment.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { offAbort, onAbort } from "../aborts.ts";
+import type { Link } from "../connection/link.ts";
+import type { PullOptions } from "../contract.ts";
+import { FINAL_REFUSALS, refusedError } from "../errors.ts";
+
+/** After this many heartbeats without an answer, `onTrouble` is called. A fail-over usually takes less. */
+const TROUBLE_BEATS = 4;
+const MIN_HEARTBEAT_MS = 20;
+const MAX_HEARTBEAT_MS = 5000;
+
+export interface Pull extends PullOptions {
+  /** `stock.count`, for messages. */
+  readonly what: string;
+  readonly body: Uint8Array;
+  readonly known: string;
+  readonly timeoutMs: number;
+  resolve(published: Published, thrown: Thrown | undefined): void;
+  reject(reason: unknown): void;
+}
+
+export interface SubscriptionsOwner {
+  readonly environment: Environment;
+  readonly silenceMs: number;
+  nextXid(): number;
+  /** There is something to send. */
+  due(): void;
+  /** Why the primary does not answer. */
+  trouble(): ViewstampError;
+  timeout(what: string, timeoutMs: number): ViewstampError;
+}
+
+interface Waiting {
+  readonly xid: number;
+  readonly pull: Pull;
+  readonly aborted: () => void;
+  /** Heartbeats since the primary last answered. They are counted and not timed, so a pause of this process adds only one. */
+  silentBeats: number;
+}
+
+export class Subscriptions {
+  readonly #owner: SubscriptionsOwner;
+  readonly #heartbeatMs: number;
+  readonly #all: Map<number, Waiting> = new Map();
+  readonly #unsent: Set<Waiting> = new Set();
+  /** Sent pulls that know no result, which the primary answers at once. */
+  readonly #prompt: Set<Waiting> = new Set();
+  #withdrawn: number[] = [];
+  #timer: Timer | undefined;
+  #isPingDue = false;
+  /** Heartbeats to leave out, because the primary has many subscribers. */
+  #skippedBeats = 0;
+  /** The xid of the unanswered ping on this connection. */
+  #ping: number | undefined;
+
+  constructor(owner: SubscriptionsOwner) {
+    this.#owner = owner;
+    this.#heartbeatMs = Math.min(Math.max(owner.silenceMs / 2, MIN_HEARTBEAT_MS), MAX_HEARTBEAT_MS);
+  }
+
+  /** How many messages on this connection are owed an answer now. Pulls that the primary may hold back do not count. */
+  get inFlight(): number {
+    return this.#prompt.size + (this.#ping === undefined ? 0 : 1);
+  }
+
+  /** The signal must not be aborted yet. */
+  add(pull: Pull): void {
+    const aborted = (): void => this.#giveUp(waiting, pull.signal?.reason);
+    const waiting: Waiting = { xid: this.#owner.nextXid(), pull, aborted, silentBeats: 0 };
+    this.#all.set(waiting.xid, waiting);
+    this.#unsent.add(waiting);
+    if (pull.signal !== undefined) onAbort(pull.signal, aborted);
+    this.#timer ??= this.#owner.environment.setTimer(this.#heartbeatMs, () => this.#beat());
+  }
+
+  /** Sends what is due to the primary. */
+  send(link: Link, maxInFlight: number): void {
+    if (this.#all.size === 0 && this.#withdrawn.length === 0) return;
+    if (!link.speaks(2)) return this.#failEach(({ what }) => tooOldError(what, link.url));
+    for (const xid of this.#withdrawn.splice(0)) link.send({ type: "unsubscribe", xid });
+    for (const waiting of this.#unsent) {
+      const { known, body } = waiting.pull;
+      if (known === "" && this.#prompt.size >= maxInFlight) break;
+      if (known === "") this.#prompt.add(waiting);
+      this.#unsent.delete(waiting);
+      link.send({ type: "subscribe", xid: waiting.xid, known, body });
+    }
+    if (!this.#isPingDue || this.#ping !== undefined) return;
+    this.#isPingDue = false;
+    this.#ping = this.#owner.nextXid();
+    link.send({ type: "ping", xid: this.#ping });
+  }
+
+  published(message: Published, thrown: Thrown | undefined): void {
+    const waiting = this.#all.get(message.xid);
+    if (waiting === undefined) return;
+    this.#remove(waiting);
+    this.#heard(waiting);
+    waiting.pull.resolve(message, thrown);
+  }
+
+  pong({ xid, at, intervalMs = 0, unchanged }: Pong): void {
+    this.#skippedBeats = Math.floor(Math.min(intervalMs, MAX_HEARTBEAT_MS) / this.#heartbeatMs) - 1;
+    if (xid === this.#ping) this.#ping = undefined;
+    for (const waiting of this.#all.values()) if (!this.#unsent.has(waiting)) this.#heard(waiting);
+    for (const one of unchanged) this.#all.get(one)?.pull.onUnchanged?.(at);
+  }
+
+  /** Returns whether the refusal concerns a subscription and is only temporary. */
+  declined({ xid, code, text }: Declined): boolean {
+    if (xid === this.#ping) {
+      this.#ping = undefined;
+      return true;
+    }
+    const waiting = this.#all.get(xid);
+    if (waiting === undefined) return false;
+    const final = code === "INVALID" ? "InvalidInput" : FINAL_REFUSALS[code];
+    if (final === undefined) {
+      this.#skippedBeats = 0;
+      this.#prompt.delete(waiting);
+      this.#unsent.add(waiting);
+      return true;
+    }
+    this.#remove(waiting);
+    waiting.pull.reject(refusedError(final, waiting.pull.what, text));
+    return false;
+  }
+
+  /** The connection is gone, and with it the primary's record of every pull. */
+  resendAll(): void {
+    this.#prompt.clear();
+    this.#withdrawn = [];
+    this.#skippedBeats = 0;
+    this.#ping = undefined;
+    for (const waiting of this.#all.values()) this.#unsent.add(waiting);
+  }
+
+  failAll(reason: (outcomeUnknown: boolean) => Error): void {
+    this.#failEach(() => reason(false));
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #failEach(reason: (pull: Pull) => Error): void {
+    for (const waiting of [...this.#all.values()]) this.#fail(waiting, reason(waiting.pull));
+  }
+
+  #beat(): void {
+    this.#timer = undefined;
+    if (this.#all.size === 0) return;
+    this.#timer = this.#owner.environment.setTimer(this.#heartbeatMs, () => this.#beat());
+    if (this.#skippedBeats-- > 0) return;
+    for (const waiting of this.#all.values()) {
+      const { what, timeoutMs, onTrouble } = waiting.pull;
+      // The first beat only sends the ping, so the silence is counted from there.
+      const silentMs = waiting.silentBeats++ * this.#heartbeatMs;
+      if (silentMs >= timeoutMs) this.#fail(waiting, this.#owner.timeout(what, timeoutMs));
+      else if (waiting.silentBeats === TROUBLE_BEATS) onTrouble?.(this.#owner.trouble());
+    }
+    this.#isPingDue = true;
+    this.#owner.due();
+  }
+
+  #heard(waiting: Waiting): void {
+    const wasInTrouble = waiting.silentBeats >= TROUBLE_BEATS;
+    waiting.silentBeats = 0;
+    if (wasInTrouble) waiting.pull.onTrouble?.(undefined);
+  }
+
+  #giveUp(waiting: Waiting, reason: unknown): void {
+    this.#fail(waiting, reason);
+    this.#owner.due();
+  }
+
+  #fail(waiting: Waiting, reason: unknown): void {
+    if (!this.#unsent.has(waiting)) this.#withdrawn.push(waiting.xid);
+    this.#remove(waiting);
+    waiting.pull.reject(reason);
+  }
+
+  #remove(waiting: Waiting): void {
+    this.#all.delete(waiting.xid);
+    this.#unsent.delete(waiting);
+    this.#prompt.delete(waiting);
+    if (waiting.pull.signal !== undefined) offAbort(waiting.pull.signal, waiting.aborted);
+  }
+}
+
+function tooOldError(what: string, url: string): ViewstampError {
+  const text = `${what} cannot be watched: the primary at ${url} runs a release without subscriptions; upgrade the nodes`;
+  return new ViewstampError("WrongProtocol", text, { data: { url } });
+}
