@@ -20,24 +20,24 @@ import {
   type View,
 } from "../protocol/view.ts";
 import { SeededRandom } from "../util/random.ts";
-import { Attendance } from "./attendance.ts";
 import { AwakeClock } from "./awake-clock.ts";
 import { Following } from "./backup/following.ts";
-import { Reception } from "./backup/reception.ts";
-import { Changes } from "./changes.ts";
-import { Copies } from "./copies.ts";
-import type { Durability } from "./durability.ts";
+import { SnapshotReceiver } from "./backup/snapshot-receiver.ts";
 import type { CoreEvent, Effect } from "./events.ts";
-import { LocalReads } from "./local-reads.ts";
-import type { Log } from "./log.ts";
+import type { LogDurability } from "./log/durability.ts";
+import type { Log } from "./log/log.ts";
+import { type LogStart, ReplicatedLog } from "./log/replicated-log.ts";
+import { MembershipChanges } from "./membership/changes.ts";
+import { JoinAndLeave } from "./membership/join-and-leave.ts";
 import { Output } from "./output.ts";
 import { Leadership } from "./primary/leadership.ts";
 import { Serving } from "./primary/serving.ts";
-import { type LogStart, ReplicatedLog } from "./replicated-log.ts";
-import { newsOf, statusOf } from "./report.ts";
+import { LocalReads } from "./reads/local-reads.ts";
 import { Digests } from "./results/digests.ts";
 import { ResultRecord } from "./results/result-record.ts";
+import { StateExports } from "./snapshots/exports.ts";
 import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
+import { newsOf, statusOf } from "./status.ts";
 
 export interface CoreSetup extends LogStart {
   readonly self: Member;
@@ -61,11 +61,11 @@ export class Core {
   readonly output: Output = new Output();
   readonly #setup: CoreSetup;
   readonly #replica: ReplicatedLog;
-  readonly #reception: Reception;
-  readonly #changes: Changes;
-  readonly #attendance: Attendance;
+  readonly #reception: SnapshotReceiver;
+  readonly #changes: MembershipChanges;
+  readonly #attendance: JoinAndLeave;
   readonly #clock: AwakeClock;
-  readonly #copies: Copies;
+  readonly #copies: StateExports;
   readonly #localReads: LocalReads;
   readonly #resultRecord: ResultRecord;
   readonly #digests: Digests;
@@ -87,10 +87,10 @@ export class Core {
     this.config = new Config({ ...setup, able: state.machine.able, random: new SeededRandom(seed) }, this.output);
     this.#clock = new AwakeClock(now, this.tickMs, 2 * setup.options.heartbeatMs);
     this.#replica = new ReplicatedLog({ ...setup, config: this.config, output: this.output, clock: this.#clock });
-    this.#reception = new Reception(this.#replica);
-    this.#changes = new Changes(this.#replica);
-    this.#attendance = new Attendance(this.#replica);
-    this.#copies = new Copies(this.#replica);
+    this.#reception = new SnapshotReceiver(this.#replica);
+    this.#changes = new MembershipChanges(this.#replica);
+    this.#attendance = new JoinAndLeave(this.#replica);
+    this.#copies = new StateExports(this.#replica);
     this.#localReads = new LocalReads(this.#replica);
     this.#digests = new Digests(this.#replica);
     this.#resultRecord = new ResultRecord(this.#replica);
@@ -113,7 +113,7 @@ export class Core {
     return this.#replica.log;
   }
 
-  get durability(): Durability {
+  get durability(): LogDurability {
     return this.#replica.durability;
   }
 

@@ -6,7 +6,7 @@
  */
 import type { ClientMessage } from "../../protocol/client-messages.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
-import { FairQueue } from "../../rsm/fair-queue.ts";
+import { FairQueue } from "../../rsm/reads/fair-queue.ts";
 
 /** The memory of a waiting command besides its body. */
 const COMMAND_BYTES = 256;

@@ -17,13 +17,13 @@ import type {
   SnapshotOffer,
 } from "../../protocol/messages.ts";
 import { primaryOf, type View, type Viewstamp } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
-import type { Reception } from "./reception.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 
 export class Following {
   readonly view: View;
   readonly #replica: ReplicatedLog;
-  readonly #reception: Reception;
+  readonly #reception: SnapshotReceiver;
   /** The last place compared equal with this primary's log. */
   #matched = 0;
   /** Where the primary's log ended when the view began; unknown until it speaks. */
@@ -41,7 +41,7 @@ export class Following {
   /** Known once the primary has sent `results`. */
   #primaryRuntime: string | undefined;
 
-  constructor(replica: ReplicatedLog, view: View, reception: Reception) {
+  constructor(replica: ReplicatedLog, view: View, reception: SnapshotReceiver) {
     this.#replica = replica;
     this.view = view;
     this.#reception = reception;

@@ -5,7 +5,7 @@
  */
 import type { Leveled } from "../../protocol/messages.ts";
 import { type Identity, sameIdentity, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 import type { Progress } from "./progress.ts";
 
 /**

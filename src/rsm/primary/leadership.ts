@@ -25,14 +25,14 @@ import {
   sameViewstamp,
   type View,
 } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 import { noLeaderText } from "../results/texts.ts";
+import { Upgrade } from "../upgrade/upgrade.ts";
 import { Admission } from "./admission.ts";
 import { PausedBackups } from "./paused-backups.ts";
 import { Progress } from "./progress.ts";
 import { Repairs } from "./repairs.ts";
 import { continueTransfer, resumeTransfer, startTransfer } from "./transfer.ts";
-import { Upgrade } from "./upgrade.ts";
 
 /**
  * On its way to one learner: what brings it up to date must not delay what the members wait for. But whoever is written more than

@@ -7,9 +7,9 @@ import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { measureEncoded } from "../../protocol/machine-memory.ts";
 import { Queue } from "../../util/queue.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 import { retainedBytes } from "../state/sessions.ts";
-import type { Growth } from "../state-meter.ts";
+import type { Growth } from "../state/state-meter.ts";
 import type { LiveSession } from "./live-sessions.ts";
 
 /** The expected size of a reply rises at once and falls by this factor with each smaller one. */

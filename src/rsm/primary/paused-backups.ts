@@ -4,7 +4,7 @@
  * @module
  */
 import type { NodeId, View } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 import type { Progress } from "./progress.ts";
 
 /** A backup may be silent for this many times its slowest recent acknowledgement. */

@@ -5,7 +5,7 @@
  */
 import type { SnapshotWant } from "../../protocol/messages.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 import { Progress } from "./progress.ts";
 import { continueTransfer, startTransfer } from "./transfer.ts";
 

@@ -13,16 +13,16 @@ import type { Gauge, Notice } from "../../protocol/machine.ts";
 import type { Confirmed } from "../../protocol/messages.ts";
 import { parseSessionId } from "../../protocol/session.ts";
 import { type Identity, ORIGIN, type Viewstamp } from "../../protocol/view.ts";
-import type { Copies } from "../copies.ts";
-import { answerQuery } from "../queries.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
+import { Confirmation, type KeptAlive, type Read } from "../reads/confirmation.ts";
+import { answerQuery } from "../reads/queries.ts";
+import { type Subscriber, Subscriptions } from "../reads/subscriptions.ts";
+import type { StateExports } from "../snapshots/exports.ts";
 import type { Session } from "../state/sessions.ts";
 import type { AppliedEntry } from "../state/state.ts";
-import { Confirmation, type KeptAlive, type Read } from "./confirmation.ts";
 import type { Leadership } from "./leadership.ts";
 import { type LiveSession, LiveSessions } from "./live-sessions.ts";
 import { MemoryLimits } from "./memory-limits.ts";
-import { type Subscriber, Subscriptions } from "./subscriptions.ts";
 
 const EMPTY = new Uint8Array(0);
 
@@ -49,7 +49,7 @@ export class Serving {
   readonly #leadership: Leadership;
   readonly #confirmation: Confirmation;
   readonly #subscriptions: Subscriptions;
-  readonly #copies: Copies;
+  readonly #copies: StateExports;
   readonly #limits: MemoryLimits;
   readonly #live: LiveSessions;
   readonly #askers: Map<number, Asker> = new Map();
@@ -60,7 +60,7 @@ export class Serving {
   /** What is stamped cannot be committed for now; it has been answered so. */
   #blocked = false;
 
-  constructor(replica: ReplicatedLog, leadership: Leadership, copies: Copies) {
+  constructor(replica: ReplicatedLog, leadership: Leadership, copies: StateExports) {
     this.#replica = replica;
     this.#leadership = leadership;
     this.#copies = copies;

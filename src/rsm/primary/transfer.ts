@@ -6,7 +6,7 @@
 import { MAX_CHUNK_BYTES } from "../../protocol/machine.ts";
 import type { SnapshotWant } from "../../protocol/messages.ts";
 import { sameViewstamp, type View, type Viewstamp } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 import type { Progress } from "./progress.ts";
 
 /** Chunks on their way to one learner. */

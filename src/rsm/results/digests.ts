@@ -6,7 +6,7 @@
 import type { AskDigest, RefusalCode } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { sameViewstamp } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 import { StateDigest } from "../state/state-chunks.ts";
 
 /** Each one in progress keeps the old values of whatever changes meanwhile. */

@@ -3,7 +3,7 @@
  * @module
  */
 import type { ServedResult } from "../../protocol/results.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 
 /** In `heartbeatMs`: the least time between two syncs. An unsynced record already survives a killed process. */
 const SYNC_EVERY = 10;

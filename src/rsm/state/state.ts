@@ -19,7 +19,7 @@ import type {
 import { cannotRun, canRun, isOlder, sameVersions, versionsText } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { ORIGIN, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
-import type { Outcomes } from "../machines-record.ts";
+import type { Outcomes } from "../upgrade/machines-record.ts";
 import { extendHash } from "./hash.ts";
 import { type Session, SessionTable } from "./sessions.ts";
 import { chunksOfState, type StateHeader, StateRestoration } from "./state-chunks.ts";

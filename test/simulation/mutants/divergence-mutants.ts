@@ -26,7 +26,7 @@ export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
     rules: [18],
     patches: [
       {
-        file: "src/rsm/replicated-log.ts",
+        file: "src/rsm/log/replicated-log.ts",
         find: "    if (!this.results.maySave) return;\n",
         replace: "",
       },

@@ -5,8 +5,8 @@
 import type { Mutant } from "./mutant.ts";
 
 const WATCH = "src/kv/watch.ts";
-const SUBSCRIPTIONS = "src/rsm/primary/subscriptions.ts";
-const STALENESS = "src/rsm/primary/subscriptions-staleness.ts";
+const SUBSCRIPTIONS = "src/rsm/reads/subscriptions.ts";
+const STALENESS = "src/rsm/reads/staleness.ts";
 const SERVING = "src/rsm/primary/serving.ts";
 
 function mutant(name: string, rules: number[], file: string, find: string, replace: string): Mutant {

@@ -21,7 +21,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     rules: [10],
     patches: [
       {
-        file: "src/rsm/copies.ts",
+        file: "src/rsm/snapshots/exports.ts",
         find: "    begun.next++;\n",
         replace: "    if (begun.next++ === 1) begun.chunks.next();\n",
       },
@@ -32,7 +32,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     rules: [10],
     patches: [
       {
-        file: "src/rsm/copies.ts",
+        file: "src/rsm/snapshots/exports.ts",
         find: "    const chunk = attempt(() => begun.chunks.next());\n",
         replace: `    const later = this.#replica.state.snapshot();
     for (let skip = 0; skip < begun.next; skip++) later.next();

@@ -88,7 +88,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [8, 13],
     patches: [
       {
-        file: "src/rsm/primary/confirmation.ts",
+        file: "src/rsm/reads/confirmation.ts",
         find: "if (config.acceptor.accepted !== undefined) {",
         replace: "if (config.acceptor.accepted !== undefined && config.viewWrite < 0) {",
       },

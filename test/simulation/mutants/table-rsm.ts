@@ -7,8 +7,8 @@ import type { Mutant } from "./mutant.ts";
 const LEADERSHIP = "src/rsm/primary/leadership.ts";
 const FOLLOWING = "src/rsm/backup/following.ts";
 const CORE = "src/rsm/core.ts";
-const LOG = "src/rsm/log.ts";
-const REPLICATED = "src/rsm/replicated-log.ts";
+const LOG = "src/rsm/log/log.ts";
+const REPLICATED = "src/rsm/log/replicated-log.ts";
 
 export const RSM_MUTANTS: readonly Mutant[] = [
   {
@@ -296,7 +296,7 @@ harmless without the first, and the first is without the second`,
     rules: [2, 7],
     patches: [
       {
-        file: "src/rsm/durability.ts",
+        file: "src/rsm/log/durability.ts",
         find: "for (const append of this.#pending) append.seqno = Math.min(append.seqno, seqno);",
         replace: "",
       },

@@ -5,7 +5,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const SERVING = "src/rsm/primary/serving.ts";
-const CONFIRMATION = "src/rsm/primary/confirmation.ts";
+const CONFIRMATION = "src/rsm/reads/confirmation.ts";
 const STATE = "src/rsm/state/state.ts";
 const SESSIONS = "src/rsm/state/sessions.ts";
 const CHUNKS = "src/rsm/state/state-chunks.ts";
@@ -297,7 +297,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     rules: [7],
     patches: [
       {
-        file: "src/rsm/changes.ts",
+        file: "src/rsm/membership/changes.ts",
         find: "    config.change(change, now);",
         replace: `    config.change(change, now);
     output.answer(client, { type: "changed", xid: message.xid, vid: view.vid + 1 }, config.viewWrite);`,

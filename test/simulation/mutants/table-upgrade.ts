@@ -36,7 +36,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [2],
     patches: [
       {
-        file: "src/rsm/primary/upgrade.ts",
+        file: "src/rsm/upgrade/upgrade.ts",
         find: "return this.#members().every(({ readied }) => isReady(readied, to)) ? to : undefined;",
         replace: "return to;",
       },
@@ -47,7 +47,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [2],
     patches: [
       {
-        file: "src/rsm/primary/upgrade.ts",
+        file: "src/rsm/upgrade/upgrade.ts",
         find: "if (this.#replica.durability.write < attempt.ownWrite) return undefined;",
         replace: "",
       },
@@ -71,7 +71,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [0, 2],
     patches: [
       {
-        file: "src/rsm/primary/upgrade.ts",
+        file: "src/rsm/upgrade/upgrade.ts",
         find: 'const to = newestCommon([willing, ...(programs as NonNullable<Progress["able"]>[])]);',
         replace: "const to = newestCommon([willing]);",
       },
@@ -87,7 +87,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [0, 9, 10],
     patches: [
       {
-        file: "src/rsm/primary/upgrade.ts",
+        file: "src/rsm/upgrade/upgrade.ts",
         find: "return isOlder(to, state.versions) ? undefined : to;",
         replace: "return to;",
       },
@@ -99,7 +99,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
   {
     name: "entries of version n replayed by n + 1 after a restart",
     rules: [0, 7, 9, 10],
-    patches: [{ file: "src/rsm/replicated-log.ts", find: "this.state.begin(origin);", replace: "" }],
+    patches: [{ file: "src/rsm/log/replicated-log.ts", find: "this.state.begin(origin);", replace: "" }],
   },
   {
     name: "a snapshot of version n restored by n + 1",

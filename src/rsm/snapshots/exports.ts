@@ -3,9 +3,9 @@
  * state was then; its chunks are made as the client asks for them, one in a frame.
  * @module
  */
-import type { ClientMessage } from "../protocol/client-messages.ts";
-import type { Viewstamp } from "../protocol/view.ts";
-import type { ReplicatedLog } from "./replicated-log.ts";
+import type { ClientMessage } from "../../protocol/client-messages.ts";
+import type { Viewstamp } from "../../protocol/view.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 
 /** Each keeps what changes since it was begun in memory twice. */
 const MOST_COPIES = 4;
@@ -17,7 +17,7 @@ interface Begun {
   next: number;
 }
 
-export class Copies {
+export class StateExports {
   readonly #replica: ReplicatedLog;
   readonly #byClient: Map<number, Begun> = new Map();
   /** Clients that are still there since they asked for one. */

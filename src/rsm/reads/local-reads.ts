@@ -3,10 +3,10 @@
  * can arrive at once.
  * @module
  */
-import type { Query } from "../protocol/client-messages.ts";
+import type { Query } from "../../protocol/client-messages.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 import { FairQueue } from "./fair-queue.ts";
 import { answerQuery, type PendingQuery, ReadBacklog } from "./queries.ts";
-import type { ReplicatedLog } from "./replicated-log.ts";
 
 export class LocalReads {
   readonly #replica: ReplicatedLog;

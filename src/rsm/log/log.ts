@@ -2,11 +2,11 @@
  * The operation log in memory: the entries after `base`, and their shape as runs of one view each.
  * @module
  */
-import type { Entry } from "../protocol/entry.ts";
-import { assert } from "../protocol/errors.ts";
-import type { Run } from "../protocol/messages.ts";
-import { sameViewstamp, type Viewstamp } from "../protocol/view.ts";
-import { PagedList } from "../util/paged-list.ts";
+import type { Entry } from "../../protocol/entry.ts";
+import { assert } from "../../protocol/errors.ts";
+import type { Run } from "../../protocol/messages.ts";
+import { sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
+import { PagedList } from "../../util/paged-list.ts";
 import { PACK_ENTRIES, PackedEntries } from "./packed-entries.ts";
 
 interface OpenRun {

@@ -8,7 +8,7 @@ import type { Gauge } from "../protocol/machine.ts";
 import { versionOf, versionsOf, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
-import type { ReplicatedLog } from "./replicated-log.ts";
+import type { ReplicatedLog } from "./log/replicated-log.ts";
 import { divergedText } from "./results/texts.ts";
 
 /** To be said once the view is durable; the cluster's id was written before it. */

@@ -7,8 +7,8 @@ import type { MachineVersion } from "../../protocol/machine.ts";
 import { isOlder, newestCommon, sameVersions } from "../../protocol/machine-versions.ts";
 import type { Readied } from "../../protocol/messages.ts";
 import type { NodeId } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
-import type { Progress } from "./progress.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Progress } from "../primary/progress.ts";
 
 interface Attempt {
   readonly to: readonly MachineVersion[];

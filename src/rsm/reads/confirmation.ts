@@ -13,9 +13,9 @@ import {
   sameIdentity,
   type View,
 } from "../../protocol/view.ts";
-import { FairQueue } from "../fair-queue.ts";
-import { type PendingQuery, ReadBacklog } from "../queries.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
+import { FairQueue } from "./fair-queue.ts";
+import { type PendingQuery, ReadBacklog } from "./queries.ts";
 import type { Subscriber } from "./subscriptions.ts";
 
 /** What waits; the round does not care what for. */

@@ -4,13 +4,13 @@
  * @module
  */
 
-import { cannotRun, canRun, versionsText, withoutSystem } from "../protocol/machine-versions.ts";
-import type { JoinRefused } from "../protocol/messages.ts";
-import type { Identity } from "../protocol/view.ts";
-import { backoffMs } from "../util/backoff.ts";
-import type { ReplicatedLog } from "./replicated-log.ts";
+import { cannotRun, canRun, versionsText, withoutSystem } from "../../protocol/machine-versions.ts";
+import type { JoinRefused } from "../../protocol/messages.ts";
+import type { Identity } from "../../protocol/view.ts";
+import { backoffMs } from "../../util/backoff.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 
-export class Attendance {
+export class JoinAndLeave {
   readonly #replica: ReplicatedLog;
   #joinAt = 0;
   #joinsInVain = 0;

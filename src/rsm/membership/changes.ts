@@ -2,10 +2,10 @@
  * An operator's changes of membership, one at a time: answered once a view with the change is decided.
  * @module
  */
-import type { MembershipChange } from "../config/next-view.ts";
-import type { ClientMessage } from "../protocol/client-messages.ts";
-import { findById, type NodeId, type View } from "../protocol/view.ts";
-import type { ReplicatedLog } from "./replicated-log.ts";
+import type { MembershipChange } from "../../config/next-view.ts";
+import type { ClientMessage } from "../../protocol/client-messages.ts";
+import { findById, type NodeId, type View } from "../../protocol/view.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 
 type Change = Extract<ClientMessage, { type: "change" }>;
 
@@ -24,7 +24,7 @@ interface Pending {
   readonly since: number;
 }
 
-export class Changes {
+export class MembershipChanges {
   readonly #replica: ReplicatedLog;
   #pending: Pending | undefined;
 

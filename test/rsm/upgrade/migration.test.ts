@@ -1,10 +1,10 @@
 // Migrations that fail: everywhere, or with some programs only.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { ViewstampError } from "../../src/protocol/errors.ts";
-import { loseNode, open, replies, request, start, text, versionAt } from "./kit.ts";
-import { BOTH, commandsAt, IDS, OLD, primary, replace, upgrade, upgradesIn } from "./programs.ts";
-import type { World } from "./world.ts";
+import { ViewstampError } from "../../../src/protocol/errors.ts";
+import { loseNode, open, replies, request, start, text, versionAt } from "../kit.ts";
+import { BOTH, commandsAt, IDS, OLD, primary, replace, upgrade, upgradesIn } from "../programs.ts";
+import type { World } from "../world.ts";
 
 /** All at once, with a program of both versions that cannot migrate beyond `broken`. */
 function restartAll(world: World, broken: number): void {

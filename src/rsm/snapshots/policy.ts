@@ -2,9 +2,9 @@
  * Decides when a node takes a snapshot, from how much its log has grown and how the last attempt went.
  * @module
  */
-import type { Entry } from "../protocol/entry.ts";
-import type { CoreOptions } from "../protocol/options.ts";
-import type { Output } from "./output.ts";
+import type { Entry } from "../../protocol/entry.ts";
+import type { CoreOptions } from "../../protocol/options.ts";
+import type { Output } from "../output.ts";
 
 /** The approximate size on disk of a record that is not an entry, such as a view with three members. */
 const OTHER_RECORD_BYTES = 256;

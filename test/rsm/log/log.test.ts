@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { ViewstampError } from "../../src/protocol/errors.ts";
-import { ORIGIN, type Viewstamp } from "../../src/protocol/view.ts";
-import { Log } from "../../src/rsm/log.ts";
-import { entriesOf, entryAt } from "./entries.ts";
+import { ViewstampError } from "../../../src/protocol/errors.ts";
+import { ORIGIN, type Viewstamp } from "../../../src/protocol/view.ts";
+import { Log } from "../../../src/rsm/log/log.ts";
+import { entriesOf, entryAt } from "../entries.ts";
 
 function logOf(vids: string, base: Viewstamp = ORIGIN): Log {
   return new Log(base, entriesOf(vids, base.seqno));

@@ -3,16 +3,16 @@
  * @module
  */
 
-import { decodeUpgrade, type UpgradeBody } from "../protocol/codec/upgrade-body.ts";
-import type { Entry } from "../protocol/entry.ts";
-import type { MachineVersion } from "../protocol/machine.ts";
-import { sameVersions } from "../protocol/machine-versions.ts";
+import { decodeUpgrade, type UpgradeBody } from "../../protocol/codec/upgrade-body.ts";
+import type { Entry } from "../../protocol/entry.ts";
+import type { MachineVersion } from "../../protocol/machine.ts";
+import { sameVersions } from "../../protocol/machine-versions.ts";
 
 interface Switch extends UpgradeBody {
   readonly seqno: number;
 }
 
-export class Switches {
+export class UpgradeEntries {
   /** In the order of their places; there are few. */
   #all: readonly Switch[] = [];
 

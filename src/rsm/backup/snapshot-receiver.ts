@@ -10,7 +10,7 @@ import type { SnapshotChunk, SnapshotOffer } from "../../protocol/messages.ts";
 import type { SnapshotInfo } from "../../protocol/storage.ts";
 import { type NodeId, sameViewstamp, type View, type Viewstamp } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 
 /** In `suspectMs`: it is asked again after this at the latest. */
 const LONGEST_PATIENCE = 8;
@@ -42,7 +42,7 @@ interface Receiving {
   readonly isRepair: boolean;
 }
 
-export class Reception {
+export class SnapshotReceiver {
   readonly #replica: ReplicatedLog;
   #vid = 0;
   #primary: NodeId = "";

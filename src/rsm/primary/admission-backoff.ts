@@ -30,7 +30,7 @@ interface Admitted {
 
 const UNTRIED: Omit<Admitted, "at"> = { times: 0, inVain: 0 };
 
-export class AdmissionPace {
+export class AdmissionBackoff {
   readonly #suspectMs: number;
   readonly #byIncarnation: Map<string, Admitted> = new Map();
 

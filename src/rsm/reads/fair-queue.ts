@@ -2,7 +2,7 @@
  * A queue that serves clients in round-robin order, so that a client with many requests cannot delay one with few.
  * @module
  */
-import { Queue } from "../util/queue.ts";
+import { Queue } from "../../util/queue.ts";
 
 export class FairQueue<Item extends { readonly client: number }> {
   /** In the order in which the clients are served. No queue is empty. */

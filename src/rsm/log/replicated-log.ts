@@ -3,32 +3,32 @@
  * be cut short.
  * @module
  */
-import type { Config } from "../config/config.ts";
-import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
-import type { Entry } from "../protocol/entry.ts";
-import { assert, ViewstampError } from "../protocol/errors.ts";
-import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
-import { featureLevel, sameVersions, withoutSystem } from "../protocol/machine-versions.ts";
-import type { CoreOptions } from "../protocol/options.ts";
-import type { ServedResult } from "../protocol/results.ts";
-import type { DurableState, SnapshotInfo } from "../protocol/storage.ts";
-import { type NodeId, ORIGIN, type Viewstamp } from "../protocol/view.ts";
-import type { AwakeClock } from "./awake-clock.ts";
-import { Durability } from "./durability.ts";
-import type { CoreEvent } from "./events.ts";
+import type { Config } from "../../config/config.ts";
+import { decodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
+import type { Entry } from "../../protocol/entry.ts";
+import { assert, ViewstampError } from "../../protocol/errors.ts";
+import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
+import { featureLevel, sameVersions, withoutSystem } from "../../protocol/machine-versions.ts";
+import type { CoreOptions } from "../../protocol/options.ts";
+import type { ServedResult } from "../../protocol/results.ts";
+import type { DurableState, SnapshotInfo } from "../../protocol/storage.ts";
+import { type NodeId, ORIGIN, type Viewstamp } from "../../protocol/view.ts";
+import type { AwakeClock } from "../awake-clock.ts";
+import type { CoreEvent } from "../events.ts";
+import type { Output } from "../output.ts";
+import { AdmissionBackoff } from "../primary/admission-backoff.ts";
+import { ResultCheck } from "../results/result-check.ts";
+import { beyondRepairText } from "../results/texts.ts";
+import { Slice } from "../slice.ts";
+import { SnapshotPolicy } from "../snapshots/policy.ts";
+import { ReplicatedTime } from "../state/replicated-time.ts";
+import type { AppliedEntry, ReplicatedState } from "../state/state.ts";
+import { StateMeter } from "../state/state-meter.ts";
+import { MachinesRecord } from "../upgrade/machines-record.ts";
+import { UpgradeReadiness } from "../upgrade/readiness.ts";
+import { LogDurability } from "./durability.ts";
 import { Log } from "./log.ts";
-import { MachinesRecord } from "./machines-record.ts";
-import type { Output } from "./output.ts";
-import { AdmissionPace } from "./primary/admission-pace.ts";
-import { ResultCheck } from "./results/result-check.ts";
-import { beyondRepairText } from "./results/texts.ts";
-import { Slice } from "./slice.ts";
-import { SnapshotPolicy } from "./snapshot-policy.ts";
-import { ReplicatedTime } from "./state/replicated-time.ts";
-import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
-import { StateMeter } from "./state-meter.ts";
-import { Switches } from "./switches.ts";
-import { UpgradeReadiness } from "./upgrade-readiness.ts";
+import { UpgradeEntries } from "./upgrade-entries.ts";
 
 /** How it begins, and goes on in slices. */
 export interface LogStart {
@@ -64,9 +64,9 @@ export class ReplicatedLog {
   readonly config: Config;
   readonly output: Output;
   readonly log: Log;
-  readonly durability: Durability;
+  readonly durability: LogDurability;
   readonly state: ReplicatedState;
-  readonly switches: Switches;
+  readonly switches: UpgradeEntries;
   readonly machinesRecord: MachinesRecord;
   readonly time: ReplicatedTime;
   readonly results: ResultCheck;
@@ -79,7 +79,7 @@ export class ReplicatedLog {
   readonly snapshots: SnapshotPolicy;
   readonly meter: StateMeter;
   readonly readiness: UpgradeReadiness;
-  readonly admissionPace: AdmissionPace;
+  readonly admissionPace: AdmissionBackoff;
   /** Why the state that others have sent could not be restored; empty once it could, or is not needed. */
   whyUnrestored = "";
   /** How many snapshots of others have been begun since one was here. */
@@ -99,10 +99,10 @@ export class ReplicatedLog {
     this.output = output;
     this.state = state;
     this.time = new ReplicatedTime(setup.clock);
-    this.admissionPace = new AdmissionPace(options.suspectMs);
+    this.admissionPace = new AdmissionBackoff(options.suspectMs);
     this.log = new Log(durable.base, durable.entries);
-    this.durability = new Durability(this.log.end);
-    this.switches = new Switches(upgrades ?? durable.entries);
+    this.durability = new LogDurability(this.log.end);
+    this.switches = new UpgradeEntries(upgrades ?? durable.entries);
     this.machinesRecord = new MachinesRecord(durable.machines, config, output);
     this.#snapshot = durable.snapshot;
     this.#sliceEntries = setup.sliceEntries;

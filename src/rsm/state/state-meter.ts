@@ -4,12 +4,12 @@
  * Execution never consults these figures.
  * @module
  */
-import type { Entry } from "../protocol/entry.ts";
-import { type Measured, VISIT_WORK } from "../protocol/machine-memory.ts";
-import type { CoreOptions } from "../protocol/options.ts";
-import type { NodeId, View } from "../protocol/view.ts";
-import type { Slice } from "./slice.ts";
-import type { ReplicatedState } from "./state/state.ts";
+import type { Entry } from "../../protocol/entry.ts";
+import { type Measured, VISIT_WORK } from "../../protocol/machine-memory.ts";
+import type { CoreOptions } from "../../protocol/options.ts";
+import type { NodeId, View } from "../../protocol/view.ts";
+import type { Slice } from "../slice.ts";
+import type { ReplicatedState } from "./state.ts";
 
 /** A routine measurement waits this many times as long as the last one took, and at least `MIN_REST_MS`. */
 const REST_FACTOR = 50;

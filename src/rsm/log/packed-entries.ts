@@ -3,8 +3,8 @@
  * catch up. As objects it would take about 350 bytes beyond its encoding, and the garbage collector would move it twice.
  * @module
  */
-import { readEntry } from "../protocol/codec/entry-codec.ts";
-import type { Entry } from "../protocol/entry.ts";
+import { readEntry } from "../../protocol/codec/entry-codec.ts";
+import type { Entry } from "../../protocol/entry.ts";
 
 /** Few enough that the entries are usually packed before a collection has moved them. */
 export const PACK_ENTRIES: number = 64;

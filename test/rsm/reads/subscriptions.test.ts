@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { encodeCall } from "../../../src/protocol/calls.ts";
 import { fingerprintOf } from "../../../src/protocol/fingerprint.ts";
 import { CORE_DEFAULTS } from "../../../src/protocol/options.ts";
-import { Subscriptions } from "../../../src/rsm/primary/subscriptions.ts";
+import { Subscriptions } from "../../../src/rsm/reads/subscriptions.ts";
 import { Slice } from "../../../src/rsm/slice.ts";
 
 const SLICE = 16;

@@ -1,10 +1,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { Durability } from "../../src/rsm/durability.ts";
-import { open, request, start } from "./kit.ts";
+import { LogDurability } from "../../../src/rsm/log/durability.ts";
+import { open, request, start } from "../kit.ts";
 
 test("a log is durable as far as its completed writes go, and so are writes without entries", () => {
-  const durability = new Durability(3);
+  const durability = new LogDurability(3);
   durability.appended(1, 5, 1);
   durability.appended(3, 8, 1);
   assert.is(durability.seqno, 3);
@@ -18,7 +18,7 @@ test("a log is durable as far as its completed writes go, and so are writes with
 });
 
 test("one completion may be for several writes", () => {
-  const durability = new Durability(0);
+  const durability = new LogDurability(0);
   durability.appended(1, 2, 1);
   durability.appended(2, 4, 1);
   durability.appended(3, 6, 1);
@@ -27,7 +27,7 @@ test("one completion may be for several writes", () => {
 });
 
 test("an old completion counts for nothing after entries were dropped", () => {
-  const durability = new Durability(0);
+  const durability = new LogDurability(0);
   durability.appended(1, 5, 1);
   durability.truncated(2, 3);
   durability.appended(2, 5, 1);
@@ -50,7 +50,7 @@ test("a node whose disk does not finish a write says so", () => {
 });
 
 test("dropping takes back what was durable", () => {
-  const durability = new Durability(9);
+  const durability = new LogDurability(9);
   durability.truncated(1, 4);
   assert.is(durability.seqno, 4);
   durability.durable(1);
@@ -58,7 +58,7 @@ test("dropping takes back what was durable", () => {
 });
 
 test("entries are dropped for good once that write is durable", () => {
-  const durability = new Durability(9);
+  const durability = new LogDurability(9);
   assert.ok(durability.isTruncated);
   durability.truncated(2, 4);
   durability.durable(1);
@@ -68,7 +68,7 @@ test("entries are dropped for good once that write is durable", () => {
 });
 
 test("a snapshot makes what it covers durable, and keeps the rest only if the log holds its place", () => {
-  const kept = new Durability(9);
+  const kept = new LogDurability(9);
   kept.appended(1, 12, 1);
   kept.restarted(5, true);
   assert.is(kept.seqno, 9);
@@ -77,7 +77,7 @@ test("a snapshot makes what it covers durable, and keeps the rest only if the lo
   kept.durable(1);
   assert.is(kept.seqno, 12);
 
-  const replaced = new Durability(9);
+  const replaced = new LogDurability(9);
   replaced.appended(1, 12, 1);
   replaced.restarted(5, false);
   assert.is(replaced.seqno, 5);

@@ -2,10 +2,10 @@
  * What linearizable and local reads share: the bound on those that wait, and sending the answer.
  * @module
  */
-import type { ReadScope } from "../protocol/access.ts";
-import type { Exception } from "../protocol/machine.ts";
-import type { CoreOptions } from "../protocol/options.ts";
-import type { ReplicatedLog } from "./replicated-log.ts";
+import type { ReadScope } from "../../protocol/access.ts";
+import type { Exception } from "../../protocol/machine.ts";
+import type { CoreOptions } from "../../protocol/options.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
 
 /** Large enough for a query with a key or lock name of the greatest length. */
 const SMALL_QUERY_BYTES = 16 * 1024;

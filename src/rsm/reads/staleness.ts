@@ -5,7 +5,7 @@
  */
 import type { NamePattern } from "../../protocol/access.ts";
 import type { ReplicatedState } from "../state/state.ts";
-import { NameIndex } from "./subscriptions-index.ts";
+import { NameIndex } from "./name-index.ts";
 
 /** A query that reads the time runs again this often. */
 export const TIME_STEP_MS = 250;

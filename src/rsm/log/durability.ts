@@ -10,7 +10,7 @@ interface PendingAppend {
   seqno: number;
 }
 
-export class Durability {
+export class LogDurability {
   #seqno: number;
   #write = 0;
   #truncateWrite = 0;

@@ -10,9 +10,9 @@ import type { Subscribe } from "../../protocol/client-messages.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import type { Exception, Gauge } from "../../protocol/machine.ts";
 import { CORE_DEFAULTS } from "../../protocol/options.ts";
-import { FairQueue } from "../fair-queue.ts";
-import type { ReplicatedLog } from "../replicated-log.ts";
-import { Staleness, TIME_STEP_MS, type Tracked } from "./subscriptions-staleness.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
+import { FairQueue } from "./fair-queue.ts";
+import { Staleness, TIME_STEP_MS, type Tracked } from "./staleness.ts";
 
 /** A result is kept this long for subscribers that ask again or arrive later, within this many bytes in all. */
 const RECENT_MS = 1000;

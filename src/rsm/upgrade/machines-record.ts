@@ -2,11 +2,11 @@
  * What a node's data says of the versions of machines, beside its log: what it has promised to run, and what came of upgrades.
  * @module
  */
-import type { Config } from "../config/config.ts";
-import type { MachineVersion } from "../protocol/machine.ts";
-import { newestOfBoth, sameVersions } from "../protocol/machine-versions.ts";
-import type { DurableMachines } from "../protocol/storage.ts";
-import type { Output } from "./output.ts";
+import type { Config } from "../../config/config.ts";
+import type { MachineVersion } from "../../protocol/machine.ts";
+import { newestOfBoth, sameVersions } from "../../protocol/machine-versions.ts";
+import type { DurableMachines } from "../../protocol/storage.ts";
+import type { Output } from "../output.ts";
 
 export type Outcomes = NonNullable<DurableMachines["outcomes"]>;
 

@@ -3,11 +3,11 @@
  * can, so each node first runs the migration on a copy of its state (a dry run).
  * @module
  */
-import type { MachineAbility, MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
-import { canRun, versionsOf } from "../protocol/machine-versions.ts";
-import type { Output } from "./output.ts";
-import type { Slice } from "./slice.ts";
-import type { ReplicatedState } from "./state/state.ts";
+import type { MachineAbility, MachineVersion, ReplicatedMachine } from "../../protocol/machine.ts";
+import { canRun, versionsOf } from "../../protocol/machine-versions.ts";
+import type { Output } from "../output.ts";
+import type { Slice } from "../slice.ts";
+import type { ReplicatedState } from "../state/state.ts";
 
 export interface ReadinessSetup {
   readonly state: ReplicatedState;
