@@ -1,5 +1,5 @@
 /**
- * Which nodes belong to the cluster or may join it, and where they are reached.
+ * The nodes that belong to the cluster or may join it, and their addresses.
  * @module
  */
 import {
@@ -16,12 +16,15 @@ import type { Suspicions } from "./suspicions.ts";
 
 export class AddressBook {
   readonly #newest: NewestView;
-  /** Every node's `cluster` option. */
+  /** The nodes of the `cluster` option. */
   readonly #cluster: readonly Invitation[];
-  /** As last advertised. */
+  /** The address that each node advertised last. */
   readonly #urls: Map<NodeId, string> = new Map();
-  /** Whose connection to this node is open: one that does not belong, or no longer, must be told so. */
-  readonly #callers: Set<NodeId> = new Set();
+  /**
+   * Nodes with an open connection to this node. Each gets a link back, so that even a removed node learns that it was
+   * removed.
+   */
+  readonly #inbound: Set<NodeId> = new Set();
 
   constructor(newest: NewestView, cluster: readonly Invitation[]) {
     this.#newest = newest;
@@ -33,12 +36,12 @@ export class AddressBook {
     return this.#urls;
   }
 
-  /** Whether this node was started with a list that has nobody else. */
+  /** Whether the `cluster` option names only this node. */
   get isAlone(): boolean {
     return this.#cluster.every(({ id }) => id === this.#newest.self.id);
   }
 
-  /** Whether a node of this id may become a member: a mistyped id must not enlarge the quorum for ever. */
+  /** Whether a node with this id may become a member. A mistyped id must not enlarge the quorum for ever. */
   mayJoin(id: NodeId): "yes" | "barred" | "unknown" {
     const { view } = this.#newest;
     if (view === undefined) return "unknown";
@@ -47,36 +50,36 @@ export class AddressBook {
     return known === undefined ? "unknown" : "yes";
   }
 
-  /** Every node this one should keep a link to, with the newest address known. */
+  /** The nodes that this node should keep a link to, each with its newest known address. */
   peers(): Invitation[] {
     const { view, self } = this.#newest;
     const found = new Map<NodeId, Invitation>();
     for (const { id, url } of [...this.#cluster, ...(view?.invited ?? []), ...(view?.acceptors ?? [])]) {
       if (id !== self.id) found.set(id, { id, url: this.#urls.get(id) ?? url });
     }
-    for (const id of this.#callers) {
+    for (const id of this.#inbound) {
       const url = this.#urls.get(id);
       if (url !== undefined && !found.has(id) && id !== self.id) found.set(id, { id, url });
     }
     return [...found.values()].sort((a, b) => compareIds(a.id, b.id));
   }
 
-  /** The address a node advertises now, written in the next view; whether that changes whom to keep a link to. */
+  /** Records the address that a peer advertises; the next view will contain it. Returns whether `peers()` has changed. */
   learn(peer: Member): boolean {
     const before = findById(this.peers(), peer.id)?.url;
     this.#urls.set(peer.id, peer.url);
-    this.#callers.add(peer.id);
+    this.#inbound.add(peer.id);
     return before !== peer.url;
   }
 
-  /** Its connection to this node is closed; whether that changes whom to keep a link to. */
+  /** Call when the peer's inbound connection closes. Returns whether `peers()` has changed. */
   forgetCaller(id: NodeId): boolean {
     const before = this.peers().length;
-    this.#callers.delete(id);
+    this.#inbound.delete(id);
     return this.peers().length !== before;
   }
 
-  /** Acceptors of the view that have come back as another incarnation. */
+  /** The new incarnations of acceptors that have restarted with other data, by id. */
   returned(view: View, suspicions: Suspicions): Map<NodeId, Member> {
     const returned = new Map<NodeId, Member>();
     for (const acceptor of view.acceptors) {

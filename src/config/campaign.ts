@@ -1,5 +1,5 @@
 /**
- * One attempt of this node to have the next view decided: a ballot, what it is for, and which answers are due.
+ * One attempt of this node to get the next view decided under one ballot.
  * @module
  */
 import type { Proposer } from "../paxos/proposer.ts";
@@ -9,11 +9,14 @@ import type { Intent } from "./next-view.ts";
 export interface Campaign {
   readonly intent: Intent;
   readonly proposer: Proposer;
-  /** The write that makes this node's own promise, then its own acceptance, durable; counted once it is. */
+  /**
+   * The write that stores this node's own promise or acceptance, which counts only once it is durable. 0 after it is
+   * counted.
+   */
   ownWrite: number;
-  /** What is sent again to those that have not answered. */
+  /** The `prepare` or `accept` that is resent to acceptors that have not answered. */
   message: PeerMessage;
   sentAt: number;
-  /** When a majority had promised. */
+  /** The time at which a majority had promised. */
   quorumAt: number | undefined;
 }

@@ -1,5 +1,6 @@
 /**
- * This node as a proposer: what it has to propose, and one campaign at a time to have it decided.
+ * This node as a Paxos proposer. It decides whether a new view is needed, and runs one campaign at a time to get that
+ * view decided.
  * @module
  */
 
@@ -27,14 +28,17 @@ export interface CampaignsSetup {
   readonly random: SeededRandom;
 }
 
-/** So often `suspectMs` of the primary's silence, and the members have had their turns, all of them. */
-const ORPHANED_AFTER = 4;
+/** After this many times `suspectMs` of silence from the primary, every member has had its chance to propose. */
+const ORPHANED_TIMEOUTS = 4;
 
-/** The wait after a ballot in vain doubles this often at most: over slow disks and far away one takes a second or more. */
+/**
+ * The back-off after a failed ballot doubles at most this often. With slow disks or distant nodes a ballot takes a
+ * second or more.
+ */
 const MAX_DOUBLINGS = 7;
 
-/** So often `suspectMs` without a ballot in vain, and the next such is the first again: a view may last for weeks. */
-const FORGIVEN_AFTER = 10;
+/** The back-off resets after this many times `suspectMs` without a failed ballot, because a view may last for weeks. */
+const BACKOFF_RESET_TIMEOUTS = 10;
 
 export class Campaigns {
   readonly #newest: NewestView;
@@ -45,13 +49,13 @@ export class Campaigns {
   readonly #random: SeededRandom;
   readonly #renewals: Renewals;
   #campaign: Campaign | undefined;
-  /** The highest round that refused one of this node's. */
+  /** The highest round that an acceptor has reported in a refusal. */
   #seenRound = 0;
   #failures = 0;
   #nextAttemptAt = 0;
-  /** An accept that admits has left: the value may be chosen at any time, so the primary stamps no more. */
+  /** An `accept` that adds a member has been sent. That view may be chosen at any time, so the primary must not append. */
   #admitLeft = false;
-  /** The primary met an accepted value, or its own accept left: the instance must be run to its end. */
+  /** Some acceptor may hold an accepted value, so the primary must run the instance until a view is decided. */
   #mustFinish = false;
   #learner: Member | undefined;
   #change: MembershipChange | undefined;
@@ -101,10 +105,10 @@ export class Campaigns {
   admit(learner: Member, now: number): void {
     if (this.#learner !== undefined && sameIdentity(this.#learner, learner)) return;
     this.#learner = learner;
-    this.#beginAnew(now);
+    this.#restart(now);
   }
 
-  /** Gives up what has not gone beyond phase 1; `false` if an admitting accept has left, which can't be taken back. */
+  /** Cancels the admission. Returns `false` if its `accept` has been sent, because that cannot be taken back. */
   cancelAdmit(now: number): boolean {
     if (this.#admitLeft) return false;
     this.#learner = undefined;
@@ -115,7 +119,7 @@ export class Campaigns {
   handOver(now: number): void {
     if (this.#isHandingOver) return;
     this.#isHandingOver = true;
-    this.#beginAnew(now);
+    this.#restart(now);
   }
 
   passOn(successor: NodeId | undefined): void {
@@ -124,7 +128,7 @@ export class Campaigns {
 
   change(change: MembershipChange, now: number): void {
     this.#change = change;
-    this.#beginAnew(now);
+    this.#restart(now);
   }
 
   cancelChange(now: number): void {
@@ -138,7 +142,7 @@ export class Campaigns {
     this.#mustFinish = true;
   }
 
-  /** Another node's ballot was promised or accepted here: this node's own can no longer win. */
+  /** Call when this node has promised or accepted another node's ballot. Its own ballot can then no longer win. */
   overtaken(now: number): void {
     if (this.#campaign === undefined) return;
     this.#output.path("duelOfProposers");
@@ -149,7 +153,7 @@ export class Campaigns {
     if (this.#campaign === undefined) this.#maybeBegin(now);
     const campaign = this.#campaign;
     if (campaign === undefined) return;
-    if (campaign.proposer.value === undefined && this.#motive(now) === undefined) {
+    if (campaign.proposer.value === undefined && this.#intent(now) === undefined) {
       this.abandon(now);
       return;
     }
@@ -170,7 +174,7 @@ export class Campaigns {
     this.#advance(campaign, now);
   }
 
-  /** The value, once it is chosen. */
+  /** Returns the proposed view once a majority has accepted it. */
   onAccepted(from: Identity, message: Accepted): View | undefined {
     const campaign = this.#campaignOf(message);
     return campaign?.proposer.onAccepted(from) === true ? campaign.proposer.value : undefined;
@@ -182,7 +186,7 @@ export class Campaigns {
     if (!message.sticky) this.abandon(now);
   }
 
-  /** A write has become durable: this node's own promise or acceptance may now be counted. */
+  /** Counts this node's own promise or acceptance once it is durable. Returns the view if that decides it. */
   onDurable(write: number, now: number): View | undefined {
     const campaign = this.#campaign;
     if (campaign === undefined || campaign.ownWrite === 0 || write < campaign.ownWrite) return undefined;
@@ -197,15 +201,15 @@ export class Campaigns {
   abandon(now: number): void {
     if (this.#campaign === undefined) return;
     this.#campaign = undefined;
-    if (now - this.#nextAttemptAt > FORGIVEN_AFTER * this.#options.suspectMs) this.#failures = 0;
+    if (now - this.#nextAttemptAt > BACKOFF_RESET_TIMEOUTS * this.#options.suspectMs) this.#failures = 0;
     this.#failures = Math.min(this.#failures + 1, MAX_DOUBLINGS);
     const backOff = backoffMs(this.#options.heartbeatMs / 4, this.#failures);
     this.#nextAttemptAt = now + backOff * (0.5 + this.#random.next());
     this.#output.path("campaignAbandoned");
   }
 
-  /** For a new purpose: a campaign in phase 1 gives way to it, one in phase 2 goes on. */
-  #beginAnew(now: number): void {
+  /** Starts a campaign for a new intent. It replaces a campaign in phase 1; a campaign in phase 2 continues. */
+  #restart(now: number): void {
     this.#nextAttemptAt = now;
     if (this.#campaign?.proposer.value === undefined) this.#campaign = undefined;
     this.#maybeBegin(now);
@@ -214,7 +218,7 @@ export class Campaigns {
   #maybeBegin(now: number): void {
     const { view, acceptor, self } = this.#newest;
     if (this.#campaign !== undefined || now < this.#nextAttemptAt || view === undefined) return;
-    const intent = this.#motive(now);
+    const intent = this.#intent(now);
     if (intent === undefined) return;
     const ballot = { round: Math.max(acceptor.round, this.#seenRound) + 1, node: self.id };
     const promised = acceptor.prepare(ballot);
@@ -226,19 +230,19 @@ export class Campaigns {
     this.#send(this.#campaign, acceptorIds(this.#campaign));
   }
 
-  /** What this node has to propose now, if anything. */
-  #motive(now: number): Intent | undefined {
+  /** What this node should propose now, if anything. */
+  #intent(now: number): Intent | undefined {
     if (!this.#newest.isMember()) return this.#isOrphaned(now) ? { kind: "finish" } : undefined;
-    if (this.#newest.isPrimary()) return this.#primaryMotive(now);
-    return this.#suspicions.isTurnToReplace(now) ? { kind: "shrink" } : undefined;
+    if (this.#newest.isPrimary()) return this.#primaryIntent(now);
+    return this.#suspicions.shouldReplacePrimary(now) ? { kind: "shrink" } : undefined;
   }
 
-  #primaryMotive(now: number): Intent | undefined {
+  #primaryIntent(now: number): Intent | undefined {
     const suspicions = this.#suspicions;
     if (this.#newest.isFromDisk) return { kind: "shrink" };
     if (this.#isHandingOver && suspicions.canSpareSelf(now)) return { kind: "handOver" };
     if (this.#learner !== undefined) return { kind: "admit", learner: this.#learner };
-    // Before an operator's change: with a member that has failed there may be no view that has it.
+    // Failed members go before an operator's change, because that change may be impossible while they are in the view.
     if (suspicions.isAny && suspicions.canShrink(now)) return { kind: "shrink" };
     if (this.#change !== undefined) return { kind: "shrink", change: this.#change };
     if (this.#successor !== undefined) return { kind: "passOn", to: this.#successor };
@@ -248,25 +252,25 @@ export class Campaigns {
   }
 
   /**
-   * An acceptor that is no member holds a value that may have been chosen, and no member has run the instance to its end for
-   * long: the one that did may be gone, with all others that could. So it does. It proposes nothing of its own: with its
-   * own promise it adopts what it has accepted, or what another has accepted under a higher ballot.
+   * Whether this non-member must finish the instance. It has accepted a value that may have been chosen, and every
+   * member that could finish the instance may be gone. It never proposes a value of its own: phase 1 makes it adopt the
+   * value that it accepted, or one with a higher ballot.
    */
   #isOrphaned(now: number): boolean {
     const { view, acceptor } = this.#newest;
     if (view === undefined || acceptor.accepted === undefined || !this.#newest.isAcceptor()) return false;
-    return this.#suspicions.liveness.silence(primaryOf(view), now) > ORPHANED_AFTER * this.#options.suspectMs;
+    return this.#suspicions.liveness.silence(primaryOf(view), now) > ORPHANED_TIMEOUTS * this.#options.suspectMs;
   }
 
-  /** From phase 1 to phase 2, once a majority has promised and the roll call is complete or has waited long enough. */
+  /** Moves from phase 1 to phase 2, once a majority has promised and the remaining members have answered or timed out. */
   #advance(campaign: Campaign, now: number): void {
     const { proposer } = campaign;
     if (proposer.value !== undefined || !proposer.hasPromiseQuorum()) return;
     if (proposer.adopted === undefined && !this.#newest.isMember()) return;
     campaign.quorumAt ??= now;
     const keepsAll = campaign.intent.kind === "admit" || campaign.intent.kind === "renew";
-    const needsRollCall = proposer.adopted === undefined && !keepsAll;
-    if (needsRollCall && !this.#isRollCallOver(campaign, now)) return;
+    const needsResponders = proposer.adopted === undefined && !keepsAll;
+    if (needsResponders && !this.#isPhaseOneOver(campaign, now)) return;
     const value = proposer.adopted ?? nextView(this.#situation(campaign, now));
     if (value === undefined) {
       this.abandon(now);
@@ -282,13 +286,15 @@ export class Campaigns {
     this.#propose(campaign, value, now);
   }
 
-  #isRollCallOver(campaign: Campaign, now: number): boolean {
+  #isPhaseOneOver(campaign: Campaign, now: number): boolean {
     const { heartbeatMs, suspectMs } = this.#options;
-    // All clients wait for whoever replaces a primary, or comes back as one. One that leads has time for members that are far away.
-    const patienceMs = this.#newest.leads ? suspectMs : 2 * heartbeatMs;
-    if (now - (campaign.quorumAt ?? now) > patienceMs) return true;
+    // All clients wait while a primary is replaced or restarts, so that wait is short. A serving primary can wait for
+    // distant members.
+    const timeoutMs = this.#newest.leads ? suspectMs : 2 * heartbeatMs;
+    if (now - (campaign.quorumAt ?? now) > timeoutMs) return true;
     const { base } = campaign.proposer;
-    // Whom an operator removes is not needed if a majority of all others has promised, members or not.
+    // A removal needs promises from a majority of the remaining acceptors, so it also waits for those that are not
+    // members.
     const isRemoval = campaign.intent.kind === "shrink" && campaign.intent.change?.action === "remove";
     return (isRemoval ? base.acceptors : base.members).every(
       (member) =>
@@ -323,7 +329,7 @@ export class Campaigns {
       view,
       self: this.#newest.self,
       intent: campaign.intent,
-      rollCall: campaign.proposer.promised,
+      responders: campaign.proposer.promised,
       unfit: this.#unfit(view),
       returned: this.#addresses.returned(view, this.#suspicions),
       urls: this.#addresses.urls,
@@ -333,7 +339,7 @@ export class Campaigns {
     };
   }
 
-  /** Whoever replaces the primary does so also if that has just answered: it would lead the next view as it led this one. */
+  /** A suspected primary stays excluded even if it has just promised, because it would fail again in the next view. */
   #unfit({ primary }: View): ReadonlySet<NodeId> {
     const { unfit } = this.#suspicions;
     const isReplaced = !this.#newest.isPrimary() && this.#suspicions.isSuspected(primary);
@@ -348,7 +354,8 @@ export class Campaigns {
   }
 
   #send(campaign: Campaign, ids: readonly NodeId[]): void {
-    // Its own promise is durable before its prepare leaves: a ballot is never used again after a restart.
+    // The proposer's own promise must be durable before its `prepare` is sent, so that it never reuses a ballot after a
+    // restart.
     const ownPromise = campaign.proposer.value === undefined ? campaign.ownWrite : 0;
     const after = Math.max(ownPromise, this.#newest.write);
     for (const id of ids) if (id !== this.#newest.self.id) this.#output.send(id, campaign.message, after);

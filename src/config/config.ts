@@ -1,6 +1,6 @@
 /**
- * The sequence of views: which one is the newest, who may propose the next, when, and what it may say. Paxos decides;
- * decisions are returned to the layer above.
+ * The sequence of views. This layer tracks the newest view and decides when to propose the next one, which Paxos then
+ * chooses. A method that learns a newer view returns it to the caller.
  * @module
  */
 import type { Acceptor } from "../paxos/acceptor.ts";
@@ -32,7 +32,7 @@ import type { SeededRandom } from "../util/random.ts";
 import { AddressBook } from "./address-book.ts";
 import type { Campaign } from "./campaign.ts";
 import { Campaigns } from "./campaigns.ts";
-import { Founding } from "./genesis.ts";
+import { Bootstrap } from "./genesis.ts";
 import type { Liveness } from "./liveness.ts";
 import { NewestView } from "./newest-view.ts";
 import type { MembershipChange } from "./next-view.ts";
@@ -42,19 +42,19 @@ import { Voting } from "./voting.ts";
 
 export interface ConfigSetup {
   readonly self: Member;
-  /** Every node's `cluster` option: these ids may join, and found the cluster together. */
+  /** The nodes of the `cluster` option. They bootstrap the cluster together, and may always join it. */
   readonly cluster: readonly Invitation[];
   readonly options: CoreOptions;
-  /** What its program can run. */
+  /** The machine versions that this build supports. */
   readonly able: readonly MachineAbility[];
   readonly durable: DurableState;
-  /** Whether this node's data was never anything but empty. */
+  /** False once this node's data has been quarantined. Such a node may only join a cluster. */
   readonly mayFound: boolean;
   readonly random: SeededRandom;
   readonly now: number;
 }
 
-/** The messages this layer answers. */
+/** The messages that this layer handles. */
 export type ConfigMessage = Extract<
   PeerMessage,
   { type: "prepare" | "promise" | "accept" | "accepted" | "refused" | "decided" | "fetch" | "fresh" | "genesis" }
@@ -69,16 +69,16 @@ export class Config {
   readonly #newest: NewestView;
   readonly #voting: Voting;
   readonly #campaigns: Campaigns;
-  readonly #founding: Founding | undefined;
+  readonly #bootstrap: Bootstrap | undefined;
   readonly #able: readonly MachineAbility[];
   /** The machine versions in which the cluster's log begins. */
   #origin: readonly MachineVersion[] | undefined;
   #clusterId: ClusterId | undefined;
   #recordedClusterId: ClusterId | undefined;
   #clusterIdWrite = 0;
-  #freshSaidAt = Number.NEGATIVE_INFINITY;
+  #freshSentAt = Number.NEGATIVE_INFINITY;
   #askedAt = Number.NEGATIVE_INFINITY;
-  readonly #toldAt: Map<NodeId, number> = new Map();
+  readonly #viewSentAt: Map<NodeId, number> = new Map();
 
   constructor({ self, cluster, options, able, durable, mayFound, random, now }: ConfigSetup, output: ConfigOutput) {
     const newest = new NewestView(self, durable);
@@ -93,18 +93,18 @@ export class Config {
     this.#voting = new Voting(newest, suspicions, options, output);
     this.#campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });
     this.#able = able;
-    // Data that does not say in which versions it begins has been there the longest.
+    // Data without a recorded origin predates machine upgrades, so its log begins with the oldest versions.
     this.#origin = durable.machines?.origin ?? (durable.view === undefined ? undefined : oldestOf(able));
     this.#recordedClusterId = durable.identity?.clusterId;
     this.#clusterId = this.#recordedClusterId ?? durable.setAside?.clusterId;
-    this.#founding = mayFound && durable.view === undefined ? new Founding(self, cluster) : undefined;
+    this.#bootstrap = mayFound && durable.view === undefined ? new Bootstrap(self, cluster) : undefined;
   }
 
   get view(): View | undefined {
     return this.#newest.view;
   }
 
-  /** The write that makes the newest view durable: nothing that speaks of it leaves before. */
+  /** The write that stores the newest view. No message may mention the view before this write is durable. */
   get viewWrite(): number {
     return this.#newest.write;
   }
@@ -113,12 +113,12 @@ export class Config {
     return this.#clusterId;
   }
 
-  /** The write that made the cluster id durable: nobody is told it before. */
+  /** The write that stores the cluster id. No peer or client is sent the id before this write is durable. */
   get clusterIdWrite(): number {
     return this.#clusterIdWrite;
   }
 
-  /** The machine versions in which the cluster's log begins; `undefined` before genesis. */
+  /** The machine versions with which the cluster's log begins; `undefined` before bootstrap. */
   get origin(): readonly MachineVersion[] | undefined {
     return this.#origin;
   }
@@ -135,54 +135,54 @@ export class Config {
     return this.#campaigns.current;
   }
 
-  isMember(who?: Identity): boolean {
-    return this.#newest.isMember(who);
+  isMember(node?: Identity): boolean {
+    return this.#newest.isMember(node);
   }
 
-  isPrimary(who?: Identity): boolean {
-    return this.#newest.isPrimary(who);
+  isPrimary(node?: Identity): boolean {
+    return this.#newest.isPrimary(node);
   }
 
-  /** Whether this node, as primary, may stamp in the newest view. */
+  /** Whether this node is the primary and may append in the newest view. */
   get leads(): boolean {
     return this.#newest.leads;
   }
 
-  /** A view with fewer members exists only to be enlarged: nothing is committed in it. */
+  /** Whether the view has fewer than `minCopies` members. Such a view commits nothing and can only admit learners. */
   get lacksCopies(): boolean {
     return this.view !== undefined && this.view.members.length < this.#options.minCopies;
   }
 
-  /** An accept that admits has left: this primary stamps nothing more in its view. */
+  /** Whether an `accept` that adds a member has been sent. The primary then appends nothing more in its view. */
   get admitLeft(): boolean {
     return this.#campaigns.admitLeft;
   }
 
   linkUp(peer: Identity): void {
     this.suspicions.linkUp(peer);
-    this.#founding?.linkUp(peer);
-    this.#freshSaidAt = Number.NEGATIVE_INFINITY;
+    this.#bootstrap?.linkUp(peer);
+    this.#freshSentAt = Number.NEGATIVE_INFINITY;
     this.#output.send(peer.id, { type: "fetch", vid: this.#newest.vid }, this.viewWrite);
     this.#campaigns.linkUp(peer.id);
   }
 
   linkDown(id: NodeId, refused: boolean, now: number): void {
     this.liveness.linkDown(id, refused, now);
-    this.#founding?.linkDown(id);
+    this.#bootstrap?.linkDown(id);
     if (refused) this.act(now);
   }
 
   heardDown(id: NodeId): void {
     this.liveness.heardDown(id);
-    this.#founding?.forget(id);
+    this.#bootstrap?.forget(id);
   }
 
-  /** Any message is a life sign, but those of a primary that cannot lead. */
+  /** Counts a message as proof that its sender is alive, unless the sender is a primary that cannot do its work. */
   heard(from: Identity, message: PeerMessage, now: number): void {
     const isPrimary = this.isPrimary(from);
     if (message.type === "heartbeat" && isPrimary) this.liveness.setImpaired(from, message.impaired);
-    // It does not lead if it has to ask for views: perhaps it came back to a disk that hangs, and can only ask. Nor if it cannot
-    // be told anything: it would ask for promises for ever.
+    // A primary that asks for views is not leading; its disk may hang. Neither is one that this node cannot reach,
+    // because it would ask for promises for ever.
     const mayLead = message.type !== "fetch" && this.liveness.isReached(from.id, now);
     if (!isPrimary || mayLead) this.liveness.heard(from, now);
   }
@@ -217,10 +217,10 @@ export class Config {
   }
 
   tick(now: number): View | undefined {
-    this.#sayFresh(now);
+    this.#reportFresh(now);
     this.#askForView(now);
-    const founded = this.#tryToFound(now);
-    if (founded !== undefined) return founded;
+    const firstView = this.#tryToBootstrap(now);
+    if (firstView !== undefined) return firstView;
     this.act(now);
     return undefined;
   }
@@ -231,12 +231,12 @@ export class Config {
     this.#campaigns.tick(now);
   }
 
-  /** Only the primary, which has stopped stamping: propose the view with this learner. */
+  /** Proposes the view with this learner as a member. Only the primary calls this, after it has stopped appending. */
   admit(learner: Member, now: number): void {
     this.#campaigns.admit(learner, now);
   }
 
-  /** `false` if an admitting accept has left: it can't be taken back. */
+  /** Returns `false` if the admission's `accept` has been sent, because that cannot be taken back. */
   cancelAdmit(now: number): boolean {
     return this.#campaigns.cancelAdmit(now);
   }
@@ -258,30 +258,33 @@ export class Config {
     this.#campaigns.cancelChange(now);
   }
 
-  /** An acceptor has accepted a value for the next instance: until that is decided no read can be confirmed. */
+  /**
+   * Call when an acceptor reports an accepted value for the next instance. No read can be confirmed until that is
+   * decided.
+   */
   runInstance(): void {
     this.#campaigns.runInstance();
   }
 
-  /** `undefined` if this node knows a newer view than the asker's: it is told instead. */
+  /** Answers a primary's read confirmation. If this node knows a newer view, it sends that view and returns `undefined`. */
   confirm(from: Identity, message: Confirm, now: number): Confirmed | undefined {
     if (this.#newest.vid <= message.vid) return this.#voting.confirm(message);
     this.tellView(from.id, now);
     return undefined;
   }
 
-  /** Tells a node that is behind, now and then. */
+  /** Sends the newest view to a node that is behind, at most four times per heartbeat interval. */
   tellView(id: NodeId, now: number): void {
     const { view } = this;
-    const toldAt = this.#toldAt.get(id) ?? Number.NEGATIVE_INFINITY;
-    if (view === undefined || now - toldAt < this.#options.heartbeatMs / 4) return;
-    this.#toldAt.set(id, now);
+    const sentAt = this.#viewSentAt.get(id) ?? Number.NEGATIVE_INFINITY;
+    if (view === undefined || now - sentAt < this.#options.heartbeatMs / 4) return;
+    this.#viewSentAt.set(id, now);
     this.#output.send(id, { type: "decided", view }, this.viewWrite);
   }
 
   #onPrepare(from: Identity, message: Prepare, now: number): View | undefined {
     if (this.view === undefined) {
-      // A node without a view learns one from `genesis` only, which has its own conditions.
+      // A node learns its first view only from `genesis`, which has extra checks.
       this.#output.send(from.id, { type: "fetch", vid: 0 }, 0);
       return undefined;
     }
@@ -303,7 +306,7 @@ export class Config {
     return this.#decide(this.#campaigns.onAccepted(from, message), now);
   }
 
-  /** A value this node proposed was chosen: everyone it concerns is told once it is durable here. */
+  /** Adopts a view that this node got chosen, and sends it to the old and new acceptors once it is durable here. */
   #decide(chosen: View | undefined, now: number): View | undefined {
     if (chosen === undefined) return undefined;
     const concerned = new Set([...(this.view?.acceptors ?? []), ...chosen.acceptors].map((node) => node.id));
@@ -330,33 +333,40 @@ export class Config {
     this.#newest.adopt(view, this.#output.persist({ kind: "view", view }));
     this.#campaigns.onView(now);
     this.suspicions.onView(previous, view, now);
-    const founder = this.#founding?.founder;
-    // It may still count this node as fresh, from what it said before.
-    if (previous === undefined && founder !== undefined && founder !== this.self.id) this.#sendGenesis({ id: founder });
+    const bootstrapper = this.#bootstrap?.bootstrapper;
+    // The bootstrapper may still count this node as fresh because of an earlier `fresh` message.
+    if (previous === undefined && bootstrapper !== undefined && bootstrapper !== this.self.id)
+      this.#sendGenesis({ id: bootstrapper });
     return view;
   }
 
-  /** A founder that crashed with the cluster id on its disk and not yet the view has told nobody: it is fresh still. */
+  /**
+   * A bootstrapper that crashed after storing the cluster id but before storing view 1 has sent neither, so it is still
+   * fresh.
+   */
   #isFresh(): boolean {
-    if (this.#founding === undefined || this.view !== undefined) return false;
-    return this.#clusterId === undefined || (this.#founding.isFounder && this.#clusterId === this.#ownClusterId);
+    if (this.#bootstrap === undefined || this.view !== undefined) return false;
+    return this.#clusterId === undefined || (this.#bootstrap.isBootstrapper && this.#clusterId === this.#ownClusterId);
   }
 
-  /** A founder's incarnation is random and used once: enough to tell clusters apart. */
+  /** The bootstrapper's incarnation is random and used only once, so it identifies the cluster. */
   get #ownClusterId(): ClusterId {
     return `c${this.self.incarnation}`;
   }
 
-  #sayFresh(now: number): void {
-    const founding = this.#founding;
-    if (founding === undefined || founding.isFounder || !this.#isFresh()) return;
-    if (!founding.isLinked || now - this.#freshSaidAt < this.#options.suspectMs) return;
-    this.#freshSaidAt = now;
-    founding.saidFresh();
-    this.#output.send(founding.founder, { type: "fresh", able: this.#able }, 0);
+  #reportFresh(now: number): void {
+    const bootstrap = this.#bootstrap;
+    if (bootstrap === undefined || bootstrap.isBootstrapper || !this.#isFresh()) return;
+    if (!bootstrap.isLinked || now - this.#freshSentAt < this.#options.suspectMs) return;
+    this.#freshSentAt = now;
+    bootstrap.sentFresh();
+    this.#output.send(bootstrap.bootstrapper, { type: "fresh", able: this.#able }, 0);
   }
 
-  /** Until it hears from a primary: an answer may be lost, and nobody speaks to whom the newest view does not count. */
+  /**
+   * Asks all peers for a newer view, repeatedly. An answer can be lost, and nobody contacts a node that the newest view
+   * omits.
+   */
   #askForView(now: number): void {
     if (now - this.#askedAt < this.#options.suspectMs || !this.#mayBeBehind(now)) return;
     this.#askedAt = now;
@@ -366,7 +376,10 @@ export class Config {
     }
   }
 
-  /** Proposing tells a member only as long as one of those who would choose the next view is still there. */
+  /**
+   * A member cannot rely on its own proposals to reveal a newer view, because the acceptors that it knows may all be
+   * gone.
+   */
   #mayBeBehind(now: number): boolean {
     const { view } = this;
     if (view === undefined) return true;
@@ -376,15 +389,15 @@ export class Config {
 
   #onFresh(from: Identity, able: readonly MachineAbility[], now: number): View | undefined {
     if (this.view !== undefined) return this.#sendGenesis(from);
-    this.#founding?.onFresh(from, able);
-    return this.#tryToFound(now);
+    this.#bootstrap?.onFresh(from, able);
+    return this.#tryToBootstrap(now);
   }
 
-  #tryToFound(now: number): View | undefined {
-    if (!this.#isFresh() || this.#founding?.isFounder !== true) return undefined;
-    const view = this.#founding.firstView();
+  #tryToBootstrap(now: number): View | undefined {
+    if (!this.#isFresh() || this.#bootstrap?.isBootstrapper !== true) return undefined;
+    const view = this.#bootstrap.firstView();
     if (view === undefined) return undefined;
-    const origin = this.#founding.origin(this.#able);
+    const origin = this.#bootstrap.origin(this.#able);
     this.#takeClusterId(this.#ownClusterId, origin);
     this.#adopt(view, now);
     for (const member of view.members) if (member.id !== this.self.id) this.#sendGenesis(member);
@@ -400,20 +413,21 @@ export class Config {
 
   #onGenesis(from: Identity, message: Genesis, now: number): View | undefined {
     if (this.#clusterId !== undefined && this.#clusterId !== message.clusterId) return undefined;
-    // Whoever knows a view is not fresh any more, whatever it said before.
-    this.#founding?.forget(from.id);
-    if (this.#isFresh() && this.#founding?.mayTake(message, from) !== true) return undefined;
+    // A node that knows a view is no longer fresh, whatever it reported before.
+    this.#bootstrap?.forget(from.id);
+    if (this.#isFresh() && this.#bootstrap?.mayTake(message, from) !== true) return undefined;
     if (message.view.vid <= this.#newest.vid) return undefined;
-    // A late answer to a node that has joined meanwhile is just a newer view: what it has promised since stays.
-    if (this.view === undefined) this.#becomePart(message);
+    // If this node has joined meanwhile, a late `genesis` is only a newer view and must not erase its promises.
+    if (this.view === undefined) this.#joinCluster(message);
     return this.#adopt(message.view, now);
   }
 
   /**
-   * A member counts as a copy of what is to come, so its program must be able to execute that. It may not, if another
-   * program than this one said fresh: nothing is taken then, and the other finds everything as it left it.
+   * A member counts as a replica of the whole log, so its build must be able to execute the log. That can fail if
+   * another build sent `fresh` from this data directory. The node then stores nothing, so that the other build can
+   * still start.
    */
-  #becomePart({ clusterId, origin, view }: Genesis): void {
+  #joinCluster({ clusterId, origin, view }: Genesis): void {
     if (includesIdentity(view.members, this.self) && !canRun(this.#able, origin)) {
       throw cannotRun(this.#able, origin, "this node is a member of a cluster whose log begins with");
     }
@@ -424,10 +438,10 @@ export class Config {
     this.#origin = origin;
     this.#output.persist({ kind: "machines", origin, promised: [] });
     if (this.#recordedClusterId === clusterId) return;
-    const isNews = this.#clusterId === undefined;
+    const isFirstId = this.#clusterId === undefined;
     this.#clusterId = clusterId;
     this.#recordedClusterId = clusterId;
     const write = this.#output.persist({ kind: "identity", incarnation: this.self.incarnation, clusterId });
-    if (isNews) this.#clusterIdWrite = write;
+    if (isFirstId) this.#clusterIdWrite = write;
   }
 }

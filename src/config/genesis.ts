@@ -1,6 +1,6 @@
 /**
- * How the first view comes to be (docs/internals/catch-up.md): fresh nodes tell the one with the smallest id; once all have, it
- * makes view 1 and the cluster id.
+ * How a cluster gets its first view (docs/internals/catch-up.md). Each fresh node reports to the node with the smallest
+ * id, the bootstrapper. When all have reported, the bootstrapper creates view 1 and the cluster id.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
@@ -19,45 +19,47 @@ import {
   type View,
 } from "../protocol/view.ts";
 
-export class Founding {
+export class Bootstrap {
   readonly #self: Member;
   readonly #cluster: readonly Invitation[];
-  readonly founder: NodeId;
-  /** Fresh incarnations heard over connections that are still open. */
+  readonly bootstrapper: NodeId;
+  /** The nodes that reported `fresh` over connections that are still open. */
   readonly #fresh: Map<NodeId, { readonly incarnation: Incarnation; readonly able: readonly MachineAbility[] }> =
     new Map();
-  /** The founder's incarnation at the other end of the link, while that is up. What is heard may be of an earlier one. */
+  /**
+   * The bootstrapper's incarnation on the outbound link, while that is up. Inbound messages may come from an earlier
+   * one.
+   */
   #linked: Incarnation | undefined;
-  /** The incarnation of the founder that this node last said fresh to. */
-  #saidFreshTo: Incarnation | undefined;
+  /** The incarnation of the bootstrapper that this node last sent `fresh` to. */
+  #sentFreshTo: Incarnation | undefined;
 
   constructor(self: Member, cluster: readonly Invitation[]) {
     this.#self = self;
     this.#cluster = cluster;
-    this.founder = cluster.map((node) => node.id).sort(compareIds)[0] ?? self.id;
+    this.bootstrapper = cluster.map((node) => node.id).sort(compareIds)[0] ?? self.id;
   }
 
-  get isFounder(): boolean {
-    return this.founder === this.#self.id;
+  get isBootstrapper(): boolean {
+    return this.bootstrapper === this.#self.id;
   }
 
   linkUp({ id, incarnation }: Identity): void {
-    if (id === this.founder) this.#linked = incarnation;
+    if (id === this.bootstrapper) this.#linked = incarnation;
   }
 
   linkDown(id: NodeId): void {
-    if (id === this.founder) this.#linked = undefined;
+    if (id === this.bootstrapper) this.#linked = undefined;
     this.forget(id);
   }
 
-  /** Whether the founder can be told anything. */
   get isLinked(): boolean {
     return this.#linked !== undefined;
   }
 
-  /** Whoever is at the other end of the link has been told. */
-  saidFresh(): void {
-    this.#saidFreshTo = this.#linked;
+  /** Records that `fresh` was sent over the current link. */
+  sentFresh(): void {
+    this.#sentFreshTo = this.#linked;
   }
 
   onFresh(from: Identity, able: readonly MachineAbility[]): void {
@@ -69,7 +71,7 @@ export class Founding {
     this.#fresh.delete(id);
   }
 
-  /** View 1, once every node of the cluster has said that it is fresh. */
+  /** View 1, once every node of the cluster has reported that it is fresh. */
   firstView(): View | undefined {
     const members: Member[] = [];
     for (const { id, url } of this.#cluster) {
@@ -78,7 +80,7 @@ export class Founding {
       members.push({ id, incarnation, url: id === this.#self.id ? this.#self.url : url });
     }
     const sorted = sortById(members);
-    return { vid: 1, members: sorted, acceptors: sorted, barred: [], invited: [], primary: this.founder };
+    return { vid: 1, members: sorted, acceptors: sorted, barred: [], invited: [], primary: this.bootstrapper };
   }
 
   /**
@@ -94,12 +96,12 @@ export class Founding {
     throw new ViewstampError("WrongMachine", `${text}: start all nodes with the same machines`);
   }
 
-  /** Whether a fresh node may believe this news of a cluster: nobody may be counted in a view 1 that was given up. */
+  /** Whether a fresh node may accept this `genesis`. It must never join a view 1 that the bootstrapper has abandoned. */
   mayTake(genesis: Genesis, from: Identity): boolean {
     const { view } = genesis;
     if (view.vid > 1) return true;
     if (!includesIdentity(view.members, this.#self)) return false;
-    const toldByFounder = from.id === this.founder && from.incarnation === this.#saidFreshTo;
-    return toldByFounder || (from.id !== this.founder && includesIdentity(view.members, from));
+    const isFromBootstrapper = from.id === this.bootstrapper && from.incarnation === this.#sentFreshTo;
+    return isFromBootstrapper || (from.id !== this.bootstrapper && includesIdentity(view.members, from));
   }
 }

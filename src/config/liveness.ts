@@ -1,39 +1,40 @@
 /**
- * Who was heard when: life signs, counted per incarnation.
+ * When each peer was last heard from, and the state of its connections. Everything is tracked per incarnation.
  * @module
  */
 import { findById, type Identity, type Incarnation, type NodeId, sameIdentity } from "../protocol/view.ts";
 
 interface Peer {
-  /** The incarnation last met, on either connection. */
+  /** The incarnation that was last seen, on the inbound or the outbound connection. */
   incarnation: Incarnation | undefined;
-  /** When this incarnation last gave a life sign. */
+  /** When the last message of this incarnation arrived. */
   heardAt: number | undefined;
-  /** Silence before this moment is not held against it. */
+  /** Silence before this time does not count. */
   graceFrom: number;
-  /** Nobody listens at its address any more: its process is gone. */
+  /** Its address refuses connections, so its process is gone. */
   refused: boolean;
-  /** It said that it cannot do a primary's work: nothing from it is a life sign. */
+  /** It has reported that it cannot work as primary. Its messages then do not reset `heardAt`. */
   impaired: boolean;
-  /** Others have taken its place, and are silent: since when it is heard nevertheless. */
+  /** For a replaced incarnation: since when its messages have been arriving while its successor is silent. */
   backSince: number | undefined;
 }
 
 export class Liveness {
   readonly #peers: Map<NodeId, Peer> = new Map();
   /**
-   * Incarnations whose place others have taken in a view. What one had sent before it died may arrive long after, so it does
-   * not prove its successor dead. But its data may have been found again: then it comes as any other learner.
+   * Incarnations that a view has replaced with a newer one. Their last messages may arrive long after they died, so
+   * such a message does not prove that the successor is dead. If the old data is found again, the node rejoins as a
+   * learner.
    */
   readonly #replaced: Map<NodeId, Peer> = new Map();
   /**
-   * To whom a connection is open, and who has answered there. Views may count one life of a node, then another, and the
-   * connection is still the same.
+   * The incarnation that answered on each open outbound connection. A connection can outlast a view that replaces that
+   * incarnation.
    */
   readonly #linked: Map<NodeId, Incarnation> = new Map();
-  /** Since when there is no connection to whom there was one. */
+  /** When each outbound connection was lost. */
   readonly #unlinkedSince: Map<NodeId, number> = new Map();
-  /** Who has dialed the connection over which a node is heard, while it is open. */
+  /** The incarnation that dialed each open inbound connection. */
   readonly #listening: Map<NodeId, Incarnation> = new Map();
   readonly #startedAt: number;
   readonly #suspectMs: number;
@@ -45,19 +46,19 @@ export class Liveness {
 
   linkUp(peer: Identity): void {
     this.#linked.set(peer.id, peer.incarnation);
-    this.#meet(peer).refused = false;
+    this.#observe(peer).refused = false;
   }
 
   linkDown(id: NodeId, refused: boolean, now: number): void {
     if (this.#linked.delete(id)) this.#unlinkedSince.set(id, now);
-    for (const state of this.#lives(id)) {
+    for (const state of this.#incarnations(id)) {
       state.refused ||= refused;
       state.backSince = undefined;
     }
   }
 
   heardUp(peer: Identity): void {
-    this.#meet(peer);
+    this.#observe(peer);
     this.#listening.set(peer.id, peer.incarnation);
   }
 
@@ -66,24 +67,24 @@ export class Liveness {
   }
 
   heard(from: Identity, now: number): void {
-    if (this.#hasComeBack(from, now)) this.#exchange(from.id);
-    const state = this.#meet(from);
+    if (this.#hasComeBack(from, now)) this.#swapWithReplaced(from.id);
+    const state = this.#observe(from);
     if (!state.impaired) state.heardAt = now;
   }
 
   setImpaired(from: Identity, impaired: boolean): void {
-    this.#meet(from).impaired = impaired;
+    this.#observe(from).impaired = impaired;
   }
 
   /**
-   * A newer view. Only its primary's word on being impaired counts from now on. And whoever was met as another incarnation
-   * than the view counts may be the older one, which the view has replaced: it is not known to have returned until it
-   * is heard again.
+   * Call for each newer view. It clears the `impaired` flags, which describe only the old primary. It also forgets
+   * incarnations that differ from the view's: they may be older ones, so they count as restarts only when they are seen
+   * again.
    */
   newView(previous: readonly Identity[], acceptors: readonly Identity[]): void {
     for (const peer of this.#peers.values()) peer.impaired = false;
     for (const acceptor of acceptors) {
-      this.#count(acceptor, findById(previous, acceptor.id)?.incarnation);
+      this.#recordInView(acceptor, findById(previous, acceptor.id)?.incarnation);
       if (!this.hasReturned(acceptor)) continue;
       const state = this.#peer(acceptor.id);
       state.incarnation = undefined;
@@ -91,36 +92,39 @@ export class Liveness {
     }
   }
 
-  /** Counts its silence from now at the earliest. */
+  /** Restarts the count of a peer's silence. */
   grace(id: NodeId, now: number): void {
     const state = this.#peer(id);
     state.graceFrom = Math.max(state.graceFrom, now);
   }
 
-  /** Milliseconds since its last life sign, or since its grace. */
-  silence(who: Identity, now: number): number {
-    const state = this.#stateOf(who);
-    const heardAt = state.incarnation === who.incarnation ? state.heardAt : undefined;
+  /** Milliseconds since the peer's last message, or since `grace` if that is later. */
+  silence(node: Identity, now: number): number {
+    const state = this.#stateOf(node);
+    const heardAt = state.incarnation === node.incarnation ? state.heardAt : undefined;
     return now - Math.max(heardAt ?? this.#startedAt, state.graceFrom);
   }
 
-  /** When this very incarnation gave its last life sign to this life of the node. */
-  heardAt(who: Identity): number | undefined {
-    const state = this.#stateOf(who);
-    return state.incarnation === who.incarnation ? state.heardAt : undefined;
+  /** When the last message of exactly this incarnation arrived; `undefined` if none has since this process started. */
+  heardAt(node: Identity): number | undefined {
+    const state = this.#stateOf(node);
+    return state.incarnation === node.incarnation ? state.heardAt : undefined;
   }
 
-  /** To whichever incarnation. */
+  /** Whether the outbound connection is open, to any incarnation. */
   isLinked(id: NodeId): boolean {
     return this.#linked.has(id);
   }
 
-  /** Whether it can be told anything, or could a moment ago: else it must not be relied on, however much it says. */
+  /**
+   * Whether the outbound connection was open within `suspectMs`. A peer that cannot be reached is useless, even if it
+   * still sends.
+   */
   isReached(id: NodeId, now: number): boolean {
     return this.unlinkedFor(id, now) <= this.#suspectMs;
   }
 
-  /** Milliseconds without a connection to it. */
+  /** Milliseconds since the outbound connection was lost; 0 while it is open. */
   unlinkedFor(id: NodeId, now: number): number {
     return this.isLinked(id) ? 0 : now - (this.#unlinkedSince.get(id) ?? this.#startedAt);
   }
@@ -129,16 +133,19 @@ export class Liveness {
     return this.#listening.get(id) === incarnation;
   }
 
-  /** Its process is known to be gone: nobody listens, or another incarnation lives. */
-  isGone(who: Identity): boolean {
-    const state = this.#peer(who.id);
-    return state.refused || this.hasReturned(who);
+  /**
+   * Whether this incarnation's process is known to be gone: its address refuses connections, or another incarnation has
+   * appeared.
+   */
+  isGone(node: Identity): boolean {
+    const state = this.#peer(node.id);
+    return state.refused || this.hasReturned(node);
   }
 
-  /** Another incarnation of this id was met last: this one is dead. */
-  hasReturned(who: Identity): boolean {
-    const { incarnation } = this.#peer(who.id);
-    return incarnation !== undefined && !sameIdentity(who, { id: who.id, incarnation });
+  /** Whether the node has returned as another incarnation, which means that the given one is dead. */
+  hasReturned(node: Identity): boolean {
+    const { incarnation } = this.#peer(node.id);
+    return incarnation !== undefined && !sameIdentity(node, { id: node.id, incarnation });
   }
 
   incarnationOf(id: NodeId): Incarnation | undefined {
@@ -146,9 +153,9 @@ export class Liveness {
   }
 
   /**
-   * One that was replaced has its place again, as when a node was started on the wrong directory and then on the right one: it
-   * answers at the address, and its successor has been silent for as long as is suspicious. And it goes on: what it had sent before
-   * it died comes all at once to a node that was paused.
+   * Whether a replaced incarnation is running again, as when a node was started on the wrong directory and then on the
+   * right one. It must answer at the node's address while its successor has been silent for `suspectMs`. It must also
+   * keep sending for another `suspectMs`, because a paused node receives a dead peer's last messages in one burst.
    */
   #hasComeBack({ id, incarnation }: Identity, now: number): boolean {
     const replaced = this.#replaced.get(id);
@@ -159,26 +166,29 @@ export class Liveness {
     return now - replaced.backSince > this.#suspectMs;
   }
 
-  #exchange(id: NodeId): void {
+  #swapWithReplaced(id: NodeId): void {
     const successor = this.#peer(id);
     this.#peers.set(id, this.#replaced.get(id) as Peer);
     if (successor.incarnation === undefined) this.#replaced.delete(id);
     else this.#replaced.set(id, successor);
   }
 
-  /** A view counts it; perhaps in the place of another, and perhaps it had lost that place before. */
-  #count({ id, incarnation }: Identity, before: Incarnation | undefined): void {
+  /**
+   * Records that a view contains this incarnation instead of `before`. The incarnation may itself have been replaced
+   * earlier.
+   */
+  #recordInView({ id, incarnation }: Identity, before: Incarnation | undefined): void {
     const found = this.#replaced.get(id);
     if (found?.incarnation === incarnation) {
       this.#peers.set(id, found);
       this.#replaced.delete(id);
     }
     if (before !== undefined && before !== incarnation) {
-      this.#replaced.set(id, { ...this.#unmet(), incarnation: before });
+      this.#replaced.set(id, { ...this.#unseen(), incarnation: before });
     }
   }
 
-  #meet(peer: Identity): Peer {
+  #observe(peer: Identity): Peer {
     const state = this.#stateOf(peer);
     if (state.incarnation !== peer.incarnation) {
       state.incarnation = peer.incarnation;
@@ -189,14 +199,14 @@ export class Liveness {
     return state;
   }
 
-  /** What is known of this incarnation if it has been replaced, else of the one met last. */
+  /** The state of this incarnation if it has been replaced; otherwise the state of the incarnation that was seen last. */
   #stateOf({ id, incarnation }: Identity): Peer {
     const replaced = this.#replaced.get(id);
     return replaced?.incarnation === incarnation ? replaced : this.#peer(id);
   }
 
-  /** A connection is to one of them; which it was that is lost does not matter, for there is none to the other. */
-  #lives(id: NodeId): readonly Peer[] {
+  /** The current and the replaced incarnation. They share one outbound connection, so its loss applies to both. */
+  #incarnations(id: NodeId): readonly Peer[] {
     const replaced = this.#replaced.get(id);
     return replaced === undefined ? [this.#peer(id)] : [this.#peer(id), replaced];
   }
@@ -204,13 +214,13 @@ export class Liveness {
   #peer(id: NodeId): Peer {
     let state = this.#peers.get(id);
     if (state === undefined) {
-      state = this.#unmet();
+      state = this.#unseen();
       this.#peers.set(id, state);
     }
     return state;
   }
 
-  #unmet(): Peer {
+  #unseen(): Peer {
     return {
       incarnation: undefined,
       heardAt: undefined,

@@ -1,5 +1,6 @@
 /**
- * The newest decided view this node knows, and its acceptor for the next instance: they change together.
+ * The newest decided view that this node knows, and its Paxos acceptor for the next instance. The two always change
+ * together.
  * @module
  */
 import { Acceptor } from "../paxos/acceptor.ts";
@@ -29,17 +30,20 @@ export class NewestView {
     return this.#view?.vid ?? 0;
   }
 
-  /** The write that makes it durable: nothing that speaks of it leaves before. */
+  /** The write that stores the view. No message may mention the view before this write is durable. */
   get write(): number {
     return this.#write;
   }
 
-  /** Found on this node's own disk at start: it never leads this view. */
+  /**
+   * Whether the view was read from disk at start. A node never leads such a view, because an earlier run may have
+   * appended in it.
+   */
   get isFromDisk(): boolean {
     return this.#isFromDisk;
   }
 
-  /** Of instance `vid + 1` only: what it promised and accepted goes with the view before. */
+  /** The acceptor of instance `vid + 1`. Its promise and accepted value are dropped when a newer view is adopted. */
   get acceptor(): Acceptor {
     return this.#acceptor;
   }
@@ -52,19 +56,19 @@ export class NewestView {
     this.#acceptor = new Acceptor(view.vid + 1);
   }
 
-  isMember(who: Identity = this.self): boolean {
-    return this.#view !== undefined && includesIdentity(this.#view.members, who);
+  isMember(node: Identity = this.self): boolean {
+    return this.#view !== undefined && includesIdentity(this.#view.members, node);
   }
 
-  isAcceptor(who: Identity = this.self): boolean {
-    return this.#view !== undefined && includesIdentity(this.#view.acceptors, who);
+  isAcceptor(node: Identity = this.self): boolean {
+    return this.#view !== undefined && includesIdentity(this.#view.acceptors, node);
   }
 
-  isPrimary(who: Identity = this.self): boolean {
-    return this.#view !== undefined && sameIdentity(primaryOf(this.#view), who);
+  isPrimary(node: Identity = this.self): boolean {
+    return this.#view !== undefined && sameIdentity(primaryOf(this.#view), node);
   }
 
-  /** Whether this node, as primary, may stamp in the view. */
+  /** Whether this node is the primary and may append in the view. */
   get leads(): boolean {
     return this.isPrimary() && !this.#isFromDisk;
   }

@@ -1,6 +1,6 @@
 /**
- * The value a proposer puts forward after phase 1: the only place where a view is made (docs/internals/view-change.md). A view changes
- * in three ways: shrink, takeover, admit; each keeps the in-sync invariant.
+ * Builds the view that a proposer puts forward after phase 1 (docs/internals/view-change.md). Every view after the
+ * first is built here, as a shrink, a takeover or an admission. Each of these keeps the in-sync invariant.
  * @module
  */
 import {
@@ -14,46 +14,46 @@ import {
   type View,
 } from "../protocol/view.ts";
 
-/** An operator's change; it is made together with a shrink. */
+/** An operator's change of membership. It is applied as part of a shrink. */
 export type MembershipChange =
   | { readonly action: "add"; readonly id: NodeId; readonly url: string }
   | { readonly action: "remove"; readonly id: NodeId }
   | { readonly action: "lift"; readonly id: NodeId };
 
 export type Intent =
-  /** Go on with the members that answer the roll call; the same set included. */
+  /** Keep the members that answer phase 1, which may be all of them. */
   | { readonly kind: "shrink"; readonly change?: MembershipChange }
-  /** Run the instance to its end, whatever view that gives: an accepted value was met. */
+  /** Get any view decided, because some acceptor holds an accepted value. */
   | { readonly kind: "finish" }
-  /** Only the primary: the same members, with the new lives of acceptors that have returned without their data. */
+  /** Primary only: keep the members, and record the new incarnations of acceptors that have lost their data. */
   | { readonly kind: "renew" }
   /** A graceful stop: the members without this node. */
   | { readonly kind: "handOver" }
   /** Only a primary that has diverged: the same members, led by another of them. */
   | { readonly kind: "passOn"; readonly to: NodeId }
-  /** Only the primary: one learner more. */
+  /** Primary only: make one learner a member. */
   | { readonly kind: "admit"; readonly learner: Member };
 
 export interface Situation {
   readonly view: View;
   readonly self: Member;
   readonly intent: Intent;
-  /** Ids of those whose promise of this ballot, with the view's incarnation, the proposer holds. */
-  readonly rollCall: ReadonlySet<NodeId>;
-  /** Members that answer but do not log, or said that they are leaving. */
+  /** The acceptors that have promised this ballot, as the incarnation that the view names. */
+  readonly responders: ReadonlySet<NodeId>;
+  /** Members to leave out if possible, although they answer: they do not log entries, or they are shutting down. */
   readonly unfit: ReadonlySet<NodeId>;
-  /** Known ids that have come back as another incarnation than the view's. */
+  /** The new incarnations of acceptors that have restarted with other data, by id. */
   readonly returned: ReadonlyMap<NodeId, Member>;
-  /** Advertised addresses by id, as last heard from the view's incarnation. */
+  /** The address that each node advertised last. */
   readonly urls: ReadonlyMap<NodeId, string>;
-  /** Acceptors silent for so long that they are to be forgotten, by id. */
+  /** Acceptors that have been silent for `forgetAfterMs`. */
   readonly forgettable: readonly NodeId[];
   readonly minCopies: number;
-  /** Whether this node, as primary of the view, may stamp in it: it is the primary and did not find the view on disk. */
+  /** Whether this node is the view's primary and may append in it. */
   readonly leads: boolean;
 }
 
-/** The next view, or `undefined` if none may be made for this intent now. */
+/** The next view, or `undefined` if the intent cannot be met now. */
 export function nextView(situation: Situation): View | undefined {
   const { intent, leads, returned } = situation;
   if (intent.kind === "admit") return admit(situation, intent.learner);
@@ -65,7 +65,7 @@ export function nextView(situation: Situation): View | undefined {
 function admit(situation: Situation, learner: Member): View | undefined {
   const { view, self } = situation;
   if (view.primary !== self.id || !situation.leads) return undefined;
-  // No id is admitted while another incarnation of it is a member: that one is removed first.
+  // An id cannot be admitted while another incarnation of it is a member. A shrink must remove that one first.
   if (findById(view.members, learner.id) !== undefined || view.barred.includes(learner.id)) return undefined;
   const others = view.acceptors.filter((acceptor) => acceptor.id !== learner.id);
   return finish(situation, {
@@ -77,10 +77,10 @@ function admit(situation: Situation, learner: Member): View | undefined {
   });
 }
 
-/** Like a takeover, it needs no roll call for safety. The successor must have answered so that the view is of use. */
+/** Safe for the same reason as a takeover. The successor must have answered phase 1, or the view would be useless. */
 function passOn(situation: Situation, primary: NodeId): View | undefined {
-  const { view, rollCall } = situation;
-  return rollCall.has(primary) ? finish(situation, { ...view, primary }) : undefined;
+  const { view, responders } = situation;
+  return responders.has(primary) ? finish(situation, { ...view, primary }) : undefined;
 }
 
 function shrinkOrTakeOver(situation: Situation): View | undefined {
@@ -89,10 +89,10 @@ function shrinkOrTakeOver(situation: Situation): View | undefined {
 }
 
 function shrunkMembers(situation: Situation): readonly Member[] | undefined {
-  const { view, rollCall, unfit, returned, minCopies, intent, self } = situation;
+  const { view, responders, unfit, returned, minCopies, intent, self } = situation;
   const removed = intent.kind === "shrink" && intent.change?.action === "remove" ? intent.change.id : undefined;
   const isCandidate = (member: Member): boolean =>
-    rollCall.has(member.id) &&
+    responders.has(member.id) &&
     !returned.has(member.id) &&
     member.id !== removed &&
     !(intent.kind === "handOver" && member.id === self.id);
@@ -100,7 +100,7 @@ function shrunkMembers(situation: Situation): readonly Member[] | undefined {
   if (kept.length >= minCopies) return kept;
   const candidates = view.members.filter(isCandidate);
   if (candidates.length === view.members.length) {
-    // Nobody can be spared: the same members are a view too, unless the point was to remove one that is unfit.
+    // No member can be spared. Keep them all, unless the purpose was to remove an unfit one.
     const isRemoval = intent.kind === "shrink" && intent.change === undefined && unfit.size > 0;
     return isRemoval ? undefined : candidates;
   }
@@ -117,20 +117,21 @@ function shrink(situation: Situation, members: readonly Member[]): View | undefi
     (acceptor) => change?.action !== "remove" || acceptor.id !== change.id,
   );
   const acceptors = forget(remaining, members, situation.forgettable);
-  // With the vote of the one who goes it could be decided, and be the last: those who are left may be heard, and unable to promise.
-  const there = acceptors.filter(({ id }) => situation.rollCall.has(id));
-  if (change?.action === "remove" && 2 * there.length <= acceptors.length) return undefined;
+  // The removed node's vote could decide a view whose remaining acceptors can never form a majority. So a majority of
+  // them must have promised.
+  const promised = acceptors.filter(({ id }) => situation.responders.has(id));
+  if (change?.action === "remove" && 2 * promised.length <= acceptors.length) return undefined;
   return finish(situation, { members, acceptors, primary, ...withChange(view, change) });
 }
 
 /**
- * The same members with the proposer as primary: fewer would be fewer than `minCopies`. It needs no roll call, because
- * every member of the view holds what was committed before it, and it cannot become active while one is missing.
+ * The same members with the proposer as primary, for when a shrink would leave too few. It is safe without answers from
+ * the other members: each holds everything committed so far, and the view cannot become active while one is missing.
  */
 function takeOver(situation: Situation): View | undefined {
   const { view, self, intent, leads } = situation;
   const change = intent.kind === "shrink" ? intent.change : undefined;
-  // Whom an operator adds may be needed before anything can go on.
+  // An addition is allowed here, because the cluster may need the new node before it can serve again.
   const mayKeepAll =
     intent.kind === "finish" ||
     intent.kind === "renew" ||
@@ -144,7 +145,7 @@ function takeOver(situation: Situation): View | undefined {
   });
 }
 
-/** Known ids that returned with a new incarnation take their old one's place, but not that of a `kept` member. */
+/** Replaces acceptors with their new incarnations, except those in `kept`. */
 function replaceReturned(
   situation: Situation,
   acceptors: readonly Member[],
@@ -156,7 +157,10 @@ function replaceReturned(
   });
 }
 
-/** The acceptors without those silent ones that can go: never leaving an even number nor fewer than three, and no member. */
+/**
+ * The acceptors without as many `silent` ones as possible. Members stay, and the rest must be an odd number of at least
+ * three.
+ */
 export function forget(
   acceptors: readonly Member[],
   members: readonly Member[],

@@ -7,11 +7,11 @@ import type { StorageRecord } from "../protocol/storage.ts";
 import type { NodeId } from "../protocol/view.ts";
 
 export interface ConfigOutput {
-  /** Hands a record to the storage; gives the number of the write that makes it durable. */
+  /** Queues a record for the storage, and returns the number of the write that will contain it. */
   persist(record: StorageRecord): number;
   /** Sends once the write numbered `after` and all before it are durable. */
   send(to: NodeId, message: PeerMessage, after: number): void;
   suspected(id: NodeId, reason: string): void;
-  /** Counts a rare path. */
+  /** Counts a rare code path, for the simulator's coverage. */
   path(name: string): void;
 }

@@ -1,6 +1,7 @@
 /**
- * Acceptors that have come back without their data while they were no members. A view that counts their new life gives them back
- * their vote, long before they are caught up: else the next that fails could leave no majority, though all of them run.
+ * Restores the vote of non-member acceptors that have restarted without their data. The primary proposes a view with
+ * their new incarnation long before they have caught up. Otherwise one more failure could leave no majority although
+ * most nodes run.
  * @module
  */
 
@@ -11,21 +12,21 @@ import type { NewestView } from "./newest-view.ts";
 import type { Suspicions } from "./suspicions.ts";
 
 /**
- * In `suspectMs`: who lives for less, as two processes under one id do, each in turn, would have views made for ever; and who is
- * caught up within that is counted as a member.
+ * A new incarnation must stay up for this many times `suspectMs`. Otherwise two processes with the same id would cause
+ * endless view changes. A node that catches up sooner is admitted instead.
  */
-const STEADY_AFTER = 4;
+const MIN_UPTIME_TIMEOUTS = 4;
 
-/** Each time that one has died again before it was a member it has to live twice as long, so often. */
+/** The required uptime doubles, at most this often, each time that the node dies again before it becomes a member. */
 const MAX_DOUBLINGS = 6;
 
 export class Renewals {
   readonly #newest: NewestView;
   readonly #suspicions: Suspicions;
   readonly #options: CoreOptions;
-  /** Who is here now, and since when. */
+  /** The new incarnations that are connected, and since when. */
   #present: ReadonlyMap<Incarnation, { readonly id: NodeId; readonly since: number }> = new Map();
-  /** How often a view was made for the sake of this node, since it was a member. */
+  /** How many renewals were proposed for each node since it was last a member. */
   readonly #times: Map<NodeId, number> = new Map();
 
   constructor(newest: NewestView, suspicions: Suspicions, options: CoreOptions) {
@@ -34,23 +35,24 @@ export class Renewals {
     this.#options = options;
   }
 
-  /** Whether one of them has lived for long enough. To be asked all the while by the primary. */
+  /** Whether a new incarnation has been up for long enough. The primary must call this on every tick. */
   areDue(now: number): boolean {
-    this.#look(now);
+    this.#refresh(now);
     return [...this.#present.values()].some(({ id, since }) => {
       const doublings = this.#times.get(id) ?? 0;
       return (
-        now - since > backoffMs(STEADY_AFTER * this.#options.suspectMs, doublings, { maxDoublings: MAX_DOUBLINGS })
+        now - since >
+        backoffMs(MIN_UPTIME_TIMEOUTS * this.#options.suspectMs, doublings, { maxDoublings: MAX_DOUBLINGS })
       );
     });
   }
 
-  /** A view is proposed that counts them. */
+  /** Call when a view with the new incarnations is proposed. */
   proposed(): void {
     for (const { id } of this.#present.values()) this.#times.set(id, (this.#times.get(id) ?? 0) + 1);
   }
 
-  #look(now: number): void {
+  #refresh(now: number): void {
     const { view, leads } = this.#newest;
     const present = new Map<Incarnation, { readonly id: NodeId; readonly since: number }>();
     const { liveness } = this.#suspicions;
@@ -58,13 +60,17 @@ export class Renewals {
       const { id } = acceptor;
       const incarnation = liveness.incarnationOf(id);
       if (this.#newest.isMember(acceptor)) this.#times.delete(id);
-      else if (incarnation !== undefined && liveness.hasReturned(acceptor) && this.#isHere({ id, incarnation }, now))
+      else if (
+        incarnation !== undefined &&
+        liveness.hasReturned(acceptor) &&
+        this.#isConnected({ id, incarnation }, now)
+      )
         present.set(incarnation, this.#present.get(incarnation) ?? { id, since: now });
     }
     this.#present = present;
   }
 
-  #isHere(who: Identity, now: number): boolean {
-    return this.#suspicions.liveness.isLinked(who.id) && this.#suspicions.hears(who, now);
+  #isConnected(node: Identity, now: number): boolean {
+    return this.#suspicions.liveness.isLinked(node.id) && this.#suspicions.hears(node, now);
   }
 }

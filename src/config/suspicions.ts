@@ -1,5 +1,6 @@
 /**
- * Who is suspected, why and since when (docs/internals/view-change.md, failure detection), and what that means for the next view.
+ * The failure detector (docs/internals/view-change.md): which members are suspected, why, and whether a view could do
+ * without them.
  * @module
  */
 import type { CoreOptions } from "../protocol/options.ts";
@@ -21,8 +22,8 @@ import { forget } from "./next-view.ts";
 import type { ConfigOutput } from "./output.ts";
 
 /**
- * `leaving`: it said so itself, nothing that this life of it does makes it fit again. `unreachable`: until it is reached. `idle`: it does not
- * log, until it has.
+ * Why a member that still answers should leave the view. `leaving`: it is shutting down, which lasts until it restarts.
+ * `unreachable`: lasts until a connection opens. `idle`: it logs no entries, which lasts until it does.
  */
 export type WhyUnfit = "leaving" | "unreachable" | "idle";
 
@@ -42,7 +43,7 @@ export class Suspicions {
   readonly #suspected: Set<NodeId> = new Set();
   readonly #paces: Map<NodeId, AckPace> = new Map();
   #primarySuspectedSince: number | undefined;
-  #turnJitter = 0;
+  #takeoverJitter = 0;
 
   constructor(newest: NewestView, options: CoreOptions, output: ConfigOutput, random: SeededRandom, now: number) {
     this.#newest = newest;
@@ -56,7 +57,7 @@ export class Suspicions {
     return new Set(this.#unfit.keys());
   }
 
-  /** Whether any member this node watches is suspected. */
+  /** Whether a watched member is suspected. The primary watches all members, and a backup watches the primary. */
   get isAny(): boolean {
     return this.#suspected.size > 0;
   }
@@ -79,13 +80,19 @@ export class Suspicions {
     if (why === "leaving" || !this.#unfit.has(id)) this.#unfit.set(id, { why, reason });
   }
 
-  /** Whoever answers the roll call now belongs to the next view: without it that might have only such as are about to fail. */
+  /**
+   * A member that is reachable again may stay. Without it the next view might contain only members that are about to
+   * fail.
+   */
   linkUp(peer: Identity): void {
     this.liveness.linkUp(peer);
     if (this.#unfit.get(peer.id)?.why === "unreachable") this.#unfit.delete(peer.id);
   }
 
-  /** Another connection of it may be that of a later life, which stays; a life that is leaving says so again. */
+  /**
+   * A new connection may come from a restarted process, which is not leaving. A process that is leaving repeats its
+   * message.
+   */
   heardUp(peer: Identity): void {
     this.liveness.heardUp(peer);
     if (this.#unfit.get(peer.id)?.why === "leaving") this.#unfit.delete(peer.id);
@@ -95,13 +102,13 @@ export class Suspicions {
     if (this.#unfit.get(id)?.why !== "leaving") this.#unfit.delete(id);
   }
 
-  /** A newer view: suspicions begin anew, and whoever is new in its place is given time to be heard. */
+  /** Clears all suspicions for a newer view, and gives new members and a new primary time to be heard. */
   onView(previous: View | undefined, view: View, now: number): void {
     this.#primarySuspectedSince = undefined;
     this.#unfit.clear();
     this.#suspected.clear();
     this.liveness.newView(previous?.acceptors ?? [], view.acceptors);
-    // Members do not talk to each other, only with the primary.
+    // Backups talk only to the primary, so silence from before a change of primary means nothing.
     if (view.primary !== previous?.primary) {
       this.liveness.grace(view.primary, now);
       if (this.#newest.isPrimary()) for (const acceptor of view.acceptors) this.liveness.grace(acceptor.id, now);
@@ -122,7 +129,7 @@ export class Suspicions {
     return silence > this.#options.suspectMs ? `silent for ${Math.floor(silence)} ms` : undefined;
   }
 
-  /** Notes new suspicions, for people, and since when the primary is suspected. */
+  /** Logs new suspicions, and records since when the primary has been suspected. */
   watch(now: number): void {
     const view = this.#newest.view as View;
     for (const member of this.#newest.isPrimary() ? view.members : [primaryOf(view)]) {
@@ -138,14 +145,17 @@ export class Suspicions {
       this.#primarySuspectedSince = undefined;
     } else if (this.#primarySuspectedSince === undefined) {
       this.#primarySuspectedSince = now;
-      this.#turnJitter = this.#random.next();
+      this.#takeoverJitter = this.#random.next();
     }
   }
 
-  /** A backup's turn to replace the primary: first the next in id order, the others wait one step longer each. */
-  isTurnToReplace(now: number): boolean {
+  /**
+   * Whether this backup should now replace the primary. The next member in id order goes first; each later one waits a
+   * step longer.
+   */
+  shouldReplacePrimary(now: number): boolean {
     const since = this.#primarySuspectedSince;
-    return since !== undefined && now - since >= this.#turnDelay();
+    return since !== undefined && now - since >= this.#takeoverDelayMs();
   }
 
   /** Whether this node is in touch with a majority of the acceptors. */
@@ -158,13 +168,13 @@ export class Suspicions {
     return acceptors.filter((acceptor) => this.hears(acceptor, now)).length * 2 > acceptors.length;
   }
 
-  /** Whether it has given this node a life sign within `suspectMs`, and can be answered; it hears itself. */
-  hears(who: Identity, now: number): boolean {
-    if (sameIdentity(who, this.#newest.self)) return true;
-    return this.liveness.silence(who, now) <= this.#options.suspectMs && this.liveness.isReached(who.id, now);
+  /** Whether the peer has sent a message within `suspectMs` and can be reached. True for this node itself. */
+  hears(node: Identity, now: number): boolean {
+    if (sameIdentity(node, this.#newest.self)) return true;
+    return this.liveness.silence(node, now) <= this.#options.suspectMs && this.liveness.isReached(node.id, now);
   }
 
-  /** Whether a view without the suspected members could have enough of them: else a ballot would be in vain. */
+  /** Whether enough members would remain without the suspected ones. Otherwise a ballot would be wasted. */
   canShrink(now: number): boolean {
     const view = this.#newest.view as View;
     const fit = view.members.filter((member) => this.reason(member, now) === undefined);
@@ -174,8 +184,8 @@ export class Suspicions {
   }
 
   /**
-   * Whether the view could go on without this node: else it just stops, and the others wait for its return. Backups do
-   * not hear each other: only the primary can hold silence against a member.
+   * Whether the view could continue without this node. If not, a stopping node just exits and the others wait for it.
+   * Only the primary considers silence, because backups do not talk to each other.
    */
   canSpareSelf(now: number): boolean {
     const { view, self } = this.#newest;
@@ -187,7 +197,7 @@ export class Suspicions {
     return left !== undefined && left.length >= this.#options.minCopies;
   }
 
-  /** Acceptors that are no members and have been silent for `forgetAfterMs`. */
+  /** Acceptors that are not members and have been silent for `forgetAfterMs`. */
   forgettable(now: number): NodeId[] {
     const { forgetAfterMs } = this.#options;
     const { view } = this.#newest;
@@ -195,14 +205,14 @@ export class Suspicions {
     return view.acceptors.flatMap((acceptor) => {
       const { id } = acceptor;
       if (this.#newest.isMember(acceptor)) return [];
-      // It may have come back without its data, and have died again.
+      // The node may have restarted without its data and died again, so use its latest incarnation.
       const incarnation = this.liveness.incarnationOf(id) ?? acceptor.incarnation;
       const isBack = this.liveness.hasReturned(acceptor) && this.liveness.unlinkedFor(id, now) <= forgetAfterMs;
       return !isBack && this.liveness.silence({ id, incarnation }, now) > forgetAfterMs ? [id] : [];
     });
   }
 
-  /** Whether forgetting is due: some of them can go without leaving an even number or fewer than three. */
+  /** Whether a silent acceptor can be dropped without leaving an even number or fewer than three. */
   canForget(now: number): boolean {
     const view = this.#newest.view as View;
     const forgettable = this.forgettable(now);
@@ -210,7 +220,7 @@ export class Suspicions {
     return forget(view.acceptors, view.members, forgettable).length < view.acceptors.length;
   }
 
-  #turnDelay(): number {
+  #takeoverDelayMs(): number {
     const view = this.#newest.view as View;
     const ids = view.members.map((member) => member.id);
     const primaryAt = ids.indexOf(view.primary);
@@ -219,6 +229,6 @@ export class Suspicions {
       const member = findById(view.members, id);
       return member !== undefined && !this.liveness.isGone(member);
     });
-    return before.length * this.#options.heartbeatMs * (1 + this.#turnJitter / 2);
+    return before.length * this.#options.heartbeatMs * (1 + this.#takeoverJitter / 2);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * This node as an acceptor: what it promises, accepts and refuses; all of it is durable before the answer leaves.
+ * This node as a Paxos acceptor. A promise or an acceptance is durable before its answer is sent.
  * @module
  */
 import type { Ballot } from "../protocol/ballot.ts";
@@ -24,7 +24,7 @@ export class Voting {
     this.#output = output;
   }
 
-  /** For the instance after the newest view; whether it promised. */
+  /** Handles a `prepare` for the next instance. Returns whether this node promised. */
   onPrepare(from: Identity, message: Prepare, isStopping: boolean, now: number): boolean {
     if (!this.#isProposer(from, message.ballot)) return false;
     const { acceptor } = this.#newest;
@@ -41,7 +41,7 @@ export class Voting {
     return true;
   }
 
-  /** For the instance after the newest view; whether it accepted. */
+  /** Handles an `accept` for the next instance. Returns whether this node accepted. */
   onAccept(from: Identity, message: Accept): boolean {
     if (!this.#isProposer(from, message.ballot) || message.value.vid !== message.instance) return false;
     const { acceptor } = this.#newest;
@@ -57,13 +57,16 @@ export class Voting {
     return true;
   }
 
-  /** Says whether it has accepted a value for the instance after the asker's view, which is not older than its own. */
+  /**
+   * Reports whether this node has accepted a successor to the sender's view. That view is at least as new as this
+   * node's.
+   */
   confirm({ vid, round }: Confirm): Confirmed {
     const accepted = this.#newest.vid === vid && this.#newest.acceptor.accepted !== undefined;
     return { type: "confirmed", vid, round, accepted };
   }
 
-  /** Members of the newest view propose the next one, to its acceptors; and these finish what they have accepted. */
+  /** Any acceptor may run a ballot: members propose new views, and the others only finish what they have accepted. */
   #isProposer(from: Identity, ballot: Ballot): boolean {
     return this.#newest.isAcceptor(from) && this.#newest.isAcceptor() && ballot.node === from.id;
   }

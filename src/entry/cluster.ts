@@ -243,7 +243,7 @@ class Cluster implements LocalCluster<ClientClose> {
     };
     const starting = launch(setupOf(options, this.#host)).then((replica) => {
       node.replica = replica;
-      // It may also stop by itself.
+      // A replica can also stop by itself, after an error.
       void replica.stopped.then(() => {
         if (node.replica === replica) node.replica = undefined;
       });

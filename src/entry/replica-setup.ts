@@ -22,8 +22,14 @@ import { CORE_DEFAULTS, CORE_OPTIONS, type CoreOptions } from "../protocol/optio
 import type { Storage } from "../protocol/storage.ts";
 import { MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
-import { type Address, HAND_LIMITS, type ReplicaEvent, type ReplicaSetup, tellObserver } from "../replica/contract.ts";
-import { realBrain } from "../replica/core-factory.ts";
+import {
+  type Address,
+  DRIVER_LIMITS,
+  notifyObserver,
+  type ReplicaEvent,
+  type ReplicaSetup,
+} from "../replica/contract.ts";
+import { realCoreFactory } from "../replica/core-factory.ts";
 import { withinOpenFiles } from "../replica/net/connection-limits.ts";
 import { memoryDefaults } from "../rsm/memory-defaults.ts";
 import { systemEnvironment } from "./environment.ts";
@@ -123,7 +129,7 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
   const all = checkMachines(machines ?? (machine as AnyMachine));
   const listed = Object.entries(cluster).map(([id, url]): Address => ({ id, url }));
   const core = coreOptionsOf(options, listed.length);
-  const trace = (fault: MachineFault): void => tellObserver(observer, { event: "warning", text: textOf(fault) });
+  const trace = (fault: MachineFault): void => notifyObserver(observer, { event: "warning", text: textOf(fault) });
   return {
     id: options.id,
     cluster: own === undefined ? [...listed, { id: options.id, url: advertise ?? listen }] : listed,
@@ -135,21 +141,24 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
     machines: withoutSystem(all),
     options: core,
     limits: {
-      ...HAND_LIMITS,
+      ...DRIVER_LIMITS,
       ...withinOpenFiles(
-        { maxClients: options.maxClients ?? HAND_LIMITS.maxClients, maxStrangers: HAND_LIMITS.maxStrangers },
+        {
+          maxClients: options.maxClients ?? DRIVER_LIMITS.maxClients,
+          maxPendingHandshakes: DRIVER_LIMITS.maxPendingHandshakes,
+        },
         maxOpenFiles,
         listed.length,
       ),
       // Commands wait in order rather than be refused, so this stays well below the limit at which the core refuses.
-      maxBacklog: Math.max(HAND_LIMITS.maxBacklog, Math.floor(core.maxPendingEntries / 5)),
-      // Three times there and back: for TCP, the WebSocket and the hello.
-      helloMs: Math.max(HAND_LIMITS.helloMs, 4 * core.suspectMs),
+      maxBacklog: Math.max(DRIVER_LIMITS.maxBacklog, Math.floor(core.maxPendingEntries / 5)),
+      // A handshake takes three round trips: TCP, the WebSocket upgrade and the hello.
+      helloMs: Math.max(DRIVER_LIMITS.helloMs, 4 * core.suspectMs),
     },
     security,
     environment: systemEnvironment,
     runtime: runtimeName(),
-    makeBrain: realBrain,
+    makeCoreFactory: realCoreFactory,
     observer,
     tap: undefined,
   };
@@ -252,16 +261,23 @@ function addressesOf({ id, cluster, listen, advertise }: Named): Addresses {
     if (urls.length > 1 && new URL(url).port === "0")
       throw invalidOption("cluster", `the address of "${node}" has port 0: the other nodes need its real port`);
   }
-  const told = advertise ?? own;
-  if (told === undefined && /^(0\.0\.0\.0|\[::\])$/.test(new URL(at).hostname))
+  const advertised = advertise ?? own;
+  if (advertised === undefined && /^(0\.0\.0\.0|\[::\])$/.test(new URL(at).hostname))
     throw invalidOption(
       "advertise",
       `${at} listens on all interfaces: set advertise to the address that other nodes dial`,
     );
-  return { own, listen: at, advertise: told !== undefined && new URL(told).port === "0" ? undefined : told };
+  return {
+    own,
+    listen: at,
+    advertise: advertised !== undefined && new URL(advertised).port === "0" ? undefined : advertised,
+  };
 }
 
-/** What the others cannot dial is found out here, not by waiting for them. Port 0 is this node's own business. */
+/**
+ * Refuses addresses that the transport cannot dial, which would otherwise show only as an endless wait. Port 0 is never
+ * dialed.
+ */
 function checkDialed({ cluster, advertise }: Named, transport: Transport): void {
   for (const url of [...Object.values(cluster), ...(advertise === undefined ? [] : [advertise])]) {
     const refusal = new URL(url).port === "0" ? undefined : transport.refusal?.(url);
@@ -319,7 +335,7 @@ function textOf({ machine, where, viewstamp, error }: MachineFault): string {
   return `machine "${machine}" failed in ${where}${place}: ${why}${lineOf(error)}${advice}`;
 }
 
-/** Where in the machine's code it was thrown. */
+/** The top stack frame of the error, which points into the machine's code. */
 function lineOf(error: unknown): string {
   const [, line] = /\n\s*at ([^\n]+)/.exec((error instanceof Error && error.stack) || "") ?? [];
   return line === undefined ? "" : ` (at ${line})`;

@@ -63,9 +63,9 @@ export async function startReplica(options: ReplicaOptions): Promise<Replica> {
   const { httpRoutes } = await import("../http/app.ts");
   const replica = await launch({ ...setup, http: httpRoutes }, options.signal);
   const exposure = exposureWarning(replica.url, setup.security, setup.transport.sharesServer);
-  if (exposure !== undefined) replica.tell({ event: "warning", text: exposure });
+  if (exposure !== undefined) replica.emit({ event: "warning", text: exposure });
   if (setup.cluster.length === 2)
-    replica.tell({
+    replica.emit({
       event: "warning",
       text: "two nodes have no fault tolerance, because the majority of two is two: use three",
     });

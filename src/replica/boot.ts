@@ -1,5 +1,5 @@
 /**
- * From a storage to a node that can begin: who it is, what it remembers, and the state of its newest snapshot.
+ * Opens a node's storage, checks that this build may use the data, and restores the newest snapshot.
  * @module
  */
 import type { Entry } from "../protocol/entry.ts";
@@ -13,15 +13,15 @@ import { refuseForeign } from "./data-owner.ts";
 import { refuseData } from "./data-versions.ts";
 import { storageFailure } from "./failures.ts";
 
-/** What a node wakes up with. */
+/** What a node starts with. */
 export interface Booted {
   readonly durable: DurableState;
-  /** Those of its entries that change machine versions. */
+  /** The stored entries that change machine versions. */
   readonly upgrades: readonly Entry[];
   readonly incarnation: Incarnation;
-  /** Not once data has been set aside: such a node is never fresh, it may only join. */
+  /** False once data has been quarantined. Such a node may only join a cluster. */
   readonly mayFound: boolean;
-  /** The data is new, or was set aside just now. */
+  /** The storage was empty, or its data has just been quarantined. */
   readonly isNew: boolean;
   /** The longest pause that restoring the newest snapshot has cost, in milliseconds. */
   readonly restorePauseMs: number;
@@ -35,9 +35,12 @@ export interface BootOptions {
   readonly restore: (at: Viewstamp) => Restoration;
   /** A state is restored in slices of about this long. */
   readonly sliceMs: number;
-  /** From now on the storage must be closed; not so if it could not be opened: another replica may have it. */
+  /**
+   * Reports whether the storage was opened. A storage that was refused must not be closed, because another replica may
+   * be using it.
+   */
   readonly opened: (isOpen: boolean) => void;
-  /** The data is another's now. */
+  /** Called if another process takes over the data directory. */
   readonly failed: (error: Error) => void;
 }
 
@@ -62,31 +65,31 @@ export function boot(options: BootOptions, done: BootDone): void {
   options.storage.open(opened, options.failed);
 }
 
-/** So many entries are looked at in one go. */
-const LOOKS = 16_384;
+/** The entries that are scanned in one event-loop iteration. */
+const SCAN_ENTRIES = 16_384;
 
-/** A log may be long: it is looked through in slices. */
+/** Scans the log in slices, because it may be long. */
 function findUpgrades(
   { environment }: BootOptions,
   { entries }: DurableState,
   done: (found: readonly Entry[]) => void,
 ): void {
   const found: Entry[] = [];
-  const look = (from: number): void => {
-    const end = Math.min(from + LOOKS, entries.length);
+  const scan = (from: number): void => {
+    const end = Math.min(from + SCAN_ENTRIES, entries.length);
     for (let index = from; index < end; index++) {
       const entry = entries[index] as Entry;
       if (entry.kind === "upgrade") found.push(entry);
     }
-    if (end < entries.length) environment.endOfTurn(() => look(end));
+    if (end < entries.length) environment.endOfTurn(() => scan(end));
     else done(found);
   };
-  look(0);
+  scan(0);
 }
 
 type Identified = (error: Error | undefined, booted: Booted | undefined) => void;
 
-/** New data, new incarnation: durable before anyone hears of it. */
+/** Gives empty storage a new incarnation, which is durable before any peer learns of it. */
 function identify(
   { storage, environment }: BootOptions,
   durable: DurableState,
@@ -135,13 +138,13 @@ function restore(
   let sliceBegan = environment.now();
   const next = (index: number): void => {
     if (environment.now() - sliceBegan < sliceMs) return take(index);
-    // A storage in memory has each chunk at once: others must have their turn.
+    // In-memory storage returns each chunk synchronously, so yield to the event loop.
     environment.endOfTurn(() => {
       sliceBegan = environment.now();
       take(index);
     });
   };
-  const read = ahead(storage, at, chunks);
+  const read = readAhead(storage, at, chunks);
   const take = (index: number): void => {
     if (index === chunks) {
       if (attempt(() => restoration.finish())) done(undefined, { ...booted, restorePauseMs });
@@ -157,8 +160,8 @@ function restore(
 
 type Chunk = Parameters<Parameters<Storage["readSnapshotChunk"]>[2]>;
 
-/** Gives one chunk after the other; the next is read while this one is restored. */
-function ahead(storage: Storage, at: Viewstamp, chunks: number): (take: (...chunk: Chunk) => void) => void {
+/** Returns a function that yields the chunks in order. Each chunk is read while the previous one is restored. */
+function readAhead(storage: Storage, at: Viewstamp, chunks: number): (take: (...chunk: Chunk) => void) => void {
   let begun = 0;
   let came: Chunk | undefined;
   let waiting: ((...chunk: Chunk) => void) | undefined;

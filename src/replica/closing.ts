@@ -1,5 +1,5 @@
 /**
- * The end of a life: connections, then the address, and the storage beside them. Nothing of it may hang.
+ * Shuts a node down within a deadline: first its connections and then its listener, and its storage in parallel.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";
@@ -11,18 +11,18 @@ export interface Closing {
   /** Ends the connections; calls back when all have ended. */
   readonly leave: (left: () => void) => void;
   readonly listener: Listener | undefined;
-  /** Closes the storage, or sets it aside. */
+  /** Closes or quarantines the storage. */
   readonly store: (done: Done) => void;
-  /** Whoever comes next goes on with the same storage: that is not over before the storage is. */
+  /** Wait for the storage beyond the deadline, because the node restarts on the same storage. */
   readonly waitsForStore: boolean;
 }
 
-/** Last words that are not taken by then are lost. */
+/** Messages that have not been delivered by then are dropped. */
 const LEAVE_MS = 1_000;
-/** The disk or the network may hang; nobody waits for them any longer. */
+/** The deadline for the whole shutdown, because the disk or the network may hang. */
 const CLOSE_MS = 3_000;
 
-/** Gives what is to be called if there is no time any more to wait for the storage. */
+/** Returns a function that cancels `waitsForStore`. */
 export function closeDown({ environment, leave, listener, store, waitsForStore }: Closing, done: Done): () => void {
   let failure: Error | undefined;
   let mustWait = waitsForStore;
@@ -30,7 +30,7 @@ export function closeDown({ environment, leave, listener, store, waitsForStore }
   let isGone = false;
   let isLate = false;
   let isOver = false;
-  const look = (): void => {
+  const maybeFinish = (): void => {
     if (isOver || !(isStored ? isGone || isLate : isLate && !mustWait)) return;
     isOver = true;
     deadline.cancel();
@@ -38,30 +38,30 @@ export function closeDown({ environment, leave, listener, store, waitsForStore }
   };
   const deadline = environment.setTimer(CLOSE_MS, () => {
     isLate = true;
-    look();
+    maybeFinish();
   });
   store((error) => {
     failure = error;
     isStored = true;
-    look();
+    maybeFinish();
   });
   const closed = (): void => {
     isGone = true;
-    look();
+    maybeFinish();
   };
   let left = false;
-  const goneFrom = (): void => {
+  const closeListener = (): void => {
     if (left) return;
     left = true;
-    patience.cancel();
-    // An address that cannot be given up is no reason to go on.
+    leaveTimer.cancel();
+    // A listener that fails to close does not hold up the shutdown.
     if (listener === undefined) closed();
     else listener.close().then(closed, closed);
   };
-  const patience = environment.setTimer(LEAVE_MS, goneFrom);
-  leave(goneFrom);
+  const leaveTimer = environment.setTimer(LEAVE_MS, closeListener);
+  leave(closeListener);
   return () => {
     mustWait = false;
-    look();
+    maybeFinish();
   };
 }

@@ -19,68 +19,68 @@ import type { SessionTable } from "../rsm/state/sessions.ts";
 import type { CoreProgress } from "./metrics.ts";
 import type { HttpRoutes } from "./monitor.ts";
 
-/** A node's name and the address the others reach it at. */
+/** A node's id and the address at which other nodes reach it. */
 export interface Address {
   readonly id: NodeId;
   readonly url: string;
 }
 
-/** What the hands need of a core. */
+/** What the I/O driver needs of a core. */
 export interface CoreLike extends CoreProgress {
   step(event: CoreEvent, now: number): readonly Effect[];
-  /** `tick` is said this often. */
+  /** The interval between `tick` events. */
   readonly tickMs: number;
-  /** Whether the end of this turn has anything to do: if not, `turn` is not said. */
+  /** Whether the core has work for the end of this event-loop iteration. If not, the driver skips the `turn` event. */
   readonly awaitsTurn: boolean;
   /** The entries that are appended and not executed, while this node accepts commands; otherwise 0. */
   readonly backlog?: number;
   /**
-   * Known from genesis or joining on. Others are told it once it is durable; those of another cluster are nobody to talk to
-   * from the moment on that it is known.
+   * Known once the node has bootstrapped or joined. Send it to others only when it is durable, but refuse other
+   * clusters as soon as it is known.
    */
   clusterId(mustBeDurable: boolean): ClusterId | undefined;
   news(): News;
   readonly state?: { readonly sessions: Pick<SessionTable, "from"> };
 }
 
-/** What a core begins its life with, beside the restored state. */
+/** What a core starts with, besides the restored state. */
 export type CoreStart = Omit<CoreSetup, "state">;
 
-/** The replicated state, being restored, and then the core around it. */
-export interface Brain {
+/** Restores the replicated state, and then creates the core around it. */
+export interface CoreFactory {
   restore(at: Viewstamp): Restoration;
-  wake(start: CoreStart): CoreLike;
+  createCore(start: CoreStart): CoreLike;
 }
 
-/** Makes a new replicated state around a new machine; the tests have one of their own. */
-export type MakeBrain = (machine: ReplicatedMachine) => Brain;
+/** Creates a core factory for a new machine. Tests substitute their own. */
+export type MakeCoreFactory = (machine: ReplicatedMachine) => CoreFactory;
 
-/** Sees each step of the core and what frames are made of, for the simulator's ledger. */
+/** Observes each step of the core and each frame to a peer, for the simulator's oracle. */
 export interface Tap {
   stepped(core: CoreLike, event: CoreEvent, effects: readonly Effect[]): void;
-  /** A frame for a peer that holds these messages leaves next. */
+  /** Called just before a frame with these messages is sent to a peer. */
   framed?(frame: Uint8Array, messages: readonly PeerMessage[]): void;
 }
 
-/** Bounds of the hands. Times are milliseconds, sizes are bytes. */
-export interface HandLimits {
-  /** A peer or client that lets so much wait for it is cut off. */
+/** Limits of the I/O driver. Times are milliseconds, sizes are bytes. */
+export interface DriverLimits {
+  /** A connection with more unsent bytes than this is closed. */
   readonly maxQueuedBytes: number;
-  /** Client connections; one more is refused with `Overloaded`. */
+  /** The most client connections. Further clients are refused with `Overloaded`. */
   readonly maxClients: number;
   /** The process's limit on open files, if that is what set `maxClients`. */
   readonly maxOpenFiles?: number | undefined;
-  /** Connections that have not said who they are; one more is ended at once. */
-  readonly maxStrangers: number;
-  /** A connection that has not said who it is, or a dial without an answer, is given up. */
+  /** The most connections whose handshake has not finished. Further ones are closed at once. */
+  readonly maxPendingHandshakes: number;
+  /** The time limit for a handshake, inbound or outbound. */
   readonly helloMs: number;
-  /** Messages in one frame of a client. */
+  /** The most messages in one frame from a client. */
   readonly maxFrameMessages: number;
-  /** A snapshot is taken, a long log executed, in slices of about this long. */
+  /** Long work, such as saving a snapshot or replaying the log, runs in slices of about this length. */
   readonly sliceMs: number;
-  /** The core executes so many entries at a time at most: a slice is longer than `sliceMs` by the time these take. */
+  /** The most entries that the core executes in one step. A slice can exceed `sliceMs` by the time that they take. */
   readonly sliceEntries: number;
-  /** It looks at so many sessions in one go. */
+  /** The most sessions that the core checks in one step. */
   readonly sliceSessions: number;
   /** The most commands of clients that one event-loop iteration takes. */
   readonly maxCommandsPerTurn: number;
@@ -88,10 +88,10 @@ export interface HandLimits {
   readonly maxBacklog: number;
 }
 
-export const HAND_LIMITS: HandLimits = {
+export const DRIVER_LIMITS: DriverLimits = {
   maxQueuedBytes: 16 * 1024 * 1024,
   maxClients: 10_000,
-  maxStrangers: 10_000,
+  maxPendingHandshakes: 10_000,
   helloMs: 2_000,
   maxFrameMessages: 8_192,
   sliceMs: 3,
@@ -105,18 +105,18 @@ export const HAND_LIMITS: HandLimits = {
 export interface ReplicaSetup {
   readonly id: NodeId;
   readonly cluster: readonly Address[];
-  /** Where it takes connections. */
+  /** The address to listen at. */
   readonly listen: string;
-  /** Where the others reach it; `undefined`: at the address that was bound. */
+  /** The address that others dial; `undefined` means the address that was bound. */
   readonly advertise: string | undefined;
   readonly storage: Storage;
   readonly transport: Transport;
-  /** A new machine in its initial state, for each life. */
+  /** Creates a machine in its initial state. It is called again when the node restarts after a quarantine. */
   readonly machine: () => ReplicatedMachine;
   /** The definitions of the user's machines, for the HTTP API. */
   readonly machines?: readonly AnyMachine[] | undefined;
   readonly options: CoreOptions;
-  readonly limits: HandLimits;
+  readonly limits: DriverLimits;
   /** `undefined` on a node without a secret. */
   readonly security?: Security | undefined;
   /** Without routes, the transport answers HTTP requests itself. */
@@ -124,7 +124,7 @@ export interface ReplicaSetup {
   readonly environment: Environment;
   /** Named in `status`: `"node 20.20.2"`. */
   readonly runtime: string;
-  readonly makeBrain: MakeBrain;
+  readonly makeCoreFactory: MakeCoreFactory;
   readonly observer: ((event: ReplicaEvent) => void) | undefined;
   readonly tap: Tap | undefined;
 }
@@ -159,12 +159,12 @@ export type ReplicaEvent =
       readonly error: { readonly code: ErrorCode; readonly text: string } | undefined;
     };
 
-/** An observer only looks on: whatever happens to it, now or, where it is async, later, must not stop a replica. */
-export function tellObserver(observer: ReplicaSetup["observer"], event: ReplicaEvent): void {
+/** Calls the observer. Its exceptions and rejected promises are ignored, because logging must never stop a replica. */
+export function notifyObserver(observer: ReplicaSetup["observer"], event: ReplicaEvent): void {
   try {
-    const told: unknown = observer?.(event);
-    if (told instanceof Promise) told.catch(() => {});
+    const result: unknown = observer?.(event);
+    if (result instanceof Promise) result.catch(() => {});
   } catch {
-    // See above.
+    // Ignored on purpose.
   }
 }

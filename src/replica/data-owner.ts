@@ -1,5 +1,5 @@
 /**
- * Whose data it is: a node does not go on with what another node has written.
+ * Keeps a node from starting on another node's data.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
@@ -7,8 +7,8 @@ import type { DurableState } from "../protocol/storage.ts";
 import type { NodeId } from "../protocol/view.ts";
 
 /**
- * Why this node must not start on this data, or `undefined`. Its votes and its log count under the other's name: here they
- * would be those of a stranger, and the other would be missed. Data that no view knows yet is anybody's.
+ * Why this node must not start on this data, or `undefined`. The votes and the log in it count only under their owner's
+ * id, and the owner would lose them. Data that no view mentions yet may be used by any node.
  */
 export function refuseForeign(id: NodeId, { identity, view }: DurableState): ViewstampError | undefined {
   const known = [...(view?.members ?? []), ...(view?.acceptors ?? [])];

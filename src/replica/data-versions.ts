@@ -1,5 +1,5 @@
 /**
- * Whether a program may start on data: not if an older or newer one must, by what the data holds.
+ * Keeps a build from starting on data that needs machine versions which the build lacks.
  * @module
  */
 
@@ -11,8 +11,8 @@ import { cannotRun, canRun, oldestOf, versionOf } from "../protocol/machine-vers
 import type { DurableState } from "../protocol/storage.ts";
 
 /**
- * Why this program must not start on this data, or `undefined`. What a snapshot holds is seen when it is restored.
- * `upgrades`: those of the entries that change versions.
+ * Why this build must not start on this data, or `undefined`. `upgrades` are the stored entries that change versions.
+ * The snapshot's versions are checked when it is restored.
  */
 export function refuseData(
   able: readonly MachineAbility[],
@@ -25,7 +25,7 @@ export function refuseData(
   if (promised.length > 0 && !canRun(able, stillBinding(promised, able))) {
     return cannotRun(able, promised, "this node has promised its cluster that it can run");
   }
-  // A member counts as a copy of what is to come: it must be able to execute it, also while its log is empty.
+  // A member counts as a replica of all future entries, so it must support the origin even while its log is empty.
   const isMember = view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
   const isReplayed = snapshot === undefined && machines !== undefined && (isMember || entries.length > 0);
   if (isReplayed && !canRun(able, origin)) return cannotRun(able, origin, "the stored log begins with");
@@ -38,8 +38,8 @@ export function refuseData(
 }
 
 /**
- * A node that was away for an upgrade has promised less than it runs. A program that has only newer versions than those promised
- * starts on no other data than such: the beginning of the log, or the snapshot, sees to that.
+ * Raises each promised version to the oldest that this build has. A node that missed an upgrade runs newer versions
+ * than it promised. This is safe because the log's origin or the snapshot is still checked against the build.
  */
 function stillBinding(promised: readonly MachineVersion[], able: readonly MachineAbility[]): MachineVersion[] {
   const oldest = oldestOf(able);

@@ -1,16 +1,16 @@
 /**
- * Errors that end a replica, as the one class that users meet.
+ * Converts the errors that stop a replica to `ViewstampError`.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
 
-/** A storage's error; its own typed ones (`DataInUse`) stay what they are. */
+/** Wraps a storage's error. Typed errors such as `DataInUse` pass unchanged. */
 export function storageFailure(error: unknown): ViewstampError {
   if (error instanceof ViewstampError) return error;
   return new ViewstampError("StorageFailed", `reading or writing the data failed: ${textOf(error)}`, { cause: error });
 }
 
-/** Whatever the core or the hands threw. */
+/** Wraps an unexpected exception from the core or the I/O driver. */
 export function brokenInvariant(error: unknown): ViewstampError {
   if (error instanceof ViewstampError) return error;
   return new ViewstampError("Internal", `a bug in this replica: ${textOf(error)}`, { cause: error });
@@ -27,7 +27,7 @@ const AFTER_DIVERGENCE =
   "It is also possible that this node and the primary run different builds, or that only one could migrate; if so, deploy the same build everywhere. This " +
   "replica's data cannot be repaired: start it with an empty data directory (keep the old one), and it will catch up from the others";
 
-/** Whatever listening failed with. */
+/** Wraps an error from the transport's `listen`. */
 export function listenFailure(error: unknown): ViewstampError {
   if (error instanceof ViewstampError) return error;
   return new ViewstampError("InvalidOptions", `cannot listen: ${textOf(error)}`, { cause: error });

@@ -93,7 +93,7 @@ export class Metrics {
   };
 
   stepped(core: CoreProgress, event: CoreEvent, effects: readonly Effect[], now: number): void {
-    // The entries that clients append in one turn are counted together, at its end.
+    // The entries that clients append in one event-loop iteration are counted together, at its end.
     if (event.type === "client" && effects.length === 0) return;
     const logEnd = core.log?.end ?? 0;
     for (const effect of effects) {

@@ -1,36 +1,36 @@
 /**
- * Performs what the core asks for: one line per effect.
+ * Performs the effects that the core returns.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";
 import type { Effect, StateWork } from "../rsm/events.ts";
 import type { ReplicaEvent } from "./contract.ts";
-import type { Durability } from "./durability.ts";
 import type { Clients } from "./net/clients.ts";
 import type { Mesh } from "./net/mesh.ts";
 import type { RecordResult } from "./result-recorder.ts";
 import type { Snapshots } from "./snapshots.ts";
+import type { WriteBatcher } from "./write-batcher.ts";
 
-/** After one of these nothing comes any more. */
+/** The effects that end a run of the node. */
 export type LastEffect = Extract<Effect, { readonly type: "setAside" | "halt" | "stopped" }>;
 
-export interface PerformerRooms {
+export interface PerformerOptions {
   readonly environment: Environment;
   readonly mesh: Mesh;
   readonly clients: Clients;
-  readonly durability: Durability;
+  readonly durability: WriteBatcher;
   readonly snapshots: Snapshots;
   readonly recordResult: RecordResult;
-  readonly tell: (event: ReplicaEvent) => void;
+  readonly emit: (event: ReplicaEvent) => void;
   readonly measured: (work: StateWork, ms: number) => void;
-  /** The core has more to do. */
-  readonly goOn: (mayBeInThisTurn: boolean) => void;
-  /** The life ends: nothing is performed any more. */
+  /** Schedules a `continue` event, because the core has more work. */
+  readonly scheduleContinue: (mayBeInThisTurn: boolean) => void;
+  /** Ends the run. No further effect is performed. */
   readonly end: (last: LastEffect) => void;
 }
 
-export function performWith(rooms: PerformerRooms): (effect: Effect, steppedAt: number) => void {
-  const { environment, mesh, clients, durability, snapshots, tell, measured, goOn, end } = rooms;
+export function performWith(options: PerformerOptions): (effect: Effect, steppedAt: number) => void {
+  const { environment, mesh, clients, durability, snapshots, emit, measured, scheduleContinue, end } = options;
   return (effect, steppedAt) => {
     switch (effect.type) {
       case "write":
@@ -48,7 +48,7 @@ export function performWith(rooms: PerformerRooms): (effect: Effect, steppedAt: 
       case "announce":
         return durability.send(clients.everyone, effect.news, effect.after);
       case "recordResult":
-        return rooms.recordResult(effect.record, effect.sync);
+        return options.recordResult(effect.record, effect.sync);
       case "peers":
         return mesh.setPeers(effect.peers);
       case "saveSnapshot":
@@ -64,14 +64,14 @@ export function performWith(rooms: PerformerRooms): (effect: Effect, steppedAt: 
       case "measure":
         return measured(effect.work, environment.now() - steppedAt);
       case "installSnapshot":
-        // Nothing written before may reach the disk after it.
+        // Earlier writes must reach the disk before the snapshot replaces the log.
         durability.flush();
         return snapshots.install(effect.at);
       case "continue":
-        return goOn(effect.when === undefined);
+        return scheduleContinue(effect.when === undefined);
       case "happened":
-        if (effect.what.event !== "upgraded") return tell(effect.what);
-        return tell({ ...effect.what, pauseMs: Math.max(0, environment.now() - steppedAt) });
+        if (effect.what.event !== "upgraded") return emit(effect.what);
+        return emit({ ...effect.what, pauseMs: Math.max(0, environment.now() - steppedAt) });
       case "setAside":
       case "halt":
       case "stopped":

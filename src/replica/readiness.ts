@@ -14,7 +14,7 @@ interface Peer {
   heardAt: number;
   /** `refused`: nothing listens at its address. */
   link: "up" | "down" | "refused";
-  /** Its last heartbeat said that it cannot serve. */
+  /** The peer's last heartbeat reported that it cannot serve. */
   isImpaired: boolean;
 }
 

@@ -12,7 +12,7 @@ import type { Hello, HelloReply } from "../protocol/hello.ts";
 import { type Connection, type ConnectionHandler, MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
 import { findById, type NodeId } from "../protocol/view.ts";
 import type { Address } from "./contract.ts";
-import type { Guest, Seat } from "./net/inbound.ts";
+import type { ConnectionControl, Endpoint } from "./net/inbound.ts";
 
 export interface RelayOptions {
   readonly environment: Environment;
@@ -26,7 +26,7 @@ export interface RelayOptions {
   readonly news: () => News;
 }
 
-/** The time that the primary has to answer the hello. A client waits 4 s, and must still be told what this node knows. */
+/** The time that the primary has to answer the hello. A client waits 4 s, which leaves time to serve it here instead. */
 const HELLO_MS = 3000;
 /** After a failed dial, clients are not relayed for this long, so that thousands of them do not each dial a dead primary. */
 const PAUSE_MS = 200;
@@ -35,7 +35,7 @@ const SHARED_BYTES = 256 * 1024 * 1024;
 
 export class Relay {
   readonly options: RelayOptions;
-  /** All of them lead to `#primary`. */
+  /** The relayed connections, which all lead to `#primary`. */
   readonly #tunnels: Set<Tunnel> = new Set();
   #primary: NodeId = "";
   #pausedUntil: number = Number.NEGATIVE_INFINITY;
@@ -59,7 +59,7 @@ export class Relay {
    * Takes a client that asks to be relayed, unless this node is the primary or knows none. `serveHere` is called later if the
    * primary cannot be reached.
    */
-  admit(hello: Hello, connection: Connection, seat: Seat, serveHere: () => void): Guest | undefined {
+  admit(hello: Hello, connection: Connection, control: ConnectionControl, serveHere: () => void): Endpoint | undefined {
     if (hello.relay !== true) return undefined;
     const { environment, listed, news, self } = this.options;
     const { primary, primaryUrl, clusterId } = news();
@@ -68,7 +68,7 @@ export class Relay {
     const url = (this.#usesListedAddress ? findById(listed, primary)?.url : undefined) ?? primaryUrl;
     // The forwarded hello asks for no relay, so nodes with different views cannot form a loop.
     const forwarded: Hello = { ...hello, relay: undefined };
-    const tunnel = new Tunnel(this, { id: primary, url, clusterId }, forwarded, { connection, seat, serveHere });
+    const tunnel = new Tunnel(this, { id: primary, url, clusterId }, forwarded, { connection, control, serveHere });
     this.#tunnels.add(tunnel);
     return tunnel;
   }
@@ -104,12 +104,12 @@ interface Target extends Address {
 
 interface Downstream {
   readonly connection: Connection;
-  readonly seat: Seat;
+  readonly control: ConnectionControl;
   readonly serveHere: () => void;
 }
 
 /** One relayed client, and its connection to the primary. */
-class Tunnel implements Guest {
+class Tunnel implements Endpoint {
   readonly name: string = "a relayed client";
   readonly #relay: Relay;
   readonly #target: Target;
@@ -146,7 +146,7 @@ class Tunnel implements Guest {
     const state = this.#state;
     this.#close(reason, true);
     if (state === "dialing") this.#client.serveHere();
-    else if (state === "open") this.#client.seat.end(reason, false);
+    else if (state === "open") this.#client.control.end(reason, false);
   }
 
   #lost(reason: string): void {
@@ -156,11 +156,11 @@ class Tunnel implements Guest {
 
   #fromPrimary(frame: Uint8Array): void {
     if (this.#state === "open") this.#forward(frame, this.#client.connection, "the client");
-    else if (this.#state === "dialing") this.#greeted(replyIn(frame));
+    else if (this.#state === "dialing") this.#onHelloReply(replyIn(frame));
   }
 
-  #greeted(reply: HelloReply | undefined): void {
-    const { connection, seat } = this.#client;
+  #onHelloReply(reply: HelloReply | undefined): void {
+    const { connection, control } = this.#client;
     if (reply === undefined || (reply.accepted && !this.#isTarget(reply.node.id, reply.clusterId))) {
       this.#lost("something other than the primary answers at its address");
     } else if (reply.accepted) {
@@ -170,11 +170,11 @@ class Tunnel implements Guest {
     } else {
       this.#close(reply.text, true);
       connection.send(encodeHelloReply(reply));
-      seat.end(reply.text, false);
+      control.end(reply.text, false);
     }
   }
 
-  /** A founding primary names no cluster until its first view is durable. */
+  /** A primary that is bootstrapping names no cluster until its first view is durable. */
   #isTarget(id: NodeId, clusterId: string = this.#target.clusterId): boolean {
     return id === this.#target.id && clusterId === this.#target.clusterId;
   }
@@ -187,7 +187,7 @@ class Tunnel implements Guest {
     }
     const reason = `${receiver} has left more than ${Math.floor(maxQueuedBytes)} relayed bytes unread`;
     this.#close(reason, true);
-    this.#client.seat.cutOff(reason);
+    this.#client.control.cutOff(reason);
   }
 
   #close(reason: string, abrupt: boolean): void {

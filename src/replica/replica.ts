@@ -1,5 +1,6 @@
 /**
- * One node of a cluster in this process. It outlives a `Life`, because a node whose data is quarantined starts again.
+ * One node of a cluster in this process. It outlives a `NodeRun`, because a node whose data is quarantined starts
+ * again.
  * @module
  */
 import { webAccessOf } from "../auth/web-access.ts";
@@ -7,9 +8,9 @@ import type { NodeStatus } from "../protocol/client-messages.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { ListenOptions } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
-import { type ReplicaEvent, type ReplicaSetup, tellObserver } from "./contract.ts";
-import { type Ending, Life, type LifeOwner } from "./lifecycle.ts";
+import { notifyObserver, type ReplicaEvent, type ReplicaSetup } from "./contract.ts";
 import type { HttpNode, Inspection } from "./monitor.ts";
+import { type Ending, NodeRun, type RunOwner } from "./node-run.ts";
 
 /**
  * Starts a replica, and resolves when it listens. Until then, aborting `signal` stops it.
@@ -32,7 +33,7 @@ function stoppedEarly(id: NodeId): ViewstampError {
   return new ViewstampError("Closed", `replica "${id}" was stopped before it had started`);
 }
 
-export class Replica implements LifeOwner {
+export class Replica implements RunOwner {
   readonly id: NodeId;
   /** Resolves once it has stopped: with the error that stopped it, or `undefined`. Never rejects. */
   readonly stopped: Promise<ViewstampError | undefined>;
@@ -41,7 +42,7 @@ export class Replica implements LifeOwner {
   readonly #setup: ReplicaSetup;
   #started: ((error: ViewstampError | undefined) => void) | undefined;
   #resolveStopped: (error: ViewstampError | undefined) => void = () => {};
-  #life: Life;
+  #run: NodeRun;
   #url: string;
   readonly #stopping = new AbortController();
 
@@ -55,7 +56,7 @@ export class Replica implements LifeOwner {
       this.#resolveStopped = resolve;
     });
     this.fetch = setup.http?.(this.#httpNode());
-    this.#life = new Life(setup, setup.listen, this);
+    this.#run = new NodeRun(setup, setup.listen, this);
   }
 
   /** The address that the node listens at, with the real port. */
@@ -66,21 +67,21 @@ export class Replica implements LifeOwner {
   /** Leaves the view, then closes everything. */
   stop(): Promise<void> {
     this.#stopping.abort();
-    this.#life.stop();
+    this.#run.stop();
     return this.stopped.then(() => {});
   }
 
   /** Closes everything without notifying anyone, as a crash would. */
   kill(): Promise<void> {
     this.#stopping.abort();
-    this.#life.kill();
+    this.#run.kill();
     return this.stopped.then(() => {});
   }
 
   /** @throws {ViewstampError} `Closed` if it has stopped or stops before it can answer */
   status(): Promise<NodeStatus> {
     return new Promise((resolve, reject) => {
-      this.#life.askStatus((status) => {
+      this.#run.askStatus((status) => {
         if (status !== undefined) resolve(status);
         else reject(new ViewstampError("Closed", `replica "${this.id}" is not running: start it again`));
       });
@@ -89,42 +90,42 @@ export class Replica implements LifeOwner {
 
   listening(url: string): void {
     this.#url = url;
-    this.tell({ event: "listening", url });
+    this.emit({ event: "listening", url });
     this.#start(undefined);
   }
 
   ended(ending: Ending): void {
-    // The next life tells of data set aside when it finds that. It listens where the others know it, though the first
-    // one may have been given any free port.
+    // The next run reports the quarantine. It listens at the bound address, which peers know, even if the first run
+    // asked for port 0.
     if (ending.kind === "setAside" && !this.#stopping.signal.aborted)
-      this.#life = new Life(this.#setup, this.#url, this);
+      this.#run = new NodeRun(this.#setup, this.#url, this);
     else this.#stop(ending.kind === "failed" ? ending.error : undefined);
   }
 
-  tell(event: ReplicaEvent): void {
-    tellObserver(this.#setup.observer, event);
+  emit(event: ReplicaEvent): void {
+    notifyObserver(this.#setup.observer, event);
   }
 
   #httpNode(): HttpNode {
     const { id, listen, advertise, security, environment, transport, cluster, machines = [], options } = this.#setup;
-    const refused: HttpNode["refused"] = (code) => this.#life.monitor.metrics.refused(code);
+    const refused: HttpNode["refused"] = (code) => this.#run.monitor.metrics.refused(code);
     const inspect = (): Promise<Inspection | undefined> =>
       new Promise((resolve) => {
-        const life = this.#life;
-        life.askStatus((status) => resolve(status && life.monitor.inspect(status, environment.now())));
+        const run = this.#run;
+        run.askStatus((status) => resolve(status && run.monitor.inspect(status, environment.now())));
       });
     const local: HttpNode["local"] = {
-      query: (body, scope) => this.#life.local.query(body, scope),
-      sessions: (from) => this.#life.local.sessions(from),
+      query: (body, scope) => this.#run.local.query(body, scope),
+      sessions: (from) => this.#run.local.sessions(from),
     };
     return {
       ...{ id, url: listen, security, environment, transport, cluster, machines, options, local, refused, inspect },
       web: webAccessOf(this.#setup),
       stopping: this.#stopping.signal,
       advertised: () => advertise ?? this.#url,
-      accept: (connection) => this.#life.accept(connection),
-      access: (kind, body) => this.#life.access(kind, body),
-      admitRequest: () => this.#life.admitRequest(),
+      accept: (connection) => this.#run.accept(connection),
+      access: (kind, body) => this.#run.access(kind, body),
+      admitRequest: () => this.#run.admitRequest(),
     };
   }
 
@@ -136,7 +137,7 @@ export class Replica implements LifeOwner {
 
   #stop(error: ViewstampError | undefined): void {
     this.#stopping.abort();
-    this.tell({ event: "stopped", error: error && { code: error.code, text: error.message } });
+    this.emit({ event: "stopped", error: error && { code: error.code, text: error.message } });
     this.#start(error ?? stoppedEarly(this.id));
     this.#resolveStopped(error);
   }

@@ -1,5 +1,5 @@
 /**
- * Snapshots on their way to and from the storage, in slices, so that large state does not stop the world.
+ * Writes and reads snapshots in slices, so that a large state does not block the event loop.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";
@@ -26,7 +26,7 @@ export class Snapshots {
     this.#options = options;
   }
 
-  /** `pauseMs`: what it has cost already to make the iterator. */
+  /** `pauseMs` is the time that creating the iterator took. */
   save(at: Viewstamp, chunks: Iterator<Uint8Array>, pauseMs: number): void {
     this.abandon();
     this.#underWay = new Saving(at, chunks, pauseMs, this.#options);
@@ -45,12 +45,12 @@ export class Snapshots {
     this.#receiving().install(at);
   }
 
-  /** Gives up what is being received, if anything is. */
+  /** Abandons the snapshot that is being received, if there is one. */
   drop(): void {
     if (this.#underWay instanceof Receiving) this.abandon();
   }
 
-  /** One at a time: the learner takes chunks in order only, and a disk may end its reads in any. */
+  /** Reads chunks one at a time, because a learner accepts them only in order and a disk may finish reads in any order. */
   read(to: NodeId, at: Viewstamp, index: number): void {
     this.#toRead.push({ to, at, index });
     if (this.#toRead.length === 1) this.#readNext();
@@ -68,7 +68,8 @@ export class Snapshots {
     };
     storage.readSnapshotChunk(at, index, (error, chunk) => {
       if (error === undefined) done(chunk);
-      // A newer snapshot may have taken its place. But damage is no absence: a storage that has failed fails every call.
+      // A newer snapshot may have replaced this one, or the data may be corrupt. An empty write tells which: a failed
+      // storage fails every call.
       else storage.write([], (failure) => (failure === undefined ? done(undefined) : failed(failure)));
     });
   }
@@ -92,11 +93,11 @@ class Saving {
   readonly #writer: SnapshotWriter;
   #pauseMs: number;
   #written = 0;
-  /** What making chunks has cost in this turn. */
+  /** The time spent on encoding chunks in this event-loop iteration. */
   #turnMs = 0;
   #turnWatched = false;
   #waitsForTurn = false;
-  /** All of it is written; whether it still can be given up, only the storage knows. */
+  /** All chunks are written. Only the storage knows whether the snapshot can still be abandoned. */
   #isCommitting = false;
   #isAbandoned = false;
   #over = false;
@@ -118,7 +119,10 @@ class Saving {
     this.#chunks.return?.();
   }
 
-  /** The turn in which the chunk was made may be over: then the next one's end is waited for. */
+  /**
+   * Continues at the end of the current event-loop iteration, which may be later than the one that encoded the last
+   * chunk.
+   */
   #waitForTurn(): void {
     this.#waitsForTurn = true;
     this.#watchTurn();
@@ -176,7 +180,7 @@ class Saving {
     this.#writer.commit((error) => this.#committed(error));
   }
 
-  /** If it was too late to give it up it is the newest, and the one before it is gone: that has to be known. */
+  /** A snapshot that was abandoned too late has replaced the previous one, so the core must be notified even then. */
   #committed(error: Error | undefined): void {
     if (error !== undefined) {
       if (!this.#isAbandoned) this.#failed(error);
@@ -194,19 +198,22 @@ class Saving {
   }
 }
 
-/** There may be room for the log and not for a snapshot. A storage that has failed fails every call. */
+/**
+ * A failed snapshot is not fatal, because the disk may still have room for the log. An empty write shows whether the
+ * storage has failed.
+ */
 function endIfStorageFailed({ storage, failed }: SnapshotsOptions): void {
   storage.write([], (failure) => {
     if (failure !== undefined) failed(failure);
   });
 }
 
-/** Takes a peer's snapshot, chunk by chunk. */
+/** Stores a peer's snapshot, chunk by chunk. */
 class Receiving {
   readonly #at: Viewstamp;
   readonly #options: SnapshotsOptions;
   readonly #writer: SnapshotWriter;
-  /** Chunks, and at last the installation, in order; the first is with the storage. */
+  /** The queued chunk writes, followed by the installation. The first step is in progress. */
   readonly #steps: (() => void)[] = [];
   #stored = 0;
   #over = false;

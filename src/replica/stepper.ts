@@ -1,6 +1,6 @@
 /**
- * Turns: events are stepped one by one as they arrive, their effects performed in order; when everything that arrived
- * in this turn has been handled, the core is told so, and what it wrote and said leaves in one batch.
+ * Feeds events to the core one by one and performs their effects in order. At the end of each event-loop iteration it
+ * sends the core a `turn` event, and then flushes that iteration's writes and messages as one batch.
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
@@ -10,17 +10,17 @@ import type { CoreLike } from "./contract.ts";
 export interface StepperOptions {
   readonly core: CoreLike;
   readonly environment: Environment;
-  /** A turn in which the core has more to do than it likes to do at once goes on for about this long. */
+  /** Sliced work continues within one event-loop iteration for about this long. */
   readonly sliceMs: number;
   /** Sees each step before its effects are performed. */
   readonly stepped: (event: CoreEvent, effects: readonly Effect[], now: number) => void;
-  /** `steppedAt`: when the step that gave the effect began. */
+  /** `steppedAt` is the time at which the step that returned the effect began. */
   readonly perform: (effect: Effect, steppedAt: number) => void;
   /** Whether this command may wait up to `WAIT_MS` to share a commit with others. */
   readonly canWait: (command: Uint8Array) => boolean;
-  /** The batch of the turn leaves. */
+  /** Sends the messages and starts the write of this event-loop iteration. */
   readonly flush: () => void;
-  /** The core or the hands threw: a broken invariant. */
+  /** Called if the core or the driver throws, which means that an invariant is broken. */
   readonly failed: (error: unknown) => void;
 }
 
@@ -32,16 +32,16 @@ const WAIT_MS = 1;
 
 export class Stepper {
   readonly #options: StepperOptions;
-  /** What effects give rise to waits its turn: the core is never entered from inside itself. */
+  /** Events that effects have caused. They are queued, so that the core is never re-entered. */
   #queue: CoreEvent[] = [];
   #stepping = false;
   #turnPlanned = false;
   /** Runs while the batch has only commands that can wait. */
   #wait: Timer | undefined;
-  /** Of the first step of this turn. */
+  /** The time of the first step in this event-loop iteration. */
   #turnBegan: number | undefined;
-  /** The core goes on in the next turn. */
-  #goesOn = false;
+  /** The core needs a `continue` event in the next event-loop iteration. */
+  #continuesLater = false;
   #over = false;
 
   constructor(options: StepperOptions) {
@@ -58,7 +58,7 @@ export class Stepper {
   }
 
   #canWait(event: CoreEvent): boolean {
-    if (event.type !== "client" || event.message.type !== "request" || this.#goesOn || this.#over) return false;
+    if (event.type !== "client" || event.message.type !== "request" || this.#continuesLater || this.#over) return false;
     return this.#options.canWait(event.message.body);
   }
 
@@ -73,7 +73,7 @@ export class Stepper {
     this.#wait = undefined;
   }
 
-  /** Something waits for the end of this turn. */
+  /** Schedules the flush at the end of this event-loop iteration. */
   plan(): void {
     if (this.#turnPlanned || this.#over) return;
     this.#turnPlanned = true;
@@ -81,15 +81,18 @@ export class Stepper {
     this.#options.environment.endOfTurn(this.#endTurn);
   }
 
-  /** The core has more to do: in this turn if there is time, else in the next, after whatever has arrived meanwhile. */
-  goOn(mayBeInThisTurn: boolean): void {
+  /**
+   * Schedules `continue`: in this event-loop iteration if its slice has time left, otherwise in the next, after pending
+   * I/O.
+   */
+  scheduleContinue(mayBeInThisTurn: boolean): void {
     const { environment, sliceMs } = this.#options;
     const now = environment.now();
     if (mayBeInThisTurn && now - (this.#turnBegan ?? now) < sliceMs) this.accept(CONTINUE);
-    else this.#goesOn = true;
+    else this.#continuesLater = true;
   }
 
-  /** Nothing is stepped or performed any more, not even the rest of what is under way. */
+  /** Stops stepping and performing effects, including the remaining effects of the current step. */
   end(): void {
     this.#over = true;
     this.#stopWaiting();
@@ -99,7 +102,7 @@ export class Stepper {
   readonly #endTurn = (): void => {
     if (this.#over) return;
     if (this.#options.core.awaitsTurn) this.#drain(TURN);
-    // What the end of the turn gives rise to leaves with it; what the batch gives rise to has a turn of its own.
+    // The effects of `turn` join this batch. Events that the flush causes get a batch of their own.
     this.#turnPlanned = false;
     if (this.#over) return;
     try {
@@ -108,12 +111,12 @@ export class Stepper {
       this.#options.failed(error);
     }
     this.#turnBegan = undefined;
-    if (!this.#goesOn) return;
-    this.#goesOn = false;
+    if (!this.#continuesLater) return;
+    this.#continuesLater = false;
     this.#options.environment.endOfTurn(() => this.accept(CONTINUE));
   };
 
-  /** Returns whether something waits for the end of the turn. */
+  /** Steps `first` and the events that it causes. Returns whether a flush is needed. */
   #drain(first: CoreEvent): boolean {
     let waits = false;
     this.#stepping = true;
@@ -131,7 +134,7 @@ export class Stepper {
     return waits;
   }
 
-  /** Gives how many effects it had. */
+  /** Returns the number of effects. */
   #step(event: CoreEvent): number {
     const { core, environment, perform, stepped } = this.#options;
     const now = environment.now();

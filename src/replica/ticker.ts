@@ -7,13 +7,19 @@ import type { Environment, Timer } from "../protocol/environment.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
 
-/** In `heartbeatMs`. A little over one, because timers can fire early, and every tick must find a heartbeat due. */
+/**
+ * An idle node's tick interval, in heartbeats. It is a little over one, because timers can fire early and each tick
+ * must find a heartbeat due.
+ */
 const IDLE_TICK = 1.03;
 
-/** In `heartbeatMs`. An idle backup that has had no heartbeat for this long returns to the normal pace. */
+/** An idle backup returns to the normal pace after this many heartbeat intervals without a heartbeat. */
 const OVERDUE = 1.5;
 
-/** In `heartbeatMs`. A heartbeat can be an interval late when the pace changes, which a lower `suspectMs` cannot spare. */
+/**
+ * A node idles only if `suspectMs` spans this many heartbeats, because a heartbeat can be an interval late when the
+ * pace changes.
+ */
 const MIN_SUSPECT = 4;
 
 /** The messages that flow in a cluster in which nothing happens. */
@@ -63,7 +69,7 @@ export class Ticker {
 
   stepped(event: CoreEvent, effects: readonly Effect[], now: number): void {
     if (this.#pace === "stopped") return;
-    if (!isRoutine(event) || effects.some(isNews)) {
+    if (!isRoutine(event) || effects.some(isActivity)) {
       this.#busyAt = now;
       if (this.#pace !== "normal") this.#plan("normal", now);
     } else if (this.#pace !== "normal" && event.type === "message" && event.message.type === "heartbeat") {
@@ -102,7 +108,7 @@ function isRoutine(event: CoreEvent): boolean {
 }
 
 /** A tick that suspects a node, starts a view change or appends an entry ends the idle period. */
-function isNews(effect: Effect): boolean {
+function isActivity(effect: Effect): boolean {
   return (
     effect.type === "write" ||
     effect.type === "happened" ||

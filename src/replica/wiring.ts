@@ -1,5 +1,5 @@
 /**
- * The rooms of a node whose core is awake, and how they are connected.
+ * The components of a running node, and how they are connected.
  * @module
  */
 import type { ServerMessage } from "../protocol/client-messages.ts";
@@ -9,12 +9,11 @@ import type { PeerMessage } from "../protocol/messages.ts";
 import type { ClusterId, Member } from "../protocol/view.ts";
 import type { CoreEvent } from "../rsm/events.ts";
 import type { CoreLike, ReplicaEvent, ReplicaSetup, Tap } from "./contract.ts";
-import { Durability } from "./durability.ts";
 import { brokenInvariant, storageFailure } from "./failures.ts";
 import type { Monitor } from "./monitor.ts";
 import { Clients } from "./net/clients.ts";
 import type { LocalNode } from "./net/handshake.ts";
-import { Door } from "./net/inbound.ts";
+import { InboundListener } from "./net/inbound.ts";
 import { Intake } from "./net/intake.ts";
 import { Mesh } from "./net/mesh.ts";
 import { Outgoing, type Sink } from "./net/outbox.ts";
@@ -24,35 +23,36 @@ import { resultRecorder } from "./result-recorder.ts";
 import { Snapshots } from "./snapshots.ts";
 import { Stepper } from "./stepper.ts";
 import { Ticker } from "./ticker.ts";
+import { WriteBatcher } from "./write-batcher.ts";
 
-/** What leaves the rooms other than by transport and storage. */
-export interface RoomsOwner {
-  tell(event: ReplicaEvent): void;
-  /** The core has said its last word. */
+/** Receives what the components produce, apart from network and storage I/O. */
+export interface ComponentsOwner {
+  emit(event: ReplicaEvent): void;
+  /** The core has returned the effect that ends this run. */
   last(effect: LastEffect): void;
   failed(error: unknown): void;
-  /** Takes the answers to what this process itself has asked. */
+  /** Receives the answers to this process's own requests, such as `status()`. */
   readonly own: Sink<ServerMessage>;
   readonly monitor: Monitor;
 }
 
-export class Rooms {
+export class Components {
   readonly core: CoreLike;
   readonly mesh: Mesh;
-  readonly door: Door;
+  readonly inbound: InboundListener;
   readonly clients: Clients;
   readonly #relay: Relay;
   readonly #stepper: Stepper;
   readonly #ticker: Ticker;
   readonly #outgoing: Outgoing;
   readonly #intake: Intake;
-  readonly #durability: Durability;
+  readonly #durability: WriteBatcher;
   readonly #snapshots: Snapshots;
 
-  constructor(setup: ReplicaSetup, core: CoreLike, self: Member, machine: ReplicatedMachine, owner: RoomsOwner) {
+  constructor(setup: ReplicaSetup, core: CoreLike, self: Member, machine: ReplicatedMachine, owner: ComponentsOwner) {
     const { environment, storage, limits, options, tap } = setup;
     const credentials = localNodeOf(setup, core, self, machine);
-    const tell = (event: ReplicaEvent): void => owner.tell(event);
+    const emit = (event: ReplicaEvent): void => owner.emit(event);
     const accept = (event: CoreEvent): void => this.#stepper.accept(event);
     const failed = (error: unknown): void => owner.failed(brokenInvariant(error));
     const diskFailed = (error: unknown): void => owner.failed(storageFailure(error));
@@ -68,7 +68,7 @@ export class Rooms {
       planTurn: () => this.#stepper.plan(),
       nextTurn: (callback) => environment.endOfTurn(callback),
     });
-    this.#durability = new Durability({
+    this.#durability = new WriteBatcher({
       storage,
       environment,
       synced: (ms) => monitor.metrics.fsyncLatency.observe(ms),
@@ -77,7 +77,7 @@ export class Rooms {
     });
     const { sliceMs } = limits;
     this.#snapshots = new Snapshots({ storage, environment, sliceMs, accept, failed: diskFailed });
-    this.mesh = makeMesh(setup, credentials, this.#outgoing, accept, tell);
+    this.mesh = makeMesh(setup, credentials, this.#outgoing, accept, emit);
     this.#relay = makeRelay(setup, core);
     const clients = makeClients(
       setup,
@@ -91,17 +91,17 @@ export class Rooms {
       owner,
     );
     this.clients = clients;
-    this.door = makeDoor(setup, credentials, this.mesh, clients, this.#relay, tell, monitor);
+    this.inbound = makeInbound(setup, credentials, this.mesh, clients, this.#relay, emit, monitor);
     const perform = performWith({
       environment,
       mesh: this.mesh,
       clients,
       durability: this.#durability,
       snapshots: this.#snapshots,
-      recordResult: resultRecorder(storage, (text) => tell({ event: "warning", text })),
-      tell,
+      recordResult: resultRecorder(storage, (text) => emit({ event: "warning", text })),
+      emit,
       measured: (work, ms) => accept({ type: "measured", work, ms }),
-      goOn: (mayBeInThisTurn) => this.#stepper.goOn(mayBeInThisTurn),
+      scheduleContinue: (mayBeInThisTurn) => this.#stepper.scheduleContinue(mayBeInThisTurn),
       end: (effect) => owner.last(effect),
     });
     this.#ticker = new Ticker({
@@ -136,18 +136,18 @@ export class Rooms {
     this.#stepper.accept(event);
   }
 
-  /** `abrupt`: not even what has been said leaves. `deserted`: nobody is connected any more. */
-  close(reason: string, abrupt: boolean, deserted: () => void): void {
+  /** With `abrupt`, queued messages are dropped. `allClosed` is called when the last inbound connection has closed. */
+  close(reason: string, abrupt: boolean, allClosed: () => void): void {
     this.#stepper.end();
     this.#ticker.stop();
     if (!abrupt) this.#flush();
     this.#snapshots.abandon();
     this.mesh.close(reason, abrupt);
-    this.door.close(reason, abrupt, deserted);
+    this.inbound.close(reason, abrupt, allClosed);
   }
 
   #flush(): void {
-    // The way over the network and another disk is longer than the one over the own disk: it begins first.
+    // Messages go first, because the network plus a backup's disk takes longer than the local disk.
     this.#outgoing.flush();
     this.#durability.flush();
     this.#relay.followView();
@@ -175,14 +175,14 @@ function localNodeOf(
 }
 
 type Accept = (event: CoreEvent) => void;
-type Tell = (event: ReplicaEvent) => void;
+type Emit = (event: ReplicaEvent) => void;
 
-function makeMesh(setup: ReplicaSetup, credentials: LocalNode, outgoing: Outgoing, accept: Accept, tell: Tell): Mesh {
+function makeMesh(setup: ReplicaSetup, credentials: LocalNode, outgoing: Outgoing, accept: Accept, emit: Emit): Mesh {
   const { environment, transport, limits, options, id, cluster, tap } = setup;
   const { helloMs } = limits;
   const encode = tap?.framed === undefined ? encodePeerFrames : tapped(tap);
   const link = { environment, transport, outgoing, encode, credentials, helloMs, probeMs: options.suspectMs };
-  return new Mesh({ self: id, listed: cluster, link, accept, tell });
+  return new Mesh({ self: id, listed: cluster, link, accept, emit });
 }
 
 function tapped(tap: Tap): (messages: readonly PeerMessage[]) => readonly Uint8Array[] {
@@ -208,7 +208,7 @@ function makeClients(
   outgoing: Outgoing,
   intake: Intake,
   accept: Accept,
-  { own, monitor }: RoomsOwner,
+  { own, monitor }: ComponentsOwner,
 ): Clients {
   const { maxClients, maxOpenFiles, maxFrameMessages, maxQueuedBytes } = limits;
   const { maxBodyBytes } = options;
@@ -233,27 +233,27 @@ function makeClients(
   );
 }
 
-function makeDoor(
+function makeInbound(
   setup: ReplicaSetup,
   credentials: LocalNode,
   mesh: Mesh,
   clients: Clients,
   relay: Relay,
-  tell: Tell,
+  emit: Emit,
   monitor: Monitor,
-): Door {
+): InboundListener {
   const { environment, limits } = setup;
-  return new Door({
+  return new InboundListener({
     environment,
     credentials,
     helloMs: limits.helloMs,
-    maxStrangers: limits.maxStrangers,
-    admitPeer: (hello, connection, seat) => mesh.admit(hello, connection, seat),
-    admitClient: (connection, seat, hello, principal) => clients.admit(connection, seat, hello, principal),
-    relay: (hello, connection, seat, serveHere) => relay.admit(hello, connection, seat, serveHere),
+    maxPendingHandshakes: limits.maxPendingHandshakes,
+    admitPeer: (hello, connection, control) => mesh.admit(hello, connection, control),
+    admitClient: (connection, control, hello, principal) => clients.admit(connection, control, hello, principal),
+    relay: (hello, connection, control, serveHere) => relay.admit(hello, connection, control, serveHere),
     roomForClient: ({ machines }) => clients.full(machines.length === 0),
-    rejected: (who, { code, text }) => tell({ event: "rejected", by: "us", who, code, text }),
+    rejected: (who, { code, text }) => emit({ event: "rejected", by: "us", who, code, text }),
     refused: monitor.metrics.refused,
-    cutOff: (who, reason) => tell({ event: "cutOff", who, reason }),
+    cutOff: (who, reason) => emit({ event: "cutOff", who, reason }),
   });
 }

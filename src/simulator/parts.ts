@@ -10,7 +10,7 @@ import type { AnyMachine } from "../machine/definition.ts";
 import { replicated } from "../machine/replicated.ts";
 import { withSystem } from "../machine/system.ts";
 import type { ReplicatedMachine } from "../protocol/machine.ts";
-import { realBrain } from "../replica/core-factory.ts";
+import { realCoreFactory } from "../replica/core-factory.ts";
 import type { Parts } from "./simulation.ts";
 import { added } from "./workload/added-machine.ts";
 import { watchedLocks } from "./workload/lock-checks.ts";
@@ -35,7 +35,7 @@ export const REAL_PARTS: Parts = (plan) => {
     machine: (violated, _node, program) =>
       tryingFor(plan.trialSlices, machineOf(program, (watched ??= watchedLocks(violated)))),
     replay: () => machineOf(plan.newestProgram, locks),
-    makeBrain: realBrain,
+    makeCoreFactory: realCoreFactory,
     connect: (transport, life, urls) =>
       startCore({
         cluster: urls,

@@ -6,7 +6,7 @@ import { startCore } from "../client/core.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import { realBrain } from "../replica/core-factory.ts";
+import { realCoreFactory } from "../replica/core-factory.ts";
 import { FAULTS, PROGRAM_FAULTS } from "./faults/faults.ts";
 import { FOUNDING_FAULTS } from "./faults/instants.ts";
 import { LASTING_FAULTS } from "./faults/lasting.ts";
@@ -199,7 +199,7 @@ class Scene {
       const machines = this.#machines as UserMachines;
       return new WatchedMachine(node, machines.instanceFor(node, program), machines);
     },
-    makeBrain: realBrain,
+    makeCoreFactory: realCoreFactory,
     connect: (transport, life, urls) =>
       startCore({
         cluster: urls,

@@ -1,18 +1,18 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { Founding } from "../../src/config/genesis.ts";
+import { Bootstrap } from "../../src/config/genesis.ts";
 import type { Genesis } from "../../src/protocol/messages.ts";
 import { member, textOf, viewOf } from "./views.ts";
 
 const cluster = ["b", "a", "c"].map((id) => ({ id, url: `memory://${id}` }));
 
-function founding(self: string): Founding {
-  return new Founding(member(self), cluster);
+function founding(self: string): Bootstrap {
+  return new Bootstrap(member(self), cluster);
 }
 
-function sayFresh(node: Founding, founder: string): void {
+function sayFresh(node: Bootstrap, founder: string): void {
   node.linkUp(member(founder));
-  node.saidFresh();
+  node.sentFresh();
 }
 
 function genesis(view: string, vid = 1): Genesis {
@@ -20,9 +20,9 @@ function genesis(view: string, vid = 1): Genesis {
 }
 
 test("the node with the smallest id of the cluster founds it", () => {
-  assert.is(founding("b").founder, "a");
-  assert.not(founding("b").isFounder);
-  assert.ok(founding("a").isFounder);
+  assert.is(founding("b").bootstrapper, "a");
+  assert.not(founding("b").isBootstrapper);
+  assert.ok(founding("a").isBootstrapper);
 });
 
 test("view 1 is made once every node has said that it is fresh", () => {

@@ -20,7 +20,7 @@ function situation(view: View, self: string, promises: string, told: Told = {}):
     view,
     self: member(self),
     intent: told.intent ?? { kind: "shrink" },
-    rollCall: new Set(promises),
+    responders: new Set(promises),
     unfit: new Set(told.unfit ?? ""),
     returned: new Map(members(told.returned ?? "").map((one) => [one.id, one])),
     urls: new Map(),
@@ -231,7 +231,7 @@ const anySituation: fc.Arbitrary<Situation> = anyView.chain((view) => {
     })
     .map(({ self, intent, promises, unfit, returned, forgettable, minCopies, isFromDisk }) => ({
       ...situation(view, self.id, "", { intent, forgettable: forgettable.join(""), minCopies }),
-      rollCall: new Set([...promises, self.id]),
+      responders: new Set([...promises, self.id]),
       unfit: new Set(unfit.filter((id) => id !== self.id)),
       returned: new Map(returned.filter((id) => id !== self.id).map((id) => [id, member(`${id}2`)])),
       leads: view.primary === self.id && !isFromDisk,
@@ -244,7 +244,7 @@ test("whatever the situation, a view is made by shrink, takeover or admit", () =
     fc.property(anySituation, (told) => {
       const made = nextView(told);
       if (made === undefined) return;
-      const { view, intent, rollCall, returned, minCopies, self } = told;
+      const { view, intent, responders, returned, minCopies, self } = told;
       const fresh = made.members.filter((one) => !includesIdentity(view.members, one));
       const dropped = view.members.filter((one) => !includesIdentity(made.members, one));
       assert.ok(findById(made.members, made.primary) !== undefined, "the primary is a member");
@@ -257,7 +257,8 @@ test("whatever the situation, a view is made by shrink, takeover or admit", () =
       }
       assert.is(fresh.length, 0, "only an admit adds");
       const isTakeOver = dropped.length === 0 && made.primary === self.id;
-      if (!isTakeOver) for (const { id } of made.members) assert.ok(rollCall.has(id), `${id} is not in the roll call`);
+      if (!isTakeOver)
+        for (const { id } of made.members) assert.ok(responders.has(id), `${id} is not in the roll call`);
       const isEnough = made.members.length >= Math.min(minCopies, view.members.length);
       assert.ok(isEnough || dropped.every(({ id }) => returned.has(id)), "no fewer than minCopies");
       const stays = includesIdentity(made.members, findById(view.members, view.primary) ?? self);

@@ -55,7 +55,7 @@ function turnOf(self: string, view: string, gone = ""): number {
   for (const id of gone) suspicions.liveness.linkDown(id, true, 0);
   for (let now = 0; now < 3000; now++) {
     suspicions.watch(now);
-    if (suspicions.isTurnToReplace(now)) return now - suspectMs - 1;
+    if (suspicions.shouldReplacePrimary(now)) return now - suspectMs - 1;
   }
   throw new Error(`${self} has no turn`);
 }
@@ -172,9 +172,9 @@ test("a primary that is heard again is not replaced", () => {
   suspicions.watch(501);
   suspicions.liveness.heard(member("a"), 510);
   suspicions.watch(520);
-  assert.not(suspicions.isTurnToReplace(700));
+  assert.not(suspicions.shouldReplacePrimary(700));
   suspicions.watch(1100);
-  assert.not(suspicions.isTurnToReplace(1100), "its turn is counted from the second suspicion");
+  assert.not(suspicions.shouldReplacePrimary(1100), "its turn is counted from the second suspicion");
 });
 
 test("a new view gives its new primary and its new members time to be heard", () => {

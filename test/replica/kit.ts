@@ -10,12 +10,12 @@ import { ORIGIN, type Viewstamp } from "../../src/protocol/view.ts";
 import type {
   CoreLike,
   CoreStart,
-  HandLimits,
-  MakeBrain,
+  DriverLimits,
+  MakeCoreFactory,
   ReplicaEvent,
   ReplicaSetup,
 } from "../../src/replica/contract.ts";
-import { HAND_LIMITS } from "../../src/replica/contract.ts";
+import { DRIVER_LIMITS } from "../../src/replica/contract.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import type { CoreEvent, Effect } from "../../src/rsm/events.ts";
 
@@ -367,9 +367,9 @@ export class Stage {
     this.world = world;
     this.net = net;
     this.disk = new Disk(world);
-    const makeBrain: MakeBrain = () => ({
+    const makeCoreFactory: MakeCoreFactory = () => ({
       restore: () => ({ chunk: (bytes) => this.#restore(bytes), finish: () => {} }),
-      wake: (start) => {
+      createCore: (start) => {
         this.core.start = start;
         this.lives.push(start);
         this.world.now += this.wakeMs;
@@ -385,10 +385,10 @@ export class Stage {
       transport: net,
       machine: () => machine,
       options: CORE_DEFAULTS,
-      limits: HAND_LIMITS,
+      limits: DRIVER_LIMITS,
       environment: world.environment(),
       runtime: "test",
-      makeBrain,
+      makeCoreFactory,
       observer: (event) => void this.events.push(event),
       tap: undefined,
     };
@@ -400,7 +400,7 @@ export class Stage {
   }
 
   /** Starts it, and gives it 20 ms. */
-  async start(options: Partial<CoreOptions> = {}, limits: Partial<HandLimits> = {}): Promise<Replica> {
+  async start(options: Partial<CoreOptions> = {}, limits: Partial<DriverLimits> = {}): Promise<Replica> {
     this.setup = {
       ...this.setup,
       options: { ...this.setup.options, ...options },

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Done } from "../../src/protocol/storage.ts";
-import { HAND_LIMITS } from "../../src/replica/contract.ts";
+import { DRIVER_LIMITS } from "../../src/replica/contract.ts";
 import type { Effect } from "../../src/rsm/events.ts";
 import { Stage } from "./stories.ts";
 
@@ -37,7 +37,7 @@ test("a snapshot is drained into the storage and reported with its longest pause
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 20, 1) });
   await stage.world.run(100);
   assert.is(stage.disk.chunks.length, 20);
-  const pauseMs = HAND_LIMITS.sliceMs;
+  const pauseMs = DRIVER_LIMITS.sliceMs;
   assert.equal(stage.core.of("snapshotSaved"), [{ type: "snapshotSaved", snapshot: { at, chunks: 20 }, pauseMs }]);
 });
 

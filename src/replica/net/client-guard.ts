@@ -28,7 +28,7 @@ export interface GuardOptions {
   readonly clusterId: () => ClusterId | undefined;
 }
 
-/** The connection that a guard watches. */
+/** The connection that a guard checks. */
 export interface Guarded {
   send(message: ServerMessage): void;
   close(reason: string): void;
@@ -49,7 +49,7 @@ const MAX_EXPIRY_TIMER_MS = 3_600_000;
 const NOTHING: readonly Need[] = [];
 const ADMIN: readonly Need[] = ["admin"];
 
-interface Caller {
+interface Authenticated {
   readonly principal: Principal;
   /** `undefined` for an admin. */
   readonly scope: ReadScope | undefined;
@@ -60,7 +60,7 @@ export class ClientGuard {
   readonly #options: GuardOptions;
   readonly #connection: Guarded;
   /** `undefined` while the client has presented no credential. */
-  #caller: Caller | undefined;
+  #caller: Authenticated | undefined;
   /** A keep-alive for a session without a ticket. If the core confirms it, the session exists and gets one. */
   #adopting: KeepAlive | undefined;
   #expiry: Timer | undefined;
@@ -156,7 +156,7 @@ export class ClientGuard {
   }
 
   #checkSession(
-    { principal, sessions }: Caller,
+    { principal, sessions }: Authenticated,
     message: Extract<ClientMessage, { readonly session: Viewstamp }>,
   ): Refusal | undefined {
     const cluster = this.#options.clusterId();

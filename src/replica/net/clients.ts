@@ -23,7 +23,7 @@ import type { CoreEvent } from "../../rsm/events.ts";
 import { ClientGuard, type GuardOptions, type Refusal } from "./client-guard.ts";
 import { ClientSubscriptions } from "./client-subscriptions.ts";
 import { messageFor } from "./downgrade.ts";
-import type { Guest, Seat } from "./inbound.ts";
+import type { ConnectionControl, Endpoint } from "./inbound.ts";
 import type { Intake } from "./intake.ts";
 import { Outbox, type Outgoing, type Sink } from "./outbox.ts";
 
@@ -36,7 +36,7 @@ export interface ClientsOptions {
   readonly maxBodyBytes: number;
   readonly maxFrameMessages: number;
   readonly maxQueuedBytes: number;
-  /** What is known when the core wakes. */
+  /** The cluster info at the start. */
   readonly news: News;
   readonly accept: (event: CoreEvent) => void;
   /** `undefined` on a node without a secret, where every client may do everything. */
@@ -53,7 +53,10 @@ export interface ClientsOptions {
   readonly refused?: ((code: RefusalCode) => void) | undefined;
 }
 
-/** Shorter answers are never refused for lack of room: the limits on outstanding calls bound their number. */
+/**
+ * Answers up to this size are never refused for lack of room, because the limits on outstanding calls bound their
+ * number.
+ */
 const SHORT_BYTES = 4 * 1024;
 
 /** Every status is counted at this size, which covers long lists of nodes. */
@@ -63,7 +66,7 @@ const STATUS_BYTES = 64 * 1024;
 const SHARED_BYTES = 512 * 1024 * 1024;
 
 /** Connections beyond `maxClients` that are reserved for operators, so that `status` and `members` still work. */
-const VISITORS = 16;
+const OPERATOR_CONNECTIONS = 16;
 
 const TOO_MUCH_UNREAD: Refusal = { code: "OVERLOADED", text: "too many answers are unread on this connection" };
 
@@ -75,7 +78,7 @@ const TOO_MANY_WAITING: Refusal = {
 /** `status` names at most this many addresses of anonymous clients. */
 const MAX_ANONYMOUS_LISTED = 100;
 
-/** This process itself asks as this client. */
+/** The client number of this process's own requests. */
 export const OWN_CLIENT = 0;
 
 export class Clients {
@@ -91,7 +94,7 @@ export class Clients {
     this.#sinks.set(OWN_CLIENT, { push: (message) => own.push(this.completed(message)) });
   }
 
-  /** Every connected client, as one receiver of news. */
+  /** Sends cluster info to every connected client. */
   readonly everyone: Sink<News> = {
     push: (news) => {
       this.#news = news;
@@ -107,10 +110,13 @@ export class Clients {
     return this.#sinks.get(client);
   }
 
-  /** Why no more clients are taken, or `undefined`. `isVisitor`: it calls no machine, as an operator's commands do. */
-  full(isVisitor: boolean): Rejection | undefined {
+  /**
+   * Why a further client is refused, or `undefined`. `isOperator` means that the client calls no machine, as the admin
+   * commands do.
+   */
+  full(isOperator: boolean): Rejection | undefined {
     const { maxClients, maxOpenFiles } = this.#options;
-    if (this.#load < maxClients + (isVisitor ? VISITORS : 0)) return undefined;
+    if (this.#load < maxClients + (isOperator ? OPERATOR_CONNECTIONS : 0)) return undefined;
     const advice =
       maxOpenFiles === undefined
         ? ": close unused clients, or raise maxClients"
@@ -122,8 +128,8 @@ export class Clients {
     };
   }
 
-  admit(connection: Connection, seat: Seat, hello: Hello, principal: Principal | undefined): Guest {
-    const client = new Client(++this.#numbered, { connection, seat, hello, principal }, this, this.#options);
+  admit(connection: Connection, control: ConnectionControl, hello: Hello, principal: Principal | undefined): Endpoint {
+    const client = new Client(++this.#numbered, { connection, control, hello, principal }, this, this.#options);
     this.#sinks.set(client.number, client);
     this.#connected.add(client);
     client.send(this.#news);
@@ -171,13 +177,13 @@ export class Clients {
 /** A connection whose handshake has succeeded. */
 interface Arrival {
   readonly connection: Connection;
-  readonly seat: Seat;
+  readonly control: ConnectionControl;
   readonly hello: Hello;
   /** From the hello's credential; `undefined` without one, and on a node without a secret. */
   readonly principal: Principal | undefined;
 }
 
-class Client implements Guest, Sink<ServerMessage> {
+class Client implements Endpoint, Sink<ServerMessage> {
   readonly name: string;
   readonly number: number;
   readonly address: string;
@@ -189,7 +195,7 @@ class Client implements Guest, Sink<ServerMessage> {
   readonly #options: ClientsOptions;
 
   constructor(number: number, arrival: Arrival, clients: Clients, options: ClientsOptions) {
-    const { connection, seat, hello, principal } = arrival;
+    const { connection, control, hello, principal } = arrival;
     this.name = `client ${number}`;
     this.number = number;
     this.address = connection.remoteAddress ?? "an unknown address";
@@ -200,7 +206,7 @@ class Client implements Guest, Sink<ServerMessage> {
       connection,
       outgoing: options.outgoing,
       encode: encodeServerFrames,
-      cutOff: (reason) => seat.cutOff(reason),
+      cutOff: (reason) => control.cutOff(reason),
     });
     const send = (message: ServerMessage): void => this.send(message);
     this.#subscriptions = new ClientSubscriptions({
@@ -208,7 +214,7 @@ class Client implements Guest, Sink<ServerMessage> {
       toClient: send,
     });
     if (options.guard !== undefined) {
-      const close = (reason: string): void => seat.end(reason, false);
+      const close = (reason: string): void => control.end(reason, false);
       const rightsChanged = (): void => this.#subscriptions.revoke("the client's rights have changed");
       this.#guard = new ClientGuard(options.guard, { send, close, rightsChanged }, principal);
     } else if (hello.authentication !== undefined) this.#ignoreCredential(0);
@@ -229,7 +235,7 @@ class Client implements Guest, Sink<ServerMessage> {
     for (const message of messages) this.#handle(message);
   }
 
-  /** Everything for the client leaves through here, so that an old client gets only what it knows. */
+  /** Every message to the client passes through here, so that an old client gets only messages that it knows. */
   send(message: ServerMessage, bytes = 0): void {
     const known = messageFor(this.#protocol, message);
     if (known !== undefined) this.#outbox.push(known, bytes);
@@ -306,8 +312,8 @@ class Client implements Guest, Sink<ServerMessage> {
   /** Half of `maxQueuedBytes` is reserved for messages that cannot be refused. */
   #hasRoom(bytes: number): boolean {
     const { queuedBytes } = this.#outbox;
-    const most = Math.min(this.#options.maxQueuedBytes / 2, SHARED_BYTES / this.#clients.count);
-    return queuedBytes === 0 || queuedBytes + bytes <= most;
+    const maxBytes = Math.min(this.#options.maxQueuedBytes / 2, SHARED_BYTES / this.#clients.count);
+    return queuedBytes === 0 || queuedBytes + bytes <= maxBytes;
   }
 
   #refuse(of: ClientMessage | Reply | Answer | Published, refusal: Refusal): void {

@@ -8,7 +8,7 @@ import type { HandshakeLimits } from "../../protocol/transport.ts";
 /** The limits that depend on file descriptors. */
 export interface ConnectionLimits {
   readonly maxClients: number;
-  readonly maxStrangers: number;
+  readonly maxPendingHandshakes: number;
   /** The process's limit on open files, if that is what set `maxClients`. */
   readonly maxOpenFiles?: number | undefined;
 }
@@ -36,11 +36,14 @@ export function withinOpenFiles(
     wanted.maxClients,
     Math.max(1, Math.floor(free - Math.max(MIN_PENDING, free * PENDING_SHARE))),
   );
-  const maxStrangers = Math.min(wanted.maxStrangers, Math.max(MIN_PENDING, free - maxClients));
-  return { maxClients, maxStrangers, maxOpenFiles: maxClients < wanted.maxClients ? maxOpenFiles : undefined };
+  const maxPendingHandshakes = Math.min(wanted.maxPendingHandshakes, Math.max(MIN_PENDING, free - maxClients));
+  return { maxClients, maxPendingHandshakes, maxOpenFiles: maxClients < wanted.maxClients ? maxOpenFiles : undefined };
 }
 
 /** What the listener allows a connection before its handshake has ended. */
-export function handshakeLimits(limits: { readonly helloMs: number; readonly maxStrangers: number }): HandshakeLimits {
-  return { maxBytes: MAX_HANDSHAKE_BYTES, timeoutMs: limits.helloMs, maxPending: limits.maxStrangers };
+export function handshakeLimits(limits: {
+  readonly helloMs: number;
+  readonly maxPendingHandshakes: number;
+}): HandshakeLimits {
+  return { maxBytes: MAX_HANDSHAKE_BYTES, timeoutMs: limits.helloMs, maxPending: limits.maxPendingHandshakes };
 }

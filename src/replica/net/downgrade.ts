@@ -83,7 +83,7 @@ export function messageFor(protocol: number, message: ServerMessage): ServerMess
   }
 }
 
-/** A peer of protocol 1 refuses a node that has more machines than it has, so it hears only of the `known` ones. */
+/** A peer of protocol 1 refuses a node that has more machines than it has, so it is sent only the `known` ones. */
 export function forOldPeer(known: readonly MachineAbility[], message: PeerMessage): PeerMessage {
   if (message.type !== "located" && message.type !== "fresh") return message;
   return { ...message, able: message.able.filter(({ name }) => known.some((one) => one.name === name)) };

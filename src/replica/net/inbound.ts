@@ -17,18 +17,18 @@ import { type LocalNode, refuseClient, refuseCluster, refusePeer, rejection, wel
 import { LogLimiter } from "./log-limiter.ts";
 import { isDialerProof, noProof, withListenerProof, wrongProof } from "./peer-proof.ts";
 
-/** A connection whose handshake has succeeded. */
-export interface Guest {
+/** Handles the frames of a peer or client whose handshake has succeeded. */
+export interface Endpoint {
   /** For logs. */
   readonly name: string;
   /** @throws {ViewstampError} `BadMessage`: the connection is then ended */
   received(frame: Uint8Array): void;
-  /** The connection is closed; nothing comes any more. */
+  /** Called once, when the connection has closed. */
   left(): void;
 }
 
-/** How a guest ends its own connection. */
-export interface Seat {
+/** Lets an endpoint end its own connection. */
+export interface ConnectionControl {
   /** Whether the other end is a peer that has proved the secret. */
   readonly isProven: boolean;
   end(reason: string, abrupt: boolean): void;
@@ -36,18 +36,29 @@ export interface Seat {
   cutOff(reason: string): void;
 }
 
-export interface DoorOptions {
+export interface InboundOptions {
   readonly environment: Environment;
   readonly credentials: LocalNode;
   readonly helloMs: number;
-  readonly maxStrangers: number;
-  readonly admitPeer: (hello: Hello, connection: Connection, seat: Seat) => Guest;
-  readonly admitClient: (connection: Connection, seat: Seat, hello: Hello, principal: Principal | undefined) => Guest;
+  readonly maxPendingHandshakes: number;
+  readonly admitPeer: (hello: Hello, connection: Connection, control: ConnectionControl) => Endpoint;
+  readonly admitClient: (
+    connection: Connection,
+    control: ConnectionControl,
+    hello: Hello,
+    principal: Principal | undefined,
+  ) => Endpoint;
   /**
-   * Offered every client that has passed all checks. A guest that it returns takes the connection and sends the welcome
-   * itself. If the primary cannot be reached, it calls `serveHere` later, and is dropped without `left`.
+   * Called for every client that has passed all checks. An endpoint that it returns takes the connection and sends the
+   * welcome itself. If the primary cannot be reached, that endpoint calls `serveHere` later and is dropped without a
+   * call of `left`.
    */
-  readonly relay?: (hello: Hello, connection: Connection, seat: Seat, serveHere: () => void) => Guest | undefined;
+  readonly relay?: (
+    hello: Hello,
+    connection: Connection,
+    control: ConnectionControl,
+    serveHere: () => void,
+  ) => Endpoint | undefined;
   readonly roomForClient: (hello: Hello) => Rejection | undefined;
   readonly rejected: (who: string, rejection: Rejection) => void;
   /** Counts every rejection; `rejected` leaves repeated ones out. */
@@ -55,24 +66,24 @@ export interface DoorOptions {
   readonly cutOff: (who: string, reason: string) => void;
 }
 
-export class Door {
-  readonly options: DoorOptions;
+export class InboundListener {
+  readonly options: InboundOptions;
   readonly #limiter = new LogLimiter();
   /** The connections that have not ended. */
-  readonly #visits: Set<Visit> = new Set();
-  #deserted: (() => void) | undefined;
-  strangers = 0;
+  readonly #connections: Set<InboundConnection> = new Set();
+  #allClosed: (() => void) | undefined;
+  pendingHandshakes = 0;
 
-  constructor(options: DoorOptions) {
+  constructor(options: InboundOptions) {
     this.options = options;
   }
 
   accept(connection: Connection): ConnectionHandler {
-    const visit = new Visit(this, connection);
-    this.#visits.add(visit);
-    if (this.strangers > this.options.maxStrangers)
-      visit.end("too many connections are waiting for their handshake", true);
-    return visit;
+    const accepted = new InboundConnection(this, connection);
+    this.#connections.add(accepted);
+    if (this.pendingHandshakes > this.options.maxPendingHandshakes)
+      accepted.end("too many connections are waiting for their handshake", true);
+    return accepted;
   }
 
   /** Calls `log` unless this text, or too many others, have been logged lately. */
@@ -81,38 +92,38 @@ export class Door {
     if (admitted !== undefined) log(admitted);
   }
 
-  forget(visit: Visit): void {
-    this.#visits.delete(visit);
-    if (this.#visits.size === 0) this.#deserted?.();
+  forget(accepted: InboundConnection): void {
+    this.#connections.delete(accepted);
+    if (this.#connections.size === 0) this.#allClosed?.();
   }
 
-  /** Ends every connection; `deserted` is called when the last one has ended and its messages are delivered. */
-  close(reason: string, abrupt: boolean, deserted: () => void): void {
-    this.#deserted = deserted;
-    for (const visit of this.#visits) visit.end(reason, abrupt);
-    if (this.#visits.size === 0) deserted();
+  /** Ends every connection. `allClosed` is called when the last one has delivered its messages and closed. */
+  close(reason: string, abrupt: boolean, allClosed: () => void): void {
+    this.#allClosed = allClosed;
+    for (const accepted of this.#connections) accepted.end(reason, abrupt);
+    if (this.#connections.size === 0) allClosed();
   }
 }
 
-class Visit implements ConnectionHandler, Seat {
-  readonly #door: Door;
+class InboundConnection implements ConnectionHandler, ConnectionControl {
+  readonly #listener: InboundListener;
   readonly #connection: Connection;
   readonly #deadline: Timer;
   isProven = false;
-  #guest: Guest | undefined;
+  #endpoint: Endpoint | undefined;
   /** Takes the next frame of the handshake. */
-  #expected: (frame: Uint8Array) => void = (frame) => this.#greet(frame);
+  #expected: (frame: Uint8Array) => void = (frame) => this.#onHello(frame);
   /** The cluster that the hello named. */
   #clusterId: ClusterId | undefined;
-  #stranger = true;
+  #isPending = true;
   #over = false;
 
-  constructor(door: Door, connection: Connection) {
-    this.#door = door;
+  constructor(inbound: InboundListener, connection: Connection) {
+    this.#listener = inbound;
     this.#connection = connection;
-    const { environment, helloMs } = door.options;
+    const { environment, helloMs } = inbound.options;
     this.#deadline = environment.setTimer(helloMs, () => this.end(`no handshake within ${helloMs} ms`, true));
-    door.strangers++;
+    inbound.pendingHandshakes++;
   }
 
   opened(): void {}
@@ -120,8 +131,8 @@ class Visit implements ConnectionHandler, Seat {
   received(frame: Uint8Array): void {
     if (this.#over) return;
     try {
-      if (this.#guest === undefined) this.#expected(frame);
-      else this.#hear(this.#guest, frame);
+      if (this.#endpoint === undefined) this.#expected(frame);
+      else this.#forward(this.#endpoint, frame);
     } catch (error) {
       if (!(error instanceof ViewstampError) || error.code !== "BadMessage") throw error;
       this.cutOff(error.message);
@@ -130,7 +141,7 @@ class Visit implements ConnectionHandler, Seat {
 
   closed(): void {
     this.#leave();
-    this.#door.forget(this);
+    this.#listener.forget(this);
   }
 
   end(reason: string, abrupt: boolean): void {
@@ -141,23 +152,23 @@ class Visit implements ConnectionHandler, Seat {
 
   cutOff(reason: string): void {
     if (this.#over) return;
-    const { cutOff } = this.#door.options;
-    if (this.#guest !== undefined) cutOff(this.#guest.name, reason);
-    else this.#door.logRarely(reason, (text) => cutOff(`an unidentified connection${this.#from}`, text));
+    const { cutOff } = this.#listener.options;
+    if (this.#endpoint !== undefined) cutOff(this.#endpoint.name, reason);
+    else this.#listener.logRarely(reason, (text) => cutOff(`an unidentified connection${this.#from}`, text));
     this.end(reason, true);
   }
 
   /** This node may have joined a different cluster since the handshake. */
-  #hear(guest: Guest, frame: Uint8Array): void {
-    const refusal = refuseCluster(this.#door.options.credentials, this.#clusterId);
-    if (refusal === undefined) guest.received(frame);
+  #forward(endpoint: Endpoint, frame: Uint8Array): void {
+    const refusal = refuseCluster(this.#listener.options.credentials, this.#clusterId);
+    if (refusal === undefined) endpoint.received(frame);
     else this.cutOff(refusal.text);
   }
 
   /** Authentication comes first, because the other rejections describe the cluster. */
-  #greet(frame: Uint8Array): void {
+  #onHello(frame: Uint8Array): void {
     const hello = decodeHello(frame);
-    const { security } = this.#door.options.credentials;
+    const { security } = this.#listener.options.credentials;
     const { role, authentication } = hello;
     if (security !== undefined && authentication !== undefined) {
       if (role === "peer") this.#challenge(security, hello, frame);
@@ -172,7 +183,7 @@ class Visit implements ConnectionHandler, Seat {
   }
 
   #challenge(security: Security, hello: Hello, frame: Uint8Array): void {
-    const transcript = { hello: frame, nonce: security.nonce(), listener: this.#door.options.credentials.self.id };
+    const transcript = { hello: frame, nonce: security.nonce(), listener: this.#listener.options.credentials.self.id };
     this.#expected = (proof) => {
       this.isProven = isDialerProof(security, transcript, decodeProof(proof));
       if (this.isProven) this.#admitPeer(hello, (plain) => withListenerProof(security, transcript, plain));
@@ -183,7 +194,7 @@ class Visit implements ConnectionHandler, Seat {
 
   #verify(security: Security, hello: Hello, credential: Uint8Array): void {
     this.#expected = () => this.cutOff("it sent a message before its credential was verified");
-    security.verify(new TextDecoder().decode(credential), this.#door.options.environment.wallNow()).then(
+    security.verify(new TextDecoder().decode(credential), this.#listener.options.environment.wallNow()).then(
       (principal) => {
         if (!this.#over) this.#admitClient(hello, principal);
       },
@@ -194,41 +205,41 @@ class Visit implements ConnectionHandler, Seat {
   }
 
   #admitPeer(hello: Hello, signed: (plain: Welcome) => Welcome): void {
-    const { credentials, admitPeer } = this.#door.options;
+    const { credentials, admitPeer } = this.#listener.options;
     const refusal = refusePeer(credentials, hello);
     if (refusal !== undefined) return this.#reject(hello, refusal);
     this.#accepted(hello);
     this.#connection.send(encodeHelloReply(signed(welcome(credentials, hello))));
-    this.#guest = admitPeer(hello, this.#connection, this);
+    this.#endpoint = admitPeer(hello, this.#connection, this);
   }
 
   #admitClient(hello: Hello, principal: Principal | undefined): void {
-    const { credentials, roomForClient, admitClient, relay } = this.#door.options;
+    const { credentials, roomForClient, admitClient, relay } = this.#listener.options;
     const refusal = refuseClient(credentials, hello) ?? roomForClient(hello);
     if (refusal !== undefined) return this.#reject(hello, refusal);
     this.#accepted(hello);
     const serveHere = (): void => {
       this.#connection.send(encodeHelloReply(welcome(credentials, hello)));
-      this.#guest = admitClient(this.#connection, this, hello, principal);
+      this.#endpoint = admitClient(this.#connection, this, hello, principal);
     };
-    this.#guest = relay?.(hello, this.#connection, this, serveHere);
-    if (this.#guest === undefined) serveHere();
+    this.#endpoint = relay?.(hello, this.#connection, this, serveHere);
+    if (this.#endpoint === undefined) serveHere();
   }
 
   #accepted(hello: Hello): void {
-    this.#known();
+    this.#endHandshake();
     this.#clusterId = hello.clusterId;
     this.#connection.handshakeDone?.();
   }
 
   #reject(hello: Hello, refusal: Rejection): void {
-    const { refused, rejected } = this.#door.options;
+    const { refused, rejected } = this.#listener.options;
     this.#connection.send(encodeHelloReply(rejectionFor(hello, refusal)));
     refused?.(refusal.code);
     const who = hello.role === "peer" ? `node ${quoted((hello.node as Member).id)}` : "a client";
     // Anyone can claim to be a node, so an unauthenticated one must not be able to flood the log.
     if (hello.role === "peer" && refusal.code !== "Unauthorized") rejected(who, refusal);
-    else this.#door.logRarely(refusal.text, (text) => rejected(`${who}${this.#from}`, { ...refusal, text }));
+    else this.#listener.logRarely(refusal.text, (text) => rejected(`${who}${this.#from}`, { ...refusal, text }));
     this.end(refusal.text, false);
   }
 
@@ -240,14 +251,14 @@ class Visit implements ConnectionHandler, Seat {
   #leave(): void {
     if (this.#over) return;
     this.#over = true;
-    this.#known();
-    this.#guest?.left();
+    this.#endHandshake();
+    this.#endpoint?.left();
   }
 
-  #known(): void {
-    if (!this.#stranger) return;
-    this.#stranger = false;
-    this.#door.strangers--;
+  #endHandshake(): void {
+    if (!this.#isPending) return;
+    this.#isPending = false;
+    this.#listener.pendingHandshakes--;
     this.#deadline.cancel();
   }
 }

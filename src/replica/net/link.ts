@@ -18,7 +18,7 @@ import { type LocalNode, machinesToList, refuseCluster } from "./handshake.ts";
 import { Outbox, type Outgoing, type Sink } from "./outbox.ts";
 import { DialerHandshake, type DialerStep } from "./peer-proof.ts";
 
-/** What happens to a link. */
+/** Receives the events of a link. */
 export interface LinkOwner {
   /** The machines of a peer of protocol 1, while it is connected to this node. */
   machinesOfOldPeer(id: NodeId): readonly MachineAbility[] | undefined;
@@ -39,53 +39,59 @@ export interface LinkSetup {
 }
 
 /**
- * An empty frame is a life probe; the other side sends it back. A connection whose other end is gone without a word
- * would else swallow messages for minutes.
+ * An empty frame is a heartbeat probe, which the peer echoes. Without probes, a connection to a vanished peer would
+ * swallow messages for minutes.
  */
 export const PROBE: Uint8Array = new Uint8Array(0);
 const MAX_UNANSWERED_PROBES = 6;
 
 const FIRST_RETRY_MS = 10;
 const MAX_RETRY_MS = 500;
-/** Rejected peers need their operator: asked again rarely. */
+/** A rejected handshake needs an operator, so it is retried rarely. */
 const FIRST_REJECTED_MS = 1_000;
 const MAX_REJECTED_MS = 10_000;
-/** Connections that lived for less count as failures from the second on, so that two who end each other's do not spin. */
+/**
+ * From the second one on, connections that last less than this count as failures. Otherwise two nodes that close each
+ * other's connections would spin.
+ */
 const STEADY_MS = 1_000;
 
 export class Link implements Address {
   readonly id: NodeId;
-  /** Where the core knows the peer. */
+  /** The peer's address as the core knows it. */
   readonly url: string;
-  /** Where the operator names it: if all nodes have moved at once, no address that the core knows is right any more. */
+  /** The peer's address in the `cluster` option. If all nodes have moved at once, only this address is right. */
   readonly #listed: string;
-  /** Of the newest dial. */
+  /** The address of the latest dial. */
   #dialed: string;
   readonly #setup: LinkSetup;
   readonly #owner: LinkOwner;
-  /** Of the dial under way or the open connection; what an older one still says is thrown away. */
+  /** The handler of the current dial or connection. Events from older handlers are ignored. */
   #handler: ConnectionHandler | undefined;
   #connection: Connection | undefined;
-  /** The peer's, as it said in answer to the hello. */
+  /** The cluster id in the peer's welcome. */
   #clusterId: ClusterId | undefined;
-  /** In the newest hello. */
+  /** The machines that the latest hello listed. */
   #listedMachines: readonly MachineAbility[] = [];
-  /** Made when the hellos agree. */
+  /** Exists from a successful handshake until the connection ends. */
   #outbox: Outbox<PeerMessage> | undefined;
   /** The next dial, the deadline of the one under way, or the next probe. */
   #timer: Timer | undefined;
   #isProven = false;
   #upSince = 0;
   #failures = 0;
-  #shortLives = 0;
+  #shortConnections = 0;
   #rejections = 0;
   #rejectedAt = 0;
   #unansweredProbes = 0;
-  /** What the core was told of this outage, or nothing yet. */
-  #told: "up" | "down" | "refused" | undefined;
-  /** Whether a refused dial proves that a process is gone that was there; and whether the address is known to be right. */
+  /** The state that was last reported to the core. */
+  #reported: "up" | "down" | "refused" | undefined;
+  /**
+   * The link has been up before. Only then is the address known to be right, so that a refused dial proves that the
+   * process is gone.
+   */
   #wasUp = false;
-  /** For good; whoever is told of anything may do that. */
+  /** Set by `close`, which the owner may call from any of its callbacks. */
   #isClosed = false;
 
   constructor({ id, url }: Address, listed: string, setup: LinkSetup, owner: LinkOwner) {
@@ -108,17 +114,20 @@ export class Link implements Address {
     return this.#outbox !== undefined && !this.#isProven;
   }
 
-  /** For good; the core is told if it was up. */
+  /** Closes the link permanently, and notifies the core if the link was up. */
   close(reason: string, abrupt: boolean): void {
     this.#isClosed = true;
     const connection = this.#connection;
     this.#release();
     connection?.close(reason, abrupt);
-    if (this.#told === "up") this.#tell("down");
+    if (this.#reported === "up") this.#report("down");
   }
 
-  /** The peer has been welcomed here: whatever it or this node was refused for is mended, perhaps. Or it wakes others in turn. */
-  wake(): void {
+  /**
+   * Redials early after a rejection, because the peer has just connected and the cause may be fixed. The minimum wait
+   * keeps two nodes from triggering each other in a loop.
+   */
+  retryEarly(): void {
     if (this.#rejections === 0 || this.#handler !== undefined) return;
     const { environment } = this.#setup;
     const early = this.#rejectedAt + FIRST_REJECTED_MS - environment.now();
@@ -160,12 +169,12 @@ export class Link implements Address {
   }
 
   #received(frame: Uint8Array, handshake: DialerHandshake): void {
-    if (this.#outbox === undefined) this.#greeted(frame, handshake);
+    if (this.#outbox === undefined) this.#onHelloReply(frame, handshake);
     else if (frame.length === 0) this.#unansweredProbes = 0;
     else this.#misbehaved("it sent a message on a connection that it did not dial");
   }
 
-  #greeted(frame: Uint8Array, handshake: DialerHandshake): void {
+  #onHelloReply(frame: Uint8Array, handshake: DialerHandshake): void {
     let step: DialerStep;
     try {
       step = handshake.received(frame);
@@ -193,7 +202,7 @@ export class Link implements Address {
     this.#upSince = this.#setup.environment.now();
     this.#rejections = 0;
     this.#wasUp = true;
-    this.#told = "up";
+    this.#reported = "up";
     this.#unansweredProbes = 0;
     this.#timer?.cancel();
     this.#probeLater();
@@ -233,25 +242,25 @@ export class Link implements Address {
     const wasOpen = this.#outbox !== undefined;
     if (wasOpen) {
       const steady = this.#setup.environment.now() - this.#upSince >= STEADY_MS;
-      this.#failures = steady ? 0 : this.#shortLives;
-      this.#shortLives = steady ? 0 : this.#shortLives + 1;
+      this.#failures = steady ? 0 : this.#shortConnections;
+      this.#shortConnections = steady ? 0 : this.#shortConnections + 1;
     }
     this.#release();
-    if (refused && this.#wasUp) this.#tell("refused");
-    else if (wasOpen || this.#told === undefined) this.#tell("down");
+    if (refused && this.#wasUp) this.#report("refused");
+    else if (wasOpen || this.#reported === undefined) this.#report("down");
     this.#redial(this.#retryMs());
   }
 
-  #tell(state: "down" | "refused"): void {
-    if (this.#told === state) return;
-    this.#told = state;
+  #report(state: "down" | "refused"): void {
+    if (this.#reported === state) return;
+    this.#reported = state;
     this.#owner.linkDown(this.id, state === "refused");
   }
 
   #rejected(by: "us" | "them", rejection: Rejection): void {
     this.#connection?.close(rejection.text);
     this.#release();
-    if (this.#told === "up") this.#tell("down");
+    if (this.#reported === "up") this.#report("down");
     this.#owner.linkRejected(this, by, rejection);
     this.#rejectedAt = this.#setup.environment.now();
     this.#redial(backoffMs(FIRST_REJECTED_MS, this.#rejections++, { maxMs: MAX_REJECTED_MS }));
@@ -271,7 +280,7 @@ export class Link implements Address {
     else this.#timer = this.#setup.environment.setTimer(ms, () => this.#dial());
   }
 
-  /** Forgets the connection, which ends on its own or has been ended. */
+  /** Drops the references to a connection that has closed or is closing. */
   #release(): void {
     this.#timer?.cancel();
     this.#timer = undefined;

@@ -1,6 +1,6 @@
 /**
- * Every node dials every other: the links that carry messages out, and the peers' own connections, which carry
- * theirs in.
+ * The connections between this node and its peers. Every node dials every other, and a connection carries messages only
+ * from the node that dialed it.
  * @module
  */
 
@@ -13,30 +13,30 @@ import type { Connection } from "../../protocol/transport.ts";
 import { findById, type Identity, type Member, type NodeId } from "../../protocol/view.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
 import type { Address, ReplicaEvent } from "../contract.ts";
-import type { Guest, Seat } from "./inbound.ts";
+import type { ConnectionControl, Endpoint } from "./inbound.ts";
 import { Link, type LinkOwner, type LinkSetup } from "./link.ts";
 import type { Sink } from "./outbox.ts";
 
 export interface MeshOptions {
   readonly self: NodeId;
-  /** As the operator names the nodes. */
+  /** The nodes of the `cluster` option. */
   readonly listed: readonly Address[];
   readonly link: LinkSetup;
   readonly accept: (event: CoreEvent) => void;
-  readonly tell: (event: ReplicaEvent) => void;
+  readonly emit: (event: ReplicaEvent) => void;
 }
 
 export class Mesh implements LinkOwner {
   readonly #options: MeshOptions;
   readonly #links: Map<NodeId, Link> = new Map();
   /** The newest connection that each peer dialed. */
-  readonly #heard: Map<NodeId, HeardPeer> = new Map();
+  readonly #inbound: Map<NodeId, InboundPeer> = new Map();
 
   constructor(options: MeshOptions) {
     this.#options = options;
   }
 
-  /** Keeps a link to exactly these nodes, this one left out. */
+  /** Keeps a link to exactly these nodes, except this node itself. */
   setPeers(peers: readonly Address[]): void {
     const wanted = new Map(peers.map(({ id, url }) => [id, url]));
     wanted.delete(this.#options.self);
@@ -54,32 +54,35 @@ export class Mesh implements LinkOwner {
   /** The peers that are connected, in either direction, without having proved the secret. */
   anonymous(): string[] {
     const dialed = [...this.#links.values()].filter((link) => link.isAnonymous).map(({ id }) => id);
-    const heard = [...this.#heard.values()].filter((peer) => peer.isAnonymous).map(({ identity }) => identity.id);
-    return [...new Set([...dialed, ...heard])].sort().map((id) => `node ${quoted(id)}`);
+    const inbound = [...this.#inbound.values()].filter((peer) => peer.isAnonymous).map(({ identity }) => identity.id);
+    return [...new Set([...dialed, ...inbound])].sort().map((id) => `node ${quoted(id)}`);
   }
 
-  /** A peer has dialed this node. A newer connection replaces an older one, whatever that still says. */
-  admit(hello: Hello, connection: Connection, seat: Seat): Guest {
+  /**
+   * Takes a connection that a peer has dialed. It replaces the peer's older connection, whose remaining messages are
+   * dropped.
+   */
+  admit(hello: Hello, connection: Connection, control: ConnectionControl): Endpoint {
     const { id, incarnation, url } = hello.node as Member;
-    const peer = new HeardPeer(this, { id, incarnation }, hello, connection, seat);
-    const older = this.#heard.get(id);
-    this.#heard.set(id, peer);
+    const peer = new InboundPeer(this, { id, incarnation }, hello, connection, control);
+    const older = this.#inbound.get(id);
+    this.#inbound.set(id, peer);
     older?.replace();
     const quota = hello.maxStateBytes === undefined ? {} : { maxStateBytes: hello.maxStateBytes };
     this.#options.accept({ type: "heardUp", peer: { id, incarnation, url }, ...quota });
-    this.#links.get(id)?.wake();
+    this.#links.get(id)?.retryEarly();
     return peer;
   }
 
-  hear(peer: HeardPeer, message: PeerMessage): void {
-    if (this.#heard.get(peer.identity.id) !== peer) return;
+  receive(peer: InboundPeer, message: PeerMessage): void {
+    if (this.#inbound.get(peer.identity.id) !== peer) return;
     this.#options.accept({ type: "message", from: peer.identity, message });
   }
 
-  lost(peer: HeardPeer): void {
+  lost(peer: InboundPeer): void {
     const { id } = peer.identity;
-    if (this.#heard.get(id) !== peer) return;
-    this.#heard.delete(id);
+    if (this.#inbound.get(id) !== peer) return;
+    this.#inbound.delete(id);
     this.#options.accept({ type: "heardDown", id });
   }
 
@@ -89,7 +92,7 @@ export class Mesh implements LinkOwner {
   }
 
   machinesOfOldPeer(id: NodeId): readonly MachineAbility[] | undefined {
-    const hello = this.#heard.get(id)?.hello;
+    const hello = this.#inbound.get(id)?.hello;
     return hello?.protocol.newest === 1 ? hello.machines : undefined;
   }
 
@@ -102,11 +105,11 @@ export class Mesh implements LinkOwner {
   }
 
   linkRejected(link: Link, by: "us" | "them", { code, text }: Rejection): void {
-    this.#options.tell({ event: "rejected", by, who: nameOf(link), code, text });
+    this.#options.emit({ event: "rejected", by, who: nameOf(link), code, text });
   }
 
   linkCutOff(link: Link, reason: string): void {
-    this.#options.tell({ event: "cutOff", who: nameOf(link), reason });
+    this.#options.emit({ event: "cutOff", who: nameOf(link), reason });
   }
 
   #linkTo(address: Address): Link {
@@ -125,31 +128,31 @@ function nameOf({ id, url }: Address): string {
 }
 
 /** A connection that a peer dialed. */
-class HeardPeer implements Guest {
+class InboundPeer implements Endpoint {
   readonly name: string;
   readonly identity: Identity;
   readonly hello: Hello;
   readonly #mesh: Mesh;
   readonly #connection: Connection;
-  readonly #seat: Seat;
+  readonly #control: ConnectionControl;
 
-  constructor(mesh: Mesh, identity: Identity, hello: Hello, connection: Connection, seat: Seat) {
+  constructor(mesh: Mesh, identity: Identity, hello: Hello, connection: Connection, control: ConnectionControl) {
     this.name = `node ${quoted(identity.id)}`;
     this.identity = identity;
     this.hello = hello;
     this.#mesh = mesh;
     this.#connection = connection;
-    this.#seat = seat;
+    this.#control = control;
   }
 
   get isAnonymous(): boolean {
-    return !this.#seat.isProven;
+    return !this.#control.isProven;
   }
 
   received(frame: Uint8Array): void {
     // A heartbeat probe is echoed.
     if (frame.length === 0) this.#connection.send(frame);
-    else for (const message of decodePeerFrame(frame)) this.#mesh.hear(this, message);
+    else for (const message of decodePeerFrame(frame)) this.#mesh.receive(this, message);
   }
 
   left(): void {
@@ -157,6 +160,6 @@ class HeardPeer implements Guest {
   }
 
   replace(): void {
-    this.#seat.end("replaced by a newer connection", true);
+    this.#control.end("replaced by a newer connection", true);
   }
 }

@@ -1,5 +1,6 @@
 /**
- * Messages on their way out: what is said to one receiver in a turn leaves together at its end.
+ * Outgoing messages. The messages for one receiver are collected during an event-loop iteration and sent together at
+ * its end.
  * @module
  */
 import type { Connection } from "../../protocol/transport.ts";
@@ -7,13 +8,13 @@ import type { Connection } from "../../protocol/transport.ts";
 /** Takes messages of one kind. */
 export interface Sink<M> {
   push(message: M): void;
-  /** Its connection has ended: it drops whatever it is given. */
+  /** The connection has ended, so further messages are dropped. */
   readonly isClosed?: boolean;
-  /** Ends its connection: who is not told everything, and in order, has to begin anew. */
+  /** Ends the connection. A receiver that would miss a message must reconnect and start again. */
   cutOff?(reason: string): void;
 }
 
-/** The outboxes that have something to say at the end of this turn. */
+/** The outboxes that must be flushed at the end of this event-loop iteration. */
 export class Outgoing {
   readonly #maxQueuedBytes: number;
   readonly #planTurn: () => void;
@@ -39,17 +40,17 @@ export class Outgoing {
 export interface OutboxOptions<M> {
   readonly connection: Connection;
   readonly outgoing: Outgoing;
-  /** As few frames as hold the messages, none too large. */
+  /** Packs the messages into as few frames as the size limit allows. */
   readonly encode: (messages: readonly M[]) => readonly Uint8Array[];
-  /** Ends the connection, and says so to people. */
+  /** Ends the connection and logs the reason. */
   readonly cutOff: (reason: string) => void;
 }
 
-/** One connection's outbox. Messages belong to a connection: closed, it drops whatever it is still given. */
+/** One connection's outbox. Once it is closed it drops all messages, so none carries over to a later connection. */
 export class Outbox<M> implements Sink<M> {
   readonly #options: OutboxOptions<M>;
   #messages: M[] = [];
-  /** Of those that were pushed with their size. */
+  /** The total size of the messages that were pushed with a size. */
   #bytes = 0;
   #closed = false;
 
@@ -57,7 +58,7 @@ export class Outbox<M> implements Sink<M> {
     this.#options = options;
   }
 
-  /** What waits here and behind, in bytes, as far as it is known. */
+  /** The known bytes that wait in this outbox and in the transport. */
   get queuedBytes(): number {
     return this.#bytes + this.#options.connection.queuedBytes;
   }

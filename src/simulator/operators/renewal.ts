@@ -8,7 +8,7 @@ import { type NewCluster, writeNewData } from "../../offline/new-cluster.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { DurableState } from "../../protocol/storage.ts";
 import type { Member } from "../../protocol/view.ts";
-import { HAND_LIMITS } from "../../replica/contract.ts";
+import { DRIVER_LIMITS } from "../../replica/contract.ts";
 import { logStorage } from "../../storage/log-storage.ts";
 import { Ledger } from "../oracle/ledger.ts";
 import type { Question } from "../workload/contract.ts";
@@ -115,9 +115,9 @@ export class RenewedCluster {
       ledger: new NoLedger(() => {}, { rules: [] }),
       cluster,
       machine: (id: string, program: number) => this.#parts.machine(this.#violated, id, program),
-      makeBrain: this.#parts.makeBrain,
+      makeCoreFactory: this.#parts.makeCoreFactory,
       options: { ...options, minCopies: 2 },
-      limits: { ...HAND_LIMITS, sliceMs: 0 },
+      limits: { ...DRIVER_LIMITS, sliceMs: 0 },
       segmentBytes,
       framed: () => {},
       broken: (node: SimNode, code: string, text: string) => this.#violated(0, `${node.id} stops: ${code}: ${text}`),

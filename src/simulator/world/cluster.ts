@@ -9,7 +9,7 @@ import type { PeerMessage } from "../../protocol/messages.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import { findById, type Identity, type NodeId, sameIdentity } from "../../protocol/view.ts";
-import { HAND_LIMITS, type MakeBrain } from "../../replica/contract.ts";
+import { DRIVER_LIMITS, type MakeCoreFactory } from "../../replica/contract.ts";
 import { Aims } from "../faults/aims.ts";
 import type { Stage } from "../faults/fault.ts";
 import { identityKey } from "../oracle/disk-model.ts";
@@ -50,7 +50,7 @@ export interface ClusterParts {
   readonly machine: (violated: Violated, node: NodeId, program: number) => ReplicatedMachine;
   /** Like the machine of a node: for the ledger, which executes the log once itself; none if the machine has its own witness. */
   readonly replay?: () => ReplicatedMachine;
-  readonly makeBrain: MakeBrain;
+  readonly makeCoreFactory: MakeCoreFactory;
   readonly connect: (transport: Transport, life: Life, urls: readonly string[]) => ClientCore;
   readonly workload: (now: () => number, violated: Violated, witness: Witness) => Workload;
   readonly drained?: Drained;
@@ -258,16 +258,16 @@ export class SimCluster {
       ledger: this.ledger,
       cluster,
       machine: (node: NodeId, program: number) => this.#parts.machine(this.violated, node, program),
-      makeBrain: this.#parts.makeBrain,
+      makeCoreFactory: this.#parts.makeCoreFactory,
       options,
       // Time does not pass within a turn: whatever is done in slices has a turn for each.
       limits: {
-        ...HAND_LIMITS,
+        ...DRIVER_LIMITS,
         sliceMs: 0,
         sliceEntries: slices.pick([1, 2, 16]),
-        sliceSessions: slices.pick([1, 2, HAND_LIMITS.sliceSessions]),
-        maxCommandsPerTurn: slices.pick([1, 3, HAND_LIMITS.maxCommandsPerTurn]),
-        maxBacklog: slices.pick([4, HAND_LIMITS.maxBacklog, HAND_LIMITS.maxBacklog]),
+        sliceSessions: slices.pick([1, 2, DRIVER_LIMITS.sliceSessions]),
+        maxCommandsPerTurn: slices.pick([1, 3, DRIVER_LIMITS.maxCommandsPerTurn]),
+        maxBacklog: slices.pick([4, DRIVER_LIMITS.maxBacklog, DRIVER_LIMITS.maxBacklog]),
       },
       segmentBytes,
       framed: (frame: Uint8Array, messages: readonly PeerMessage[]) => {

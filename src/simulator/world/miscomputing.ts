@@ -8,11 +8,11 @@
  */
 import type { ReplicatedMachine } from "../../protocol/machine.ts";
 import { featureLevel } from "../../protocol/machine-versions.ts";
-import type { MakeBrain } from "../../replica/contract.ts";
+import type { MakeCoreFactory } from "../../replica/contract.ts";
 import type { CoreEye } from "../oracle/observed.ts";
 
 /** `strikes` is asked for each reply that may be changed. */
-export function miscomputing(makeBrain: MakeBrain, strikes: () => boolean): MakeBrain {
+export function miscomputing(makeCoreFactory: MakeCoreFactory, strikes: () => boolean): MakeCoreFactory {
   return (machine) => {
     let core: CoreEye | undefined;
     let recordedThrough = 0;
@@ -24,11 +24,11 @@ export function miscomputing(makeBrain: MakeBrain, strikes: () => boolean): Make
       if (!isChecked || featureLevel(machine.versions) < 1 || !strikes()) return applied;
       return { ...applied, reply: Uint8Array.from([...applied.reply, 0]) };
     };
-    const brain = makeBrain(Object.assign(machine, { apply: changed }));
+    const brain = makeCoreFactory(Object.assign(machine, { apply: changed }));
     return {
       restore: (at) => brain.restore(at),
-      wake: (start) => {
-        const woken = brain.wake(start);
+      createCore: (start) => {
+        const woken = brain.createCore(start);
         core = woken as unknown as CoreEye;
         recordedThrough = core.servedThrough ?? 0;
         return woken;

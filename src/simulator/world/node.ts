@@ -7,7 +7,7 @@ import type { PeerMessage } from "../../protocol/messages.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { Storage } from "../../protocol/storage.ts";
 import type { NodeId } from "../../protocol/view.ts";
-import type { Address, HandLimits, MakeBrain, ReplicaEvent } from "../../replica/contract.ts";
+import type { Address, DriverLimits, MakeCoreFactory, ReplicaEvent } from "../../replica/contract.ts";
 import { Replica } from "../../replica/replica.ts";
 import type { CoreEvent, Effect } from "../../rsm/events.ts";
 import { logStorage } from "../../storage/log-storage.ts";
@@ -28,9 +28,9 @@ export interface NodeSetup {
   readonly cluster: readonly Address[];
   /** `program`: the newest machine version that it can run. */
   readonly machine: (node: NodeId, program: number) => ReplicatedMachine;
-  readonly makeBrain: MakeBrain;
+  readonly makeCoreFactory: MakeCoreFactory;
   readonly options: CoreOptions;
-  readonly limits: HandLimits;
+  readonly limits: DriverLimits;
   readonly segmentBytes: number;
   /** What the frame says that a node is about to send to another. */
   readonly framed: (frame: Uint8Array, messages: readonly PeerMessage[]) => void;
@@ -192,7 +192,7 @@ export class SimNode {
   }
 
   #run(life: Life): Replica {
-    const { network, ledger, cluster, machine, makeBrain, options, limits, framed } = this.#setup;
+    const { network, ledger, cluster, machine, makeCoreFactory, options, limits, framed } = this.#setup;
     const { story } = network.world;
     return new Replica(
       {
@@ -207,7 +207,7 @@ export class SimNode {
         limits,
         environment: life,
         runtime: "simulated",
-        makeBrain: miscomputing(makeBrain, () => this.#miscomputesNow()),
+        makeCoreFactory: miscomputing(makeCoreFactory, () => this.#miscomputesNow()),
         observer: (event) => this.#observe(life, event),
         tap: {
           stepped: (core, event, effects) => {

@@ -7,15 +7,15 @@ import type { ListenOptions } from "../../../src/protocol/transport.ts";
 import { withinOpenFiles } from "../../../src/replica/net/connection-limits.ts";
 import { helloFrom, helloOfClient, Stage, Visitor, visit } from "../stories.ts";
 
-const WANTED = { maxClients: 10_000, maxStrangers: 10_000 };
+const WANTED = { maxClients: 10_000, maxPendingHandshakes: 10_000 };
 
 test("clients and pending handshakes leave descriptors for peers and storage", () => {
   for (const files of [128, 256, 1024, 4096, 20_000]) {
-    const { maxClients, maxStrangers } = withinOpenFiles(WANTED, files, 5);
-    assert.ok(maxClients + maxStrangers <= files - 100, `${files} files`);
-    assert.ok(maxStrangers >= 8 && maxClients >= 20, `${files} files`);
+    const { maxClients, maxPendingHandshakes } = withinOpenFiles(WANTED, files, 5);
+    assert.ok(maxClients + maxPendingHandshakes <= files - 100, `${files} files`);
+    assert.ok(maxPendingHandshakes >= 8 && maxClients >= 20, `${files} files`);
   }
-  assert.equal(withinOpenFiles(WANTED, 1024, 3), { maxClients: 815, maxStrangers: 117, maxOpenFiles: 1024 });
+  assert.equal(withinOpenFiles(WANTED, 1024, 3), { maxClients: 815, maxPendingHandshakes: 117, maxOpenFiles: 1024 });
 });
 
 test("the limit on open files changes nothing when it is high or unknown", () => {
@@ -41,7 +41,7 @@ test("the listener gets the handshake limits, which are lifted for accepted conn
     options = given;
     return listen(url, accept);
   };
-  await stage.start({}, { maxStrangers: 7 });
+  await stage.start({}, { maxPendingHandshakes: 7 });
   assert.equal(options?.handshake, { maxBytes: 16 * 1024, timeoutMs: 2000, maxPending: 7 });
   const lifted: number[] = [];
   for (const [index, hello] of [helloOfClient(), helloOfClient({ clusterId: "c2" }), helloFrom("b", "b1")].entries()) {

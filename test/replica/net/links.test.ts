@@ -248,7 +248,7 @@ test("a stranger that talks nonsense, or says nothing, is sent away", async () =
 
 test("strangers are bounded", async () => {
   const stage = new Stage();
-  await stage.start({}, { maxStrangers: 2 });
+  await stage.start({}, { maxPendingHandshakes: 2 });
   const held = [1, 2, 3].map(() => stage.net.dial("fake://a", { opened() {}, received() {}, closed() {} }));
   await stage.world.run(5);
   assert.equal(

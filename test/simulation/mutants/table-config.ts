@@ -85,7 +85,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
         file: NEXT,
         find: "members: view.members,\n    acceptors: replaceReturned(situation, view.acceptors, view.members),",
         replace: `members: view.acceptors.filter(
-      ({ id }) => findById(view.members, id) !== undefined || (situation.rollCall.has(id) && !situation.returned.has(id)),
+      ({ id }) => findById(view.members, id) !== undefined || (situation.responders.has(id) && !situation.returned.has(id)),
     ),
     acceptors: replaceReturned(situation, view.acceptors, view.members),`,
       },
@@ -219,7 +219,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
   {
     name: "whoever has refused a dial once is dead for ever",
     rules: [15],
-    patches: [{ file: LIVENESS, find: "this.#meet(peer).refused = false;", replace: "this.#meet(peer);" }],
+    patches: [{ file: LIVENESS, find: "this.#observe(peer).refused = false;", replace: "this.#observe(peer);" }],
   },
   {
     name: "accepted, undecided value left to block reads",
@@ -243,7 +243,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
   {
     name: "a fresh node takes a late first view, of a founder that is gone",
     rules: [1, 6, 15],
-    patches: [{ file: GENESIS, find: "from.incarnation === this.#saidFreshTo;", replace: 'from.incarnation !== "";' }],
+    patches: [{ file: GENESIS, find: "from.incarnation === this.#sentFreshTo;", replace: 'from.incarnation !== "";' }],
     why: "it has told the next founder that it is fresh, and is counted in the view which that one makes",
   },
   {

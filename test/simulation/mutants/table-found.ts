@@ -13,9 +13,9 @@ export const FOUND_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/config/liveness.ts",
-        find: "    const state = this.#meet(from);\n    if (!state.impaired)",
+        find: "    const state = this.#observe(from);\n    if (!state.impaired)",
         replace:
-          "    const state = this.#meet(from);\n    if (!state.impaired && state !== this.#replaced.get(from.id))",
+          "    const state = this.#observe(from);\n    if (!state.impaired && state !== this.#replaced.get(from.id))",
       },
       {
         file: "src/config/liveness.ts",
@@ -33,9 +33,9 @@ export const FOUND_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/config/liveness.ts",
-        find: "      this.#replaced.set(id, { ...this.#unmet(), incarnation: before });",
+        find: "      this.#replaced.set(id, { ...this.#unseen(), incarnation: before });",
         replace:
-          "      this.#replaced.set(id, { ...this.#unmet(), incarnation: before });\n      this.#linked.delete(id);",
+          "      this.#replaced.set(id, { ...this.#unseen(), incarnation: before });\n      this.#linked.delete(id);",
       },
     ],
   },

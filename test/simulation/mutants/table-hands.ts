@@ -33,7 +33,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [2],
     patches: [
       {
-        file: "src/replica/durability.ts",
+        file: "src/replica/write-batcher.ts",
         find: "next !== undefined && next.after <= through;",
         replace: "next !== undefined;",
       },
@@ -44,7 +44,7 @@ export const HAND_MUTANTS: readonly Mutant[] = [
     rules: [2],
     patches: [
       {
-        file: "src/replica/durability.ts",
+        file: "src/replica/write-batcher.ts",
         find: "if (error === undefined) this.#completed(through);",
         replace: "if (error === undefined) this.#completed(Math.max(through, this.#written));",
       },

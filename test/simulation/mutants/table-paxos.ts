@@ -181,8 +181,8 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
       },
       {
         file: NEWEST,
-        find: "return this.#view !== undefined && includesIdentity(this.#view.acceptors, who);",
-        replace: "return this.#view !== undefined && this.#view.acceptors.some(({ id }) => id === who.id);",
+        find: "return this.#view !== undefined && includesIdentity(this.#view.acceptors, node);",
+        replace: "return this.#view !== undefined && this.#view.acceptors.some(({ id }) => id === node.id);",
       },
     ],
     why: "acceptors are told by their id alone, the incarnation does not count",

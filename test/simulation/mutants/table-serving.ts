@@ -364,7 +364,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     rules: [2],
     patches: [
       {
-        file: "src/replica/durability.ts",
+        file: "src/replica/write-batcher.ts",
         find: "if (after <= this.#durable) sink.push(message);",
         replace: "if (after <= this.#written) sink.push(message);",
       },

@@ -56,7 +56,7 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/config/next-view.ts",
-        find: "    rollCall.has(member.id) &&\n",
+        find: "    responders.has(member.id) &&\n",
         replace: "",
       },
     ],

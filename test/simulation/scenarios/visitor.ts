@@ -7,7 +7,7 @@ import { LockClient } from "../../../src/locks/client/client.ts";
 import type { CacheOptions } from "../../../src/locks/client/options.ts";
 import { locks } from "../../../src/locks/machine/machine.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
-import { realBrain } from "../../../src/replica/core-factory.ts";
+import { realCoreFactory } from "../../../src/replica/core-factory.ts";
 import type { Workload } from "../../../src/simulator/workload/contract.ts";
 import { watchedLocks } from "../../../src/simulator/workload/lock-checks.ts";
 import type { ClusterParts } from "../../../src/simulator/world/cluster.ts";
@@ -34,7 +34,7 @@ export const PARTS: ClusterParts = {
   drained,
   machine: (violated) => replicated([kv, tally, watchedLocks(violated)]),
   replay: () => replicated([kv, tally, locks]),
-  makeBrain: realBrain,
+  makeCoreFactory: realCoreFactory,
   connect: (transport, life, urls) => startCore({ cluster: urls, transport, environment: life, machines: VERSIONS }),
   workload: () => NOTHING,
 };

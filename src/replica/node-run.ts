@@ -1,5 +1,5 @@
 /**
- * One life of a node: it opens its data, listens, wakes its core, and at its end closes everything.
+ * One run of a node: it opens its data, listens, starts its core, and finally closes everything.
  * @module
  */
 import { webAccessOf } from "../auth/web-access.ts";
@@ -14,81 +14,81 @@ import type { Connection, ConnectionHandler, Listener, ListenOptions } from "../
 import type { Viewstamp } from "../protocol/view.ts";
 import { type Booted, boot } from "./boot.ts";
 import { closeDown } from "./closing.ts";
-import type { Brain, CoreLike, ReplicaEvent, ReplicaSetup } from "./contract.ts";
+import type { CoreFactory, CoreLike, ReplicaEvent, ReplicaSetup } from "./contract.ts";
 import { brokenInvariant, haltReason, listenFailure, storageFailure } from "./failures.ts";
 import { type LocalState, Monitor } from "./monitor.ts";
 import { OWN_CLIENT } from "./net/clients.ts";
 import { handshakeLimits } from "./net/connection-limits.ts";
 import type { LastEffect } from "./performer.ts";
-import { Rooms } from "./wiring.ts";
+import { Components } from "./wiring.ts";
 
-/** Why a life is over. */
+/** Why a run has ended. */
 export type Ending =
   | { readonly kind: "stopped" }
   | { readonly kind: "failed"; readonly error: ViewstampError }
-  /** The data has been set aside: another life begins, as a new incarnation. */
+  /** The data was quarantined. Another run follows, as a new incarnation. */
   | { readonly kind: "setAside"; readonly reason: string };
 
-export interface LifeOwner {
-  /** It takes connections at `url`. */
+export interface RunOwner {
+  /** The node listens at `url`. */
   listening(url: string): void;
   /** Everything is closed. */
   ended(ending: Ending): void;
-  tell(event: ReplicaEvent): void;
+  emit(event: ReplicaEvent): void;
   readonly fetch: ListenOptions["fetch"];
 }
 
-export class Life {
+export class NodeRun {
   readonly monitor: Monitor;
   readonly #setup: ReplicaSetup;
   readonly #listenAt: string;
-  readonly #owner: LifeOwner;
+  readonly #owner: RunOwner;
   readonly #machine: ReplicatedMachine;
-  readonly #brain: Brain;
+  readonly #coreFactory: CoreFactory;
   readonly #asked: Map<number, (message: ServerMessage | undefined) => void> = new Map();
   /** Aborted at the end, because the listener may still be waiting for its name to resolve. */
   readonly #ending = new AbortController();
   #lastAsked = 0;
   #listener: Listener | undefined;
-  #rooms: Rooms | undefined;
+  #components: Components | undefined;
   #storage: "opening" | "open" | "refused" = "opening";
   #whenOpened: (() => void) | undefined;
   #stopTimer: Timer | undefined;
-  #vigil: Timer | undefined;
-  /** The core may have tried there and then whether a state of one piece can be migrated. */
-  #wakeMs = 0;
+  #catchUpTimer: Timer | undefined;
+  /** How long creating the core took. That can include a migration dry run of the whole state. */
+  #createCoreMs = 0;
   #over = false;
-  /** What is over waits no longer than it must. */
+  /** Stops a shutdown from waiting for the storage beyond its deadline. */
   #hurry: () => void = () => {};
 
-  constructor(setup: ReplicaSetup, listenAt: string, owner: LifeOwner) {
+  constructor(setup: ReplicaSetup, listenAt: string, owner: RunOwner) {
     this.#setup = setup;
     this.#listenAt = listenAt;
     this.#owner = owner;
     this.monitor = new Monitor(setup.options);
     this.#machine = setup.machine();
-    this.#brain = setup.makeBrain(this.#machine);
+    this.#coreFactory = setup.makeCoreFactory(this.#machine);
     this.#open();
   }
 
-  /** Gracefully: the node hands over first. */
+  /** Stops gracefully: the node leaves the view first. */
   stop(): void {
     this.#hurry();
     const end = (): void => this.#end({ kind: "stopped" }, false);
-    if (this.#rooms === undefined) end();
+    if (this.#components === undefined) end();
     if (this.#over || this.#stopTimer !== undefined) return;
     const { environment, options } = this.#setup;
     this.#stopTimer = environment.setTimer(2 * options.suspectMs, end);
-    this.#rooms?.accept({ type: "stop" });
+    this.#components?.accept({ type: "stop" });
   }
 
-  /** Without a word to anyone. */
+  /** Stops without notifying peers or clients. */
   kill(): void {
     this.#hurry();
     this.#end({ kind: "stopped" }, true);
   }
 
-  /** `undefined` if it ends before it can answer. */
+  /** Answers `undefined` if the node is not running or stops before it can answer. */
   askStatus(answer: (status: NodeStatus | undefined) => void): void {
     this.#ask({ type: "askStatus" }, (message) => answer(message?.type === "status" ? message.status : undefined));
   }
@@ -96,26 +96,26 @@ export class Life {
   readonly local: LocalState = {
     query: (body, scope) =>
       new Promise((resolve) => this.#ask({ type: "query", consistency: "local", body, scope }, resolve)),
-    sessions: (from) => this.#rooms?.core.state?.sessions.from(from) ?? [],
+    sessions: (from) => this.#components?.core.state?.sessions.from(from) ?? [],
   };
 
   #ask(
     question: Omit<AskStatus, "xid"> | Omit<Query, "xid">,
     answer: (message: ServerMessage | undefined) => void,
   ): void {
-    if (this.#over || this.#rooms === undefined) {
+    if (this.#over || this.#components === undefined) {
       answer(undefined);
       return;
     }
     const xid = ++this.#lastAsked;
     this.#asked.set(xid, answer);
-    this.#rooms.accept({ type: "client", client: OWN_CLIENT, message: { ...question, xid } });
+    this.#components.accept({ type: "client", client: OWN_CLIENT, message: { ...question, xid } });
   }
 
   #open(): void {
     const { id, storage, environment, limits } = this.#setup;
     const { sliceMs } = limits;
-    const restore = (at: Viewstamp) => this.#brain.restore(at);
+    const restore = (at: Viewstamp) => this.#coreFactory.restore(at);
     const opened = (isOpen: boolean): void => {
       this.#storage = isOpen ? "open" : "refused";
       this.#whenOpened?.();
@@ -135,11 +135,11 @@ export class Life {
       handshake: handshakeLimits(this.#setup.limits),
       fetch: this.#owner.fetch,
       admitsOrigin: webAccessOf(this.#setup).admitsOrigin,
-      warn: (text) => this.#owner.tell({ event: "warning", text }),
+      warn: (text) => this.#owner.emit({ event: "warning", text }),
       signal: this.#ending.signal,
     };
     this.#setup.transport.listen(this.#listenAt, accept, options).then(
-      (listener) => this.#wake(booted, listener),
+      (listener) => this.#startCore(booted, listener),
       (error) => this.#fail(listenFailure(error)),
     );
   }
@@ -149,40 +149,41 @@ export class Life {
   }
 
   admitRequest(): (() => void) | Rejection {
-    const full = this.#rooms?.clients.full(false);
+    const full = this.#components?.clients.full(false);
     if (full !== undefined) return full;
     this.monitor.httpRequests++;
     return () => void this.monitor.httpRequests--;
   }
 
   accept(connection: Connection): ConnectionHandler {
-    if (this.#rooms !== undefined && !this.#over) return this.#rooms.door.accept(connection);
+    if (this.#components !== undefined && !this.#over) return this.#components.inbound.accept(connection);
     connection.close("this node is starting or stopping", true);
     return { opened: () => {}, received: () => {}, closed: () => {} };
   }
 
-  #wake(booted: Booted, listener: Listener): void {
+  #startCore(booted: Booted, listener: Listener): void {
     if (this.#over) {
       listener.close().catch(() => {});
       return;
     }
     this.#listener = listener;
     try {
-      this.#rooms = this.#makeRooms(booted, listener.url);
+      this.#components = this.#makeComponents(booted, listener.url);
       this.#owner.listening(listener.url);
-      this.#waitForCopy(booted);
+      this.#watchCatchUp(booted);
       if (this.#over) return;
-      // Before the core's first step, which knows better.
-      this.#rooms.mesh.setPeers(this.#setup.cluster);
+      // Start dialing the listed nodes. The core's first step replaces this list.
+      this.#components.mesh.setPeers(this.#setup.cluster);
       const isRestored = booted.durable.snapshot !== undefined;
-      if (isRestored && this.#wakeMs >= 1) this.#rooms.accept({ type: "measured", work: "restore", ms: this.#wakeMs });
-      this.#rooms.startTicking();
+      if (isRestored && this.#createCoreMs >= 1)
+        this.#components.accept({ type: "measured", work: "restore", ms: this.#createCoreMs });
+      this.#components.startTicking();
     } catch (error) {
       this.#fail(brokenInvariant(error));
     }
   }
 
-  #makeRooms({ durable, upgrades, incarnation, mayFound, restorePauseMs }: Booted, boundUrl: string): Rooms {
+  #makeComponents({ durable, upgrades, incarnation, mayFound, restorePauseMs }: Booted, boundUrl: string): Components {
     const { id, cluster, advertise, options, limits, environment, runtime } = this.#setup;
     const { sliceEntries, sliceSessions } = limits;
     const self = { id, incarnation, url: advertise ?? boundUrl };
@@ -190,10 +191,10 @@ export class Life {
     const now = environment.now();
     const found = { durable, upgrades, mayFound, restorePauseMs };
     const start = { self, cluster, options, seed, now, runtime, sliceEntries, sliceSessions, ...found };
-    const core: CoreLike = this.#brain.wake(start);
-    this.#wakeMs = environment.now() - now;
-    return new Rooms(this.#setup, core, self, this.#machine, {
-      tell: (event) => this.#owner.tell(event),
+    const core: CoreLike = this.#coreFactory.createCore(start);
+    this.#createCoreMs = environment.now() - now;
+    return new Components(this.#setup, core, self, this.#machine, {
+      emit: (event) => this.#owner.emit(event),
       last: (effect) => this.#last(effect),
       failed: (error) => this.#fail(brokenInvariant(error)),
       own: { push: (message) => this.#answered(message) },
@@ -201,19 +202,19 @@ export class Life {
     });
   }
 
-  /** A node whose data was set aside waits for one that has a copy: if none comes, its operator has to know. */
-  #waitForCopy({ durable, isNew }: Booted): void {
+  /** A node whose data was quarantined must be caught up by a peer. Warns the operator if that does not happen. */
+  #watchCatchUp({ durable, isNew }: Booted): void {
     const { environment, options, storage } = this.#setup;
     const { setAside } = durable;
     if (setAside === undefined) return;
     const { reason } = setAside;
-    if (isNew) this.#owner.tell({ event: "setAside", reason });
-    // Whoever was told may have stopped this node.
+    if (isNew) this.#owner.emit({ event: "setAside", reason });
+    // The observer may have stopped this node.
     if (this.#over) return;
-    this.#vigil = environment.setTimer(WAITS * options.suspectMs, () => {
+    this.#catchUpTimer = environment.setTimer(CATCH_UP_TIMEOUTS * options.suspectMs, () => {
       this.askStatus((status) => {
         if (status === undefined || status.trouble === "" || status.viewstamp.seqno > 0) return;
-        this.#owner.tell({ event: "warning", text: noCopy(reason, status.vid, storage.place) });
+        this.#owner.emit({ event: "warning", text: notCaughtUpText(reason, status.vid, storage.place) });
       });
     });
   }
@@ -231,7 +232,7 @@ export class Life {
     else this.#end({ kind: "setAside", reason: effect.reason }, true);
   }
 
-  /** No more votes, no more replies. */
+  /** Stops at once, so that the node sends no further vote or reply. */
   #fail(error: ViewstampError): void {
     this.#end({ kind: "failed", error }, true);
   }
@@ -241,7 +242,7 @@ export class Life {
     this.#over = true;
     this.#ending.abort(ending);
     this.#stopTimer?.cancel();
-    this.#vigil?.cancel();
+    this.#catchUpTimer?.cancel();
     for (const answer of this.#asked.values()) answer(undefined);
     this.#asked.clear();
     const closing = {
@@ -258,24 +259,24 @@ export class Life {
   }
 
   #leave(reason: string, abrupt: boolean, left: () => void): void {
-    if (this.#rooms === undefined) left();
-    else this.#rooms.close(reason, abrupt, left);
+    if (this.#components === undefined) left();
+    else this.#components.close(reason, abrupt, left);
   }
 
   #store(ending: Ending, done: Done): void {
     const { storage } = this.#setup;
-    if (ending.kind === "setAside") storage.setAside(ending.reason, this.#rooms?.core.clusterId(true), done);
+    if (ending.kind === "setAside") storage.setAside(ending.reason, this.#components?.core.clusterId(true), done);
     else if (this.#storage === "open") storage.close(done);
     else if (this.#storage === "refused") done(undefined);
-    // Closed before it is open it would keep its lock.
+    // A storage that is closed while it is still opening would keep its directory lock.
     else this.#whenOpened = () => this.#store(ending, done);
   }
 }
 
-/** In `suspectMs`: others that start at the same time have found each other by then. */
-const WAITS = 10;
+/** Nodes that start together have found each other after this many times `suspectMs`. */
+const CATCH_UP_TIMEOUTS = 10;
 
-function noCopy(reason: string, vid: number, place: string | undefined): string {
+function notCaughtUpText(reason: string, vid: number, place: string | undefined): string {
   const files = place === undefined ? "" : ` The files are kept as ${place}/aside-*.`;
   const where = place ?? "DIR";
   const missing =

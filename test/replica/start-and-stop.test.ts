@@ -150,14 +150,14 @@ test("a snapshot of another machine is a clear error", async () => {
   stage.disk.state = { ...NOTHING_DURABLE, snapshot: { at: { vid: 1, seqno: 9 }, chunks: 1 } };
   stage.setup = {
     ...stage.setup,
-    makeBrain: () => ({
+    makeCoreFactory: () => ({
       restore: () => ({
         chunk: () => {
           throw new Error("not mine");
         },
         finish: () => {},
       }),
-      wake: () => stage.core,
+      createCore: () => stage.core,
     }),
   };
   const error = await failureOf(stage.start());

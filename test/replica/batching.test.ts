@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decodePeerFrame } from "../../src/protocol/codec/wire.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import { HAND_LIMITS } from "../../src/replica/contract.ts";
+import { DRIVER_LIMITS } from "../../src/replica/contract.ts";
 import type { Effect } from "../../src/rsm/events.ts";
 import { decodeServerFrame, fetchOf, peerUp, Stage, status, visit } from "./stories.ts";
 
@@ -341,7 +341,7 @@ test("a core with much to do gives others their turn in between", async () => {
   await stage.start();
   const client = await visit(stage);
   stage.core.seen.length = 0;
-  busy(stage, 8, 0.4 * HAND_LIMITS.sliceMs);
+  busy(stage, 8, 0.4 * DRIVER_LIMITS.sliceMs);
   client.ask(1);
   await stage.world.run(100);
   const slices = ["continue", "continue", "continue", "turn"];

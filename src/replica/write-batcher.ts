@@ -13,12 +13,15 @@ interface Held {
   readonly message: unknown;
 }
 
-export interface DurabilityOptions {
+export interface WriteBatcherOptions {
   readonly storage: Storage;
   readonly environment: Environment;
   /** A batch has become durable after this many milliseconds. */
   readonly synced: (ms: number) => void;
-  /** All writes through this number are durable, and what waited for them is in its outbox. */
+  /**
+   * Called when all writes through this number are durable, after the messages that waited for them are in their
+   * outboxes.
+   */
   readonly durable: (write: number) => void;
   readonly failed: (error: Error) => void;
 }
@@ -26,15 +29,18 @@ export interface DurabilityOptions {
 /** Far more than a working disk ever holds up. It bounds memory while a disk hangs and messages keep arriving. */
 const MAX_HELD = 100_000;
 
-export class Durability {
-  readonly #options: DurabilityOptions;
+export class WriteBatcher {
+  readonly #options: WriteBatcherOptions;
   #records: StorageRecord[] = [];
   #written = 0;
   #durable = 0;
-  /** In the order of their effects: one that may go waits behind one that may not, so each receiver's order holds. */
+  /**
+   * Messages that wait for a write, in order. A message also waits behind earlier ones, which keeps each receiver's
+   * order.
+   */
   #held: Held[] = [];
 
-  constructor(options: DurabilityOptions) {
+  constructor(options: WriteBatcherOptions) {
     this.#options = options;
   }
 
@@ -43,7 +49,7 @@ export class Durability {
     this.#written = number;
   }
 
-  /** Hands this turn's records over. */
+  /** Hands the records of this event-loop iteration to the storage. */
   flush(): void {
     if (this.#held.length > MAX_HELD) this.#dropHeld();
     if (this.#records.length === 0) return;
