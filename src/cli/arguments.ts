@@ -108,7 +108,10 @@ function flagOf(token: OptionToken, earlier: Setting | undefined, shape: Shape):
   return { label, value: spec.repeats === true ? [...listOf(earlier), value] : value };
 }
 
-/** If not, an address after `--cluster LIST` is the command's own argument, as in `members add d --cluster LIST URL`. */
+/**
+ * Whether more arguments were given than the command usually takes. If not, an address after `--cluster LIST` is the
+ * command's own argument, as in `members add d --cluster LIST URL`.
+ */
 function hasSpareArgument(given: readonly string[], { positionals, expects }: Shape): boolean {
   return given.length > (expects?.(given[0] ?? "") ?? positionals.filter((name) => !name.startsWith("[")).length);
 }

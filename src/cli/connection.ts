@@ -38,7 +38,7 @@ export function clientOptions(own: OptionSpecs): OptionSpecs {
   return { cluster: clusterOption, ...own, ...credentialOptions, ...clientTlsOptions };
 }
 
-/** What the library's clients take. */
+/** The options with which the library's clients connect. */
 export interface ClusterAccess {
   readonly cluster: readonly string[];
   readonly transport: Transport;
@@ -65,7 +65,7 @@ export function nodesOf(args: Arguments): GivenAddress[] {
   return nodes;
 }
 
-/** The same for a list that must name every node. */
+/** Parses a `--cluster` list that must give every node an id. */
 export function namedNodesOf(args: Arguments): Record<string, string> {
   const nodes = parseNamedCluster(args.text("cluster"), args.label("cluster"));
   for (const url of Object.values(nodes)) checkedAddress(url, args.label("cluster"));

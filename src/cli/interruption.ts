@@ -4,10 +4,10 @@
  */
 import { onEndSignal, signalCode } from "./signals.ts";
 
-/** A signal has asked the program to end. */
+/** A signal has asked the process to exit. */
 export class Interrupted extends Error {
   override readonly name: string = "Interrupted";
-  /** As a shell gives it. */
+  /** The exit code that a shell reports for the signal. */
   readonly code: number;
 
   constructor(signal: NodeJS.Signals) {
@@ -16,19 +16,19 @@ export class Interrupted extends Error {
   }
 }
 
-/** Calls back for the first signal; the second ends the process at once. Gives what undoes that. */
+/** Calls back on the first signal; the second exits at once. Returns a function that stops listening. */
 export function onInterruption(callback: (signal: NodeJS.Signals) => void): () => void {
-  let isAsked = false;
+  let isInterrupted = false;
   return onEndSignal((signal) => {
-    if (isAsked) process.exit(signalCode(signal));
-    isAsked = true;
+    if (isInterrupted) process.exit(signalCode(signal));
+    isInterrupted = true;
     callback(signal);
   });
 }
 
 /**
- * The first signal aborts the work, with an `Interrupted`, and is all the same ignored if the work is complete by then; the
- * second ends the process at once.
+ * The first signal aborts `work` with an `Interrupted` error, unless the work is already complete. The second signal
+ * exits at once.
  */
 export async function interruptible<T>(work: (interrupted: AbortSignal) => Promise<T>): Promise<T> {
   const interruption = new AbortController();

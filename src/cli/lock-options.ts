@@ -37,7 +37,7 @@ export const signalDetails: readonly string[] = [
   "If viewstamp itself gets SIGKILL or SIGSTOP, the command keeps running, and only the fencing token protects your data.",
 ];
 
-/** For how long the command of a holder may run, and may take to end. */
+/** How long the holder's command may run, and how long it may take to exit after SIGTERM. */
 export interface CommandTimes {
   readonly maxHoldMs: number | undefined;
   readonly graceMs: number;
@@ -50,22 +50,25 @@ export function timesOf(args: Arguments): CommandTimes {
   };
 }
 
-/** What cannot be killed is not waited for: then the client gives the lock up, whatever the command does. */
-const KILLED_MS = 2000;
+/** If the command survives SIGKILL for this long, the client releases the lock anyway. */
+const KILL_WAIT_MS = 2000;
 
 export function clientLimitOf({ maxHoldMs, graceMs }: CommandTimes): { readonly maxHoldMs?: number } {
-  return maxHoldMs === undefined ? {} : { maxHoldMs: Math.min(MAX_TIMEOUT_MS, maxHoldMs + graceMs + KILLED_MS) };
+  return maxHoldMs === undefined ? {} : { maxHoldMs: Math.min(MAX_TIMEOUT_MS, maxHoldMs + graceMs + KILL_WAIT_MS) };
 }
 
 export function lockDelayOf(args: Arguments): number {
   return args.number("lock-delay-ms", 0, 0, MAX_LOCK_DELAY_MS);
 }
 
-/** What stops a command: what it runs under is lost, or its time is up, and then it ends while that is still held. */
+/**
+ * Stops a command when its lock is lost or `--max-hold-ms` expires. In the second case the lock is held until the
+ * command has exited.
+ */
 export interface Stop {
   readonly signal: AbortSignal;
   readonly isTimeUp: boolean;
-  /** It has ended. */
+  /** Call this when the command has exited. */
   release(): void;
 }
 
@@ -89,12 +92,12 @@ export function stopOf(lost: AbortSignal, maxHoldMs: number | undefined): Stop {
   };
 }
 
-/** A time that is not nothing. */
+/** Reads a duration of at least 1 ms. */
 export function waitOf(args: Arguments, option: string): number {
   return args.number(option, undefined, 1, MAX_TIMEOUT_MS);
 }
 
-/** What became of a lock or a leadership while its command ran. */
+/** The message for a lock or a leadership that was lost while its command ran. */
 export function lossText(what: string, { reason }: AbortSignal): string {
   const why = whyLost(reason);
   return `viewstamp: ${what} was lost${why === undefined ? "" : `: ${why}`}; the command was stopped`;
@@ -104,13 +107,13 @@ export function timeUpText(what: string): string {
   return `viewstamp: ${what} reached --max-hold-ms; the command was stopped`;
 }
 
-/** Whoever waits for a lock for less than this still has so long to reach the cluster. */
-const LEAST_CONNECT_MS = 2000;
+/** Connecting may take this long, even if `--timeout-ms` is shorter. */
+const MIN_CONNECT_MS = 2000;
 
-/** Holds and waits under a name that people recognise. */
+/** Connects with an owner label that people can recognise in `viewstamp locks`. */
 export function connectAsHolder(args: Arguments, waitMs?: number): Promise<ClusterLocks> {
   const owner = args.text("owner", `${hostname()} ${process.pid}`).slice(0, MAX_OWNER_LENGTH);
-  const limit = waitMs === undefined ? {} : { timeoutMs: Math.max(waitMs, LEAST_CONNECT_MS) };
+  const limit = waitMs === undefined ? {} : { timeoutMs: Math.max(waitMs, MIN_CONNECT_MS) };
   return connectLocks({ ...accessOf(args), owner, sessionTtlMs: ttlOf(args), ...limit });
 }
 

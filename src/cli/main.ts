@@ -1,12 +1,12 @@
 #!/usr/bin/env node
 /**
- * The program `viewstamp`: runs on Node, Bun and Deno, from source and from dist.
+ * The entry point of the `viewstamp` CLI. It runs on Node, Bun and Deno, from source and from dist.
  * @module
  */
 import { commands } from "./command-list.ts";
-import { endProcess } from "./ending.ts";
+import { endProcess } from "./exit-process.ts";
 import { processTerminal } from "./output/terminal.ts";
 import { runProgram } from "./program.ts";
 
-// A command has closed what it opened; whatever a library may still hold must not keep the program alive.
+// Exit explicitly, so that a handle that some library still holds cannot keep the process alive.
 await endProcess(await runProgram(process.argv.slice(2), commands, processTerminal()));

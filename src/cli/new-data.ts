@@ -1,5 +1,6 @@
 /**
- * Makes data directories of a new cluster from an old state. Each is made whole under a temporary name, then renamed.
+ * Creates the data directories of a new cluster from an old state. Each directory is completed under a temporary name
+ * and then renamed.
  * @module
  */
 import { existsSync } from "node:fs";
@@ -25,14 +26,13 @@ import type { DurableState } from "../protocol/storage.ts";
 import type { ClusterId, Member } from "../protocol/view.ts";
 import { fileStorage } from "../storage/file.ts";
 import { firstBeside, newBeside } from "../storage/names.ts";
-import { done, got } from "./promised.ts";
+import { done, got } from "./promisify.ts";
 
-/** A fencing token is a place times 2^24 and stays below 2^63. */
-const LAST_PLACE = 2 ** 39;
+/** A fencing token is a log index times 2^24, and must stay below 2^63. */
+const MAX_LOG_INDEX = 2 ** 39;
 
 const NEVER: AbortSignal = new AbortController().signal;
 
-/** Nobody has heard of it. */
 export function newClusterId(): ClusterId {
   return `c${systemEnvironment.randomId()}`;
 }
@@ -41,41 +41,44 @@ export function newIncarnation(): string {
   return systemEnvironment.randomId();
 }
 
-/** An eighth of all places, reached by data of two years, or by a clock that is wrong. */
-const MOST_FOR_AGE = 2 ** 36;
+/** An eighth of all log indexes. Only data that is two years old, or a wrong clock, reaches this limit. */
+const MAX_SKIP_FOR_AGE = 2 ** 36;
 
 /**
- * How many places later a cluster goes on if nobody says it: one more for each millisecond since the data was written
- * (`writtenAt`, since 1970). So a second cluster made of the same data begins where the first, if it commits less than a
- * thousand entries a second, has not come yet.
+ * The default number of log indexes to skip. It grows by one for each millisecond since `writtenAt` (Unix time). A
+ * second cluster made from the same data therefore starts above the first, if the first commits fewer than 1000 entries
+ * a second.
  */
 export function skipSince(writtenAt: number): number {
-  return DEFAULT_SKIP + Math.min(MOST_FOR_AGE, Math.max(0, Math.floor(Date.now() - writtenAt)));
+  return DEFAULT_SKIP + Math.min(MAX_SKIP_FOR_AGE, Math.max(0, Math.floor(Date.now() - writtenAt)));
 }
 
-/** @throws {ViewstampError} `InvalidInput` if places would come to their end */
-export function checkPlaces(last: number, skip: number): void {
-  if (last + skip < LAST_PLACE) return;
+/** @throws {ViewstampError} `InvalidInput` if the skip would exhaust the log indexes */
+export function checkSkip(last: number, skip: number): void {
+  if (last + skip < MAX_LOG_INDEX) return;
   throw new ViewstampError(
     "InvalidInput",
     `skipping ${skip} from log index ${last} leaves no room for fencing tokens; use a smaller --skip`,
   );
 }
 
-/** The directory that a path leads to, over links; it need not be there. @throws {ViewstampError} `InvalidInput` if it is not empty */
-export async function vacantPlace(directory: string): Promise<string> {
+/**
+ * Resolves the symbolic links in the path of a directory, which need not exist.
+ * @throws {ViewstampError} `InvalidInput` if the directory is not empty
+ */
+export async function emptyDirectory(directory: string): Promise<string> {
   const found = await readdir(directory).catch((error: { code?: string }) => {
     if (error.code === "ENOENT") return undefined;
     if (error.code === "ENOTDIR") throw new ViewstampError("InvalidInput", `${directory} is not a directory`);
     throw error;
   });
-  if (found === undefined) return await absentPlace(directory);
+  if (found === undefined) return await missingDirectory(directory);
   if (found.length > 0)
     throw new ViewstampError("InvalidInput", `${directory} is not empty; choose a new or empty directory`);
   return await realpath(directory);
 }
 
-async function absentPlace(directory: string): Promise<string> {
+async function missingDirectory(directory: string): Promise<string> {
   const link = await lstat(directory).catch(() => undefined);
   if (link === undefined) return resolve(directory);
   throw new ViewstampError(
@@ -84,15 +87,15 @@ async function absentPlace(directory: string): Promise<string> {
   );
 }
 
-/** Makes all, then gives all their names: if one fails, or all are given up before that, nothing is left of any. */
-export async function makeAll(
+/** Writes all directories before it renames any. After a failure or an abort, none of them remains. */
+export async function createDirectories(
   cluster: NewCluster,
   wanted: readonly { readonly directory: string; readonly member: Member }[],
   signal: AbortSignal = NEVER,
 ): Promise<void> {
   const made: { readonly temporary: string; readonly directory: string }[] = [];
   const named: string[] = [];
-  for (const { directory } of wanted) await checkPlace(directory);
+  for (const { directory } of wanted) await refuseMountPoint(directory);
   try {
     for (const { directory, member } of wanted) {
       made.push({ temporary: await makeData(firstBeside(resolve(directory)), cluster, member, signal), directory });
@@ -101,7 +104,7 @@ export async function makeAll(
       if (existsSync(directory)) await giveToOwner(temporary, directory);
       await renameDirectory(temporary, directory, () => named.push(directory));
     }
-    for (const { directory } of made) await discardRemains(resolve(directory));
+    for (const { directory } of made) await discardLeftovers(resolve(directory));
   } catch (error) {
     await discard([...made.map(({ temporary }) => temporary), ...named]);
     throw error;
@@ -109,8 +112,8 @@ export async function makeAll(
 }
 
 /**
- * Makes the data, puts the old aside under another name, and then the new in its place; given up before that it leaves nothing.
- * `letGo` gives back the lock of the old, which is a file in it.
+ * Writes the new data, renames the old directory to `kept`, and moves the new data into its position. An abort before
+ * the renames leaves nothing behind. `unlock` releases the old directory's lock, which is a file inside that directory.
  */
 export async function replaceData(
   directory: string,
@@ -118,9 +121,9 @@ export async function replaceData(
   cluster: NewCluster,
   member: Member,
   signal: AbortSignal = NEVER,
-  letGo: () => Promise<void> = async () => {},
+  unlock: () => Promise<void> = async () => {},
 ): Promise<void> {
-  await checkPlace(directory);
+  await refuseMountPoint(directory);
   const parent = dirname(resolve(directory));
   await access(parent, constants.W_OK).catch((cause: unknown) => {
     const why = `cannot write to ${parent}, where the new data is created next to the old; run this command as root`;
@@ -129,17 +132,20 @@ export async function replaceData(
   const temporary = await makeData(newBeside(resolve(directory)), cluster, member, signal);
   try {
     await giveToOwner(temporary, directory);
-    await letGo();
+    await unlock();
     await renameDirectory(directory, kept);
     await renameDirectory(temporary, directory);
   } catch (error) {
     await putBack(directory, kept, temporary);
     throw error;
   }
-  await discardRemains(resolve(directory));
+  await discardLeftovers(resolve(directory));
 }
 
-/** A name may have been given and not synced. Where the old cannot get its own back, the new stays as a sign of that. */
+/**
+ * Undoes the renames, including one that took effect but failed to sync. If the old directory cannot be moved back, the
+ * new one stays, so that the next start detects the interrupted recovery.
+ */
 async function putBack(directory: string, kept: string, temporary: string): Promise<void> {
   if (existsSync(kept)) {
     if (existsSync(directory)) await rename(directory, temporary);
@@ -160,28 +166,31 @@ async function giveToOwner(directory: string, old: string): Promise<void> {
   await chown(directory, uid, gid);
 }
 
-/** What earlier attempts have left, killed half-way, would be taken for one that was interrupted now. */
-async function discardRemains(place: string): Promise<void> {
-  const beginnings = [newBeside(place), firstBeside(place)].map((path) => basename(path));
+/** Removes the temporary directories of killed earlier attempts, which would look like an interrupted recovery. */
+async function discardLeftovers(target: string): Promise<void> {
+  const prefixes = [newBeside(target), firstBeside(target)].map((path) => basename(path));
   const isOurs = (name: string): boolean =>
-    beginnings.some((beginning) => name.startsWith(beginning) && /^[0-9a-f]{16}$/.test(name.slice(beginning.length)));
-  const names = await readdir(dirname(place)).catch(() => []);
-  // The new data has its place: whatever cannot be removed is no reason to say that it has not.
-  await discard(names.filter(isOurs).map((name) => join(dirname(place), name))).catch(() => {});
+    prefixes.some((prefix) => name.startsWith(prefix) && /^[0-9a-f]{16}$/.test(name.slice(prefix.length)));
+  const names = await readdir(dirname(target)).catch(() => []);
+  // The new data is installed, so a failed clean-up must not fail the command.
+  await discard(names.filter(isOurs).map((name) => join(dirname(target), name))).catch(() => {});
 }
 
 async function discard(directories: readonly string[]): Promise<void> {
   for (const directory of directories) await rm(directory, { recursive: true, force: true });
 }
 
-/** Of the root of each Btrfs subvolume: it looks like a mount point, and can be given another name unless it is one, too. */
-const SUBVOLUME = 256;
+/** The inode number of a Btrfs subvolume's root. A subvolume looks like a mount point, but can be renamed. */
+const SUBVOLUME_INODE = 256;
 
-/** What may take hours to write is not begun for a place that it cannot be given. @throws {ViewstampError} `InvalidInput` */
-async function checkPlace(directory: string): Promise<void> {
+/**
+ * Refuses a mount point before the data is written, which may take hours.
+ * @throws {ViewstampError} `InvalidInput`
+ */
+async function refuseMountPoint(directory: string): Promise<void> {
   if (!existsSync(directory)) return;
   const [{ dev, ino }, above] = await Promise.all([stat(directory), stat(dirname(resolve(directory)))]);
-  if (dev !== above.dev && ino !== SUBVOLUME) throw mountError(directory);
+  if (dev !== above.dev && ino !== SUBVOLUME_INODE) throw mountError(directory);
 }
 
 function mountError(path: string, cause?: unknown): ViewstampError {
@@ -189,11 +198,11 @@ function mountError(path: string, cause?: unknown): ViewstampError {
   return new ViewstampError("InvalidInput", what, { cause });
 }
 
-/** Gives the temporary directory, complete and durable. */
-async function makeData(beginning: string, cluster: NewCluster, member: Member, signal: AbortSignal): Promise<string> {
-  const temporary = beginning + systemEnvironment.randomId();
+/** Returns the path of a temporary directory that is complete and durable. */
+async function makeData(prefix: string, cluster: NewCluster, member: Member, signal: AbortSignal): Promise<string> {
+  const temporary = prefix + systemEnvironment.randomId();
   try {
-    await fill(temporary, endedBy(signal, cluster), member);
+    await fill(temporary, abortable(signal, cluster), member);
     signal.throwIfAborted();
     return temporary;
   } catch (error) {
@@ -202,8 +211,8 @@ async function makeData(beginning: string, cluster: NewCluster, member: Member, 
   }
 }
 
-/** The same, but no chunk of its state can be had once the signal has aborted: whatever is being written ends. */
-function endedBy(signal: AbortSignal, cluster: NewCluster): NewCluster {
+/** Wraps `cluster` so that reading a snapshot chunk fails once the signal has aborted. That failure ends the write. */
+function abortable(signal: AbortSignal, cluster: NewCluster): NewCluster {
   const { snapshot } = cluster;
   if (snapshot === undefined) return cluster;
   const chunk: typeof snapshot.chunk = (index, found) => {
@@ -224,8 +233,8 @@ async function fill(directory: string, cluster: NewCluster, { incarnation }: Mem
 }
 
 /**
- * Gives a directory another name, durably: `renamed` is called before that is sure. An empty directory may be there under it.
- * @throws {ViewstampError} `InvalidInput` for a mount point, as the volume of a container is
+ * Renames a directory durably, replacing an empty one at `to`. `renamed` is called before the rename is synced.
+ * @throws {ViewstampError} `InvalidInput` for a mount point, such as a container's volume
  */
 async function renameDirectory(from: string, to: string, renamed: () => void = () => {}): Promise<void> {
   try {
@@ -244,7 +253,7 @@ async function renameDirectory(from: string, to: string, renamed: () => void = (
   try {
     await parent.sync();
   } finally {
-    // Left to the garbage collector it would end a current Node.
+    // Recent versions of Node crash if the garbage collector has to close a file handle.
     await parent.close();
   }
 }

@@ -1,6 +1,6 @@
 /**
- * From the command line to an exit code: finds the command, answers `--help` and `--version`, turns every error into
- * one clear message.
+ * Turns a command line into an exit code: finds the command, answers `--help` and `--version`, and prints each error as
+ * one message.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
@@ -13,7 +13,7 @@ import type { Variables } from "./option-spec.ts";
 import type { Terminal } from "./output/terminal.ts";
 import { VERSION } from "./version.ts";
 
-/** Runs the program; never rejects. */
+/** Runs the CLI and resolves to its exit code. Never rejects. */
 export async function runProgram(
   args: readonly string[],
   commands: readonly Command[],

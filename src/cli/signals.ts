@@ -4,7 +4,7 @@
  */
 import { constants } from "node:os";
 
-/** The signals that ask a program to end, or report that its terminal is gone. */
+/** The signals that ask a process to exit, or report that its terminal is gone. */
 export const endSignals: readonly NodeJS.Signals[] =
   process.platform === "win32"
     ? ["SIGTERM", "SIGINT", "SIGBREAK", "SIGHUP"]

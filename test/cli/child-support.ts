@@ -10,9 +10,9 @@ export const folder = mkdtempSync(join(tmpdir(), "viewstamp-child-"));
 
 export const sleep = (ms: number): Promise<void> => new Promise((resume) => setTimeout(resume, ms));
 
-/** What it has told people. */
-export const told: string[] = [];
-export const tell = (line: string): void => void told.push(line);
+/** What it has printed people. */
+export const printed: string[] = [];
+export const print = (line: string): void => void printed.push(line);
 
 export async function written(file: string): Promise<string> {
   while (!existsSync(file) || readFileSync(file, "utf8").trim() === "") await sleep(5);
@@ -33,7 +33,7 @@ export async function run(name: string, script: string, graceMs: number): Promis
   const file = join(folder, name);
   const lost = new AbortController();
   const env = { FILE: file };
-  const ended = runChild(["sh", "-c", script], { env, signal: lost.signal, graceMs, tell });
+  const ended = runChild(["sh", "-c", script], { env, signal: lost.signal, graceMs, print });
   const pid = Number(await within(10_000, "the command runs", written(file)));
   lost.abort();
   const { code } = await within(10_000, "the command ends", ended);

@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { runChild } from "../../src/cli/child/run.ts";
 import { within } from "../harness/within.ts";
-import { at, folder, isAlive, run, tell, written } from "./child-support.ts";
+import { at, folder, isAlive, print, run, written } from "./child-support.ts";
 
 /** Runs its arguments in a new process group of the same session. */
 const OWN_GROUP = "setpgrp; exec @ARGV";
@@ -22,7 +22,7 @@ const OWN_GROUP = "setpgrp; exec @ARGV";
     // What a script has in the background ignores SIGINT.
     const script = `sh -c 'trap "" INT; echo $$ > "$FILE"; exec sleep 60' & echo $$ > "$FILE.shell"; wait`;
     await at("stdout", async () => {
-      const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 10_000, tell });
+      const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 10_000, print });
       const worker = Number(await within(10_000, "the command runs", written(file)));
       const shell = Number(await within(10_000, "its shell says who it is", written(`${file}.shell`)));
       process.emit("SIGINT");
@@ -57,7 +57,7 @@ test("a command that has made a group of its own at the terminal gets the Ctrl-C
   await at("stdout", async () => {
     const never = new AbortController().signal;
     const command = ["perl", "-e", OWN_GROUP, "sh", "-c", script];
-    const ended = runChild(command, { env: { FILE: file }, signal: never, graceMs: 1000, tell });
+    const ended = runChild(command, { env: { FILE: file }, signal: never, graceMs: 1000, print });
     await within(10_000, "the command runs", written(file));
     process.emit("SIGINT");
     assert.is((await within(10_000, "the command ends", ended)).code, 5);

@@ -11,7 +11,7 @@ import { ClusterLocks } from "../../src/locks/cluster-locks.ts";
 import { within } from "../harness/within.ts";
 import { inTime, watch } from "../locks/support.ts";
 import { FakeCore, World } from "../locks/world.ts";
-import { at, folder, isAlive, run, sleep, tell, told, written } from "./child-support.ts";
+import { at, folder, isAlive, print, printed, run, sleep, written } from "./child-support.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 
 test("a command that does not heed SIGTERM is killed after the grace", async () => {
@@ -43,7 +43,7 @@ test("a command that was asked to end is over when what it had started is", asyn
   const never = new AbortController().signal;
   await at(undefined, async () => {
     const command = ["sh", "-c", `sh -c "$WORKER"; echo never`];
-    const ended = runChild(command, { env, signal: never, graceMs: 10_000, tell });
+    const ended = runChild(command, { env, signal: never, graceMs: 10_000, print });
     await within(10_000, "the command runs", written(file));
     process.emit("SIGTERM");
     assert.is((await within(10_000, "the command ends", ended)).code, 128 + 15);
@@ -56,7 +56,7 @@ test("a command that works on after a signal has not ended by it: what it leaves
   const script = `trap : QUIT; (trap "" QUIT; echo ready > "$FILE.2"; exec sleep 60) & echo $! > "$FILE"; while [ ! -e "$FILE.end" ]; do sleep 0.02; done`;
   const never = new AbortController().signal;
   await at(undefined, async () => {
-    const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 100, tell });
+    const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 100, print });
     await within(10_000, "it has started another", written(`${file}.2`));
     const pid = Number(await written(file));
     process.emit("SIGQUIT");
@@ -75,7 +75,7 @@ test("what was asked to end with SIGTERM ends with the command, though that take
   const script = `trap "sleep 0.5; exit 0" TERM; (trap "" TERM; echo ready > "$FILE.2"; exec sleep 60) & echo $! > "$FILE"; while :; do sleep 0.02; done`;
   const never = new AbortController().signal;
   await at(undefined, async () => {
-    const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 100, tell });
+    const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 100, print });
     await within(10_000, "it has started another", written(`${file}.2`));
     const pid = Number(await written(file));
     process.emit("SIGTERM");
@@ -86,26 +86,26 @@ test("what was asked to end with SIGTERM ends with the command, though that take
   });
 });
 
-test("a command that this user may not stop is waited for, and people are told at once", async () => {
+test("a command that this user may not stop is waited for, and reported at once", async () => {
   const { kill } = process;
   const lost = new AbortController();
   const command = ["sh", "-c", "sleep 0.3; exit 3"];
-  const ended = runChild(command, { env: {}, signal: lost.signal, graceMs: 100, tell });
+  const ended = runChild(command, { env: {}, signal: lost.signal, graceMs: 100, print });
   process.kill = () => {
     throw Object.assign(new Error("planted"), { code: "EPERM" });
   };
   try {
-    told.length = 0;
+    printed.length = 0;
     lost.abort();
-    assert.equal(told, ["viewstamp: cannot stop sh: it or one of its child processes runs as another user"]);
+    assert.equal(printed, ["viewstamp: cannot stop sh: it or one of its child processes runs as another user"]);
     assert.is((await within(10_000, "the command ends", ended)).code, 3);
-    assert.is(told.length, 1, "once");
+    assert.is(printed.length, 1, "once");
   } finally {
     process.kill = kill;
   }
 });
 
-test("a lock that was stolen while the command ran is lost, also if the news comes only with its return", async () => {
+test("a lock that was stolen while the command ran is lost, also if only the release reveals that", async () => {
   const world = new World({ cache: false });
   const core = new FakeCore(world, "1");
   const locks = new ClusterLocks(core, { cache: false });
@@ -130,9 +130,9 @@ test("a command that cannot be started has the exit code that a shell gives", as
     [join(file, "below"), 126],
   ];
   for (const [command, expected] of commands) {
-    const { code, trouble } = await runChild([command], { env: {}, signal, graceMs: 1, tell });
+    const { code, startError } = await runChild([command], { env: {}, signal, graceMs: 1, print });
     assert.is(code, expected, command);
-    assert.not.equal(trouble, "");
+    assert.not.equal(startError, "");
   }
 });
 
@@ -143,7 +143,7 @@ test("a signal is passed on as often as it comes", async () => {
     env: { FILE: file },
     signal: new AbortController().signal,
     graceMs: 1,
-    tell,
+    print,
   });
   let isOver = false;
   void ended.then(() => {
@@ -162,7 +162,7 @@ async function interrupted(file: string, terminal: "stdout" | "stdin" | undefine
   await at(terminal, async () => {
     const script = `trap 'echo INT >> "$FILE"' INT; trap 'exit 0' TERM; echo ready > "$FILE"; while :; do sleep 0.05; done`;
     const never = new AbortController().signal;
-    const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 1, tell });
+    const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 1, print });
     await within(10_000, "the command runs", written(file));
     for (const name of ["SIGINT", "SIGTERM"] as const) process.emit(name);
     await within(10_000, "the command ends", ended);
@@ -184,7 +184,7 @@ test("every signal that can be caught is passed on", async () => {
   const stop = new AbortController();
   await at(undefined, async () => {
     const script = `${traps} echo ready > "$FILE"; while :; do sleep 0.01; done`;
-    const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: stop.signal, graceMs: 1000, tell });
+    const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: stop.signal, graceMs: 1000, print });
     try {
       await within(10_000, "the command runs", written(file));
       for (const name of names) {
@@ -205,7 +205,7 @@ for (const terminal of ["stdout", undefined] as const) {
     const script = `sh -c 'echo $$ > "$FILE"; exec sleep 60'; echo never`;
     const never = new AbortController().signal;
     await at(terminal, async () => {
-      const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 1000, tell });
+      const ended = runChild(["sh", "-c", script], { env: { FILE: file }, signal: never, graceMs: 1000, print });
       const worker = Number(await within(10_000, "the command runs", written(file)));
       process.emit("SIGALRM");
       assert.is((await within(10_000, "the command ends", ended)).code, 128 + 14);
@@ -224,7 +224,7 @@ test("the command inherits the credential but not the secret", async () => {
       env: { FILE: file },
       signal: new AbortController().signal,
       graceMs: 1,
-      tell,
+      print,
     });
   } finally {
     for (const name of Object.keys(variables)) delete process.env[name];

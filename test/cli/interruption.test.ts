@@ -9,7 +9,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { commands } from "../../src/cli/command-list.ts";
 import { interruptible } from "../../src/cli/interruption.ts";
-import { makeAll, replaceData } from "../../src/cli/new-data.ts";
+import { createDirectories, replaceData } from "../../src/cli/new-data.ts";
 import { runProgram } from "../../src/cli/program.ts";
 import { firstView, type NewCluster } from "../../src/offline/new-cluster.ts";
 import { Child } from "../harness/child.ts";
@@ -59,7 +59,7 @@ for (const [signal, code] of [
   const pipe = join(folder, "pipe");
   execFileSync("mkfifo", [pipe]);
   const program = join(folder, "hangs.mts");
-  const ending = pathToFileURL(join(root, "src/cli/ending.ts")).href;
+  const ending = pathToFileURL(join(root, "src/cli/exit-process.ts")).href;
   // Nobody ever writes to it: the thread that opens it waits for ever.
   const lines = [
     `import { open } from "node:fs";`,
@@ -143,7 +143,7 @@ interruption("new data that is given up is written no further, and nothing of it
   mkdirSync(old, { recursive: true });
   const wanted = members.map((member) => ({ directory: join(place, member.id), member }));
   for (const make of [
-    (cluster: NewCluster, signal: AbortSignal) => makeAll(cluster, wanted, signal),
+    (cluster: NewCluster, signal: AbortSignal) => createDirectories(cluster, wanted, signal),
     (cluster: NewCluster, signal: AbortSignal) => replaceData(old, `${old}.kept`, cluster, members[0]!, signal),
   ]) {
     const controller = new AbortController();

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { commands } from "../../src/cli/command-list.ts";
-import { tellOfWait } from "../../src/cli/lock-wait.ts";
+import { reportLongWait } from "../../src/cli/lock-wait.ts";
 import { locksJson, locksTable } from "../../src/cli/output/locks-report.ts";
 import { runProgram } from "../../src/cli/program.ts";
 import { type ClusterLocks, connectLocks } from "../../src/entry/locks.ts";
@@ -46,7 +46,7 @@ async function until(locks: ClusterLocks, pending: number): Promise<void> {
   while ((await locks.query()).pending.length !== pending);
 }
 
-program("tells whoever waits for a lock, or to be elected, for whom", async () => {
+program("names the holder to a waiting lock or elect", async () => {
   const [url] = await serve("--memory");
   const ann = await connectLocks({ cluster: [url], owner: "ann", cache: false });
   const held = [await ann.acquire("door"), await ann.acquire("chief")];
@@ -70,7 +70,7 @@ program("tells whoever waits for a lock, or to be elected, for whom", async () =
 program("a wait asks only about its own locks, and disturbs no cache", async () => {
   const asked = new Promise<{ names: string[]; showsKept: boolean }>((resolve) => {
     const query = (options: never) => new Promise(() => resolve(options));
-    tellOfWait({ query } as unknown as ClusterLocks, ["door", "gate"], recordingTerminal().terminal);
+    reportLongWait({ query } as unknown as ClusterLocks, ["door", "gate"], recordingTerminal().terminal);
   });
   const { names, showsKept } = await within(PROCESS_START_MS, "it asks", asked);
   assert.equal([names, showsKept], [["door", "gate"], true]);
@@ -126,7 +126,7 @@ program("steals a lock, and takes no semaphore of the same name for one", async 
   await ann.close();
 });
 
-program("refuses an interval that nothing is looked at in", async () => {
+program("refuses an unusable --interval-ms", async () => {
   const nobody = ["--cluster", "ws://127.0.0.1:1"];
   const idle = await viewstamp("locks", "--interval-ms", "20", ...nobody);
   assert.is(idle.code, 2);
@@ -179,7 +179,7 @@ program("draws the ages anew at a terminal, also if nobody comes or goes", async
   await ann.close();
 });
 
-program("gives up after --timeout-ms, also when a client that keeps locks does not answer", async () => {
+program("gives up after --timeout-ms, also when a client that caches locks does not answer", async () => {
   const [url] = await serve("--memory");
   const lines = [
     `import { connectLocks } from ${JSON.stringify(join(root, "src/entry/locks.ts"))};`,
@@ -242,7 +242,7 @@ program("runs a command while elected, and again after a loss", async () => {
   await locks.close();
 });
 
-program("leaves the line when its terminal is gone", async () => {
+program("leaves the queue when its terminal is gone", async () => {
   const [url] = await serve("--memory");
   const locks = await connectLocks({ cluster: [url] });
   const held = await locks.acquire("door");

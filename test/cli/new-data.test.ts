@@ -15,7 +15,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { makeAll, replaceData } from "../../src/cli/new-data.ts";
+import { createDirectories, replaceData } from "../../src/cli/new-data.ts";
 import { firstView, type NewCluster } from "../../src/offline/new-cluster.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { fileStorage } from "../../src/storage/file.ts";
@@ -75,7 +75,7 @@ const data = suite("new data");
 
 data("appears under its names, and is what it should be", async () => {
   const wanted = members.map((member) => ({ directory: join(folder, "whole", member.id), member }));
-  await makeAll(cluster, wanted);
+  await createDirectories(cluster, wanted);
   for (const { directory, member } of wanted) {
     const storage = fileStorage(directory);
     const { identity, view } = await open(storage);
@@ -94,7 +94,7 @@ data(
     const isRoot = process.getuid?.() === 0;
     if (isRoot) chownSync(directory, 65534, 65534);
     mkdirSync(`${directory}.new-0123456789abcdef`);
-    await makeAll(cluster, [{ directory, member: members[0]! }]);
+    await createDirectories(cluster, [{ directory, member: members[0]! }]);
     const { mode, uid } = statSync(directory);
     assert.is(mode & 0o777, 0o700);
     if (isRoot) assert.equal([uid, statSync(join(directory, "log-00000001")).uid], [65534, 65534]);
@@ -107,7 +107,9 @@ data(
 
 (isNode ? data : data.skip)("is not left behind in part where a directory cannot get its name", async () => {
   const wanted = members.map((member) => ({ directory: join(folder, "part", member.id), member }));
-  const error = await whileMounted(wanted[1]!.directory, () => makeAll(cluster, wanted)).catch((fault) => fault);
+  const error = await whileMounted(wanted[1]!.directory, () => createDirectories(cluster, wanted)).catch(
+    (fault) => fault,
+  );
   assert.ok(error instanceof ViewstampError && error.code === "InvalidInput", String(error));
   assert.match(error.message, "use a directory in it");
   assert.equal(readdirSync(join(folder, "part")), []);
@@ -121,7 +123,7 @@ const isMounted = existsSync(mounted) && statSync(mounted).dev !== statSync("/de
   const before = readdirSync("/dev");
   const [member] = members;
   for (const attempt of [
-    () => makeAll(cluster, [{ directory: mounted, member: member! }]),
+    () => createDirectories(cluster, [{ directory: mounted, member: member! }]),
     () => replaceData(mounted, `${mounted}.kept`, cluster, member!),
   ]) {
     const error = await attempt().catch((fault) => fault);
@@ -172,7 +174,10 @@ const isMounted = existsSync(mounted) && statSync(mounted).dev !== statSync("/de
     }
     const wanted = members.map((member) => ({ directory: join(folder, "unsynced", member.id), member }));
     for (const which of [1, 2]) {
-      assert.match(String(await whileUnsynced(which, () => makeAll(cluster, wanted)).catch((fault) => fault)), "EIO");
+      assert.match(
+        String(await whileUnsynced(which, () => createDirectories(cluster, wanted)).catch((fault) => fault)),
+        "EIO",
+      );
       assert.equal(readdirSync(join(folder, "unsynced")), ["data"]);
     }
   },

@@ -151,7 +151,7 @@ looks("has colours only where they are welcome", () => {
   assert.is(makeStyle(false).red("x"), "x");
 });
 
-looks("keeps no program from its work that goes on without a reader, and waits for one that is slow", async () => {
+looks("never blocks a node's log, but waits for a slow reader of data", async () => {
   const terminal = new URL("../../src/cli/output/terminal.ts", import.meta.url);
   const [binary = "", ...flags] = thisRuntime().command;
   const folder = mkdtempSync(join(tmpdir(), "viewstamp-terminal-"));
@@ -163,7 +163,7 @@ looks("keeps no program from its work that goes on without a reader, and waits f
     for (let line = 0; line < 20_000; line++) terminal.${kind}("x".repeat(99));
     process.exit(0);`;
   try {
-    writeFileSync(file, tells("news"));
+    writeFileSync(file, tells("jsonLog"));
     const unread = spawn(binary, [...flags, file], { stdio: ["ignore", "pipe", "inherit"] });
     // Deno waits in the system for whoever is to read, and cannot be kept from it.
     if (thisRuntime().name === "deno") unread.stdout.resume();
@@ -183,7 +183,7 @@ const hostile = "a\x1b[31m\x9b\x07\r\n\u202e\u2028\ud800é👩‍💻";
 
 looks("escapes control characters in every kind of line, and keeps only its own colours", () => {
   const { terminal, data, messages } = recordingTerminal(true);
-  for (const kind of ["data", "news", "finding", "message", "story"] as const)
+  for (const kind of ["data", "jsonLog", "finding", "message", "textLog"] as const)
     terminal[kind](terminal.dataStyle.green(hostile));
   const shown = "\x1b[32ma\\u001b[31m\\u009b\\u0007\\r\\n\\u202e\\u2028\\ud800é👩‍💻\x1b[39m";
   assert.equal([...data, ...messages], Array(5).fill(shown));

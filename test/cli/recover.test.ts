@@ -109,14 +109,14 @@ recover(
   },
 );
 
-recover("goes on beyond the places behind the damage, which it cannot keep", async () => {
+recover("skips the log indexes after the corruption", async () => {
   const later = Array.from({ length: 50 }, (_, index) => put(3 + index, "later"));
   const directory = await dataOf("behind", [OPENED, put(2, "lost"), ...later]);
   spoil(directory, "lost");
   assert.is((await renewed(directory, "--skip", "10")).base.seqno, 52 + 10);
 });
 
-recover("goes on beyond the places of a newer cluster, where only what an older one set aside is whole", async () => {
+recover("skips a newer cluster's log indexes when only an older cluster's quarantined data is intact", async () => {
   const directory = await dataOf("fallen back", [OPENED, put(2, "old")]);
   const old = fileStorage(directory);
   await open(old);

@@ -1,6 +1,6 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { factOf, storyOf } from "../../src/cli/output/facts.ts";
+import { eventJson, eventText } from "../../src/cli/output/event-log.ts";
 import { reportLines } from "../../src/cli/output/status-report.ts";
 import { makeStyle } from "../../src/cli/output/terminal.ts";
 import { type NodeAnswer, reportOf } from "../../src/client/admin/cluster-report.ts";
@@ -192,26 +192,26 @@ reports.run();
 
 const facts = suite("facts");
 
-facts("carry ids for members, and always who tells", () => {
-  assert.equal(factOf("b", { event: "view", view }), {
+facts("name the members and the reporting node by id", () => {
+  assert.equal(eventJson("b", { event: "view", view }), {
     ...{ event: "view", id: "b", vid: 4, members: ["a", "b"], primary: "b" },
     ...{ acceptors: ["a", "b", "c"], barred: ["d"] },
   });
-  assert.equal(factOf("b", { event: "active", vid: 4 }), { event: "active", vid: 4, id: "b" });
-  assert.equal(factOf("b", { event: "suspected", id: "a", reason: "silent" }), {
+  assert.equal(eventJson("b", { event: "active", vid: 4 }), { event: "active", vid: 4, id: "b" });
+  assert.equal(eventJson("b", { event: "suspected", id: "a", reason: "silent" }), {
     ...{ event: "suspected", id: "b", node: "a", reason: "silent" },
   });
-  assert.equal(factOf("b", { event: "stopped", error: undefined }), { event: "stopped", id: "b" });
+  assert.equal(eventJson("b", { event: "stopped", error: undefined }), { event: "stopped", id: "b" });
 });
 
-facts("are told to people in words", () => {
-  assert.is(storyOf({ event: "view", view }, plain), "view 4: members a b, primary b");
-  assert.is(storyOf({ event: "path", name: "adopted" }, plain), undefined);
+facts("have a text form", () => {
+  assert.is(eventText({ event: "view", view }, plain), "view 4: members a b, primary b");
+  assert.is(eventText({ event: "path", name: "adopted" }, plain), undefined);
   const machines = [{ name: "stock", version: 2 }];
-  assert.is(storyOf({ event: "upgraded", machines, pauseMs: 1 }, plain), 'upgraded, now running "stock" version 2');
-  assert.is(storyOf({ event: "tooOld", running: machines, text: "too old" }, plain), "too old");
+  assert.is(eventText({ event: "upgraded", machines, pauseMs: 1 }, plain), 'upgraded, now running "stock" version 2');
+  assert.is(eventText({ event: "tooOld", running: machines, text: "too old" }, plain), "too old");
   const error = { code: "Diverged", text: "replicas differ" } as const;
-  assert.is(storyOf({ event: "stopped", error }, plain), "stopped: replicas differ");
+  assert.is(eventText({ event: "stopped", error }, plain), "stopped: replicas differ");
 });
 
 facts.run();

@@ -4,7 +4,7 @@
 import { writeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { builtInMachines } from "../../src/cli/built-in.ts";
-import { factOf } from "../../src/cli/output/facts.ts";
+import { eventJson } from "../../src/cli/output/event-log.ts";
 import { systemEnvironment } from "../../src/entry/environment.ts";
 import { type Replica, startReplica } from "../../src/entry/replica.ts";
 import type { Storage } from "../../src/protocol/storage.ts";
@@ -77,7 +77,7 @@ class Node {
   }
 
   #happened(id: string, event: ReplicaEvent): void {
-    tell(factOf(id, event));
+    tell(eventJson(id, event));
     if (this.#traps.any) this.#traps.see({ at: "happened", peer: undefined, what: event });
     if (event.event === "stopped") process.exitCode = event.error === undefined ? 0 : 1;
   }

@@ -2,7 +2,7 @@
  * Controls a command and its descendants with signals, on Linux, macOS and other Unix systems.
  * @module
  */
-import { groupsBeside, heedsKey, isAnyRunning, treeOf } from "./process-tree.ts";
+import { isAnyRunning, otherGroupsAtTerminal, receivedKeyboardSignal, treeOf } from "./process-tree.ts";
 import type { Supervisor } from "./supervisor.ts";
 
 export interface SupervisedProcess {
@@ -10,7 +10,7 @@ export interface SupervisedProcess {
   /** Whether the command leads its own process group. Otherwise it is in the terminal's foreground group. */
   readonly detached: boolean;
   /** A string in the environment of the command and its descendants. */
-  readonly mark: string;
+  readonly marker: string;
   readonly graceMs: number;
   /** Called when a process cannot be signalled because it belongs to another user. */
   readonly refused: () => void;
@@ -42,15 +42,15 @@ export class PosixSupervisor implements Supervisor {
   }
 
   pass(name: NodeJS.Signals): void {
-    const { pid, detached, mark } = this.#child;
+    const { pid, detached, marker } = this.#child;
     if (name === "SIGTERM" || name === "SIGINT" || name === "SIGQUIT") this.#askToEnd(name);
     else if (!detached && (name === "SIGTSTP" || name === "SIGCONT")) {
       // The shell waits for this process to stop, and the command must not run while no keep-alive is sent.
-      sendTo(treeOf([pid], undefined, mark), name);
+      sendTo(treeOf([pid], undefined, marker), name);
       if (name === "SIGTSTP") sendTo([process.pid], "SIGSTOP");
     } else if (!this.#hasExited) {
       // A process group is still found after its leader has died. At a terminal the descendants may not be.
-      this.#passed.set(name, detached || name === "SIGWINCH" ? [] : treeOf([pid], undefined, mark));
+      this.#passed.set(name, detached || name === "SIGWINCH" ? [] : treeOf([pid], undefined, marker));
       sendTo([pid], name);
     }
   }
@@ -99,16 +99,16 @@ export class PosixSupervisor implements Supervisor {
   #noteKeyPress(name: NodeJS.Signals): void {
     this.#findTree();
     const own = this.#child.pid;
-    const groups = groupsBeside(this.#ending);
+    const groups = otherGroupsAtTerminal(this.#ending);
     const leadsGroup = groups.get(own) === own;
     if (leadsGroup) sendTo([own], name);
     for (const pid of this.#ending)
-      if (heedsKey(pid, name) || (leadsGroup && groups.get(pid) === own)) this.#signalled.add(pid);
+      if (receivedKeyboardSignal(pid, name) || (leadsGroup && groups.get(pid) === own)) this.#signalled.add(pid);
   }
 
   #findTree(known: readonly number[] = []): void {
-    const { pid, detached, mark } = this.#child;
-    this.#ending = treeOf([pid, ...this.#ending, ...known], detached ? pid : undefined, mark);
+    const { pid, detached, marker } = this.#child;
+    this.#ending = treeOf([pid, ...this.#ending, ...known], detached ? pid : undefined, marker);
   }
 
   #sendToAll(name: NodeJS.Signals): void {

@@ -1,5 +1,5 @@
 /**
- * What a process has started, as far as this system tells.
+ * Finds the descendants of a process, as far as the operating system reveals them.
  * @module
  */
 import { spawnSync } from "node:child_process";
@@ -13,38 +13,41 @@ interface Row {
 }
 
 /**
- * These processes and groups (negative), and all that descend from them; of `group`, which is signalled as a whole, no
- * single process. `mark`: something in the environment that all of them have been given; so those are found, too, whose parents
- * have ended (on Linux), but for such as have left the session: these are meant to stay.
+ * Returns `roots` and their descendants, with process groups as negative ids. The members of `group` are not listed
+ * singly, because the group is signalled as a whole. On Linux, `marker` finds orphans by a string in their environment.
+ * An orphan that has started its own session is a daemon, and is left out.
  */
-export function treeOf(roots: readonly number[], group: number | undefined, mark: string): readonly number[] {
+export function treeOf(roots: readonly number[], group: number | undefined, marker: string): readonly number[] {
   const rows = running();
   const tree = new Set(roots);
-  for (const row of rows) if (row.group === group || (group === undefined && hasMark(row.pid, mark))) tree.add(row.pid);
+  for (const row of rows)
+    if (row.group === group || (group === undefined && hasMarker(row.pid, marker))) tree.add(row.pid);
   for (const root of tree) for (const { pid, parent } of rows) if (parent === root) tree.add(pid);
   if (group === undefined) return [...tree];
   const apart = rows.filter((row) => tree.has(row.pid) && row.group !== group);
   return [-group, ...apart.map(({ pid }) => pid)];
 }
 
-/** Whether any of these processes and groups (negative) still runs; `undefined` where this system does not tell. */
+/**
+ * Whether any of these processes and groups (negative ids) still runs; `undefined` if the system cannot list processes.
+ */
 export function isAnyRunning(tree: readonly number[]): boolean | undefined {
   const rows = running();
   return rows.length === 0 ? undefined : rows.some(({ pid, group }) => tree.includes(pid) || tree.includes(-group));
 }
 
-function hasMark(pid: number, mark: string): boolean {
+function hasMarker(pid: number, marker: string): boolean {
   try {
     const isHere = statOf(pid)[SESSION] === statOf(process.pid)[SESSION];
-    return isHere && readFileSync(`/proc/${pid}/environ`, "latin1").includes(mark);
+    return isHere && readFileSync(`/proc/${pid}/environ`, "latin1").includes(marker);
   } catch {
-    // It has ended, is somebody else's, or this is no Linux.
+    // The process has exited or belongs to another user, or this is not Linux.
     return false;
   }
 }
 
-/** Whether it has got a signal that a person has sent from the terminal, and does not ignore it, as what a script has in the background does. */
-export function heedsKey(pid: number, name: NodeJS.Signals): boolean {
+/** Whether a signal from the keyboard reached this process. A script's background jobs ignore such signals. */
+export function receivedKeyboardSignal(pid: number, name: NodeJS.Signals): boolean {
   try {
     const [, ignored = "0"] = /^SigIgn:\s+([0-9a-f]+)$/m.exec(readFileSync(`/proc/${pid}/status`, "latin1")) ?? [];
     const isIgnored = (BigInt(`0x${ignored}`) >> BigInt(constants.signals[name] - 1)) % 2n === 1n;
@@ -54,16 +57,19 @@ export function heedsKey(pid: number, name: NodeJS.Signals): boolean {
   }
 }
 
-/** Of those in another group than this process's, at the same terminal: that group. No key reaches them there. */
-export function groupsBeside(pids: readonly number[]): ReadonlyMap<number, number> {
+/**
+ * Maps each process that shares our terminal, but not our process group, to its group. Keyboard signals do not reach
+ * these processes.
+ */
+export function otherGroupsAtTerminal(pids: readonly number[]): ReadonlyMap<number, number> {
   const rows = running();
   const own = rows.find(({ pid }) => pid === process.pid)?.group;
-  const apart = rows.filter(({ pid, group }) => group !== own && pids.includes(pid) && !hasLeft(pid));
+  const apart = rows.filter(({ pid, group }) => group !== own && pids.includes(pid) && !hasOwnSession(pid));
   return new Map(apart.map(({ pid, group }) => [pid, group]));
 }
 
-/** Whether it has a session of its own; taken not to where this system does not tell. */
-function hasLeft(pid: number): boolean {
+/** Whether the process has its own session; `false` if the system does not reveal that. */
+function hasOwnSession(pid: number): boolean {
   try {
     return statOf(pid)[SESSION] !== statOf(process.pid)[SESSION];
   } catch {
@@ -71,16 +77,18 @@ function hasLeft(pid: number): boolean {
   }
 }
 
-/** Places in what `statOf` gives. */
+/** Indexes into the result of `statOf`. */
 const [GROUP, SESSION] = [3, 4];
 
-/** What Linux says of it after its name, which is in parentheses and may have any characters: ")", state, parent, group, session … */
+/**
+ * The fields of /proc/PID/stat after the name, which may contain any character: ")", state, parent, group, session, …
+ */
 function statOf(pid: number | string): readonly string[] {
   const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
   return stat.slice(stat.lastIndexOf(")")).split(" ");
 }
 
-/** Those that have ended and that nobody has asked about, as in containers without an init, do not count. */
+/** Lists the live processes. Zombies, which pile up in a container without an init, are left out. */
 function running(): readonly Row[] {
   const found = fromProc() ?? spawnSync("ps", ["-A", "-o", "pid,ppid,pgid,state"], { encoding: "utf8" }).stdout ?? "";
   return [...found.matchAll(/^ *(\d+) +(\d+) +(\d+) +[^ZX\s]/gm)].map(([, ...numbers]) => {
@@ -89,7 +97,7 @@ function running(): readonly Row[] {
   });
 }
 
-/** From Linux itself: small containers have no `ps`. */
+/** Reads /proc directly, because small containers have no `ps`. */
 function fromProc(): string | undefined {
   try {
     const pids = readdirSync("/proc").filter((name) => /^\d+$/.test(name));
@@ -104,7 +112,7 @@ function lineOf(pid: string): string {
     const [, state, parent, group] = statOf(pid);
     return `${pid} ${parent} ${group} ${state}`;
   } catch {
-    // It has just ended.
+    // The process has just exited.
     return "";
   }
 }

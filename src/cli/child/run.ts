@@ -15,7 +15,7 @@ export interface ChildOutcome {
   /** As a shell reports it: 128 + N for signal N, 126 or 127 if the command did not start. */
   readonly code: number;
   /** Why the command did not start; empty if it did. */
-  readonly trouble: string;
+  readonly startError: string;
 }
 
 export interface ChildOptions {
@@ -24,27 +24,28 @@ export interface ChildOptions {
   readonly signal: AbortSignal;
   readonly graceMs: number;
   /** Prints a message for the user. */
-  readonly tell: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 /** Resolves when the command has ended and, if it was stopped, when its descendants have too. Never rejects. */
 export async function runChild(command: readonly string[], options: ChildOptions): Promise<ChildOutcome> {
-  const { env, signal, graceMs, tell } = options;
+  const { env, signal, graceMs, print } = options;
   const isWindows = process.platform === "win32";
   // Without a terminal the command gets its own process group. At a terminal it must stay in the foreground group.
   const detached = !isWindows && !process.stdin.isTTY && !process.stdout.isTTY && !process.stderr.isTTY;
-  const mark = randomUUID();
+  const marker = randomUUID();
   let supervisor: Supervisor | undefined;
-  let isTold = false;
+  let isReported = false;
   const refused = (): void => {
-    if (!isTold) tell(`viewstamp: cannot stop ${command[0]}: it or one of its child processes runs as another user`);
-    isTold = true;
+    if (!isReported)
+      print(`viewstamp: cannot stop ${command[0]}: it or one of its child processes runs as another user`);
+    isReported = true;
   };
   const stop = (): void => supervisor?.stop();
   // Listening begins first: a signal must never end this process while the command runs.
   const stopPassing = onSignals(signalsToPass(isWindows, detached), (name) => supervisor?.pass(name));
   try {
-    const child = start(command, { stdio: "inherit", env: { ...inherited(mark), ...env }, detached });
+    const child = start(command, { stdio: "inherit", env: { ...inherited(marker), ...env }, detached });
     if (child instanceof Error) return notStarted(child);
     const ended = new Promise<Error | [number | null, NodeJS.Signals | null]>((resolve) => {
       child.on("error", resolve).on("exit", (...exit) => resolve(exit));
@@ -53,12 +54,12 @@ export async function runChild(command: readonly string[], options: ChildOptions
     if (pid !== undefined)
       supervisor = isWindows
         ? new WindowsSupervisor(pid, refused)
-        : new PosixSupervisor({ pid, detached, mark, graceMs, refused });
+        : new PosixSupervisor({ pid, detached, marker, graceMs, refused });
     if (signal.aborted) stop();
     else signal.addEventListener("abort", stop);
     const exit = await ended;
     await supervisor?.exited(exit instanceof Error ? null : exit[1]);
-    return exit instanceof Error ? notStarted(exit) : { code: exit[0] ?? signalCode(exit[1]), trouble: "" };
+    return exit instanceof Error ? notStarted(exit) : { code: exit[0] ?? signalCode(exit[1]), startError: "" };
   } finally {
     stopPassing();
     signal.removeEventListener("abort", stop);
@@ -72,10 +73,10 @@ function signalsToPass(isWindows: boolean, detached: boolean): readonly NodeJS.S
 }
 
 /** The cluster's secret would let the command issue any credential, so it is left out. */
-function inherited(mark: string): NodeJS.ProcessEnv {
+function inherited(marker: string): NodeJS.ProcessEnv {
   const variables = Object.entries(process.env).filter(([name]) => !/^VIEWSTAMP_SECRET(_FILE)?$/i.test(name));
-  // The marks accumulate, because one such command may run another.
-  return { ...Object.fromEntries(variables), VIEWSTAMP_RUN: `${process.env["VIEWSTAMP_RUN"] ?? ""} ${mark}`.trim() };
+  // The markers accumulate, because one supervised command may run another.
+  return { ...Object.fromEntries(variables), VIEWSTAMP_RUN: `${process.env["VIEWSTAMP_RUN"] ?? ""} ${marker}`.trim() };
 }
 
 /** Depending on the system and the error, `spawn` throws or emits an event. */
@@ -90,6 +91,6 @@ function start([file = "", ...args]: readonly string[], options: SpawnOptions): 
 function notStarted({ code, message }: NodeJS.ErrnoException): ChildOutcome {
   // An empty name is an invalid argument.
   if (code === "ENOENT" || code === "ERR_INVALID_ARG_VALUE")
-    return { code: exitCode.commandNotFound, trouble: "command not found" };
-  return { code: exitCode.notExecutable, trouble: code === "EACCES" ? "permission denied" : message };
+    return { code: exitCode.commandNotFound, startError: "command not found" };
+  return { code: exitCode.notExecutable, startError: code === "EACCES" ? "permission denied" : message };
 }

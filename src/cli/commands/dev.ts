@@ -19,7 +19,7 @@ import { coreOptionSpecs, coreOptionsOf, inFlagTerms } from "../core-options.ts"
 import { exitCode, exitCodeOf } from "../exit-codes.ts";
 import { onInterruption } from "../interruption.ts";
 import { machineOption, machinesOf } from "../machine-option.ts";
-import { teller } from "../output/facts.ts";
+import { eventLogger } from "../output/event-log.ts";
 import type { Terminal } from "../output/terminal.ts";
 
 const MAX_NODES = 9;
@@ -89,7 +89,7 @@ async function clusterOf(args: Arguments): Promise<Readonly<Record<NodeId, strin
   return Object.fromEntries(ids.map((id, index) => [id, `ws://127.0.0.1:${ports[index]}`]));
 }
 
-/** All are held until the last is found, so that none is given twice. */
+/** Holds every port until the last is found, so that no port is returned twice. */
 async function freePorts(count: number): Promise<number[]> {
   const holders = Array.from({ length: count }, () => createServer());
   await Promise.all(holders.map((holder) => new Promise<void>((held) => holder.listen(0, "127.0.0.1", held))));
@@ -106,7 +106,7 @@ function startOne(
   terminal: Terminal,
 ): Promise<Replica> {
   const storage = args.has("data") ? fileStorage(join(args.text("data"), id)) : memoryStorage();
-  const observer = teller(id, args.has("json"), terminal);
+  const observer = eventLogger(id, args.has("json"), terminal);
   const transport = transportOf(args, ["localhost", ...originsOf(args)]);
   return launch({
     ...setupOf({ id, cluster, machines, storage, transport, observer, ...coreOptionsOf(args) }),
@@ -114,7 +114,7 @@ function startOne(
   });
 }
 
-/** Resolves only if the replica fails; that it did is told as an event. */
+/** Resolves only if the replica fails. The failure has already been logged as an event. */
 function failureOf({ stopped }: Replica): Promise<number> {
   return new Promise((resolve) => {
     void stopped.then((error: ViewstampError | undefined) => error !== undefined && resolve(exitCodeOf(error)));

@@ -21,7 +21,7 @@ import {
   timesOf,
   timeUpText,
 } from "../lock-options.ts";
-import { tellOfWait } from "../lock-wait.ts";
+import { reportLongWait } from "../lock-wait.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { onEndSignal, signalCode } from "../signals.ts";
 
@@ -48,7 +48,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     const [name] = args.positionals as [string];
     const stand = (): Candidacy => ({
       election: locks.elect(name, { lockDelayMs, ...clientLimitOf(times) }),
-      elected: tellOfWait(locks, [name], terminal),
+      elected: reportLongWait(locks, [name], terminal),
     });
     return lead(stand, args.command, times, terminal);
   });
@@ -56,11 +56,13 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
 
 interface Candidacy {
   readonly election: Election;
-  /** Nobody needs to be told any more for whom it waits. */
+  /** Cancels the message about the current leader. */
   readonly elected: () => void;
 }
 
-/** A candidacy for each term: one that went on could win another while the command of the last is still ending. */
+/**
+ * Each term has its own candidacy. A continuing one could win again while the previous term's command is still exiting.
+ */
 async function lead(
   stand: () => Candidacy,
   command: readonly string[],
@@ -72,8 +74,8 @@ async function lead(
   let stop: Stop | undefined;
   let ended: NodeJS.Signals | null = null;
   const stopWatching = onEndSignal((signal) => {
-    // A running command gets the signal itself, and ends the program by its end; all but SIGTERM may mean to it what they like. One
-    // that is being stopped ends for that.
+    // A running command receives the signal itself, and may handle any signal but SIGTERM without exiting. If the
+    // command is already being stopped, the signal also ends the election.
     if (isRunning && signal !== "SIGTERM" && stop?.signal.aborted !== true) return;
     ended = signal;
     if (!isRunning) void election.close();
@@ -89,11 +91,11 @@ async function lead(
       terminal.message(`viewstamp: elected as the leader of "${election.name}", term ${term}`);
       const env = { VIEWSTAMP_ELECTION: election.name, VIEWSTAMP_TERM: String(term) };
       stop = stopOf(signal, maxHoldMs);
-      const outcome = await runChild(command, { env, signal: stop.signal, graceMs, tell: terminal.message });
+      const outcome = await runChild(command, { env, signal: stop.signal, graceMs, print: terminal.message });
       stop.release();
       isRunning = false;
-      if (outcome.trouble !== "") terminal.message(`viewstamp: cannot run ${command[0]}: ${outcome.trouble}`);
-      if (outcome.trouble !== "" || !(signal.aborted || stop.isTimeUp)) return outcome.code;
+      if (outcome.startError !== "") terminal.message(`viewstamp: cannot run ${command[0]}: ${outcome.startError}`);
+      if (outcome.startError !== "" || !(signal.aborted || stop.isTimeUp)) return outcome.code;
       const what = `the leadership of "${election.name}"`;
       terminal.message(signal.aborted ? lossText(what, signal) : timeUpText(what));
       if (ended !== null) return signalCode(ended);

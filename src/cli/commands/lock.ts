@@ -25,12 +25,12 @@ import {
   timeUpText,
   waitOf,
 } from "../lock-options.ts";
-import { tellOfWait } from "../lock-wait.ts";
+import { reportLongWait } from "../lock-wait.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { onEndSignal, signalCode } from "../signals.ts";
 
 /** How long the release may delay the command's exit code. */
-const RETURN_MS = 2000;
+const RELEASE_WAIT_MS = 2000;
 
 export const lock: Command = {
   name: "lock",
@@ -79,7 +79,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   });
 }
 
-/** @throws {UsageError} before anything is asked for */
+/** @throws {UsageError} */
 function optionsOf(args: Arguments): GroupOptions {
   const lockDelayMs = lockDelayOf(args);
   if (args.has("shared") && lockDelayMs > 0)
@@ -93,7 +93,10 @@ function optionsOf(args: Arguments): GroupOptions {
   };
 }
 
-/** The locks, or the exit code of a wait that a signal ended: whoever is behind in the line must not wait for us. */
+/**
+ * Resolves to the locks, or to an exit code if a signal ends the wait. Closing the client removes its request from the
+ * queue.
+ */
 async function waitFor(
   locks: ClusterLocks,
   names: readonly string[],
@@ -101,7 +104,7 @@ async function waitFor(
   terminal: Terminal,
 ): Promise<AcquiredLocks | null | number> {
   let ended: NodeJS.Signals | undefined;
-  const waitIsOver = tellOfWait(locks, names, terminal);
+  const waitIsOver = reportLongWait(locks, names, terminal);
   const stopWatching = onEndSignal((signal) => {
     ended = signal;
     void locks.close();
@@ -118,7 +121,7 @@ async function waitFor(
   }
 }
 
-/** Gives the exit code: the command's own, unless it was stopped. */
+/** Resolves to the command's own exit code, unless the command had to be stopped. */
 export async function runHolding(
   locks: ClusterLocks,
   held: AcquiredLocks,
@@ -129,25 +132,25 @@ export async function runHolding(
   const { signal } = held;
   const stop = stopOf(signal, maxHoldMs);
   const env = environmentOf(held);
-  const outcome = await runChild(command, { env, signal: stop.signal, graceMs, tell: terminal.message });
+  const outcome = await runChild(command, { env, signal: stop.signal, graceMs, print: terminal.message });
   stop.release();
-  if (outcome.trouble !== "") terminal.message(`viewstamp: cannot run ${command[0]}: ${outcome.trouble}`);
+  if (outcome.startError !== "") terminal.message(`viewstamp: cannot run ${command[0]}: ${outcome.startError}`);
   if (signal.aborted) {
     terminal.message(lossText(titled(held.names), signal));
     return exitCode.lockLost;
   }
-  // A cluster that does not answer is not waited for after that: the lock is free with the end of the session.
+  // If the cluster does not answer in time, exit anyway. The lock is released when the session expires.
   const giveUp = (): void => void locks.close();
   const stopWatching = onEndSignal(giveUp);
-  const late = setTimeout(giveUp, RETURN_MS);
+  const late = setTimeout(giveUp, RELEASE_WAIT_MS);
   await held.release().finally(() => {
     clearTimeout(late);
     stopWatching();
   });
-  const robbed = robbedOf(held);
-  if (robbed !== undefined) terminal.message(`viewstamp: ${titled([robbed])} was stolen while the command ran`);
+  const stolen = robbedOf(held);
+  if (stolen !== undefined) terminal.message(`viewstamp: ${titled([stolen])} was stolen while the command ran`);
   else if (stop.isTimeUp) terminal.message(timeUpText(titled(held.names)));
-  return robbed !== undefined || stop.isTimeUp ? exitCode.lockLost : outcome.code;
+  return stolen !== undefined || stop.isTimeUp ? exitCode.lockLost : outcome.code;
 }
 
 function environmentOf({ locks }: AcquiredLocks): Readonly<Record<string, string>> {

@@ -1,5 +1,5 @@
 /**
- * `viewstamp locks`: who holds and who waits, once or whenever it changes.
+ * `viewstamp locks`: lists the holders and waiters, once or on every change.
  * @module
  */
 import { MAX_TIMEOUT_MS } from "../../client/options.ts";
@@ -47,11 +47,11 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   if (args.has("interval-ms") && !args.has("watch")) throw new UsageError("--interval-ms requires --watch");
   await using client = await connectLocks({ ...accessOf(args), timeoutMs });
   if (args.has("watch")) await watch(client, args, { timeoutMs, intervalMs }, terminal);
-  else show(await look(client, args, { timeoutMs }), args, terminal);
+  else show(await listLocks(client, args, { timeoutMs }), args, terminal);
   return exitCode.ok;
 }
 
-async function look(client: ClusterLocks, args: Arguments, options: LockQueryOptions): Promise<LockSnapshot> {
+async function listLocks(client: ClusterLocks, args: Arguments, options: LockQueryOptions): Promise<LockSnapshot> {
   return beginningWith(args.positionals[0] ?? "", await client.query(options));
 }
 
@@ -60,13 +60,13 @@ function show(snapshot: LockSnapshot, args: Arguments, terminal: Terminal): void
   for (const line of lines) terminal.data(line);
 }
 
-interface Pace {
+interface WatchTiming {
   readonly timeoutMs: number;
   readonly intervalMs: number;
 }
 
 /** A busy cluster changes all the time, so listings are at least this far apart, and take at most half of the time. */
-const LEAST_GAP_MS = 50;
+const MIN_GAP_MS = 50;
 
 /**
  * Runs until it is interrupted, also through outages. Caching clients are not asked what they use, because they would
@@ -75,18 +75,18 @@ const LEAST_GAP_MS = 50;
 async function watch(
   client: ClusterLocks,
   args: Arguments,
-  { timeoutMs, intervalMs }: Pace,
+  { timeoutMs, intervalMs }: WatchTiming,
   terminal: Terminal,
 ): Promise<void> {
   const interrupted = new AbortController();
   const stopWatching = onEndSignal(() => interrupted.abort());
   const redraws = process.stdout.isTTY === true && !args.has("json");
   const { signal } = interrupted;
-  const report = (trouble: ViewstampError | undefined): void => {
-    if (trouble === undefined) return startRedrawing();
+  const report = (problem: ViewstampError | undefined): void => {
+    if (problem === undefined) return startRedrawing();
     // Redrawing would erase the message, and make the old listing look current.
     stopRedrawing();
-    terminal.message(`viewstamp: ${trouble.message}; retrying`);
+    terminal.message(`viewstamp: ${problem.message}; retrying`);
   };
   const changes = lockChanges(client, { signal, onTrouble: report });
   let redrawing: ReturnType<typeof setInterval> | undefined;
@@ -107,13 +107,13 @@ async function watch(
       try {
         await changes.next(intervalMs);
         const began = performance.now();
-        const snapshot = await look(client, args, { signal, timeoutMs, showsKept: true });
+        const snapshot = await listLocks(client, args, { signal, timeoutMs, showsKept: true });
         const listedAt = performance.now();
         if (fingerprint(snapshot) !== last) draw(snapshot);
         last = fingerprint(snapshot);
         redraw = () => draw(aged(snapshot, performance.now() - listedAt));
         startRedrawing();
-        await sleep(Math.min(intervalMs, Math.max(LEAST_GAP_MS, listedAt - began)), signal);
+        await sleep(Math.min(intervalMs, Math.max(MIN_GAP_MS, listedAt - began)), signal);
       } catch (error) {
         if (signal.aborted) return;
         if (!(error instanceof ViewstampError) || exitCodeOf(error) === exitCode.denied) throw error;

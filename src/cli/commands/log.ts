@@ -1,6 +1,5 @@
 /**
- * `viewstamp log verify DIR` and `viewstamp log dump DIR`: what is in a data directory, without a node and without
- * touching anything.
+ * `viewstamp log verify DIR` and `viewstamp log dump DIR`: inspect a data directory without changing it.
  * @module
  */
 import { readdir, stat } from "node:fs/promises";
@@ -18,7 +17,7 @@ import { JsonList } from "../output/json-list.ts";
 import { dumpLines, dumpObjects } from "../output/log-dump.ts";
 import { blockLine, blockObject, verificationLines } from "../output/log-report.ts";
 import type { Terminal } from "../output/terminal.ts";
-import { got } from "../promised.ts";
+import { got } from "../promisify.ts";
 
 export const log: Command = {
   name: "log",
@@ -44,40 +43,40 @@ export const log: Command = {
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const [action, directory = ""] = args.positionals;
   if (action === "dump" && args.has("blocks")) throw new UsageError("--blocks applies only to log verify");
-  const place = await placeOfData(directory);
-  const holder = await got<string | undefined>((held) => holderOf(place, held));
+  const path = await dataDirectory(directory);
+  const holder = await got<string | undefined>((held) => holderOf(path, held));
   if (holder !== undefined) {
     const { yellow } = terminal.messageStyle;
     terminal.message(
       yellow(
-        `viewstamp: ${holder} is using ${place} (or the directory it was copied from), so files may change while they are read`,
+        `viewstamp: ${holder} is using ${path} (or the directory it was copied from), so files may change while they are read`,
       ),
     );
   }
-  const looks = holder === undefined ? 1 : LOOKS;
-  if (action === "dump") return codeOf(await dump(place, args, terminal));
-  // Also before `| head` the exit code is the verdict.
-  return codeOf(await report(place, looks, args, { ...terminal, data: terminal.finding }));
+  const attempts = holder === undefined ? 1 : LIVE_ATTEMPTS;
+  if (action === "dump") return codeOf(await dump(path, args, terminal));
+  // The exit code must be the verdict even if the reader goes away, as with `| head`.
+  return codeOf(await report(path, attempts, args, { ...terminal, data: terminal.finding }));
 }
 
-/** Where a node runs, files come and go while they are read: what looks wrong once may have been just that. */
-const LOOKS = 5;
+/** A running node creates and deletes files while they are read, so a single failed check proves nothing. */
+const LIVE_ATTEMPTS = 5;
 
-async function report(place: string, looks: number, args: Arguments, terminal: Terminal): Promise<Verification> {
-  if (args.has("blocks") && args.has("json")) return await reportBlocks(place, terminal);
+async function report(path: string, attempts: number, args: Arguments, terminal: Terminal): Promise<Verification> {
+  if (args.has("blocks") && args.has("json")) return await reportBlocks(path, terminal);
   const visit: PieceVisitor = (file, piece) => {
     if (args.has("blocks")) terminal.data(blockLine(file, piece));
   };
-  const verification = await lookedAt(args.has("blocks") ? 1 : looks, () => verified(place, visit));
-  if (args.has("json")) terminal.data(JSON.stringify({ directory: place, ...verification }));
-  else for (const line of verificationLines(place, verification, terminal.dataStyle)) terminal.data(line);
+  const verification = await retried(args.has("blocks") ? 1 : attempts, () => verified(path, visit));
+  if (args.has("json")) terminal.data(JSON.stringify({ directory: path, ...verification }));
+  else for (const line of verificationLines(path, verification, terminal.dataStyle)) terminal.data(line);
   return verification;
 }
 
-async function reportBlocks(place: string, terminal: Terminal): Promise<Verification> {
-  const blocks = new JsonList(terminal, { directory: place }, "blocks");
+async function reportBlocks(path: string, terminal: Terminal): Promise<Verification> {
+  const blocks = new JsonList(terminal, { directory: path }, "blocks");
   try {
-    const verification = await verified(place, (file, piece) => blocks.add(blockObject(file, piece)));
+    const verification = await verified(path, (file, piece) => blocks.add(blockObject(file, piece)));
     blocks.end(verification);
     return verification;
   } catch (error) {
@@ -86,9 +85,9 @@ async function reportBlocks(place: string, terminal: Terminal): Promise<Verifica
   }
 }
 
-async function dump(place: string, args: Arguments, terminal: Terminal): Promise<Verification> {
+async function dump(path: string, args: Arguments, terminal: Terminal): Promise<Verification> {
   const isJson = args.has("json");
-  const verification = await verified(place, (file, piece) => {
+  const verification = await verified(path, (file, piece) => {
     if (isJson) for (const one of dumpObjects(file, piece)) terminal.data(JSON.stringify(one));
     else for (const line of dumpLines(file, piece)) terminal.data(line);
   });
@@ -97,13 +96,13 @@ async function dump(place: string, args: Arguments, terminal: Terminal): Promise
   return verification;
 }
 
-/** Looks again, at most so often in all, while the disk fails or something is damaged. */
-async function lookedAt(looks: number, look: () => Promise<Verification>): Promise<Verification> {
-  for (let left = looks; left > 1; left--) {
-    const found = await look().catch(() => undefined);
+/** Repeats the check, up to `attempts` times in all, while it fails or finds corruption. */
+async function retried(attempts: number, check: () => Promise<Verification>): Promise<Verification> {
+  for (let left = attempts; left > 1; left--) {
+    const found = await check().catch(() => undefined);
     if (found !== undefined && found.verdict !== "damaged") return found;
   }
-  return await look();
+  return await check();
 }
 
 export function verified(directory: string, visit: PieceVisitor): Promise<Verification> {
@@ -115,14 +114,20 @@ export function verified(directory: string, visit: PieceVisitor): Promise<Verifi
   });
 }
 
-/** The whole path. @throws {UsageError} also if an interrupted recovery has left the data elsewhere */
-export async function placeOfData(directory: string): Promise<string> {
+/**
+ * Returns the absolute path of a data directory.
+ * @throws {UsageError} if the directory is missing, or an interrupted recovery has left the data elsewhere
+ */
+export async function dataDirectory(directory: string): Promise<string> {
   const left = leftByRecovery(resolve(directory));
   if (left !== undefined) throw new UsageError(left);
   return await existingDirectory(directory);
 }
 
-/** The whole path. @throws {UsageError} */
+/**
+ * Returns the absolute path.
+ * @throws {UsageError}
+ */
 export async function existingDirectory(directory: string): Promise<string> {
   const refused = (cause: NodeJS.ErrnoException): never => {
     if (cause.code === "ENOENT" || cause.code === "ENOTDIR") throw new UsageError(`there is no directory ${directory}`);

@@ -26,16 +26,16 @@ import type { Arguments } from "../arguments.ts";
 import { builtInMachines } from "../built-in.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { checkedAddress, checkedId } from "../connection.ts";
+import { withDirectoryLock } from "../directory-lock.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
-import { holding } from "../hold.ts";
 import { interruptible } from "../interruption.ts";
 import { machineOption, machinesOf } from "../machine-option.ts";
-import { checkPlaces, newClusterId, newIncarnation, replaceData, skipSince } from "../new-data.ts";
+import { checkSkip, newClusterId, newIncarnation, replaceData, skipSince } from "../new-data.ts";
 import { callIn } from "../output/log-dump.ts";
-import { placeOf } from "../output/log-report.ts";
+import { viewstampText } from "../output/log-report.ts";
 import type { Terminal } from "../output/terminal.ts";
-import { got } from "../promised.ts";
-import { placeOfData } from "./log.ts";
+import { got } from "../promisify.ts";
+import { dataDirectory } from "./log.ts";
 
 export const recover: Command = {
   name: "recover",
@@ -77,8 +77,8 @@ export const recover: Command = {
 };
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
-  // Where a link leads: the new data belongs on the same disk.
-  const directory = await realpath(await placeOfData(args.positionals[0]!));
+  // Resolve symbolic links, because the new data belongs on the same disk as the old.
+  const directory = await realpath(await dataDirectory(args.positionals[0]!));
   const holder = await got<string | undefined>((held) => holderOf(directory, held));
   if (holder !== undefined)
     throw new ViewstampError(
@@ -90,24 +90,27 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const origin = args.has("machines") ? parseMachines(args.text("machines")) : undefined;
   const machines = await machinesOf(args);
   if (args.has("force")) {
-    return await holding(directory, async (letGo) => {
-      const found = await look(directory, skip, terminal);
+    return await withDirectoryLock(directory, async (unlock) => {
+      const found = await survey(directory, skip, terminal);
       if (found === undefined) return exitCode.damaged;
       const leave = async (): Promise<void> => {
-        await writeFile(join(directory, RECOVERED), `${written}\n`, { mode: FILE_MODE });
-        await letGo();
+        await writeFile(join(directory, RECOVERED_FILE), `${written}\n`, { mode: FILE_MODE });
+        await unlock();
       };
-      return await renew(directory, beginningWith(origin, found), machines, skip, leave, args, terminal);
+      return await createCluster(directory, withOrigin(origin, found), machines, skip, leave, args, terminal);
     });
   }
-  const found = await look(directory, skip, terminal);
+  const found = await survey(directory, skip, terminal);
   if (found === undefined) return exitCode.damaged;
   if (args.has("json")) terminal.data(JSON.stringify(foundIn(found)));
   terminal.message("viewstamp: nothing was changed; add --force to create a new cluster from this data");
   return exitCode.failed;
 }
 
-/** In the order of their names. @throws {UsageError} */
+/**
+ * Returns the machines sorted by name.
+ * @throws {UsageError}
+ */
 function parseMachines(text: string): MachineVersion[] {
   const machines = text.split(",").map((part) => {
     const [, name, version] = /^([^=\s]{1,64})=([1-9]\d{0,8})$/.exec(part.trim()) ?? [];
@@ -119,8 +122,11 @@ function parseMachines(text: string): MachineVersion[] {
   return machines.sort((a, b) => compareIds(a.name, b.name));
 }
 
-/** @throws {UsageError} if the data knows better */
-function beginningWith(origin: readonly MachineVersion[] | undefined, found: Salvaged): Salvaged {
+/**
+ * Applies `--machines`.
+ * @throws {UsageError} if the data records other machines
+ */
+function withOrigin(origin: readonly MachineVersion[] | undefined, found: Salvaged): Salvaged {
   const machines = machinesKnown(found);
   if (origin === undefined) return found;
   const given = { origin: withCalledSystem(origin, found.entries), promised: [] };
@@ -130,24 +136,24 @@ function beginningWith(origin: readonly MachineVersion[] | undefined, found: Sal
 }
 
 /**
- * When data had been written last, of which a cluster was made: whoever starts a node on it once more writes it anew, and a second
- * cluster has to begin beyond the first all the same.
+ * A file in the old directory that records its last write time at the first recovery. Starting a node on the directory
+ * changes the modification times, but a second recovery must still skip past the first cluster's log.
  */
-const RECOVERED = "recovered-of";
+const RECOVERED_FILE = "recovered-of";
 
-/** When the data was last written, in milliseconds since 1970. Whatever else lies beside it says nothing of that. */
+/** When the data was last written, in Unix milliseconds. Only logs, snapshots and watermarks count. */
 async function writtenAt(directory: string): Promise<number> {
-  const before = Number(await readFile(join(directory, RECOVERED), "utf8").catch(() => Number.NaN));
+  const before = Number(await readFile(join(directory, RECOVERED_FILE), "utf8").catch(() => Number.NaN));
   const names = (await readdir(directory)).filter((name) => /^(aside-\d+-)?(log|snapshot|mark)-\d+$/.test(name));
   const timeOf = ({ mtimeMs }: { readonly mtimeMs: number }): number => mtimeMs;
-  // Who may not look at a file learns that from whoever has to read it.
+  // An unreadable file is ignored here, and reported when the recovery reads it.
   const times = names.map((name) => lstat(join(directory, name)).then(timeOf, () => 0));
   const newest = Math.max(0, ...(await Promise.all(times)));
   return before > 0 ? Math.min(before, newest) : newest;
 }
 
-/** Says what can be recovered, and what may be lost; `undefined` if nothing can. */
-async function look(directory: string, skip: number, terminal: Terminal): Promise<Salvaged | undefined> {
+/** Prints what can be recovered and what may be lost. Resolves to `undefined` if nothing can be recovered. */
+async function survey(directory: string, skip: number, terminal: Terminal): Promise<Salvaged | undefined> {
   const found = await got<Salvaged>((read) => salvage(fileDisk(directory), placeOfState, read)).catch(
     (error: unknown) => {
       if (!(error instanceof Damage)) throw asStorageError(error, directory);
@@ -156,17 +162,17 @@ async function look(directory: string, skip: number, terminal: Terminal): Promis
     },
   );
   if (found === undefined) return undefined;
-  checkPlaces(found.highest, skip);
+  checkSkip(found.highest, skip);
   for (const line of whatMayBeLost(found)) terminal.message(line);
   return found;
 }
 
-async function renew(
+async function createCluster(
   directory: string,
   found: Salvaged,
   machines: readonly AnyMachine[],
   skip: number,
-  letGo: () => Promise<void>,
+  unlock: () => Promise<void>,
   args: Arguments,
   terminal: Terminal,
 ): Promise<number> {
@@ -187,9 +193,9 @@ async function renew(
       `viewstamp: the record of the initial state machines is lost; assuming ${versionsText(cluster.machines.origin)}. ` +
         "If the cluster began with others, move the old directory back and list them in --machines",
     );
-  if (cluster.isStampedAnew) terminal.message(STAMPED_ANEW);
-  else if (machine !== undefined && skip > 0 && found.entries.length > 0) terminal.message(EXECUTED);
-  await interruptible((interrupted) => replaceData(directory, kept, cluster, member, interrupted, letGo));
+  if (cluster.isStampedAnew) terminal.message(REINDEXED_WARNING);
+  else if (machine !== undefined && skip > 0 && found.entries.length > 0) terminal.message(REPLAYED_WARNING);
+  await interruptible((interrupted) => replaceData(directory, kept, cluster, member, interrupted, unlock));
   const { clusterId } = cluster;
   if (args.has("json")) terminal.data(JSON.stringify({ clusterId, member, kept, ...foundIn(found) }));
   else terminal.data(`cluster ${clusterId}, with ${member.id} at ${member.url}; the old data is in ${kept}`);
@@ -199,12 +205,12 @@ async function renew(
 
 type Made = NewCluster & { readonly isStampedAnew: boolean };
 
-const STAMPED_ANEW =
+const REINDEXED_WARNING =
   "viewstamp: the data uses custom state machines, so the entries after its snapshot will be replayed at higher log " +
   "indexes. If a machine derives values from them (versions, tokens), the results may differ; to avoid that, move the " +
   "old directory back and use --machine FILE or --skip 0";
 
-const EXECUTED =
+const REPLAYED_WARNING =
   "viewstamp: the log was replayed with the built-in kv and locks. If your own machines have these names, their data " +
   "is missing; move the old directory back and use --skip 0";
 
@@ -212,7 +218,9 @@ const WHAT_NEXT =
   "viewstamp: start this node, and the others with empty directories; a cluster of several nodes serves requests once " +
   "a second node has caught up";
 
-/** Nothing that the log asks of it is a command of this machine: it was written for another of the same name. */
+/**
+ * Whether the log was written for a custom machine of the same name: none of its calls is a command of this machine.
+ */
 function isNamesake({ name, commands }: AnyMachine, entries: readonly Entry[]): boolean {
   const asked = new Set<string>();
   for (const { kind, body } of entries) {
@@ -222,7 +230,10 @@ function isNamesake({ name, commands }: AnyMachine, entries: readonly Entry[]): 
   return asked.size > 0 && ![...asked].some((command) => Object.hasOwn(commands, command));
 }
 
-/** The same node in the new cluster. @throws {UsageError} if the data does not know it */
+/**
+ * The node's identity in the new cluster.
+ * @throws {UsageError} if neither the data nor the flags identify the node
+ */
 function memberOf({ facts }: Salvaged, args: Arguments): Member {
   const known = [...(facts.view?.members ?? []), ...(facts.view?.acceptors ?? [])];
   const self = known.find(({ incarnation }) => incarnation === facts.identity?.incarnation);
@@ -233,20 +244,20 @@ function memberOf({ facts }: Salvaged, args: Arguments): Member {
   return { id, incarnation: newIncarnation(), url: checkedAddress(args.text("url", knownUrl), "--url") };
 }
 
-/** What is to be known of one copy, to compare it with others. */
+/** The summary by which an operator compares the surviving replicas. */
 interface Found {
-  /** The cluster whose data it is. */
+  /** The id of the cluster that wrote the data. */
   readonly of: string | null;
   /** The newest view known here. */
   readonly vid: number;
   readonly members: readonly string[];
-  /** The node is a member of that view: it held whatever was committed before it. */
+  /** Whether the node is a member of that view, and so has everything that was committed before the view. */
   readonly isMember: boolean;
   /** The last entry that is kept. */
   readonly through: Viewstamp;
   readonly damage: string | null;
   readonly wasAside: boolean;
-  /** The number in the names of its files, `aside-N-`. */
+  /** For quarantined data, the N in its file names `aside-N-`. */
   readonly aside: number | null;
   readonly others: readonly {
     readonly aside: number | null;
@@ -262,7 +273,7 @@ function foundIn({ facts, base, entries, damage, aside, others }: Salvaged): Fou
     vid: view?.vid ?? 0,
     members: view?.members.map(({ id }) => id) ?? [],
     isMember: isOfMember(facts),
-    through: placeIn(entries.at(-1) ?? base),
+    through: viewstampIn(entries.at(-1) ?? base),
     damage: damage ?? null,
     wasAside: aside !== undefined,
     aside: aside ?? null,
@@ -270,7 +281,7 @@ function foundIn({ facts, base, entries, damage, aside, others }: Salvaged): Fou
   };
 }
 
-function placeIn({ vid, seqno }: Viewstamp): Viewstamp {
+function viewstampIn({ vid, seqno }: Viewstamp): Viewstamp {
   return { vid, seqno };
 }
 
@@ -289,17 +300,17 @@ function whatMayBeLost(found: Salvaged): string[] {
         `not used: ${filesOf(other.aside)}: ` +
         (other.through === null
           ? "nothing can be read"
-          : `view ${other.vid}, everything through ${placeOf(other.through)}`),
+          : `view ${other.vid}, everything through ${viewstampText(other.through)}`),
     ),
     ...(damage === undefined
       ? []
-      : [`damaged: ${damage}; the entries after ${placeOf(last)} in this directory are lost`]),
+      : [`damaged: ${damage}; the entries after ${viewstampText(last)} in this directory are lost`]),
     ...doubts,
     last.seqno === 0
       ? "kept: only the cluster configuration, because no log entry is readable"
-      : `kept: everything through ${placeOf(last)}, including writes that were never acknowledged`,
+      : `kept: everything through ${viewstampText(last)}, including writes that were never acknowledged`,
     isMember && damage === undefined && aside === null
       ? `may be lost: writes acknowledged in views after ${vid}, if there were any`
-      : `may be lost: writes acknowledged after ${placeOf(last)}, because this is not a member's complete log`,
+      : `may be lost: writes acknowledged after ${viewstampText(last)}, because this is not a member's complete log`,
   ];
 }

@@ -15,11 +15,11 @@ import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { checkedAddress, namedNodesOf, originsOf, transportOf } from "../connection.ts";
 import { coreOptionSpecs, coreOptionsOf, inFlagTerms } from "../core-options.ts";
-import { endProcess } from "../ending.ts";
 import { exitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
+import { endProcess } from "../exit-process.ts";
 import { machineOption, machinesOf } from "../machine-option.ts";
 import type { OptionSpecs } from "../option-spec.ts";
-import { teller, tellStory } from "../output/facts.ts";
+import { eventLogger, logText } from "../output/event-log.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { nodeTlsOptions, secretOptions, secretsOf } from "../security-options.ts";
 import { onSignals, signalCode } from "../signals.ts";
@@ -86,14 +86,17 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     throw new UsageError(`${args.label("allow-anonymous")} needs a secret; give --secret-file or set VIEWSTAMP_SECRET`);
   const transport = transportOf(args, originsOf(args));
   const isJson = args.has("json");
-  const observer = teller(id, isJson, terminal);
-  const say = (text: string): void => {
-    if (isJson) terminal.news(JSON.stringify({ event: "waiting", id, text }));
-    else tellStory(id, terminal.messageStyle.yellow(text), terminal);
+  const observer = eventLogger(id, isJson, terminal);
+  const logWaiting = (text: string): void => {
+    if (isJson) terminal.jsonLog(JSON.stringify({ event: "waiting", id, text }));
+    else logText(id, terminal.messageStyle.yellow(text), terminal);
   };
   const machines = await machinesOf(args);
   const stopping = new Stopping();
-  let slow = setTimeout(() => say("still starting: reading its data, or waiting for the disk or DNS"), SLOW_START_MS);
+  let slow = setTimeout(
+    () => logWaiting("still starting: reading its data, or waiting for the disk or DNS"),
+    SLOW_START_MS,
+  );
   try {
     const replica = await startReplica({
       id,
@@ -116,7 +119,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
       const answers = await clusterStatus(cluster, systemEnvironment, transport, undefined, credential).catch(() => []);
       // There are no answers if an address cannot be dialled, such as one with port 0.
       const why = answers.length > 0 ? whyWaiting(id, cluster, answers) : undefined;
-      if (why !== undefined) say(why);
+      if (why !== undefined) logWaiting(why);
     }, SLOW_START_MS);
     return await Promise.race([endOf(replica), stopping.of(replica, args.has("with-parent"))]);
   } finally {
@@ -137,7 +140,7 @@ export function flushWarning({
   );
 }
 
-/** It has no rights and a short life, because it is sent to addresses that have not proved anything. */
+/** The credential has no rights and expires soon, because it is sent to addresses that have not been authenticated. */
 async function statusCredential(id: string, secret: Secrets | undefined): Promise<string | undefined> {
   return secret && (await issueCredential({ secret, subject: `node ${id}`, rights: [], ttlMs: 60_000 }));
 }
@@ -149,10 +152,10 @@ function whyWaiting(
   answers: readonly StatusAnswer[],
 ): string | undefined {
   const statuses = answers.flatMap(({ status }) => status ?? []);
-  const troubles = statuses.filter(({ trouble }) => trouble !== "");
-  if (troubles.some(({ id }) => id === self) || statuses.some(({ vid }) => vid > 0)) return undefined;
-  if (troubles.length > 0) {
-    const reasons = troubles.map(({ id, trouble }) => `${id}: ${trouble}`).join("; ");
+  const withProblems = statuses.filter(({ trouble }) => trouble !== "");
+  if (withProblems.some(({ id }) => id === self) || statuses.some(({ vid }) => vid > 0)) return undefined;
+  if (withProblems.length > 0) {
+    const reasons = withProblems.map(({ id, trouble }) => `${id}: ${trouble}`).join("; ");
     return `waiting for a node with healthy data, because this is not a new cluster (${reasons})`;
   }
   const failed = Object.entries(cluster).flatMap(([id, url]) => {
@@ -202,10 +205,10 @@ class Stopping {
   /** Resolves at the second signal. */
   of(replica: Replica, withParent: boolean): Promise<number> {
     return new Promise((resolve) => {
-      let isAsked = false;
+      let isStopping = false;
       this.#stop = () => {
-        if (isAsked) return resolve(exitCode.failed);
-        isAsked = true;
+        if (isStopping) return resolve(exitCode.failed);
+        isStopping = true;
         void replica.stop();
       };
       this.unwatch();

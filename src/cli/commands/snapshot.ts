@@ -20,10 +20,10 @@ import { type Command, jsonOption } from "../command.ts";
 import { accessOf, clientOptions, clusterOption, namedNodesOf, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
 import { interruptible } from "../interruption.ts";
-import { checkPlaces, makeAll, newClusterId, newIncarnation, skipSince, vacantPlace } from "../new-data.ts";
-import { placeOf } from "../output/log-report.ts";
+import { checkSkip, createDirectories, emptyDirectory, newClusterId, newIncarnation, skipSince } from "../new-data.ts";
+import { viewstampText } from "../output/log-report.ts";
 import type { Terminal } from "../output/terminal.ts";
-import { done, got } from "../promised.ts";
+import { done, got } from "../promisify.ts";
 import { existingDirectory } from "./log.ts";
 
 export const snapshot: Command = {
@@ -73,7 +73,7 @@ async function save(file: string, args: Arguments, terminal: Terminal): Promise<
   const { at, chunks, clusterId } = await interruptible((interrupted) => saveTo(file, args, interrupted));
   const bytes = await sizeOf(file);
   if (args.has("json")) terminal.data(JSON.stringify({ file, clusterId, at, chunks, bytes }));
-  else terminal.data(`${file}: the state of cluster ${clusterId} at ${placeOf(at)}, ${bytes} bytes`);
+  else terminal.data(`${file}: the state of cluster ${clusterId} at ${viewstampText(at)}, ${bytes} bytes`);
   return exitCode.ok;
 }
 
@@ -102,7 +102,7 @@ async function saveTo(file: string, args: Arguments, interrupted: AbortSignal): 
     await written((finished) => writer.finish({ clusterId, at, savedAt, machines }, finished));
     return copied;
   } catch (error) {
-    // Why it failed is what counts, not what else the disk refuses. No file is closed while it is written to.
+    // Report the first error, not those of the clean-up. The last write must finish before the file is closed.
     await taking.catch(() => {});
     await done((abandoned) => writer.abandon(abandoned)).catch(() => {});
     throw error;
@@ -125,15 +125,15 @@ async function restore(file: string, args: Arguments, terminal: Terminal): Promi
   if (backup === undefined) return exitCode.damaged;
   const { at, savedAt } = backup.info;
   const skip = args.integer("skip", skipSince(savedAt));
-  checkPlaces(at.seqno, skip);
+  checkSkip(at.seqno, skip);
   const directories: [id: string, directory: string][] = [];
-  for (const [id, directory] of named) directories.push([id, await vacantPlace(directory)]);
+  for (const [id, directory] of named) directories.push([id, await emptyDirectory(directory)]);
   checkApart(directories);
   const members = directories.map(([id]): Member => ({ id, incarnation: newIncarnation(), url: urls[id]! }));
   const cluster = clusterOfCopy(newClusterId(), savedState(disk, backup), members, skip);
   const wanted = directories.map(([, directory], index) => ({ directory, member: members[index]! }));
-  await interruptible((interrupted) => makeAll(cluster, wanted, interrupted));
-  return tell(cluster, backup, directories, Object.keys(urls), args, terminal);
+  await interruptible((interrupted) => createDirectories(cluster, wanted, interrupted));
+  return printRestored(cluster, backup, directories, Object.keys(urls), args, terminal);
 }
 
 function savedState(disk: DiskReader, backup: Backup): SavedState {
@@ -145,7 +145,7 @@ function savedState(disk: DiskReader, backup: Backup): SavedState {
   };
 }
 
-function tell(
+function printRestored(
   { clusterId, snapshot: moved }: NewCluster,
   { info }: Backup,
   directories: readonly (readonly [id: string, directory: string])[],
@@ -159,8 +159,10 @@ function tell(
     return exitCode.ok;
   }
   const saved = new Date(info.savedAt).toISOString();
-  terminal.data(`cluster ${clusterId}: the state of cluster ${info.clusterId} at ${placeOf(info.at)}, saved ${saved}`);
-  terminal.data(`the log continues at ${placeOf(at)}`);
+  terminal.data(
+    `cluster ${clusterId}: the state of cluster ${info.clusterId} at ${viewstampText(info.at)}, saved ${saved}`,
+  );
+  terminal.data(`the log continues at ${viewstampText(at)}`);
   for (const [id, directory] of directories) terminal.data(`${id}: ${directory}`);
   const others = ids.filter((id) => !directories.some(([one]) => one === id));
   if (others.length > 0) terminal.data(`start ${others.join(" ")} with empty directories`);
@@ -185,7 +187,10 @@ function whatElse(file: string, kind: string): string {
   return `${file} is a ${kind} file from a data directory, not a backup from "viewstamp snapshot save"`;
 }
 
-/** Each is made by itself and then renamed. @throws {UsageError} if one would be in another */
+/**
+ * Each directory is renamed separately, so they must not nest.
+ * @throws {UsageError}
+ */
 function checkApart(directories: readonly (readonly [id: string, directory: string])[]): void {
   for (const [index, [id, inner]] of directories.entries()) {
     const isAround = (outer: string): boolean => inner === outer || inner.startsWith(outer + sep);

@@ -31,8 +31,8 @@ export const watch: Command = {
     await using client = await connect({ ...accessOf(args), machine: kv, timeoutMs: timeoutOf(args) });
     const interrupted = new AbortController();
     const stopListening = onEndSignal(() => interrupted.abort());
-    const onTrouble = (trouble: ViewstampError | undefined): void =>
-      terminal.message(`viewstamp: ${trouble === undefined ? "watching again" : `waiting: ${trouble.message}`}`);
+    const onTrouble = (problem: ViewstampError | undefined): void =>
+      terminal.message(`viewstamp: ${problem === undefined ? "watching again" : `waiting: ${problem.message}`}`);
     try {
       for await (const batch of client.watch({ prefix, signal: interrupted.signal, onTrouble })) {
         for (const line of args.has("json") ? [jsonOf(batch)] : linesOf(batch)) terminal.data(line);

@@ -1,6 +1,5 @@
 /**
- * One JSON object with a long list in it, printed while the list is being found, a line for each item: it need not fit in
- * memory.
+ * Streams a JSON object that contains one long list, a line per item, so that the list need not fit in memory.
  * @module
  */
 import type { Terminal } from "./terminal.ts";
@@ -10,7 +9,7 @@ export class JsonList {
   readonly #opening: string;
   #hasItems = false;
 
-  /** `before`: what the object holds before its list; nothing is printed yet. */
+  /** `before` holds the fields that precede the list. Nothing is printed yet. */
   constructor(terminal: Terminal, before: object, name: string) {
     this.#terminal = terminal;
     this.#opening = `${JSON.stringify(before).slice(0, -1)},${JSON.stringify(name)}:[`;
@@ -22,12 +21,12 @@ export class JsonList {
     this.#hasItems = true;
   }
 
-  /** Prints what stands behind the list. */
+  /** Closes the list, and prints the fields that follow it. */
   end(after: object): void {
     this.#terminal.data(`${this.#hasItems ? "" : this.#opening}],${JSON.stringify(after).slice(1)}`);
   }
 
-  /** Whoever has begun to read a document gets a whole one, also if the rest of it cannot be found. */
+  /** Closes a partly printed object with an `error` field, so that the output stays valid JSON. */
   fail(error: unknown): void {
     if (this.#hasItems) this.end({ error: error instanceof Error ? error.message : String(error) });
   }

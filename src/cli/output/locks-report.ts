@@ -1,17 +1,17 @@
 /**
- * Who holds and who waits: as a table for people, as JSON for programs.
+ * Formats the holders and waiters of locks, as a table or as JSON.
  * @module
  */
 import type { LockInfo, LockSnapshot } from "../../entry/locks.ts";
 import { columns } from "./table.ts";
 
-/** The same of the locks whose names begin so. */
+/** Selects the locks whose names begin with `prefix`. */
 export function beginningWith(prefix: string, { held, pending }: LockSnapshot): LockSnapshot {
   const fits = ({ name }: LockInfo): boolean => name.startsWith(prefix);
   return { held: held.filter(fits), pending: pending.filter(fits) };
 }
 
-/** One row for each holder and waiter, waiters in the order of their line. */
+/** One row for each holder and waiter. Waiters are in queue order. */
 export function locksTable(snapshot: LockSnapshot): string[] {
   const rows = byLock(snapshot).flatMap(({ held, pending }) => [
     ...held.map((one) => rowOf(one, stateOf(one), `${pending.length} waiting`)),
@@ -20,7 +20,7 @@ export function locksTable(snapshot: LockSnapshot): string[] {
   return columns([["NAME", "STATE", "MODE", "AGE", "TOKEN", "QUEUE", "CLIENT", "OWNER"], ...rows]);
 }
 
-/** For each lock its own part; a lock and a semaphore of one name are two things. */
+/** Groups a snapshot by lock. A lock and a semaphore with the same name are separate groups. */
 function byLock({ held, pending }: LockSnapshot): LockSnapshot[] {
   const parts = new Map<string, LockSnapshot>();
   const partOf = ({ name, permits }: LockInfo): LockSnapshot => {
@@ -34,17 +34,17 @@ function byLock({ held, pending }: LockSnapshot): LockSnapshot[] {
   return [...parts.values()];
 }
 
-/** Whose session was lost holds nothing, and nobody else does for a while. */
+/** During a lock delay the lock is listed under its expired holder, but no client holds it. */
 function stateOf({ availableInMs, isKept }: LockInfo): string {
   if (availableInMs !== undefined) return `lost, free in ${ageText(availableInMs)}`;
   return isKept === true ? "cached" : "held";
 }
 
-function rowOf(info: LockInfo, state: string, line: string): string[] {
+function rowOf(info: LockInfo, state: string, queue: string): string[] {
   const { name, mode, permits, ageMs, token, clientId, owner } = info;
   const what = permits === undefined ? mode : `permit of ${permits}`;
   const number = token === undefined ? "-" : String(token);
-  return [shown(name), state, what, ageText(ageMs), number, line, clientId, inLine(owner)];
+  return [shown(name), state, what, ageText(ageMs), number, queue, clientId, inLine(owner)];
 }
 
 /** A holder in one line. */
@@ -52,7 +52,7 @@ export function holderText({ name, mode, clientId, owner, ageMs, token }: LockIn
   return `${shown(name)} ${mode} ${clientId} ${owner === "" ? "-" : shown(owner)} ${ageText(ageMs)} ${token}`;
 }
 
-/** One JSON object; tokens are strings, for they are too large for most readers of numbers. */
+/** Tokens are strings, because most JSON parsers would round such large numbers. */
 export function locksJson(snapshot: LockSnapshot): string {
   const locks = byLock(snapshot).map(({ held, pending }) => {
     const { name = "", permits } = held[0] ?? pending[0] ?? {};
@@ -70,7 +70,7 @@ export function plain({ mode, clientId, owner, ageMs, token, availableInMs, isKe
   };
 }
 
-/** What is the same as long as nobody comes or goes. */
+/** A string that changes only when a holder or waiter changes, not when they age. */
 export function fingerprint({ held, pending }: LockSnapshot): string {
   const of = ({ name, mode, clientId, token, ...info }: LockInfo): string[] => [
     ...[name, mode, clientId, String(token)],
@@ -84,7 +84,7 @@ function shown(text: string): string {
   return /^[\p{L}\p{N}\p{P}\p{S}]+$/u.test(text) ? text : JSON.stringify(text);
 }
 
-/** The same for the last column, where a space breaks nothing. */
+/** Like `shown`, for the last column, where spaces are harmless. */
 export function inLine(text: string): string {
   return /^[\p{L}\p{N}\p{P}\p{S} ]*$/u.test(text) ? text : JSON.stringify(text);
 }

@@ -11,7 +11,7 @@ import type { MachineVersion } from "../../protocol/machine.ts";
 import type { View } from "../../protocol/view.ts";
 import { NOTE_NAME } from "../../storage/names.ts";
 import type { LogRecord } from "../../storage/records.ts";
-import { placeOf } from "./log-report.ts";
+import { viewstampText } from "./log-report.ts";
 
 /** A line for each record, and one for each entry of an append. */
 export function dumpLines(file: string, { offset, bytes, content }: Piece): string[] {
@@ -28,12 +28,12 @@ export function dumpLines(file: string, { offset, bytes, content }: Piece): stri
       const end = runs.at(-1);
       const log =
         end === undefined
-          ? `no entries after ${placeOf(base)}`
-          : `log after ${placeOf(base)} to ${end.vid}.${end.lastSeqno}`;
+          ? `no entries after ${viewstampText(base)}`
+          : `log after ${viewstampText(base)} to ${end.vid}.${end.lastSeqno}`;
       return [`${at} checkpoint: view ${facts.view?.vid ?? 0}, ${log}`];
     }
     case "block":
-      if (isMark(file)) return [`${at} durable watermark of the log`];
+      if (isWatermarkFile(file)) return [`${at} durable watermark of the log`];
       if (file === NOTE_NAME) return [`${at} note that data was quarantined`];
       if (!isLog(file)) return [`${at} chunk of ${bytes} bytes`];
       if (content.records.length === 0) return [`${at} watermark ${content.mark}`];
@@ -41,7 +41,7 @@ export function dumpLines(file: string, { offset, bytes, content }: Piece): stri
   }
 }
 
-function isMark(file: string): boolean {
+function isWatermarkFile(file: string): boolean {
   return /^(aside-\d+-)?mark-/.test(file);
 }
 
@@ -69,16 +69,16 @@ function linesOf(record: LogRecord): string[] {
       return [`accepted in instance ${record.instance}: ballot ${textOfBallot(ballot)}, view ${textOfView(value)}`];
     }
     case "level":
-      return [`promised to catch up through ${placeOf(record.through)} in view ${record.vid}`];
+      return [`promised to catch up through ${viewstampText(record.through)} in view ${record.vid}`];
     case "append":
       return record.entries.map(textOfEntry);
     case "truncate":
       return [`entries after ${record.seqno} are dropped`];
     case "base":
-      return [`the log begins after ${placeOf(record.at)}`];
+      return [`the log begins after ${viewstampText(record.at)}`];
     case "snapshot": {
       const { number, at, chunks, bytes } = record.note;
-      return [`snapshot ${number} at ${placeOf(at)}: ${chunks} chunks, ${bytes} bytes`];
+      return [`snapshot ${number} at ${viewstampText(at)}: ${chunks} chunks, ${bytes} bytes`];
     }
     case "seal":
       return [`sealed: continues in segment ${record.next}`];
@@ -101,14 +101,14 @@ function textOfBallot({ round, node }: Ballot): string {
 }
 
 function textOfEntry({ kind, vid, seqno, time, session, number, body }: Entry): string {
-  const whose = session.seqno > 0 ? ` of session ${placeOf(session)}` : "";
+  const whose = session.seqno > 0 ? ` of session ${viewstampText(session)}` : "";
   const which = number > 0 ? ` number ${number}` : "";
   const call = kind === "command" ? callIn(body) : undefined;
   const what = call && `: ${call.machine}.${call.name} ${inspect(call.input, SHORT)}`;
   return `entry ${vid}.${seqno}: ${kind}${whose}${which}, time ${time}, ${body.length} bytes${what ?? ""}`;
 }
 
-/** Enough of an input to know it again. */
+/** Prints enough of an input to recognise it. */
 const SHORT = {
   breakLength: Number.POSITIVE_INFINITY,
   compact: true,
@@ -117,7 +117,7 @@ const SHORT = {
   maxStringLength: 80,
 };
 
-/** A client may have sent anything: what is no call was answered so. */
+/** `undefined` if the bytes are not a valid call. The log contains whatever clients sent. */
 export function callIn(body: Uint8Array): Call | undefined {
   try {
     return decodeCall(body);
@@ -137,7 +137,7 @@ export function dumpObjects(file: string, { offset, bytes, content }: Piece): un
     case "checkpoint":
       return [{ file, offset, kind: "checkpoint", ...content.checkpoint }];
     case "block":
-      if (isMark(file)) return [{ file, offset, kind: "marked", bytes }];
+      if (isWatermarkFile(file)) return [{ file, offset, kind: "marked", bytes }];
       if (file === NOTE_NAME) return [{ file, offset, kind: "note", bytes }];
       if (!isLog(file)) return [{ file, offset, kind: "chunk", bytes }];
       if (content.records.length === 0) return [{ file, offset, kind: "mark", mark: content.mark }];

@@ -1,5 +1,5 @@
 /**
- * What `viewstamp log verify` says.
+ * The output of `viewstamp log verify`.
  * @module
  */
 
@@ -32,9 +32,11 @@ function faultLines({ name, faults }: FileReport): string[] {
 }
 
 function summaryLine({ clusterId, incarnation, vid, base, end, snapshot }: Summary): string {
-  const saved = snapshot === undefined ? "no snapshot" : `snapshot at ${placeOf(snapshot.at)}`;
+  const saved = snapshot === undefined ? "no snapshot" : `snapshot at ${viewstampText(snapshot.at)}`;
   const log =
-    end.seqno === base.seqno ? `no entries after ${placeOf(base)}` : `log ${base.seqno + 1} to ${placeOf(end)}`;
+    end.seqno === base.seqno
+      ? `no entries after ${viewstampText(base)}`
+      : `log ${base.seqno + 1} to ${viewstampText(end)}`;
   return `cluster ${clusterId ?? "not known yet"}, incarnation ${incarnation ?? "none"}, view ${vid}, ${log}, ${saved}`;
 }
 
@@ -42,10 +44,10 @@ function verdictLines(directory: string, verification: Verification, style: Styl
   const { verdict, reason } = verification;
   switch (verdict) {
     case "sound":
-      return [...asideLines(verification), `${directory}: ${style.green("sound")}: ${reason}`];
+      return [...quarantineLines(verification), `${directory}: ${style.green("sound")}: ${reason}`];
     case "torn":
       return [
-        ...asideLines(verification),
+        ...quarantineLines(verification),
         `${directory}: ${style.green("sound")}, with an incomplete last write: ${reason}`,
       ];
     case "empty":
@@ -66,20 +68,23 @@ function verdictLines(directory: string, verification: Verification, style: Styl
   }
 }
 
-/** A node that is no member may have been caught up in part only. */
-function asideLines({ files, summary, asideOf }: Verification): string[] {
+/**
+ * Advice on quarantined files. They are still needed until the node is a member, because a learner's data may be
+ * incomplete.
+ */
+function quarantineLines({ files, summary, asideOf }: Verification): string[] {
   const aside = files.filter(({ state }) => state === "set aside");
   if (aside.length === 0) return [];
   const bytes = aside.reduce((sum, file) => sum + file.bytes, 0);
   const what = `quarantined files (${aside.length}, ${bytes} bytes)`;
   if (summary?.isMember !== true) return [`${what}: keep them, because this node has not rejoined the cluster yet`];
-  // They may be all that is left of the cluster before this one.
+  // Files of another cluster may be the only remaining copy of that cluster.
   const unless =
     asideOf === summary.clusterId ? "" : `, unless the cluster was replaced since, for example by "viewstamp recover"`;
   return [`${what} are no longer needed; you can delete them and the file "set-aside"${unless}`];
 }
 
-export function placeOf({ vid, seqno }: Viewstamp): string {
+export function viewstampText({ vid, seqno }: Viewstamp): string {
   return `${vid}.${seqno}`;
 }
 

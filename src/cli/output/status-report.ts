@@ -34,7 +34,7 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
     ...anonymous(report).map((line) => style.yellow(line)),
     ...repairs(report).map((line) => style.yellow(line)),
     ...limitsReached(report).map((line) => style.red(line)),
-    ...troubles(report, style),
+    ...nodeProblems(report, style),
   ];
 }
 
@@ -51,13 +51,13 @@ function anonymous({ nodes }: ClusterReport): string[] {
   );
 }
 
-function troubles({ nodes }: ClusterReport, style: Style): string[] {
+function nodeProblems({ nodes }: ClusterReport, style: Style): string[] {
   return nodes.flatMap(({ status }) =>
     status === undefined || status.trouble === "" ? [] : [style.red(`${status.id}: ${status.trouble}`)],
   );
 }
 
-/** No slice is meant to take as long: it is the state of a machine that has none. */
+/** Sliced work never pauses for this long, so such a pause points to a machine without its own `snapshot`. */
 const LONG_PAUSE_MS = 20;
 
 function pauses({ nodes }: ClusterReport, style: Style): string[] {
@@ -74,7 +74,7 @@ function pauses({ nodes }: ClusterReport, style: Style): string[] {
   });
 }
 
-/** Why nodes cannot be reached: a process that does not run, a wrong port, a name that nobody knows. */
+/** Why each unreachable node is unreachable: a stopped process, a wrong port, an unknown host name. */
 function reasons({ nodes }: ClusterReport): string[] {
   return nodes.flatMap(({ id, reason }) => (reason === "" ? [] : [`${id ?? "?"}: ${reason}`]));
 }
@@ -90,7 +90,10 @@ function membership({ acceptors, members, barred, invited }: ClusterReport): str
   ];
 }
 
-/** What runs, and who could run more: the cluster upgrades once all members can. */
+/**
+ * The running version of each machine, and the nodes that support a newer one. The cluster upgrades once all members
+ * do.
+ */
 function machines({ nodes, primary, members }: ClusterReport): string[] {
   const statuses = nodes.flatMap(({ status }) => status ?? []);
   const running = statuses.find(({ id }) => id === primary)?.machines ?? [];
@@ -124,7 +127,7 @@ function pending({ nodes, primary, members }: ClusterReport): string[] {
   });
 }
 
-/** It takes a moment: this is only for whoever sees it again. */
+/** An upgrade takes a moment, so this advice applies only if the state persists. */
 const WHY_NOT_UPGRADED: readonly string[] = [
   "  All members support a newer version. If no upgrade follows, the migration failed and the nodes' logs say why.",
   "  Fix it and restart every node with the new build; the upgrade waits until all have been restarted.",

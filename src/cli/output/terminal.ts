@@ -12,7 +12,7 @@ export interface Terminal {
   /** A line of data on standard output. The process ends quietly if the reader has gone (`| head`). */
   data(line: string): void;
   /** A node's log line on standard output. It is dropped if nobody reads it. */
-  news(line: string): void;
+  jsonLog(line: string): void;
   /** A line of data from a command whose exit code is the result. The command continues if the reader has gone. */
   finding(line: string): void;
   /** A stored value: exact in a pipe or a file, escaped on a terminal. Text gets a line end. */
@@ -21,7 +21,7 @@ export interface Terminal {
   /** A line for people, on standard error. */
   message(line: string): void;
   /** A node's log line on standard error. It is dropped if nobody reads it. */
-  story(line: string): void;
+  textLog(line: string): void;
   readonly dataStyle: Style;
   readonly messageStyle: Style;
 }
@@ -75,12 +75,12 @@ export function makeTerminal(streams: Streams, environment: Variables): Terminal
   };
   return {
     data: lineTo(1, "required"),
-    news: lineTo(1, "neverBlock"),
+    jsonLog: lineTo(1, "neverBlock"),
     finding: lineTo(1, "whileRead"),
     value: (value) => streams.write(1, shown(value), "required"),
     clearScreen: () => streams.write(1, encode("\x1b[H\x1b[2J"), "required"),
     message: lineTo(2, "ignoreErrors"),
-    story: lineTo(2, "neverBlock"),
+    textLog: lineTo(2, "neverBlock"),
     dataStyle: makeStyle(wantsColor(streams.isTerminal(1), environment), introducer),
     messageStyle: makeStyle(wantsColor(streams.isTerminal(2), environment), introducer),
   };

@@ -17,7 +17,7 @@ export interface Verification {
   readonly seqno: number;
   /** The nodes whose state equals the primary's, the primary included. */
   readonly equal: readonly string[];
-  /** The nodes whose state is another, with the machines that differ. `sessions` covers replies and sessions. */
+  /** The nodes whose state differs, with the machines that differ. `sessions` covers replies and sessions. */
   readonly different: readonly {
     readonly id: string;
     readonly machines: readonly string[];

@@ -15,7 +15,7 @@ export class Caller {
   readonly node: HttpNode;
   /** `undefined` if the node admitted the request without a credential, which gives every right. */
   readonly principal: Principal | undefined;
-  /** The node passes it on when it asks other nodes for this caller. */
+  /** The node forwards this credential when it asks other nodes on the caller's behalf. */
   readonly credential: string | undefined;
 
   /** @throws {ViewstampError} `Unauthorized` */

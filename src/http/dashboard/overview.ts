@@ -11,7 +11,7 @@ import type { HttpNode } from "../../replica/monitor.ts";
 import type { NodeRow, Overview } from "./api.ts";
 import type { Caller } from "./caller.ts";
 
-const ANSWER_MS = 1000;
+const ANSWER_TIMEOUT_MS = 1000;
 /** Pages with the same credential share the other nodes' answers for this long. */
 const SHARE_MS = 500;
 const NEAR_LIMIT = 0.8;
@@ -71,11 +71,13 @@ function askNode({ node, credential }: Caller, id: NodeId, urls: readonly string
       resolve({ ...nodeAnswer(answer, id), at: environment.now() });
     };
     // A probe waits longer than its time limit for a slow DNS look-up, and the page must not.
-    const timer = environment.setTimer(ANSWER_MS, () =>
-      done(failure(urls[0]!, new ViewstampError("Timeout", `${urls[0]} gave no answer within ${ANSWER_MS} ms`))),
+    const timer = environment.setTimer(ANSWER_TIMEOUT_MS, () =>
+      done(
+        failure(urls[0]!, new ViewstampError("Timeout", `${urls[0]} gave no answer within ${ANSWER_TIMEOUT_MS} ms`)),
+      ),
     );
     const probes = urls.map(async (url) => {
-      const [answer] = await clusterStatus([url], environment, transport, ANSWER_MS, credential).catch(
+      const [answer] = await clusterStatus([url], environment, transport, ANSWER_TIMEOUT_MS, credential).catch(
         (error: ViewstampError) => [failure(url, error)],
       );
       if (answer!.status !== undefined) done(answer!);

@@ -25,7 +25,7 @@ export async function listSessions(caller: Caller, from: number): Promise<Sessio
   return { rows: [...rows.values()], next, isCounted };
 }
 
-/** Returns whether it has seen every lock. */
+/** Adds each session's locks to its row. Returns whether the scan covered every lock. */
 async function countLocks(caller: Caller, rows: ReadonlyMap<string, SessionRow>): Promise<boolean> {
   let counted = 0;
   for await (const requests of locksFrom(caller, "")) {

@@ -73,8 +73,9 @@ export interface Polled<Data> {
 }
 
 /**
- * Calls `load` at once whenever `question` changes, and then every second. A listing rests for ten times as long as it
- * took, so that a search through many locks takes a small share of the node's time, and it rests while the tab is hidden.
+ * Calls `load` whenever `question` changes, and then every second. A listing waits ten times as long as it took, so
+ * that a search through many locks takes a small share of the node's time. Listings are not polled while the tab is
+ * hidden.
  */
 export function usePoll<Data>(
   kind: "status" | "listing",

@@ -58,7 +58,7 @@ program("keeps a lock away for a while after its holder was killed", async () =>
   assert.ok((await within(2 * PROCESS_START_MS, "its session is lost", whenLost())) > 50_000);
 });
 
-program("says why, if nobody can be asked for whom a lock is waited", async () => {
+program("explains a wait for a lock when no node answers", async () => {
   const [url, node] = await serve("--memory");
   const chief = start("elect", "chief", "--ttl-ms", "500", "--cluster", url, "--", "sleep", "60");
   const said = async (words: string): Promise<void> => {

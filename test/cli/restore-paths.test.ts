@@ -19,7 +19,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { commands } from "../../src/cli/command-list.ts";
-import { makeAll } from "../../src/cli/new-data.ts";
+import { createDirectories } from "../../src/cli/new-data.ts";
 import { runProgram } from "../../src/cli/program.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { replicated } from "../../src/machine/replicated.ts";
@@ -192,7 +192,7 @@ places("the log of another machine of the same name is not executed by the one t
   const entries = ["set", "increase"].map((name, at) => entry(2, at + 1, { body: encodeCall("kv", name, "x") }));
   const machines = { origin: [{ name: "kv", version: 1 }], promised: [] };
   const cluster = { clusterId: "c1", view: firstView(members, 1), machines, snapshot: undefined, entries };
-  await makeAll(cluster, [{ directory, member: members[0]! }]);
+  await createDirectories(cluster, [{ directory, member: members[0]! }]);
   const refused = await viewstamp("recover", directory, "--force");
   assert.is(refused.code, 2, refused.err);
   assert.match(refused.err, 'starts with "kv" version 1, which this build does not include. Use --skip 0');
@@ -315,7 +315,7 @@ places("recover takes a whole snapshot also where all of the log is gone", async
   assert.ok(JSON.parse(renewed.out).through.seqno >= 2 + 2 ** 32);
 });
 
-places("a second cluster made of the same data goes on at places that the first has not come to", async () => {
+places("a second cluster made of the same data starts above the first one's log indexes", async () => {
   await save("hour.backup", Date.now() - 3_600_000);
   const [one, other] = [fresh("restored"), fresh("restored")];
   const placeNow = async (directory: string): Promise<number> =>

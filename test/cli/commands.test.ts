@@ -64,11 +64,11 @@ program("refuses impossible options before it touches anything", async () => {
   saysOnly(await viewstamp("lock", "door", "--cluster", "ws://127.0.0.1:9", ...both), 2, /cannot be used together/);
 });
 
-program("goes on where nobody reads its messages", async () => {
+program("continues when standard error is closed", async () => {
   assert.is(await unheard("stderr", "lock", "door", "--", "true"), 2);
 });
 
-program("calls no damaged data sound because nobody reads its report", async () => {
+program("log verify reports corruption in its exit code when standard output is closed", async () => {
   const directory = join(folder, "unread");
   mkdirSync(directory);
   writeFileSync(join(directory, "log-00000001"), "this is no log, and has never been one");
@@ -88,7 +88,7 @@ program("refuses a time limit beyond which timers fire at once", async () => {
   }
 });
 
-program("says when nobody is there", async () => {
+program("reports an unreachable cluster", async () => {
   const nobody = ["--cluster", await freeUrl()];
   const status = await viewstamp("status", ...nobody);
   assert.is(status.code, 3);
@@ -132,14 +132,14 @@ program("dev runs a whole cluster in one process, until it is told to stop", asy
   assert.is((await within(PROCESS_START_MS, "it stops", cluster.exited)).code, 0, cluster.complaints);
 });
 
-program("as a process says what is wrong, with the exit code, and no more", async () => {
+program("as a process, prints one error message and sets the exit code", async () => {
   const child = start("serve", "--id", "a", "--colour");
   assert.is((await within(PROCESS_START_MS, "it ends", child.exited)).code, 2);
   assert.match(child.complaints, "viewstamp: unknown option --colour");
   assert.is(child.facts.length, 0);
 });
 
-program("serves, puts, gets, tells its status, and stops in good order", async () => {
+program("serves, puts, gets, prints its status, and stops in good order", async () => {
   const data = join(folder, "data");
   const [url, node] = await serve("--data", data);
   const cluster = ["--cluster", url];
@@ -191,7 +191,7 @@ program("runs a command while it holds a lock, and stops it when the lock is los
   );
 });
 
-program("holds several locks for a command, and says all their tokens", async () => {
+program("holds several locks for a command, and passes all their tokens", async () => {
   const [url] = await serve("--memory");
   const cluster = ["--cluster", url];
   const written = join(folder, "tokens");
@@ -248,7 +248,7 @@ program("gives the lock back also if a signal comes when the command has ended",
   assert.equal((await locks.query()).held, []);
 });
 
-program("ends by no signal between the grant of a lock and its return, but has its command end", async () => {
+program("a signal while the lock is held ends the command, not viewstamp", async () => {
   const [url] = await serve("--memory");
   const { off } = process;
   const before = process.listenerCount("SIGTERM");
@@ -266,7 +266,7 @@ program("ends by no signal between the grant of a lock and its return, but has i
   assert.is(unheeded, 1, "only in the end");
 });
 
-program("lets the next one in when a signal ends the wait for a lock", async () => {
+program("grants the next waiter when a signal ends the wait for a lock", async () => {
   const [url] = await serve("--memory");
   const door = (...rest: string[]) => ["lock", "door", "--cluster", url, ...rest];
   const script = 'echo \'{"event":"held"}\'; exec sleep 30';
@@ -295,7 +295,7 @@ function saysOnlyBeside({ code, out, err }: Ended, expected: string, text: RegEx
   assert.match(err, text);
 }
 
-program("a node goes on when nobody reads any more what happens to it", async () => {
+program("a node keeps running when its log is no longer read", async () => {
   const url = await freeUrl();
   const args = ["--id", "a", "--cluster", `a=${url}`, "--memory", "--json", "--with-parent"];
   const node = await startUnread("serve", ...args);

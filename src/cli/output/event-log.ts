@@ -1,5 +1,5 @@
 /**
- * What happens to a node, for `serve` and `dev`: as one JSON line each, or as a line that a person reads.
+ * Logs a node's events for `serve` and `dev`, as JSON or as text.
  * @module
  */
 
@@ -8,27 +8,27 @@ import type { NodeId } from "../../protocol/view.ts";
 import type { ReplicaEvent } from "../../replica/contract.ts";
 import type { Style, Terminal } from "./terminal.ts";
 
-/** One line of `serve --json`. `event` says which; a view's members are their ids. */
-export type Fact = Readonly<Record<string, unknown>> & { readonly event: string; readonly id: NodeId };
+/** One line of `serve --json`. Nodes appear as their ids. */
+export type EventJson = Readonly<Record<string, unknown>> & { readonly event: string; readonly id: NodeId };
 
-/** An observer that tells all that happens. Why a node did not start is the command's own error, and not told twice. */
-export function teller(id: NodeId, json: boolean, terminal: Terminal): (event: ReplicaEvent) => void {
-  if (json) return (event) => terminal.news(JSON.stringify(factOf(id, event)));
+/** An observer that logs every event. A failed start is left out, because the command reports it as its own error. */
+export function eventLogger(id: NodeId, json: boolean, terminal: Terminal): (event: ReplicaEvent) => void {
+  if (json) return (event) => terminal.jsonLog(JSON.stringify(eventJson(id, event)));
   let hasListened = false;
   return (event) => {
     if (event.event === "listening") hasListened = true;
-    const story = hasListened || event.event !== "stopped" ? storyOf(event, terminal.messageStyle) : undefined;
-    if (story !== undefined) tellStory(id, story, terminal);
+    const text = hasListened || event.event !== "stopped" ? eventText(event, terminal.messageStyle) : undefined;
+    if (text !== undefined) logText(id, text, terminal);
   };
 }
 
-/** A line of a node's story, with the time. */
-export function tellStory(id: NodeId, story: string, { story: tell, messageStyle }: Terminal): void {
-  tell(`${messageStyle.dim(new Date().toISOString().slice(11, 23))} ${id} ${story}`);
+/** Logs a line of text with the time and the node's id. */
+export function logText(id: NodeId, text: string, { textLog, messageStyle }: Terminal): void {
+  textLog(`${messageStyle.dim(new Date().toISOString().slice(11, 23))} ${id} ${text}`);
 }
 
-/** Plain data with ids instead of whole members: what a person or a test waits for. */
-export function factOf(id: NodeId, event: ReplicaEvent): Fact {
+/** The JSON form of an event. */
+export function eventJson(id: NodeId, event: ReplicaEvent): EventJson {
   switch (event.event) {
     case "view": {
       const { vid, members, acceptors, primary, barred } = event.view;
@@ -43,8 +43,8 @@ export function factOf(id: NodeId, event: ReplicaEvent): Fact {
   }
 }
 
-/** `undefined` for what only programs care about. */
-export function storyOf(event: ReplicaEvent, style: Style): string | undefined {
+/** The text form of an event; `undefined` for events that only the JSON log has. */
+export function eventText(event: ReplicaEvent, style: Style): string | undefined {
   switch (event.event) {
     case "listening":
       return `listening at ${event.url}`;

@@ -1,16 +1,16 @@
 /**
- * Promises around the callbacks of the storage.
+ * Adapts the storage layer's callbacks to promises.
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
 import type { Got } from "../storage/disk.ts";
 
-/** Resolves when it is done. */
+/** For an operation without a result. */
 export function done(run: (done: Done) => void): Promise<void> {
   return new Promise((resolve, reject) => run((error) => (error === undefined ? resolve() : reject(error))));
 }
 
-/** Resolves with what is found. */
+/** For an operation with a result. */
 export function got<T>(run: (got: Got<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     run((error, value) => (error === undefined ? resolve(value as T) : reject(error)));

@@ -1,15 +1,18 @@
 /**
- * A data directory in the hands of a tool: no node starts on it meanwhile.
+ * Locks a data directory for an offline command, so that no node starts on it meanwhile.
  * @module
  */
 import { fileDisk } from "../storage/file/disk.ts";
-import { done } from "./promised.ts";
+import { done } from "./promisify.ts";
 
 /**
- * Holds the directory's lock during the work, or until that lets it go.
- * @throws {ViewstampError} `DataInUse`, also from `letGo`, if another process has it
+ * Holds the directory's lock until `work` ends or calls `unlock`.
+ * @throws {ViewstampError} `DataInUse` if another process has the lock; `unlock` throws it if the lock was lost
  */
-export async function holding<T>(directory: string, work: (letGo: () => Promise<void>) => Promise<T>): Promise<T> {
+export async function withDirectoryLock<T>(
+  directory: string,
+  work: (unlock: () => Promise<void>) => Promise<T>,
+): Promise<T> {
   const disk = fileDisk(directory);
   let lost: Error | undefined;
   await done((locked) =>
