@@ -1,45 +1,86 @@
 /**
- * Who is to be told when a signal aborts: many wait with one signal, which has one listener for all of them. Node takes more
- * than ten on one signal for a leak, and says so to whoever reads the log.
+ * Waiting with abort signals. Many calls may share one signal, and Node warns of a leak beyond ten listeners, so this module
+ * adds one listener to each signal and keeps the callbacks itself.
  * @module
  */
+import type { Environment } from "../protocol/environment.ts";
 
-interface Waiting {
-  /** In the order they came. */
-  readonly told: Set<() => void>;
+interface Subscribers {
+  readonly callbacks: Set<() => void>;
   readonly listener: () => void;
 }
 
-const waiting: WeakMap<AbortSignal, Waiting> = new WeakMap();
+const subscribersOf: WeakMap<AbortSignal, Subscribers> = new WeakMap();
 
-/** Has `tell` called once when the signal aborts; not if it is aborted already. */
-export function onAbort(signal: AbortSignal, tell: () => void): void {
-  let entry = waiting.get(signal);
-  if (entry === undefined) {
-    entry = newEntry(signal);
-    waiting.set(signal, entry);
-    signal.addEventListener("abort", entry.listener);
-  }
-  entry.told.add(tell);
+/** Calls `callback` once when the signal aborts. A signal that has already aborted never calls it. */
+export function onAbort(signal: AbortSignal, callback: () => void): void {
+  (subscribersOf.get(signal) ?? subscribe(signal)).callbacks.add(callback);
 }
 
-/** Takes that back; with the last one the signal is let go. */
-export function offAbort(signal: AbortSignal, tell: () => void): void {
-  const entry = waiting.get(signal);
-  if (entry === undefined || !entry.told.delete(tell) || entry.told.size > 0) return;
-  waiting.delete(signal);
+/** Undoes `onAbort`. The signal's listener is removed with the last callback. */
+export function offAbort(signal: AbortSignal, callback: () => void): void {
+  const entry = subscribersOf.get(signal);
+  if (entry === undefined || !entry.callbacks.delete(callback) || entry.callbacks.size > 0) return;
+  subscribersOf.delete(signal);
   signal.removeEventListener("abort", entry.listener);
 }
 
-function newEntry(signal: AbortSignal): Waiting {
-  const told = new Set<() => void>();
+function subscribe(signal: AbortSignal): Subscribers {
+  const callbacks = new Set<() => void>();
   const listener = (): void => {
-    // Anybody can send such an event.
+    // Any code can dispatch an "abort" event without aborting the signal.
     if (!signal.aborted) return;
-    waiting.delete(signal);
+    subscribersOf.delete(signal);
     signal.removeEventListener("abort", listener);
-    // As of event listeners: who was taken back by one that was told before is not told, and nobody who came since.
-    for (const tell of [...told]) if (told.delete(tell)) tell();
+    for (const callback of [...callbacks]) if (callbacks.delete(callback)) callback();
   };
-  return { told, listener };
+  const entry = { callbacks, listener };
+  subscribersOf.set(signal, entry);
+  signal.addEventListener("abort", listener);
+  return entry;
+}
+
+/** Resolves after `ms` milliseconds, or as soon as the signal aborts. Never rejects. */
+export function sleep(environment: Pick<Environment, "setTimer">, ms: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal?.aborted === true) return resolve();
+    const end = (): void => {
+      timer.cancel();
+      if (signal !== undefined) offAbort(signal, end);
+      resolve();
+    };
+    const timer = environment.setTimer(ms, end);
+    if (signal !== undefined) onAbort(signal, end);
+  });
+}
+
+/** Settles as the promise does, or rejects with the signal's reason if the signal aborts first. */
+export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return promise;
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    if (signal.aborted) abort();
+    else onAbort(signal, abort);
+    promise.then(resolve, reject).finally(() => offAbort(signal, abort));
+  });
+}
+
+/** A signal that follows other signals until `release` is called. */
+export interface LinkedSignal {
+  readonly signal: AbortSignal;
+  readonly abort: () => void;
+  readonly release: () => void;
+}
+
+/** Returns a signal that aborts when the first of `signals` does. */
+export function firstOf(signals: readonly (AbortSignal | undefined)[]): LinkedSignal {
+  const controller = new AbortController();
+  const abort = (): void => controller.abort();
+  const given = signals.filter((one) => one !== undefined);
+  for (const one of given) onAbort(one, abort);
+  if (given.some(({ aborted }) => aborted)) abort();
+  const release = (): void => {
+    for (const one of given) offAbort(one, abort);
+  };
+  return { signal: controller.signal, abort, release };
 }

@@ -2,23 +2,18 @@
  * The typed client: its calls and their types come from the machine's definition.
  * @module
  */
+
 import { isMachine } from "../machine/define.ts";
 import type { AnyCommand, AnyMachine, AnyQuery, InputOf, NoticeOf, OutputOf } from "../machine/definition.ts";
 import { checkInput } from "../machine/input.ts";
 import type { Environment } from "../protocol/environment.ts";
+import { invalidOption, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { CallOptions, ClientCore, LiveOptions, QueryOptions, SessionChange } from "./contract.ts";
 import { connectCore } from "./core.ts";
 import { liveQuery } from "./live.ts";
-import {
-  type ClientTuning,
-  type ClusterAddresses,
-  invalid,
-  refuseUnknown,
-  shownValue,
-  TUNING_NAMES,
-} from "./options.ts";
+import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "./options.ts";
 
 /** The method for one command or query. Its input is optional if the schema allows `undefined`. */
 export type Caller<Input, Options, Output> = undefined extends Input
@@ -149,16 +144,16 @@ export function typedClient(core: ClientCore, machines: AnyMachine | readonly An
 
 function checkMachines(machine: unknown, machines: unknown): readonly AnyMachine[] {
   if ((machine === undefined) === (machines === undefined))
-    throw invalid("a client takes either machine or machines", { option: "machine" });
+    throw invalidOption("machine", "a client takes either machine or machines");
   const all: readonly unknown[] = machine !== undefined ? [machine] : Array.isArray(machines) ? machines : [];
-  if (all.length === 0) throw invalid("machines must be an array of at least one machine", { option: "machines" });
+  if (all.length === 0) throw invalidOption("machines", "machines must be an array of at least one machine");
   const names = new Set<string>();
   const checked: AnyMachine[] = [];
   for (const one of all) {
     if (!isMachine(one))
-      throw invalid(`a machine must be the result of defineMachine, not ${shownValue(one)}`, { option: "machine" });
+      throw invalidOption("machine", `a machine must be the result of defineMachine, not ${shownValue(one)}`);
     if (names.has(one.name))
-      throw invalid(`machines has two named ${one.name}; each needs its own name`, { option: "machines" });
+      throw invalidOption("machines", `machines has two named ${one.name}; each needs its own name`);
     names.add(one.name);
     checked.push(one);
   }

@@ -2,11 +2,13 @@
  * The client with promises: what typed clients and the lock client build on.
  * @module
  */
+
 import { decodeNotice, encodeCall, type MachineNotice } from "../protocol/calls.ts";
 import type { Change, Published, Thrown } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { MachineError, ViewstampError } from "../protocol/errors.ts";
 import { fingerprintOf } from "../protocol/fingerprint.ts";
+import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type {
   CallOptions,
@@ -27,10 +29,7 @@ import {
   checkCallOptions,
   checkCommandOptions,
   checkQueryOptions,
-  invalid,
-  refuseUnknown,
   settingsOf,
-  shownValue,
   TUNING_NAMES,
 } from "./options.ts";
 import type { Resolve } from "./session/call.ts";
@@ -54,10 +53,8 @@ export interface AdminCore extends ClientCore {
  */
 export function startCore(options: ClientOptions): AdminCore {
   refuseUnknown(options, optionNames, "a client");
-  if (typeof options.transport?.dial !== "function")
-    throw invalid(`transport must be a transport such as webSocket(), not ${shownValue(options.transport)}`, {
-      option: "transport",
-    });
+  const { transport } = options;
+  checkOption(typeof transport?.dial === "function", "transport", "a transport such as webSocket()", transport);
   return new Core(options, settingsOf(options.cluster, options));
 }
 

@@ -2,11 +2,12 @@
  * Subscriptions as async iterators: live queries, and the base of `watch` of `kv`.
  * @module
  */
+
 import { ViewstampError } from "../protocol/errors.ts";
+import { checkOption, checkSignal, refuseUnknown } from "../protocol/option-checks.ts";
 import { offAbort, onAbort } from "./aborts.ts";
 import type { ClientCore, LiveOptions, Pulled, PullOptions } from "./contract.ts";
 import { Handlers } from "./handlers.ts";
-import { invalid, isSignal, refuseUnknown, shownValue } from "./options.ts";
 
 /** Waits for one result of a query of the subscription's machine. */
 export type Puller = (
@@ -102,10 +103,8 @@ export function subscription<Item>(
 }
 
 function checkLiveOptions({ signal, timeoutMs, onTrouble }: LiveOptions): void {
-  if (signal !== undefined && !isSignal(signal))
-    throw invalid(`signal must be an AbortSignal, not ${shownValue(signal)}`, { option: "signal" });
-  if (timeoutMs !== undefined && !(typeof timeoutMs === "number" && timeoutMs > 0))
-    throw invalid(`timeoutMs must be a number above 0, not ${shownValue(timeoutMs)}`, { option: "timeoutMs" });
-  if (onTrouble !== undefined && typeof onTrouble !== "function")
-    throw invalid(`onTrouble must be a function, not ${shownValue(onTrouble)}`, { option: "onTrouble" });
+  checkSignal(signal);
+  const isTime = timeoutMs === undefined || (typeof timeoutMs === "number" && timeoutMs > 0);
+  checkOption(isTime, "timeoutMs", "a number above 0", timeoutMs);
+  checkOption(onTrouble === undefined || typeof onTrouble === "function", "onTrouble", "a function", onTrouble);
 }

@@ -6,7 +6,15 @@ import type { ClientParts } from "../machine/definition.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
-import { isSignal, kindOf, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
+import {
+  checkOption,
+  checkSignal,
+  invalidOption,
+  kindOf,
+  MAX_TIMEOUT_MS,
+  refuseUnknown,
+  shownValue,
+} from "../protocol/option-checks.ts";
 import { SESSION_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { addressesOf, type ClusterAddresses, type GivenAddress } from "./connection/cluster-list.ts";
@@ -100,17 +108,14 @@ export function settingsOf(
 ): ClientSettings {
   const { credential, lazy = false, onTrouble } = tuning;
   checkCredential(credential);
-  if (typeof lazy !== "boolean")
-    throw invalid(`lazy must be true or false, not ${shownValue(lazy)}`, { option: "lazy" });
-  if (onTrouble !== undefined && typeof onTrouble !== "function")
-    throw invalid(`onTrouble must be a function, not ${shownValue(onTrouble)}`, { option: "onTrouble" });
+  checkOption(typeof lazy === "boolean", "lazy", "true or false", lazy);
+  checkOption(onTrouble === undefined || typeof onTrouble === "function", "onTrouble", "a function", onTrouble);
   const numbers = {} as Record<NumberOption, number>;
   for (const name of Object.keys(limits) as NumberOption[]) {
     const { least, most, usual } = limits[name];
     const value = tuning[name] === undefined ? usual : tuning[name];
     const isWhole = name !== "maxOutstanding" || Number.isInteger(value);
-    if (typeof value !== "number" || !(value >= least && value <= most) || !isWhole)
-      throw invalid(`${name} must be ${rangeOf(name)}, not ${shownValue(value)}`, { option: name });
+    checkOption(typeof value === "number" && value >= least && value <= most && isWhole, name, rangeOf(name), value);
     // A session's TTL is a whole number of milliseconds.
     numbers[name] = name === "sessionTtlMs" ? Math.floor(value) : value;
   }
@@ -128,13 +133,14 @@ function rangeOf(name: NumberOption): string {
 export function checkCredential(credential: unknown): void {
   if (typeof credential === "string" && credential.length > MAX_CREDENTIAL_LENGTH) {
     const text = `credential must have at most ${MAX_CREDENTIAL_LENGTH} characters, not ${credential.length}`;
-    throw invalid(text, { option: "credential" });
+    throw invalidOption("credential", text);
   }
   if (credential === undefined || typeof credential === "function" || typeof credential === "string") return;
   const hint = credential instanceof Promise ? "a promise; await it, or pass the function itself" : kindOf(credential);
-  throw invalid(`credential must be a string or a function that returns one, not ${hint}`, { option: "credential" });
+  throw invalidOption("credential", `credential must be a string or a function that returns one, not ${hint}`);
 }
 
+const TIMEOUT_RANGE = `a number above 0 and at most ${MAX_TIMEOUT_MS}`;
 const callOptionNames = ["signal", "timeoutMs"];
 const commandOptionNames = [...callOptionNames, "session"];
 const queryOptionNames = [...callOptionNames, "consistency"];
@@ -153,23 +159,20 @@ export function checkCommandOptions(options: CommandOptions): void {
 export function checkQueryOptions(options: QueryOptions): void {
   checkOptions(options, queryOptionNames);
   const { consistency } = options;
-  if (consistency !== undefined && consistency !== "linearizable" && consistency !== "local")
-    throw invalid(`consistency must be "linearizable" or "local", not ${shownValue(consistency)}`, {
-      option: "consistency",
-    });
+  const isValid = consistency === undefined || consistency === "linearizable" || consistency === "local";
+  checkOption(isValid, "consistency", '"linearizable" or "local"', consistency);
 }
 
 function checkOptions(options: CallOptions, known: readonly string[]): void {
   if (typeof options !== "object" || options === null)
-    throw invalid(`the options of a call must be an object, not ${shownValue(options)}`, {});
+    throw new ViewstampError("InvalidOptions", `the options of a call must be an object, not ${shownValue(options)}`);
   refuseUnknown(options, known, "a call");
   const { timeoutMs, signal } = options;
-  if (timeoutMs !== undefined && !(typeof timeoutMs === "number" && timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS))
-    throw invalid(`timeoutMs must be a number above 0 and at most ${MAX_TIMEOUT_MS}, not ${shownValue(timeoutMs)}`, {
-      option: "timeoutMs",
-    });
-  if (signal !== undefined && !isSignal(signal))
-    throw invalid(`signal must be an AbortSignal, not ${shownValue(signal)}`, { option: "signal" });
+  if (timeoutMs !== undefined) {
+    const isValid = typeof timeoutMs === "number" && timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS;
+    checkOption(isValid, "timeoutMs", TIMEOUT_RANGE, timeoutMs);
+  }
+  if (signal !== undefined) checkSignal(signal);
 }
 
 export function invalid(text: string, data: Readonly<Record<string, unknown>>): ViewstampError {

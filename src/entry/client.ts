@@ -11,6 +11,7 @@
  * ```
  * @module
  */
+
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
 import {
   type ClientMembers,
@@ -19,8 +20,9 @@ import {
   type MachineClientOptions,
   type MachinesClient,
 } from "../client/connect.ts";
-import { type ClientTuning, type ClusterAddresses, refuseUnknown, TUNING_NAMES } from "../client/options.ts";
+import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
+import { refuseUnknown } from "../protocol/option-checks.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { systemEnvironment } from "./environment.ts";
 

@@ -2,10 +2,11 @@
  * The lock client together with elections, `runOnce` and `singleFlight`.
  * @module
  */
+
 import type { ClientCore } from "../client/contract.ts";
-import { refuseUnknown } from "../client/options.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
+import { refuseUnknown } from "../protocol/option-checks.ts";
 import { requested } from "./client/callback.ts";
 import { endWaits, LockClient, whenReturned } from "./client/client.ts";
 import { isClosed } from "./client/errors.ts";

@@ -1,9 +1,10 @@
 // What an operator asks.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { changeMembership, clusterStatus, type StatusAnswer } from "../../src/client/admin/admin.ts";
-import { MAX_TIMEOUT_MS } from "../../src/client/options.ts";
 import type { NodeStatus } from "../../src/protocol/client-messages.ts";
+import { MAX_TIMEOUT_MS } from "../../src/protocol/option-checks.ts";
 import { type Node, obey, World, watch } from "./world.ts";
 
 function statusOf(node: Node): NodeStatus {

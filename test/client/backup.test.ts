@@ -1,9 +1,10 @@
 // A copy of the state: from the primary, chunk by chunk, whole or not at all.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type CopiedState, copyState } from "../../src/client/admin/backup.ts";
-import { MAX_TIMEOUT_MS } from "../../src/client/options.ts";
 import type { ClientMessage, Copied, NodeStatus, ServerMessage } from "../../src/protocol/client-messages.ts";
+import { MAX_TIMEOUT_MS } from "../../src/protocol/option-checks.ts";
 import { type Node, World, watch } from "./world.ts";
 
 const AT = { vid: 3, seqno: 12 };

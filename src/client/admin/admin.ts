@@ -2,16 +2,15 @@
  * What an operator asks a cluster: what each node says of itself, and changes of its membership.
  * @module
  */
-import type { Change, NodeStatus, ServerMessage } from "../../protocol/client-messages.ts";
-import type { Environment, Timer } from "../../protocol/environment.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import type { Change, NodeStatus } from "../../protocol/client-messages.ts";
+import type { Environment } from "../../protocol/environment.ts";
+import type { ViewstampError } from "../../protocol/errors.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import { addressesOf, type ClusterAddresses } from "../connection/cluster-list.ts";
 import { credentialOnce } from "../connection/credential.ts";
-import { Link, type LinkEnd, type LinkOwner } from "../connection/link.ts";
 import { startCore } from "../core.ts";
-import { FINAL_REFUSALS } from "../errors.ts";
-import { type ClientCredential, checkCredential, MAX_TIMEOUT_MS } from "../options.ts";
+import { type ClientCredential, checkCredential } from "../options.ts";
+import { NodeRequester } from "./node-requester.ts";
 
 /** What one address answered: a status, or why there is none. */
 export type StatusAnswer =
@@ -32,16 +31,19 @@ export async function clusterStatus(
 ): Promise<StatusAnswer[]> {
   checkCredential(credential);
   const addresses = addressesOf(cluster, transport);
-  const options = {
-    environment,
-    transport,
-    timeoutMs,
-    credential: await credentialOnce(credential, environment, timeoutMs),
-  };
-  const answers = addresses.map(
-    ({ url }) => new Promise<StatusAnswer>((resolve) => new StatusProbe(url, options, resolve)),
-  );
-  return await Promise.all(answers);
+  const access = { environment, transport, credential: await credentialOnce(credential, environment, timeoutMs) };
+  return await Promise.all(addresses.map(({ url }) => statusOf(new NodeRequester(url, access), timeoutMs)));
+}
+
+async function statusOf(node: NodeRequester, timeoutMs: number): Promise<StatusAnswer> {
+  try {
+    const { status } = await node.ask({ type: "askStatus" }, "status", timeoutMs);
+    return { url: node.url, status, error: undefined };
+  } catch (error) {
+    return { url: node.url, status: undefined, error: error as ViewstampError };
+  } finally {
+    node.close();
+  }
 }
 
 /** A change of membership, and where to bring it. */
@@ -75,77 +77,3 @@ export async function changeMembership(change: MembershipChange): Promise<number
 
 /** A change is answered once a view is decided, and the primary has more than one try. */
 const DECIDE_MS = 5000;
-
-const XID = 1;
-
-interface ProbeOptions {
-  readonly environment: Environment;
-  readonly transport: Transport;
-  readonly timeoutMs: number;
-  readonly credential: string | undefined;
-}
-
-class StatusProbe implements LinkOwner {
-  readonly #url: string;
-  readonly #link: Link;
-  #timer: Timer;
-  readonly #answer: (answer: StatusAnswer) => void;
-
-  constructor(url: string, options: ProbeOptions, answer: (answer: StatusAnswer) => void) {
-    const { environment, transport, credential } = options;
-    this.#url = url;
-    this.#answer = answer;
-    this.#timer = this.#deadline(options, false);
-    // The probe's own deadline applies, not those of the link.
-    const limits = { helloMs: MAX_TIMEOUT_MS, silenceMs: MAX_TIMEOUT_MS };
-    this.#link = new Link(transport, environment, { url, greeting: { credential }, ...limits }, this);
-  }
-
-  /** `wasResolving`: the look-up was still running at the last deadline, so the node has not had its full time yet. */
-  #deadline(options: ProbeOptions, wasResolving: boolean): Timer {
-    const { environment, timeoutMs } = options;
-    return environment.setTimer(timeoutMs, () => {
-      const { dialing } = this.#link;
-      const isResolving = dialing?.includes("DNS") ?? false;
-      if (isResolving || wasResolving) {
-        this.#timer = this.#deadline(options, isResolving);
-        return;
-      }
-      this.#link.drop("no answer", true);
-      const why = dialing === undefined ? "" : ` (still waiting for ${dialing})`;
-      this.#fail(new ViewstampError("Timeout", `${this.#url} gave no answer within ${timeoutMs} ms${why}`));
-    });
-  }
-
-  welcomed(link: Link): void {
-    link.settled();
-    link.send({ type: "askStatus", xid: XID });
-  }
-
-  received(link: Link, message: ServerMessage): void {
-    if (message.type === "status") {
-      this.#timer.cancel();
-      link.drop("answered");
-      this.#answer({ url: this.#url, status: message.status, error: undefined });
-    } else if (message.type === "declined" && message.xid === XID) {
-      link.drop("declined");
-      this.#fail(new ViewstampError(FINAL_REFUSALS[message.code] ?? "Busy", `${this.#url} declined: ${message.text}`));
-    }
-  }
-
-  frameDone(): void {}
-
-  ended(_link: Link, end: LinkEnd): void {
-    const text = `${this.#url}: ${end.reason}`;
-    this.#fail(end.rejection ?? new ViewstampError("NoQuorum", text, { data: { missing: [this.#url] } }));
-  }
-
-  isWaiting(): boolean {
-    return true;
-  }
-
-  #fail(error: ViewstampError): void {
-    this.#timer.cancel();
-    this.#answer({ url: this.#url, status: undefined, error });
-  }
-}

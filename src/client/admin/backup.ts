@@ -2,21 +2,23 @@
  * Copies the whole state of a cluster: from its primary, as it is after everything acknowledged before the copy began.
  * @module
  */
-import type { Copied, NodeStatus, RefusalCode, ServerMessage } from "../../protocol/client-messages.ts";
-import type { Environment, Timer } from "../../protocol/environment.ts";
+
+import type { Declined } from "../../protocol/client-messages.ts";
+import type { Environment } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
 import { sameVersions } from "../../protocol/machine-versions.ts";
+import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import { type ClusterId, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
-import { offAbort, onAbort } from "../aborts.ts";
+import { sleep, unlessAborted } from "../aborts.ts";
 import { credentialOnce } from "../connection/credential.ts";
-import { Link, type LinkEnd, type LinkOwner } from "../connection/link.ts";
 import { FINAL_REFUSALS } from "../errors.ts";
-import { type ClientCredential, type ClusterAddresses, MAX_TIMEOUT_MS } from "../options.ts";
+import type { ClientCredential, ClusterAddresses } from "../options.ts";
 import { clusterStatus, type StatusAnswer } from "./admin.ts";
 import { newestStatus } from "./newest-status.ts";
+import { type AnswerOf, isDeclined, type NodeRequest, NodeRequester } from "./node-requester.ts";
 
 export interface CopyOptions {
   readonly cluster: ClusterAddresses;
@@ -72,36 +74,26 @@ export async function copyState(options: CopyOptions): Promise<CopiedState> {
       // Who is only busy is near enough.
       if (isPassing && error.code === "NoQuorum") failures++;
     }
-    await unlessAborted(new Promise<void>((resolve) => environment.setTimer(AGAIN_MS, resolve)), signal);
+    await unlessAborted(sleep(environment, AGAIN_MS, signal), signal);
   }
 }
 
 /** The options once a credential function has been called. */
 type Resolved = CopyOptions & { readonly credential: string | undefined };
 
-function copyFrom(answers: readonly StatusAnswer[], options: Resolved): Promise<CopiedState> {
+async function copyFrom(answers: readonly StatusAnswer[], options: Resolved): Promise<CopiedState> {
   const view = newestStatus(answers.flatMap(({ status }) => status ?? []));
   const primary = view?.members.find(({ id }) => id === view.primary);
-  if (view === undefined || primary === undefined) return Promise.reject(noPrimary(answers));
+  if (view === undefined || primary === undefined) throw noPrimary(answers);
   // Prefer the address at which the primary answered. Any other node that knows it can relay, unless it is too old for that.
   const met = answers.find(({ status }) => status?.id === primary.id && status.incarnation === primary.incarnation);
   const relay = answers.find(({ status }) => status === view && status.gauges !== undefined);
-  return new Promise((resolve, reject) => {
-    new Copying(met?.url ?? relay?.url ?? primary.url, options, (error, copied) => {
-      if (error === undefined) resolve({ ...(copied as Taken), clusterId: view.clusterId });
-      else reject(error);
-    });
-  });
-}
-
-function unlessAborted<T>(asked: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return asked;
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason);
-    asked.then(resolve, reject).finally(() => offAbort(signal, abort));
-    if (signal.aborted) abort();
-    else onAbort(signal, abort);
-  });
+  const node = new NodeRequester(met?.url ?? relay?.url ?? primary.url, { ...options, relay: true });
+  try {
+    return { ...(await unlessAborted(copyOver(node, options), options.signal)), clusterId: view.clusterId };
+  } finally {
+    node.close();
+  }
 }
 
 function noPrimary(answers: readonly StatusAnswer[]): ViewstampError {
@@ -127,140 +119,47 @@ const AGAIN_MS = 100;
 const MOST_REFUSALS = 5;
 
 /**
- * One copy over one connection: when that is lost, so is the copy. What machines the state is of, the primary says before and
- * after: versions only go up, so if it says the same they were the same in between, too.
+ * Copies the state over one connection, so the copy fails if that connection ends. The primary reports its machine versions
+ * before and after. Versions only rise, so equal reports mean that no upgrade came between.
  */
-class Copying implements LinkOwner {
-  readonly #options: CopyOptions;
-  readonly #link: Link;
-  readonly #done: (error: unknown, taken: Taken | undefined) => void;
-  #machines: readonly MachineVersion[] | undefined;
-  #at: Viewstamp | undefined;
-  #next = 0;
-  #xid = 0;
-  #deadline: Timer;
-  #again: Timer | undefined;
-  #refusals = 0;
-  /** A question has no answer yet. While a chunk is taken there is none, and silence means nothing. */
-  #isAsked = false;
-  /** Why there was no chunk so far. */
-  #refusal = "";
-  #over = false;
-  readonly #abort = (): void => this.#finish(this.#options.signal?.reason);
+async function copyOver(node: NodeRequester, { environment, timeoutMs, take, signal }: CopyOptions): Promise<Taken> {
+  let chunks = 0;
+  let refusals = 0;
+  let lastRefusal = "";
+  let deadline = environment.now() + timeoutMs;
 
-  constructor(url: string, options: Resolved, done: (error: unknown, taken: Taken | undefined) => void) {
-    this.#options = options;
-    this.#done = done;
-    const { transport, environment, timeoutMs, credential } = options;
-    this.#deadline = this.#limit();
-    const later = Math.min(timeoutMs + 1, MAX_TIMEOUT_MS);
-    this.#link = new Link(
-      transport,
-      environment,
-      { url, greeting: { credential, relay: true }, helloMs: later, silenceMs: later },
-      this,
-    );
-    if (options.signal !== undefined) onAbort(options.signal, this.#abort);
-  }
-
-  welcomed(link: Link): void {
-    link.settled();
-    this.#askStatus();
-  }
-
-  received(_link: Link, message: ServerMessage): void {
-    if (this.#over || !("xid" in message) || message.xid !== this.#xid) return;
-    this.#isAsked = false;
-    if (message.type === "copied") this.#take(message);
-    else if (message.type === "status") this.#told(message.status);
-    else if (message.type === "declined") this.#declined(message.code, message.text);
-  }
-
-  frameDone(): void {}
-
-  ended(link: Link, end: LinkEnd): void {
-    const text = `${link.url}: ${end.reason}`;
-    this.#finish(end.rejection ?? new ViewstampError("NoQuorum", text, { data: { missing: [link.url] } }));
-  }
-
-  isWaiting(): boolean {
-    return this.#isAsked;
-  }
-
-  #askStatus(): void {
-    this.#isAsked = true;
-    this.#link.send({ type: "askStatus", xid: ++this.#xid });
-  }
-
-  #told(status: NodeStatus): void {
-    const machines = status.machines.map(({ name, version }) => ({ name, version }));
-    if (this.#at === undefined) {
-      this.#machines = machines;
-      this.#ask();
-    } else if (sameVersions(machines, this.#machines ?? [])) {
-      this.#finish(undefined, { at: this.#at, chunks: this.#next, machines });
-    } else {
-      this.#finish(
-        new ViewstampError("Busy", `${this.#link.url}: the machines were upgraded during the backup; try again`),
-      );
+  const ask = async <Type extends "status" | "copied">(request: NodeRequest, type: Type): Promise<AnswerOf<Type>> => {
+    for (;;) {
+      const leftMs = Math.max(0, Math.min(timeoutMs, deadline - environment.now()));
+      const answer = await node.exchange(request, type, leftMs).catch((error: ViewstampError) => {
+        if (error.code !== "Timeout") throw error;
+        throw new ViewstampError("Timeout", `${node.url} gave no chunk within ${timeoutMs} ms${lastRefusal}`);
+      });
+      if (!isDeclined(answer)) return answer;
+      const { code, text } = answer as Declined;
+      const final = FINAL_REFUSALS[code];
+      if (final !== undefined) throw new ViewstampError(final, `${node.url} refused the backup: ${text}`);
+      // A primary that stays busy may have been replaced without knowing it.
+      if (chunks > 0 || code === "INVALID" || code === "NOTPRIMARY" || ++refusals > MOST_REFUSALS)
+        throw new ViewstampError(code === "INVALID" ? "InvalidInput" : "Busy", `${node.url}: ${text}`);
+      lastRefusal = `: it answers ${code} (${text})`;
+      await sleep(environment, Math.min(AGAIN_MS, leftMs), signal);
     }
-  }
+  };
+  const askMachines = async (): Promise<MachineVersion[]> =>
+    (await ask({ type: "askStatus" }, "status")).status.machines.map(({ name, version }) => ({ name, version }));
 
-  #ask(): void {
-    this.#isAsked = true;
-    this.#link.send({ type: "copy", xid: ++this.#xid, next: this.#next });
-  }
-
-  #take({ at, index, isEnd, body }: Copied): void {
-    if (index !== this.#next || (this.#at !== undefined && !sameViewstamp(this.#at, at))) {
-      return this.#finish(
-        new ViewstampError("BadMessage", `${this.#link.url} sent a chunk of the backup out of order`),
-      );
+  const machines = await askMachines();
+  for (let first: Viewstamp | undefined; ; chunks++) {
+    const { at, index, isEnd, body } = await ask({ type: "copy", next: chunks }, "copied");
+    first ??= at;
+    if (index !== chunks || !sameViewstamp(first, at))
+      throw new ViewstampError("BadMessage", `${node.url} sent a chunk of the backup out of order`);
+    if (isEnd) {
+      if (sameVersions(await askMachines(), machines)) return { at, chunks, machines };
+      throw new ViewstampError("Busy", `${node.url}: the machines were upgraded during the backup; try again`);
     }
-    this.#at = at;
-    if (isEnd) return this.#askStatus();
-    this.#next++;
-    this.#deadline.cancel();
-    this.#options.take(body).then(
-      () => {
-        if (this.#over) return;
-        this.#deadline = this.#limit();
-        this.#ask();
-      },
-      (error: unknown) => this.#finish(error),
-    );
-  }
-
-  #declined(code: RefusalCode, text: string): void {
-    const final = FINAL_REFUSALS[code];
-    if (final !== undefined)
-      return this.#finish(new ViewstampError(final, `${this.#link.url} refused the backup: ${text}`));
-    // Whoever stays busy may have been replaced without knowing it.
-    if (this.#next > 0 || code === "INVALID" || code === "NOTPRIMARY" || ++this.#refusals > MOST_REFUSALS) {
-      return this.#finish(
-        new ViewstampError(code === "INVALID" ? "InvalidInput" : "Busy", `${this.#link.url}: ${text}`),
-      );
-    }
-    this.#refusal = `: it answers ${code} (${text})`;
-    this.#again = this.#options.environment.setTimer(AGAIN_MS, () => this.#ask());
-  }
-
-  #limit(): Timer {
-    const { environment, timeoutMs } = this.#options;
-    return environment.setTimer(timeoutMs, () => {
-      this.#finish(
-        new ViewstampError("Timeout", `${this.#link.url} gave no chunk within ${timeoutMs} ms${this.#refusal}`),
-      );
-    });
-  }
-
-  #finish(error: unknown, taken?: Taken): void {
-    if (this.#over) return;
-    this.#over = true;
-    this.#deadline.cancel();
-    this.#again?.cancel();
-    if (this.#options.signal !== undefined) offAbort(this.#options.signal, this.#abort);
-    this.#link.drop(error === undefined ? "answered" : "given up");
-    this.#done(error, taken);
+    await take(body);
+    deadline = environment.now() + timeoutMs;
   }
 }

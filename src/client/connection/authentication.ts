@@ -2,11 +2,13 @@
  * Supplies the credential for each new connection, and renews it on the open connection before it expires.
  * @module
  */
+
 import type { Authenticated, Declined, ServerMessage } from "../../protocol/client-messages.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import { backoffMs } from "../../util/backoff.ts";
-import { type ClientCredential, MAX_TIMEOUT_MS } from "../options.ts";
+import type { ClientCredential } from "../options.ts";
 import { WakefulClock } from "../session/trust.ts";
 import { credentialText, fetchCredential } from "./credential.ts";
 import type { Link } from "./link.ts";

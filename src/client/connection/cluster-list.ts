@@ -3,7 +3,9 @@
  * shells, so every spelling that has only one meaning is accepted.
  * @module
  */
-import { ViewstampError } from "../../protocol/errors.ts";
+
+import type { ViewstampError } from "../../protocol/errors.ts";
+import { invalidOption } from "../../protocol/option-checks.ts";
 import type { Transport } from "../../protocol/transport.ts";
 
 /**
@@ -168,5 +170,5 @@ function checkedList(entries: GivenAddress[], option: string): GivenAddress[] {
 }
 
 function invalid(text: string, data: Readonly<Record<string, unknown>> = {}): ViewstampError {
-  return new ViewstampError("InvalidOptions", text, { data: { option: "cluster", ...data } });
+  return invalidOption("cluster", text, data);
 }

@@ -70,14 +70,8 @@ export class DirectRoute implements LinkOwner {
     this.#options.ready();
   }
 
-  frameDone(): void {}
-
   ended(): void {
     this.#retry();
-  }
-
-  isWaiting(): boolean {
-    return false;
   }
 
   #dial(): void {

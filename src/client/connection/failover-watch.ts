@@ -29,8 +29,6 @@ export class Lookout implements LinkOwner {
     this.#link = undefined;
   }
 
-  welcomed(): void {}
-
   received(link: Link, message: ServerMessage): void {
     if (message.type !== "news") return;
     link.settled();
@@ -40,13 +38,7 @@ export class Lookout implements LinkOwner {
     this.#options.replaced(link, message);
   }
 
-  frameDone(): void {}
-
   ended(): void {
     this.#link = this.#options.dial(this);
-  }
-
-  isWaiting(): boolean {
-    return false;
   }
 }

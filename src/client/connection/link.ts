@@ -23,14 +23,14 @@ export interface LinkEnd {
 
 export interface LinkOwner {
   /** The hello was accepted. */
-  welcomed(link: Link, welcome: Welcome): void;
+  welcomed?(link: Link, welcome: Welcome): void;
   received(link: Link, message: ServerMessage): void;
   /** All messages of one frame have been handed over. */
-  frameDone(link: Link): void;
+  frameDone?(link: Link): void;
   /** Once, and nothing after it; never after `drop`. */
   ended(link: Link, end: LinkEnd): void;
   /** Whether something sent on this link has no answer yet. */
-  isWaiting(link: Link): boolean;
+  isWaiting?(link: Link): boolean;
   /** The node has owed an answer and sent nothing for half of `silenceMs`. */
   overdue?(link: Link): void;
 }
@@ -171,7 +171,7 @@ export class Link implements ConnectionHandler {
   #greeted(reply: HelloReply): void {
     if (reply.accepted) {
       this.welcome = reply;
-      this.#owner.welcomed(this, reply);
+      this.#owner.welcomed?.(this, reply);
       return;
     }
     const reason = `refuses this client: ${reply.text}`;
@@ -190,8 +190,8 @@ export class Link implements ConnectionHandler {
       else this.#owner.received(this, message);
     }
     if (this.#over) return;
-    this.#owner.frameDone(this);
-    this.#quietSince = this.#owner.isWaiting(this) ? this.#environment.now() : undefined;
+    this.#owner.frameDone?.(this);
+    this.#quietSince = this.#owner.isWaiting?.(this) ? this.#environment.now() : undefined;
   }
 
   #flush(): void {

@@ -2,8 +2,9 @@
  * The time limits of all calls under way: one heap, one timer.
  * @module
  */
+
 import type { Environment, Timer } from "../../protocol/environment.ts";
-import { MAX_TIMEOUT_MS } from "../options.ts";
+import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 
 /** Something with a time limit. `place` is its index in the heap, -1 while it is not there. */
 export interface Limited {

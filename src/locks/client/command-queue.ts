@@ -3,11 +3,12 @@
  * again until they are done or their session is over.
  * @module
  */
+
 import { Backoff } from "../../client/connection/backoff.ts";
 import type { ClientCore } from "../../client/contract.ts";
-import { MAX_TIMEOUT_MS } from "../../client/options.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { type ErrorCode, ViewstampError } from "../../protocol/errors.ts";
+import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { InOrder } from "./ordered-list.ts";
 

@@ -3,8 +3,17 @@
  * "request()", and Web IDL), in its order and with its error types.
  * @module
  */
-import { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../client/options.ts";
+
 import { ViewstampError } from "../../protocol/errors.ts";
+import {
+  checkNumber,
+  checkOption,
+  invalidOption,
+  isSignal,
+  MAX_TIMEOUT_MS,
+  refuseUnknown,
+  shownValue,
+} from "../../protocol/option-checks.ts";
 import { semaphoreName } from "../machine/names.ts";
 import type { LockMode } from "../machine/words.ts";
 import {
@@ -64,28 +73,23 @@ export interface LockClientTerms {
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export function readClientOptions({ owner = "", cache = {} }: LockClientOptions): LockClientTerms {
-  demand(isOwner(owner), ownerRule(owner));
+  if (!isOwner(owner)) throw invalidOption("owner", ownerRule(owner));
   if (cache === false) return { owner, cache: undefined };
-  demand(typeof cache === "object" && cache !== null, `cache must be false or an object, not ${shownValue(cache)}`);
+  checkOption(typeof cache === "object" && cache !== null, "cache", "false or an object", cache);
   refuseUnknown(cache, ["size", "idleMs", "minReuses"], "cache");
   const { size = 1024, idleMs = 100, minReuses = 8 } = cache;
-  demand(
-    Number.isInteger(size) && size >= 1 && size <= MAX_CACHE_SIZE,
-    `cache.size must be a whole number from 1 to ${MAX_CACHE_SIZE}, not ${shownValue(size)}; to disable the cache, set cache: false`,
-  );
-  demand(
-    typeof idleMs === "number" && idleMs >= 1 && idleMs <= MAX_TIMEOUT_MS,
-    `cache.idleMs must be a number from 1 to ${MAX_TIMEOUT_MS}, not ${shownValue(idleMs)}`,
-  );
-  demand(
+  if (!(Number.isInteger(size) && size >= 1 && size <= MAX_CACHE_SIZE)) {
+    const text = `cache.size must be a whole number from 1 to ${MAX_CACHE_SIZE}, not ${shownValue(size)}`;
+    throw invalidOption("cache.size", `${text}; to disable the cache, set cache: false`);
+  }
+  checkNumber("cache.idleMs", idleMs, 1, MAX_TIMEOUT_MS);
+  checkOption(
     Number.isInteger(minReuses) && minReuses >= 0,
-    `cache.minReuses must be a whole number of at least 0, not ${shownValue(minReuses)}`,
+    "cache.minReuses",
+    "a whole number of at least 0",
+    minReuses,
   );
   return { owner, cache: { size, idleMs, minReuses } };
-}
-
-function demand(condition: boolean, message: string): asserts condition {
-  if (!condition) throw new ViewstampError("InvalidOptions", message);
 }
 
 function isOwner(owner: unknown): owner is string {
@@ -96,8 +100,15 @@ function ownerRule(owner: unknown): string {
   return `owner must be a string of at most ${MAX_OWNER_LENGTH} characters, not ${lengthOrValue(owner)}`;
 }
 
-/** How an error shows a value that should have been a short string. */
-export function lengthOrValue(value: unknown): string {
+/** @throws {ViewstampError} `InvalidInput` unless `key` is valid for `runOnce` or `singleFlight` */
+export function checkKey(key: unknown, method: string): void {
+  if (typeof key === "string" && key.length <= MAX_NAME_LENGTH) return;
+  const text = `a ${method} key must be a string of at most ${MAX_NAME_LENGTH} characters, not ${lengthOrValue(key)}`;
+  throw new ViewstampError("InvalidInput", text);
+}
+
+/** Describes a value that should have been a short string. */
+function lengthOrValue(value: unknown): string {
   return typeof value === "string" ? `${value.length} characters` : shownValue(value);
 }
 
@@ -194,7 +205,7 @@ export function readQueryOptions(options: unknown): LockQueryOptions {
   const { names } = given;
   if (names !== undefined) {
     const isList = Array.isArray(names) && names.every((name) => typeof name === "string");
-    demand(isList, `names must be an array that contains only strings, not ${shownValue(names)}`);
+    checkOption(isList, "names", "an array that contains only strings", names);
     for (const name of names) checkName(name);
   }
   const known = QUERY_OPTIONS.filter((name) => given[name] !== undefined);
@@ -256,9 +267,9 @@ function checkTogether({ mode, signal, lockDelayMs, ifAvailable, steal }: Option
 }
 
 /** @throws {TypeError} */
-export function readCallback<Callback>(callback: Callback): Callback {
+export function readCallback<Callback>(callback: Callback, method = "a lock request"): Callback {
   if (typeof callback !== "function")
-    throw new TypeError(`the callback of a lock request must be a function, not ${shownValue(callback)}`);
+    throw new TypeError(`the callback of ${method} must be a function, not ${shownValue(callback)}`);
   return callback;
 }
 
@@ -308,7 +319,8 @@ function readOwner(owner: unknown): string | undefined {
   return owner;
 }
 
-function readSignal(signal: unknown): AbortSignal | undefined {
+/** @throws {TypeError} as Web IDL does */
+export function readSignal(signal: unknown): AbortSignal | undefined {
   if (signal === undefined) return undefined;
   if (!isSignal(signal)) throw new TypeError(`signal must be an AbortSignal, not ${shownValue(signal)}`);
   return signal;

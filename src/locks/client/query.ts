@@ -4,6 +4,7 @@
  * @module
  */
 import * as v from "valibot";
+import { sleep } from "../../client/aborts.ts";
 import type { CallOptions, ClientCore, QueryOptions } from "../../client/contract.ts";
 import { checkQueryOptions } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
@@ -215,7 +216,7 @@ class Survey {
 
   #pause(ms: number): Promise<void> {
     const { timeoutMs = ms } = this.#inTime();
-    return new Promise((resume) => this.#core.environment.setTimer(Math.min(ms, timeoutMs), resume));
+    return sleep(this.#core.environment, Math.min(ms, timeoutMs));
   }
 
   /** The options of one step of several: all of them have to be done within the time limit. */

@@ -2,9 +2,10 @@
  * Waits for changes of a query of the lock machine, and paces polling where the cluster cannot report them.
  * @module
  */
+
+import { firstOf, sleep } from "../../client/aborts.ts";
 import type { ClientCore, LiveOptions, Pulled } from "../../client/contract.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import { firstOf, pause } from "./pause.ts";
 
 /** The nodes have no subscriptions, the machine is at version 1, or there are too many subscriptions. */
 const CANNOT_SUBSCRIBE: readonly string[] = ["WrongProtocol", "WrongMachine", "QuotaExceeded"];
@@ -38,7 +39,7 @@ export class Changes {
     const { query, input, signal, onTrouble } = this.#options;
     const known = this.#known;
     this.forget();
-    if (environment.now() < this.#pollsUntil) return void (await pause(environment, pollMs, signal));
+    if (environment.now() < this.#pollsUntil) return void (await sleep(environment, pollMs, signal));
     const end = firstOf([signal]);
     const timer = withinMs === undefined ? undefined : environment.setTimer(withinMs, end.abort);
     try {

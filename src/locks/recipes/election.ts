@@ -3,6 +3,8 @@
  * losing it. The term is the fencing token.
  * @module
  */
+
+import { firstOf, type LinkedSignal, sleep } from "../../client/aborts.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { type CheckedController, checkedController } from "../client/checked-signal.ts";
@@ -10,7 +12,6 @@ import { releasedError } from "../client/errors.ts";
 import { showFacts } from "../client/inspect.ts";
 import type { AcquiredLock } from "../client/types.ts";
 import { isFinal } from "./observer.ts";
-import { firstOf, pause } from "./pause.ts";
 
 /** Options of `elect`. */
 export interface ElectOptions {
@@ -87,7 +88,7 @@ export class Election implements AsyncIterable<Leadership> {
   /** The name of the election. */
   readonly name: string;
   readonly #host: ElectionHost;
-  readonly #stop: ReturnType<typeof firstOf>;
+  readonly #stop: LinkedSignal;
   /** It stands no more, and another can be elected. */
   readonly #left: Promise<void>;
   #term: Term | undefined;
@@ -173,7 +174,7 @@ export class Election implements AsyncIterable<Leadership> {
           this.#failure = error;
           return;
         }
-        await pause(this.#host.environment, backoffMs(MIN_PAUSE_MS, failures++, { maxMs: MAX_PAUSE_MS }), signal);
+        await sleep(this.#host.environment, backoffMs(MIN_PAUSE_MS, failures++, { maxMs: MAX_PAUSE_MS }), signal);
       }
     }
   }

@@ -3,8 +3,9 @@
  * only as parameters.
  * @module
  */
-import { refuseUnknown, shownValue } from "../../client/options.ts";
+
 import { ViewstampError } from "../../protocol/errors.ts";
+import { checkOption, checkWhole, invalidOption, refuseUnknown, shownValue } from "../../protocol/option-checks.ts";
 import { withJson } from "../client/inspect.ts";
 import { type FenceHolder, readHolder } from "./fence.ts";
 
@@ -116,14 +117,14 @@ export function fenceSql(
   const { token, mode } = readHolder(holder);
   refuseUnknown(options, ["style", "at", "parameter", "column", "sharedColumn", "bind"], "fenceSql");
   const { style = "$1", at = 1, parameter = "fence", column = "fence", sharedColumn, bind = "bigint" } = options;
-  if (bind !== "bigint" && bind !== "string")
-    throw invalid(`bind must be "bigint" or "string", not ${shownValue(bind)}`);
+  checkOption(bind === "bigint" || bind === "string", "bind", '"bigint" or "string"', bind);
   const value = bind === "string" ? String(token) : token;
   const mark = placeholder(style, at, parameter);
   const own = readColumn(column, "column");
   const beside = sharedColumn === undefined ? undefined : readColumn(sharedColumn, "sharedColumn");
   if (mode === "shared" && beside === undefined) {
-    throw invalid(
+    throw invalidOption(
+      "sharedColumn",
       "a shared lock needs the option sharedColumn, because tokens of shared holders are stored in a separate column",
     );
   }
@@ -152,24 +153,20 @@ export function fenceSql(
 }
 
 function placeholder(style: string, at: number, parameter: string): string {
-  if (!STYLES.includes(style)) throw invalid(`style must be one of ${STYLES.join(" ")}, not ${shownValue(style)}`);
+  checkOption(STYLES.includes(style), "style", `one of ${STYLES.join(" ")}`, style);
   if (style === "?") return "?";
   const sign = style[0]!;
-  if (style.endsWith("name")) {
-    if (typeof parameter !== "string" || !/^[A-Za-z_]\w{0,62}$/.test(parameter)) {
-      throw invalid(`parameter must be a plain identifier, not ${shownValue(parameter)}`);
-    }
-    return `${sign}${parameter}`;
-  }
-  if (!Number.isInteger(at) || at < 1 || at > 65_535)
-    throw invalid(`at must be a whole number from 1 to 65535, not ${shownValue(at)}`);
-  return `${sign}${at}`;
+  if (!style.endsWith("name")) return `${sign}${checkWhole("at", at, 1, 65_535)}`;
+  const isPlain = typeof parameter === "string" && /^[A-Za-z_]\w{0,62}$/.test(parameter);
+  checkOption(isPlain, "parameter", "a plain identifier", parameter);
+  return `${sign}${parameter}`;
 }
 
-/** A column becomes part of the text, so it is a plain identifier, perhaps with its table before it. */
+/** A column becomes part of the SQL text, so it must be a plain identifier, optionally with its table. */
 function readColumn(column: unknown, option: string): string {
-  if (typeof column === "string" && /^[A-Za-z_]\w{0,62}(\.[A-Za-z_]\w{0,62})?$/.test(column)) return column;
-  throw invalid(`${option} must be a plain identifier such as fence or invoice.fence, not ${shownValue(column)}`);
+  const isPlain = typeof column === "string" && /^[A-Za-z_]\w{0,62}(\.[A-Za-z_]\w{0,62})?$/.test(column);
+  checkOption(isPlain, option, "a plain identifier such as fence or invoice.fence", column);
+  return column;
 }
 
 /** Only one table is written, so most databases refuse its name where a column is assigned to. */
@@ -188,8 +185,4 @@ function notCountedError(changed: unknown): ViewstampError {
     "InvalidInput",
     `check() needs the number of rows that the UPDATE matched, not ${shownValue(changed)}`,
   );
-}
-
-function invalid(message: string): ViewstampError {
-  return new ViewstampError("InvalidOptions", message);
 }

@@ -3,8 +3,8 @@
  * @module
  */
 
-import { shownValue } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { shownValue } from "../../protocol/option-checks.ts";
 import { quoted } from "../client/errors.ts";
 import { withJson } from "../client/inspect.ts";
 import type { LockMode } from "../machine/words.ts";

@@ -2,7 +2,7 @@
  * One caller's exchange with the cluster for `singleFlight`: look for a result, join the flight, run or wait, leave.
  * @module
  */
-import { offAbort, onAbort } from "../../client/aborts.ts";
+import { offAbort, onAbort, sleep, unlessAborted } from "../../client/aborts.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
@@ -15,7 +15,6 @@ import {
   MAX_FAILURE_LENGTH,
   MAX_RESULT_BYTES,
 } from "../machine/flight-messages.ts";
-import { pause } from "./pause.ts";
 
 /** What the function of `singleFlight` receives. */
 export interface FlightRun {
@@ -162,7 +161,7 @@ export class FlightClient {
         return await this.#core.execute("locks", command, { ...request, ...input }, { session });
       } catch (error) {
         if (!(error instanceof ViewstampError && PASSING.includes(error.code))) throw error;
-        await pause(this.#core.environment, backoffMs(10, attempts, { maxMs: 1000 }), this.#ended);
+        await sleep(this.#core.environment, backoffMs(10, attempts, { maxMs: 1000 }), this.#ended);
       }
     }
     return undefined;
@@ -203,14 +202,4 @@ function explained(error: unknown, key: string): unknown {
     cluster: `the cluster already stores its maximum of ${limit} singleFlight keys; wait for some to expire, and use a smaller ttlMs`,
   };
   return new ViewstampError("Overloaded", texts[scope], { cause: error });
-}
-
-/** Settles as the promise does, or rejects with the signal's reason if that comes first. */
-function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason);
-    if (signal.aborted) abort();
-    else onAbort(signal, abort);
-    promise.then(resolve, reject).finally(() => offAbort(signal, abort));
-  });
 }

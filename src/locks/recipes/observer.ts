@@ -2,15 +2,17 @@
  * Follows the leader of an election without taking part in it.
  * @module
  */
+
 import * as v from "valibot";
+import { firstOf, type LinkedSignal, sleep } from "../../client/aborts.ts";
 import type { ClientCore } from "../../client/contract.ts";
-import { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { checkNumber, MAX_TIMEOUT_MS, refuseUnknown } from "../../protocol/option-checks.ts";
 import { isDenied } from "../client/errors.ts";
 import { withJson } from "../client/inspect.ts";
+import { readSignal } from "../client/options.ts";
 import { type ExclusiveHolder, pageSchema } from "../machine/words.ts";
 import { Changes } from "./changes.ts";
-import { firstOf, pause } from "./pause.ts";
 
 /** Options of `observe`. Times are milliseconds. */
 export interface ObserveOptions {
@@ -55,12 +57,8 @@ export function observeLeader(
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   refuseUnknown(options, ["intervalMs", "signal"], "observe");
   const { intervalMs = 1000, signal } = options;
-  if (signal !== undefined && !isSignal(signal))
-    throw new TypeError(`signal must be an AbortSignal, not ${shownValue(signal)}`);
-  if (typeof intervalMs !== "number" || !(intervalMs >= LEAST_INTERVAL_MS && intervalMs <= MAX_TIMEOUT_MS)) {
-    const range = `a number from ${LEAST_INTERVAL_MS} to ${MAX_TIMEOUT_MS}`;
-    throw new ViewstampError("InvalidOptions", `intervalMs must be ${range}, not ${shownValue(intervalMs)}`);
-  }
+  readSignal(signal);
+  checkNumber("intervalMs", intervalMs, LEAST_INTERVAL_MS, MAX_TIMEOUT_MS);
   return begun(() => new Observer(core, name, intervalMs, firstOf([ended, signal])));
 }
 
@@ -73,13 +71,13 @@ class Observer {
   readonly #core: ClientCore;
   readonly #name: string;
   readonly #intervalMs: number;
-  readonly #end: ReturnType<typeof firstOf>;
+  readonly #end: LinkedSignal;
   readonly #changes: Changes;
   #nextSurveyAt = 0;
   /** The last cached grant whose client was asked whether it uses it, and until when the answer is awaited. */
   #asked = { tenure: "", until: 0 };
 
-  constructor(core: ClientCore, name: string, intervalMs: number, end: ReturnType<typeof firstOf>) {
+  constructor(core: ClientCore, name: string, intervalMs: number, end: LinkedSignal) {
     this.#core = core;
     this.#name = name;
     this.#intervalMs = intervalMs;
@@ -121,7 +119,7 @@ class Observer {
       if (isOver(error)) this.#end.abort();
       if (isLasting(error)) throw error;
       this.#changes.forget();
-      await pause(this.#core.environment, Math.min(this.#intervalMs, RETRY_MS), this.#end.signal);
+      await sleep(this.#core.environment, Math.min(this.#intervalMs, RETRY_MS), this.#end.signal);
       return "unknown";
     }
   }
@@ -148,7 +146,7 @@ class Observer {
     const { signal } = this.#end;
     const { environment } = this.#core;
     if (environment.now() < this.#nextSurveyAt)
-      await pause(environment, this.#nextSurveyAt - environment.now(), signal);
+      await sleep(environment, this.#nextSurveyAt - environment.now(), signal);
     await this.#core.openSession({ signal });
     await this.#core.execute("locks", "survey", [{ name: this.#name, session, xid }], { signal });
     this.#nextSurveyAt = environment.now() + SURVEY_GAP_MS;

@@ -2,13 +2,14 @@
  * Doing something once in the whole cluster, for schedulers.
  * @module
  */
+
 import type { ClientCore } from "../../client/contract.ts";
-import { refuseUnknown, shownValue } from "../../client/options.ts";
 import { Trust, WakefulClock } from "../../client/session/trust.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import { checkNumber, refuseUnknown } from "../../protocol/option-checks.ts";
 import { quoted } from "../client/errors.ts";
-import { lengthOrValue } from "../client/options.ts";
-import { MAX_NAME_LENGTH, MAX_ONCE_TTL_MS, type OnceClaim } from "../machine/words.ts";
+import { checkKey, readCallback } from "../client/options.ts";
+import { MAX_ONCE_TTL_MS, type OnceClaim } from "../machine/words.ts";
 
 /** Options of `runOnce`. Times are milliseconds. */
 export interface RunOnceOptions {
@@ -37,9 +38,11 @@ export async function runOnceWith<T>(
   options: RunOnceOptions,
   callback: () => T,
 ): Promise<OnceResult<Awaited<T>>> {
-  const { ttlMs, signal } = readOptions(key, options);
-  if (typeof callback !== "function")
-    throw new TypeError(`the callback of runOnce must be a function, not ${shownValue(callback)}`);
+  checkKey(key, "runOnce");
+  refuseUnknown(options, ["ttlMs", "signal"], "runOnce");
+  const { ttlMs, signal } = options;
+  checkNumber("ttlMs", ttlMs, 1, MAX_ONCE_TTL_MS);
+  readCallback(callback, "runOnce");
   let claim: OnceClaim = { key, id: core.environment.randomId(), ttlMs };
   for (let n = 0; n < MOST_CLAIMS; n++) {
     const trust = await claimed(core, claim, signal);
@@ -79,23 +82,4 @@ async function claimed(
       if (!(error instanceof ViewstampError && error.code === "SessionExpired")) throw error;
     }
   }
-}
-
-/** @throws {ViewstampError} */
-function readOptions(key: unknown, options: RunOnceOptions): RunOnceOptions {
-  if (typeof key !== "string" || key.length > MAX_NAME_LENGTH) {
-    throw new ViewstampError(
-      "InvalidInput",
-      `a runOnce key must be a string of at most ${MAX_NAME_LENGTH} characters, not ${lengthOrValue(key)}`,
-    );
-  }
-  refuseUnknown(options, ["ttlMs", "signal"], "runOnce");
-  const { ttlMs } = options;
-  if (typeof ttlMs !== "number" || !(ttlMs >= 1 && ttlMs <= MAX_ONCE_TTL_MS)) {
-    throw new ViewstampError(
-      "InvalidOptions",
-      `ttlMs must be a number from 1 to ${MAX_ONCE_TTL_MS}, not ${shownValue(ttlMs)}`,
-    );
-  }
-  return options;
 }

@@ -2,9 +2,17 @@
  * An adapter with the API of redlock 4 and 5, for programs that migrate from Redis.
  * @module
  */
-import { MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../client/options.ts";
+
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import {
+  checkNumber,
+  checkOption,
+  invalidOption,
+  MAX_TIMEOUT_MS,
+  refuseUnknown,
+  shownValue,
+} from "../../protocol/option-checks.ts";
 import { type CheckedController, checkedController } from "../client/checked-signal.ts";
 import { whenReturned } from "../client/client.ts";
 import { stolenError, titled } from "../client/errors.ts";
@@ -297,7 +305,8 @@ export class Redlock {
    */
   constructor(locks: ClusterLocks, settings: RedlockSettings = {}) {
     if (!(locks instanceof ClusterLocks))
-      throw invalid(
+      throw invalidOption(
+        "locks",
         "Redlock needs a client from connectLocks instead of Redis clients: new Redlock(await connectLocks(…))",
       );
     readWait(settings);
@@ -500,17 +509,16 @@ export class Redlock {
 /** @throws {ViewstampError} `InvalidOptions` */
 function checkResources(resources: readonly string[]): void {
   const isList = Array.isArray(resources) && resources.length > 0;
-  if (!isList || !resources.every((name) => typeof name === "string")) {
-    throw invalid(`resources must be a string or a non-empty array of strings, not ${shownValue(resources)}`);
-  }
+  const isValid = isList && resources.every((name) => typeof name === "string");
+  checkOption(isValid, "resources", "a string or a non-empty array of strings", resources);
   const { size } = new Set(resources);
-  if (size > MAX_GROUP) throw invalid(`at most ${MAX_GROUP} resources can be locked together, not ${size}`);
+  if (size > MAX_GROUP)
+    throw invalidOption("resources", `at most ${MAX_GROUP} resources can be locked together, not ${size}`);
 }
 
 function checkDuration(durationMs: number): void {
-  if (!(Number.isFinite(durationMs) && durationMs > 0)) {
-    throw invalid(`the duration must be a finite number above 0, not ${shownValue(durationMs)}`);
-  }
+  if (Number.isFinite(durationMs) && durationMs > 0) return;
+  throw invalidOption("duration", `the duration must be a finite number above 0, not ${shownValue(durationMs)}`);
 }
 
 /** What is not set counts as it usually does. */
@@ -518,14 +526,9 @@ function readWait(settings: RedlockSettings, usual: RedlockSettings = {}): numbe
   refuseUnknown(settings, SETTINGS, "Redlock");
   const { retryCount = usual.retryCount ?? 10, retryDelay = usual.retryDelay ?? 200 } = settings;
   const isEndless = retryCount === -1 || retryCount === Number.POSITIVE_INFINITY;
-  if (!isEndless && !(Number.isInteger(retryCount) && retryCount >= 0)) {
-    throw invalid(
-      `retryCount must be a whole number of at least 0, or -1 or Infinity for no limit, not ${shownValue(retryCount)}`,
-    );
-  }
-  if (typeof retryDelay !== "number" || !(retryDelay >= 0 && retryDelay <= MAX_TIMEOUT_MS)) {
-    throw invalid(`retryDelay must be a number from 0 to ${MAX_TIMEOUT_MS}, not ${shownValue(retryDelay)}`);
-  }
+  const isCount = isEndless || (Number.isInteger(retryCount) && retryCount >= 0);
+  checkOption(isCount, "retryCount", "a whole number of at least 0, or -1 or Infinity for no limit", retryCount);
+  checkNumber("retryDelay", retryDelay, 0, MAX_TIMEOUT_MS);
   return isEndless ? Number.POSITIVE_INFINITY : retryCount * retryDelay;
 }
 
@@ -553,8 +556,4 @@ function contentionError(timeout: ViewstampError, resources: readonly string[]):
 function withCallback<T>(promise: Promise<T>, callback: RedlockSettings | RedlockCallback<T> | undefined): Promise<T> {
   if (typeof callback === "function") promise.then((result) => callback(null, result), callback);
   return promise;
-}
-
-function invalid(message: string): ViewstampError {
-  return new ViewstampError("InvalidOptions", message);
 }

@@ -3,14 +3,15 @@
  * cluster sees one caller however many there are.
  * @module
  */
+
 import { offAbort, onAbort } from "../../client/aborts.ts";
 import type { ClientCore } from "../../client/contract.ts";
-import { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../client/options.ts";
 import { decodeValue } from "../../protocol/codec/values.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../../protocol/option-checks.ts";
 import { closedError, quoted } from "../client/errors.ts";
-import { lengthOrValue } from "../client/options.ts";
-import { MAX_NAME_LENGTH, MAX_ONCE_TTL_MS } from "../machine/words.ts";
+import { checkKey, readCallback, readSignal } from "../client/options.ts";
+import { MAX_ONCE_TTL_MS } from "../machine/words.ts";
 import { FlightClient, type FlightOutcome, type FlightRun, type FlightTerms, flightFailed } from "./flight-client.ts";
 
 /** Options of `singleFlight`. Times are milliseconds. */
@@ -119,28 +120,13 @@ function sharedPart(outcome: FlightOutcome, terms: FlightTerms, signal: AbortSig
 }
 
 function readTerms(key: string, options: SingleFlightOptions, run: FlightTerms["run"]): FlightTerms {
-  if (typeof key !== "string" || key.length > MAX_NAME_LENGTH) {
-    const text = `a singleFlight key must be a string of at most ${MAX_NAME_LENGTH} characters, not ${lengthOrValue(key)}`;
-    throw new ViewstampError("InvalidInput", text);
-  }
+  checkKey(key, "singleFlight");
   refuseUnknown(options, ["ttlMs", "retry", "signal", "timeoutMs", "maxHoldMs"], "singleFlight");
   const { ttlMs, retry = true, signal, timeoutMs, maxHoldMs } = options;
-  checkRange("ttlMs", ttlMs, 0, MAX_ONCE_TTL_MS);
-  if (timeoutMs !== undefined) checkRange("timeoutMs", timeoutMs, 1, MAX_TIMEOUT_MS);
-  if (maxHoldMs !== undefined) checkRange("maxHoldMs", maxHoldMs, 1, MAX_TIMEOUT_MS);
-  if (typeof retry !== "boolean")
-    throw new ViewstampError("InvalidOptions", `retry must be true or false, not ${shownValue(retry)}`);
-  if (signal !== undefined && !isSignal(signal))
-    throw new TypeError(`signal must be an AbortSignal, not ${shownValue(signal)}`);
-  if (typeof run !== "function")
-    throw new TypeError(`the callback of singleFlight must be a function, not ${shownValue(run)}`);
-  return { name: key, ttlMs, retry, maxHoldMs, run };
-}
-
-function checkRange(option: string, ms: unknown, least: number, most: number): void {
-  if (typeof ms === "number" && ms >= least && ms <= most) return;
-  throw new ViewstampError(
-    "InvalidOptions",
-    `${option} must be a number from ${least} to ${most}, not ${shownValue(ms)}`,
-  );
+  checkNumber("ttlMs", ttlMs, 0, MAX_ONCE_TTL_MS);
+  if (timeoutMs !== undefined) checkNumber("timeoutMs", timeoutMs, 1, MAX_TIMEOUT_MS);
+  if (maxHoldMs !== undefined) checkNumber("maxHoldMs", maxHoldMs, 1, MAX_TIMEOUT_MS);
+  checkOption(typeof retry === "boolean", "retry", "true or false", retry);
+  readSignal(signal);
+  return { name: key, ttlMs, retry, maxHoldMs, run: readCallback(run, "singleFlight") };
 }

@@ -47,9 +47,8 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/admin/backup.ts",
-        find: "} else if (sameVersions(machines, this.#machines ?? [])) {\n      this.#finish(undefined, { at: this.#at, chunks: this.#next, machines });",
-        replace:
-          "} else if (this.#machines !== undefined) {\n      this.#finish(undefined, { at: this.#at, chunks: this.#next, machines: this.#machines });",
+        find: "if (sameVersions(await askMachines(), machines)) return",
+        replace: "if (await askMachines()) return",
       },
     ],
     why: "an upgrade comes between",
