@@ -6,9 +6,9 @@ import type { MachineClient, MachinesClient } from "../client/connect.ts";
 import { invalid, isSignal, refuseUnknown } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { replicated } from "../machine/replicated.ts";
-import { FAULTS, FAULTS_OF_THREE, PROGRAM_FAULTS } from "./faults/faults.ts";
+import { FAULTS, THREE_NODE_FAULTS, UPGRADE_FAULTS } from "./faults/faults.ts";
 import { LASTING_FAULTS } from "./faults/lasting.ts";
-import type { PlanWishes } from "./plan.ts";
+import type { PlanOverrides } from "./plan.ts";
 import type { SimulatedRound, UserSimulation } from "./workload/user.ts";
 import type { SimulatedCall } from "./workload/user-calls.ts";
 
@@ -83,7 +83,7 @@ export interface SimulatedEnd<State, Call, Client, Notes = undefined> {
 
 /** The kinds of faults, for the option `faults`. */
 export const faultKinds: readonly string[] = Object.freeze([
-  ...Object.keys(FAULTS).filter((kind) => !(kind in PROGRAM_FAULTS)),
+  ...Object.keys(FAULTS).filter((kind) => !(kind in UPGRADE_FAULTS)),
   ...Object.keys(LASTING_FAULTS),
 ]);
 
@@ -104,7 +104,7 @@ export interface Checked {
   readonly seeds: number;
   readonly firstSeed: number;
   readonly signal: AbortSignal | undefined;
-  readonly wishes: PlanWishes;
+  readonly overrides: PlanOverrides;
   readonly simulation: Simulation;
 }
 
@@ -125,7 +125,7 @@ export function checked(given: SimulateOptions): Checked {
   const seeds = whole("seeds", givenSeeds, 1, 1e9);
   const firstSeed = whole("firstSeed", givenFirst, 0, Number.MAX_SAFE_INTEGER - 1e9);
   const rounds = whole("rounds", givenRounds, 1, 1000);
-  const wishes = {
+  const overrides = {
     ...(nodes !== undefined && { nodes: whole("nodes", nodes, 1, 7) }),
     ...(clients !== undefined && { clients: whole("clients", clients, 1, 20) }),
     ...(faults !== undefined && { faults: checkedFaults(faults) }),
@@ -150,18 +150,18 @@ export function checked(given: SimulateOptions): Checked {
   if (notes !== undefined && typeof notes !== "function")
     throw invalid("notes must be a function that creates the notes for each seed", { option: "notes" });
   if (signal !== undefined && !isSignal(signal)) throw invalid("signal must be an AbortSignal", { option: "signal" });
-  return { seeds, firstSeed, signal, wishes, simulation: { machines: all, workload, notes, check, rounds } };
+  return { seeds, firstSeed, signal, overrides, simulation: { machines: all, workload, notes, check, rounds } };
 }
 
 /** What a smaller cluster does not bear, or has nobody for. */
 function takesThree(kind: string): boolean {
-  return kind in LASTING_FAULTS || FAULTS_OF_THREE.includes(kind);
+  return kind in LASTING_FAULTS || THREE_NODE_FAULTS.includes(kind);
 }
 
-function whole(option: string, value: number, least: number, most: number): number {
-  if (Number.isInteger(value) && value >= least && value <= most) return value;
+function whole(option: string, value: number, min: number, max: number): number {
+  if (Number.isInteger(value) && value >= min && value <= max) return value;
   const given = typeof value === "string" ? `the string ${JSON.stringify(value)}` : String(value);
-  throw invalid(`${option} must be a whole number from ${least} to ${most}, not ${given}`, { option });
+  throw invalid(`${option} must be a whole number from ${min} to ${max}, not ${given}`, { option });
 }
 
 function checkedFaults(faults: readonly string[]): readonly string[] {

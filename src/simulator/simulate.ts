@@ -7,10 +7,10 @@ import type { AnyMachine } from "../machine/definition.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { realCoreFactory } from "../replica/core-factory.ts";
-import { FAULTS, PROGRAM_FAULTS } from "./faults/faults.ts";
-import { FOUNDING_FAULTS } from "./faults/instants.ts";
+import { FAULTS, UPGRADE_FAULTS } from "./faults/faults.ts";
 import { LASTING_FAULTS } from "./faults/lasting.ts";
-import { drawPlan, type Plan, type PlanWishes } from "./plan.ts";
+import { BOOTSTRAP_FAULTS } from "./faults/timed.ts";
+import { generatePlan, type Plan, type PlanOverrides } from "./plan.ts";
 import {
   checked,
   faultKinds,
@@ -20,7 +20,7 @@ import {
   type Simulation,
 } from "./simulate-options.ts";
 import { type Outcome, type Parts, simulateSeed } from "./simulation.ts";
-import { programsOf } from "./workload/programs.ts";
+import { buildsOf } from "./workload/builds.ts";
 import { setTraps } from "./workload/traps.ts";
 import { type UserSimulation, UserWorkload } from "./workload/user.ts";
 import { type Found, UserMachines } from "./workload/user-machine.ts";
@@ -66,6 +66,7 @@ export interface SimulationReport {
 }
 
 const PAUSES_MS = [0, 20, 100, 200];
+const TIMEOUTS_MS = [1000, 5000, 30_000, 3_600_000];
 const NEVER_THROWS = "The machine, the workload and the check do not throw.";
 
 /**
@@ -112,11 +113,11 @@ export function simulate<const Of extends readonly AnyMachine[], Notes = undefin
   options: SimulateMachinesOptions<Of, Notes>,
 ): Promise<SimulationReport>;
 export async function simulate(options: SimulateOptions): Promise<SimulationReport> {
-  const { seeds, firstSeed, signal, wishes, simulation } = checked(options);
+  const { seeds, firstSeed, signal, overrides, simulation } = checked(options);
   const tally = new Tally();
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     signal?.throwIfAborted();
-    const { run, again } = await inTurn(() => runTwice(seed, simulation, wishes));
+    const { run, again } = await serially(() => runTwice(seed, simulation, overrides));
     tally.take(run.outcome);
     if (again !== undefined) return tally.report(failureOf(run, again));
   }
@@ -132,58 +133,64 @@ interface SeedRun {
 async function runTwice(
   seed: number,
   simulation: Simulation,
-  wishes: PlanWishes,
+  overrides: PlanOverrides,
 ): Promise<{ readonly run: SeedRun; readonly again: SeedRun | undefined }> {
-  const run = await runSeed(seed, simulation, wishes, false);
-  const again = run.outcome.violation === undefined ? undefined : await runSeed(seed, simulation, wishes, true);
+  const run = await runSeed(seed, simulation, overrides, false);
+  const again = run.outcome.violation === undefined ? undefined : await runSeed(seed, simulation, overrides, true);
   return { run, again };
 }
 
-async function runSeed(seed: number, simulation: Simulation, wishes: PlanWishes, tell: boolean): Promise<SeedRun> {
+async function runSeed(
+  seed: number,
+  simulation: Simulation,
+  overrides: PlanOverrides,
+  tracing: boolean,
+): Promise<SeedRun> {
   const random = new Random(seed);
-  const plan = planOf(random, { ...wishes, versions: programsOf(simulation.machines).length });
+  const plan = planOf(random, { ...overrides, versions: buildsOf(simulation.machines).length });
   const pauseMs = random.fork("pauses").pick(PAUSES_MS);
-  const scene = new Scene({ ...simulation, clients: plan.clients, pauseMs });
-  const removeTraps = setTraps({ nowMs: () => scene.now(), random: random.fork("outside") });
+  const seedParts = new SeedParts({ ...simulation, clients: plan.clients, pauseMs });
+  const timeoutMs = random.fork("timeout").pick(TIMEOUTS_MS);
+  const removeTraps = setTraps({ nowMs: () => seedParts.now(), random: random.fork("outside") });
   try {
-    const outcome = await simulateSeed(seed, plan, scene.parts, tell);
-    return { outcome, cause: scene.cause };
+    const outcome = await simulateSeed(seed, plan, seedParts.parts(plan, timeoutMs), tracing);
+    return { outcome, cause: seedParts.cause };
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause);
     throw new ViewstampError("Internal", `the simulator failed in seed ${seed}: ${why}`, { cause });
   } finally {
-    scene.over();
+    seedParts.over();
     removeTraps();
   }
 }
 
 /** Faults that last are drawn beside the others; asked for by name, they are among them. */
-function planOf(random: Random, wishes: PlanWishes): Plan {
-  const plan = drawPlan(random.fork("plan"), { ...wishes, calls: 0 });
+function planOf(random: Random, overrides: PlanOverrides): Plan {
+  const plan = generatePlan(random.fork("plan"), overrides);
   const { options, faults, nodes } = plan;
   const lasting =
-    wishes.faults === undefined
+    overrides.faults === undefined
       ? plan.lasting
-      : wishes.faults.filter((kind) => kind in LASTING_FAULTS && nodes >= LEAST_WITHOUT);
+      : overrides.faults.filter((kind) => kind in LASTING_FAULTS && nodes >= MIN_NODES_FOR_LASTING);
   return {
     ...plan,
-    faults: wishes.faults === undefined ? faults : faults.filter((kind) => kind in FAULTS),
+    faults: overrides.faults === undefined ? faults : faults.filter((kind) => kind in FAULTS),
     lasting,
-    newestProgram: wishes.versions ?? 1,
+    newestBuild: overrides.versions ?? 1,
     options: {
       ...options,
       // As with real replicas, whatever a client may send finds room.
       maxPendingBytes: Math.max(options.maxPendingBytes, options.maxBodyBytes),
-      minCopies: lasting.length === 0 ? options.minCopies : Math.min(options.minCopies, LEAST_WITHOUT - 1),
+      minCopies: lasting.length === 0 ? options.minCopies : Math.min(options.minCopies, MIN_NODES_FOR_LASTING - 1),
     },
   };
 }
 
 /** Of fewer nodes none can be missed for long. */
-const LEAST_WITHOUT = 3;
+const MIN_NODES_FOR_LASTING = 3;
 
 /** The parts of one run. */
-class Scene {
+class SeedParts {
   readonly #simulation: UserSimulation;
   now: () => number = () => 0;
   cause: unknown;
@@ -194,20 +201,20 @@ class Scene {
     this.#simulation = simulation;
   }
 
-  readonly parts: Parts = (plan) => ({
-    machine: (_, node, program) => {
+  readonly parts = (plan: Plan, timeoutMs: number): Parts => ({
+    machine: (_, node, build) => {
       const machines = this.#machines as UserMachines;
-      return new WatchedMachine(node, machines.instanceFor(node, program), machines);
+      return new WatchedMachine(node, machines.instanceFor(node, build), machines);
     },
     makeCoreFactory: realCoreFactory,
-    connect: (transport, life, urls) =>
+    connect: (transport, proc, urls) =>
       startCore({
         cluster: urls,
         transport,
-        environment: life,
-        machines: this.#versionsOf(life),
+        environment: proc,
+        machines: this.#versionsOf(proc),
         sessionTtlMs: plan.sessionTtlMs,
-        timeoutMs: plan.load.timeoutMs,
+        timeoutMs,
       }),
     workload: (now, violated) => {
       const found: Found = (rule, text, cause) => {
@@ -215,7 +222,7 @@ class Scene {
         violated(rule, text);
       };
       this.now = now;
-      this.#machines = new UserMachines(this.#programs, found);
+      this.#machines = new UserMachines(this.#builds, found);
       this.#workload = new UserWorkload(this.#simulation, this.#machines, now, found);
       return this.#workload;
     },
@@ -225,25 +232,25 @@ class Scene {
     this.#workload?.over();
   }
 
-  get #programs(): readonly (readonly AnyMachine[])[] {
-    return programsOf(this.#simulation.machines);
+  get #builds(): readonly (readonly AnyMachine[])[] {
+    return buildsOf(this.#simulation.machines);
   }
 
   /** A client is of any program; of which its session says. */
-  #versionsOf(life: Pick<Environment, "random">): readonly AnyMachine[] {
-    const programs = this.#programs;
-    const program = programs.length === 1 ? 0 : Math.floor(life.random() * programs.length);
-    return programs[program] ?? [];
+  #versionsOf(proc: Pick<Environment, "random">): readonly AnyMachine[] {
+    const builds = this.#builds;
+    const build = builds.length === 1 ? 0 : Math.floor(proc.random() * builds.length);
+    return builds[build] ?? [];
   }
 }
 
 let last: Promise<unknown> = Promise.resolve();
 
 /** One seed at a time, for the globals are replaced while it runs; between seeds the process may do other things. */
-function inTurn<Result>(run: () => Promise<Result>): Promise<Result> {
-  const turn = last.then(() => new Promise((resolve) => setTimeout(resolve))).then(run);
-  last = turn.catch(() => {});
-  return turn;
+function serially<Result>(run: () => Promise<Result>): Promise<Result> {
+  const queued = last.then(() => new Promise((resolve) => setTimeout(resolve))).then(run);
+  last = queued.catch(() => {});
+  return queued;
 }
 
 class Tally {
@@ -258,7 +265,7 @@ class Tally {
     this.#steps += steps;
     this.#calls += calls;
     this.#simulatedMs += simulatedMs;
-    for (const kind of [...faultKinds, ...Object.keys({ ...PROGRAM_FAULTS, ...FOUNDING_FAULTS })]) {
+    for (const kind of [...faultKinds, ...Object.keys({ ...UPGRADE_FAULTS, ...BOOTSTRAP_FAULTS })]) {
       const count = counts.get(kind) ?? 0;
       if (count > 0) this.#faults[kind] = (this.#faults[kind] ?? 0) + count;
     }
@@ -280,9 +287,9 @@ function failedText({ seed, rule, statement, text, replay }: SimulationFailure):
 }
 
 /** What is still told in the turn in which it happened says no more. */
-function upToFailure(story: readonly string[]): readonly string[] {
-  const at = story.findIndex((line) => line.includes(" !! rule "));
-  return at === -1 ? story : story.slice(0, at + 1);
+function upToFailure(trace: readonly string[]): readonly string[] {
+  const at = trace.findIndex((line) => line.includes(" !! rule "));
+  return at === -1 ? trace : trace.slice(0, at + 1);
 }
 
 /** The second run is the same as the first, and has told its story. */
@@ -298,7 +305,7 @@ function failureOf({ outcome, cause }: SeedRun, again: SeedRun): SimulationFailu
     statement: statement === "" ? NEVER_THROWS : statement,
     text: same ? text : `${text}${unsure}`,
     ...(cause !== undefined && { cause }),
-    story: upToFailure(again.outcome.story),
+    story: upToFailure(again.outcome.trace),
     replay: `simulate({ ...the same options, firstSeed: ${seed}, seeds: 1 })`,
   };
 }

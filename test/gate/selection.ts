@@ -22,8 +22,8 @@ export const QUICK = {
     "simulation/simulate-plans.",
     "simulation/simulate-upgrade.",
     "simulation/simulate.",
-    "simulation/story.",
-    "simulation/trace.",
+    "simulation/trace-lines.",
+    "simulation/trace-hash.",
     "simulation/workers.",
   ],
 

@@ -66,15 +66,12 @@ law.run();
 const life = suite("dead files");
 const exported: string[] = Object.values(JSON.parse(readFile("deno.json")).exports);
 
-/** What `npm run sim` runs from test/simulation. */
-const campaigns: readonly string[] = ["src/simulator/campaign.ts", "src/simulator/parts.ts"];
-
 /** What `npm run dashboard` bundles. */
 const page = "src/http/dashboard/page/main.ts";
 
 function entries(sources: readonly Source[]): string[] {
   const programs = sources.map(({ path }) => path).filter((path) => /^src\/entry\/[^/]+$/.test(path));
-  return [...exported.map((path) => path.replace("./", "")), ...programs, "src/cli/main.ts", page, ...campaigns];
+  return [...exported.map((path) => path.replace("./", "")), ...programs, "src/cli/main.ts", page];
 }
 
 life("are none: every file is reached from an entry point", () => {

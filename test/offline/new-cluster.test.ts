@@ -15,8 +15,8 @@ import type { MachineVersion } from "../../src/protocol/machine.ts";
 import { ORIGIN, type Viewstamp } from "../../src/protocol/view.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { askState } from "../../src/simulator/oracle/replay.ts";
-import { tester, testerOf } from "../../src/simulator/workload/tester-machine.ts";
 import { ReadEntry } from "../../src/storage/read-entry.ts";
+import { tester, testerOf } from "../simulation/workloads/tester-machine.ts";
 
 const SESSION = { vid: 1, seqno: 1 };
 const SKIP = 1000;

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { noTotals } from "../../src/simulator/campaign.ts";
+import { noTotals } from "./campaign.ts";
 import { FAULT_KINDS, KNOWN_PATHS, missing, whyNotJudged } from "./coverage.ts";
 
 test("every rare path is demanded of a campaign, or known to be none of its own", () => {

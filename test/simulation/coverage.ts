@@ -2,13 +2,14 @@
  * What a campaign must have met to mean anything: every kind of fault, and every rare path of the code under test.
  * @module
  */
-import type { Totals } from "../../src/simulator/campaign.ts";
+
 import { FAULTS } from "../../src/simulator/faults/faults.ts";
-import { FOUNDING_FAULTS } from "../../src/simulator/faults/instants.ts";
 import { LASTING_FAULTS } from "../../src/simulator/faults/lasting.ts";
-import type { PlanWishes } from "../../src/simulator/plan.ts";
+import { BOOTSTRAP_FAULTS } from "../../src/simulator/faults/timed.ts";
 import { VIEW_CHANGES } from "../../src/simulator/view-changes.ts";
 import { LOSSES } from "../../src/simulator/world/inode.ts";
+import type { Totals } from "./campaign.ts";
+import type { CampaignOverrides } from "./plan.ts";
 
 const RARE_PATHS: readonly string[] = [
   ...["acceptedValueAdopted", "activationInterrupted", "admitGivenUp", "campaignAbandoned"],
@@ -70,7 +71,7 @@ const LATE_FAULTS: ReadonlySet<string> = new Set([...PATIENT_FAULTS, ...RARER_FA
 
 /** Happen in a few hundred seeds already. */
 export const FAULT_KINDS: readonly string[] = [
-  ...[FAULTS, FOUNDING_FAULTS, LASTING_FAULTS].flatMap((kinds) => Object.keys(kinds)),
+  ...[FAULTS, BOOTSTRAP_FAULTS, LASTING_FAULTS].flatMap((kinds) => Object.keys(kinds)),
   ...["restarted beside", "all restarted beside", "several missing"],
   ...TROUBLES,
 ].filter((kind) => !LATE_FAULTS.has(kind));
@@ -123,9 +124,9 @@ const DEMANDS: readonly { readonly seeds: number; readonly kinds: readonly strin
 ];
 
 /** Why nothing is demanded of a campaign, if that is so. */
-export function whyNotJudged(wishes: PlanWishes, { seeds, failures }: Totals): string | undefined {
+export function whyNotJudged(overrides: CampaignOverrides, { seeds, failures }: Totals): string | undefined {
   if (failures.length > 0) return "a seed has failed";
-  if (Object.keys(wishes).length > 0) return "this is not the usual draw";
+  if (Object.keys(overrides).length > 0) return "this is not the usual draw";
   return seeds < LEAST_SEEDS ? `${seeds} seeds may miss something by chance, ${LEAST_SEEDS} do not` : undefined;
 }
 

@@ -2,7 +2,7 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { SimDisk } from "../../src/simulator/world/disk.ts";
-import { type Death, Host, type Life } from "../../src/simulator/world/process.ts";
+import { type Death, Host, type SimProcess } from "../../src/simulator/world/process.ts";
 import { World } from "../../src/simulator/world/world.ts";
 import type { Disk, DiskFile, FileInfo } from "../../src/storage/disk.ts";
 
@@ -20,7 +20,7 @@ class Bench {
   }
 
   get view(): Disk {
-    return this.disk.for(this.host.life as Life);
+    return this.disk.for(this.host.proc as SimProcess);
   }
 
   /** Runs one operation to its end. */
@@ -169,7 +169,7 @@ disk("flips bits only of what no loss of power takes back", async () => {
     const bench = new Bench(seed);
     await bench.write(await bench.make("log"), "abcdef", false);
     bench.host.die("kill");
-    assert.ok(bench.disk.rot());
+    assert.ok(bench.disk.flipBit());
     bench.host.start(() => {});
     await bench.crash("power");
     const content = await bench.content("log");
@@ -183,13 +183,13 @@ disk("strikes at an operation of a kind: before it is done, or after, when its p
   for (const isBefore of [true, false]) {
     const bench = new Bench(1);
     for (const name of ["one", "two"]) await bench.make(name);
-    bench.disk.aim({ operation: "remove", spared: 1, isBefore, strike: () => bench.host.die("kill") });
+    bench.disk.trigger({ operation: "remove", skip: 1, isBefore, fire: () => bench.host.die("kill") });
     const done: string[] = [];
     bench.view.remove("one", () => done.push("one"));
     await bench.world.run(bench.world.now + 1);
     bench.view.remove("two", () => done.push("two"));
     await bench.world.run(bench.world.now + 1);
-    assert.is(bench.host.life, undefined);
+    assert.is(bench.host.proc, undefined);
     assert.equal(done, ["one"]);
     assert.equal([...bench.disk.files.keys()], isBefore ? ["two"] : []);
   }
@@ -200,7 +200,7 @@ disk("locks out a second process until the first is dead", async () => {
   await bench.op((done) => bench.view.lock(done));
   const other = new Host(bench.world, "b");
   other.start(() => {});
-  await bench.op((done) => bench.disk.for(other.life as Life).lock(done));
+  await bench.op((done) => bench.disk.for(other.proc as SimProcess).lock(done));
   assert.equal(bench.errors, ["a: another replica has the disk"]);
   await bench.crash("kill");
   await bench.op((done) => bench.view.lock(done));

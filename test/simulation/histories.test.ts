@@ -2,10 +2,10 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import type { HistoryEntry, RegisterOp } from "../../src/simulator/checkers/history.ts";
-import { checkRegister, checkRegisters } from "../../src/simulator/checkers/linearizability.ts";
 import { Random } from "../../src/simulator/world/random.ts";
-import { drawHistories, drawSmallHistory, hasOrder, withStaleRead } from "./drawn-histories.ts";
+import type { HistoryEntry, RegisterOp } from "./checkers/history.ts";
+import { checkRegister, checkRegisters } from "./checkers/linearizability.ts";
+import { drawHistories, drawSmallHistory, hasOrder, withStaleRead } from "./generated-histories.ts";
 
 type Entry = HistoryEntry<RegisterOp>;
 

@@ -3,7 +3,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { Connection, ConnectionHandler } from "../../src/protocol/transport.ts";
 import { Network } from "../../src/simulator/world/network.ts";
-import { Host, type Life } from "../../src/simulator/world/process.ts";
+import { Host, type SimProcess } from "../../src/simulator/world/process.ts";
 import { World } from "../../src/simulator/world/world.ts";
 
 /** A host that writes down what happens on its connections. */
@@ -21,8 +21,8 @@ class Toy {
   }
 
   start(): this {
-    this.host.start((life) => {
-      void this.#network.transport(life).listen(this.url, (connection) => {
+    this.host.start((proc) => {
+      void this.#network.transport(proc).listen(this.url, (connection) => {
         this.accepted.push(connection);
         return this.handler("in");
       });
@@ -31,7 +31,7 @@ class Toy {
   }
 
   dial(to: Toy): Connection {
-    return this.#network.transport(this.host.life as Life).dial(to.url, this.handler("out"));
+    return this.#network.transport(this.host.proc as SimProcess).dial(to.url, this.handler("out"));
   }
 
   handler(side: string): ConnectionHandler {
@@ -59,7 +59,7 @@ const network = suite("the simulated network");
 
 network("keeps the order of frames in a connection, at every delay", async () => {
   const { world, network, a, b } = pair();
-  network.setUsual({ delay: { least: 0, most: 50, rare: 500 }, rate: 1 });
+  network.setUsual({ delay: { min: 0, max: 50, rare: 500 }, rate: 1 });
   const connection = a.dial(b);
   await world.run(2000);
   for (const frame of frames(100)) connection.send(frame);
@@ -177,10 +177,10 @@ network("may deliver an older connection's frames after a newer one is open", as
   const { world, network, a, b } = pair();
   const old = a.dial(b);
   await world.run(100);
-  network.link(a.host, b.host).delay = { least: 300, most: 300, rare: 300 };
+  network.link(a.host, b.host).delay = { min: 300, max: 300, rare: 300 };
   old.send(new Uint8Array([1]));
   old.close("redial");
-  network.link(a.host, b.host).delay = { least: 1, most: 1, rare: 1 };
+  network.link(a.host, b.host).delay = { min: 1, max: 1, rare: 1 };
   a.dial(b);
   await world.run(1000);
   assert.equal(b.heard, ["in opened", "in opened", "in 1", "in closed"]);
@@ -188,7 +188,7 @@ network("may deliver an older connection's frames after a newer one is open", as
 
 network("drops, repeats and reorders inside a connection only when it is harsh, never the first frame", async () => {
   const { world, network, a, b } = pair();
-  network.harshness = { drop: 0.2, repeat: 0.2, reorder: 0.2 };
+  network.frameFaults = { drop: 0.2, repeat: 0.2, reorder: 0.2 };
   const connection = a.dial(b);
   await world.run(100);
   for (const frame of frames(200)) connection.send(frame);
@@ -206,7 +206,7 @@ network("drops, repeats and reorders inside a connection only when it is harsh, 
 network("gives the same run for the same seed, another for another", async () => {
   const hash = async (seed: number): Promise<string> => {
     const { world, network, a, b } = pair(seed);
-    network.harshness = { drop: 0.1, repeat: 0.1, reorder: 0.1 };
+    network.frameFaults = { drop: 0.1, repeat: 0.1, reorder: 0.1 };
     const connection = a.dial(b);
     await world.run(100);
     for (const frame of frames(50)) {
@@ -214,7 +214,7 @@ network("gives the same run for the same seed, another for another", async () =>
       await world.run(world.now + 1);
     }
     await world.run(5000);
-    return `${world.story.hash()} ${b.heard.join()}`;
+    return `${world.trace.hash()} ${b.heard.join()}`;
   };
   assert.is(await hash(1), await hash(1));
   assert.is.not(await hash(1), await hash(2));
@@ -230,12 +230,12 @@ processes("do nothing to the outside after the armed moment of their death", asy
     const connection = a.dial(b);
     await world.run(100);
     let isStruck = false;
-    (a.host.life as Life).dieAfter(calls, "kill", () => {
+    (a.host.proc as SimProcess).dieAfter(calls, "kill", () => {
       isStruck = true;
     });
     for (const frame of frames(5)) connection.send(frame);
     await world.run(200);
-    assert.is(a.host.life, undefined);
+    assert.is(a.host.proc, undefined);
     assert.ok(isStruck);
     assert.ok(numbers(b.heard).length <= calls);
   }
@@ -257,7 +257,7 @@ processes("with promises do all that follows from one thing before they wake to 
   const world = new World(1);
   const host = new Host(world, "c", { promises: true });
   const seen: string[] = [];
-  const life = host.start((self) => {
+  const proc = host.start((self) => {
     const wakes = (ms: number): Promise<void> => new Promise((wake) => self.setTimer(ms, wake));
     void wakes(10).then(() => seen.push("followed"));
     self.setTimer(20, () => seen.push("timer"));
@@ -266,47 +266,47 @@ processes("with promises do all that follows from one thing before they wake to 
   host.pause();
   await world.run(100);
   host.resume();
-  life.enter(() => seen.push("came later"));
-  assert.ok(life.paused);
+  proc.enter(() => seen.push("came later"));
+  assert.ok(proc.paused);
   await world.run(101);
   assert.equal(seen, ["followed", "timer", "came later"]);
-  assert.not(life.paused);
+  assert.not(proc.paused);
 });
 
 processes("have clocks of their own: rate, sleep and a wall clock that is set", async () => {
   const world = new World(1);
   const host = new Host(world, "a", { clockRate: 1.01 });
-  const life = host.start(() => {});
-  const [start, wall] = [life.now(), life.wallNow()];
+  const proc = host.start(() => {});
+  const [start, wall] = [proc.now(), proc.wallNow()];
   let fired = 0;
-  life.setTimer(101, () => fired++);
+  proc.setTimer(101, () => fired++);
   await world.run(99);
   assert.is(fired, 0);
   await world.run(100.001);
   assert.is(fired, 1);
-  assert.ok(Math.abs(life.now() - start - 101) < 0.01);
-  life.setTimer(101, () => fired++);
+  assert.ok(Math.abs(proc.now() - start - 101) < 0.01);
+  proc.setTimer(101, () => fired++);
   host.pause(true);
   await world.run(10_000);
   host.resume();
-  assert.ok(Math.abs(life.now() - start - 101) < 0.01, "the monotonic clock slept");
-  assert.ok(Math.abs(life.wallNow() - wall - 10_000) < 0.01, "the wall clock did not");
+  assert.ok(Math.abs(proc.now() - start - 101) < 0.01, "the monotonic clock slept");
+  assert.ok(Math.abs(proc.wallNow() - wall - 10_000) < 0.01, "the wall clock did not");
   await world.run(10_050);
   assert.is(fired, 1, "nor has the timer's time come");
   await world.run(10_200);
   assert.is(fired, 2);
   host.jumpWall(-5000);
-  assert.ok(life.wallNow() - wall < 5300);
+  assert.ok(proc.wallNow() - wall < 5300);
   host.jumpWall(-5000);
-  const monotonic = life.now();
+  const monotonic = proc.now();
   host.pause(true);
   await world.run(10_300);
-  assert.ok(life.now() > monotonic + 90, "it does not sleep before anybody has seen that its wall clock was set back");
+  assert.ok(proc.now() > monotonic + 90, "it does not sleep before anybody has seen that its wall clock was set back");
   host.resume();
-  const set = life.wallNow();
+  const set = proc.wallNow();
   host.pause(true);
   host.jumpWall(-5000);
-  assert.is(life.wallNow(), set, "nor is it set back while it sleeps");
+  assert.is(proc.wallNow(), set, "nor is it set back while it sleeps");
 });
 
 processes("are paused only if they run", () => {
@@ -325,8 +325,8 @@ processes("follow promises to their end before time goes on", async () => {
   const world = new World(1);
   const host = new Host(world, "c", { promises: true });
   const seen: number[] = [];
-  host.start((life) => {
-    const sleep = (ms: number): Promise<void> => new Promise((wake) => life.setTimer(ms, wake));
+  host.start((proc) => {
+    const sleep = (ms: number): Promise<void> => new Promise((wake) => proc.setTimer(ms, wake));
     const deep = async (depth: number): Promise<void> => (depth === 0 ? sleep(10) : deep(depth - 1));
     void (async () => {
       for (let i = 0; i < 5; i++) {

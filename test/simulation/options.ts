@@ -1,11 +1,12 @@
 /**
  * The arguments of `npm run sim`.
  */
+
 import { parseArgs } from "node:util";
-import { DEMANDED_FAULTS, FAULTS, FAULTS_OF_THREE, PROGRAM_FAULTS } from "../../src/simulator/faults/faults.ts";
+import { FAULTS, OPT_IN_FAULTS, THREE_NODE_FAULTS, UPGRADE_FAULTS } from "../../src/simulator/faults/faults.ts";
 import { LASTING_FAULTS } from "../../src/simulator/faults/lasting.ts";
-import { type PlanWishes, WORKS, type Work } from "../../src/simulator/plan.ts";
 import { type RuntimeName, runtimeNames } from "../runtimes.ts";
+import { type CampaignOverrides, WORKS, type Work } from "./plan.ts";
 
 export const USAGE = `Usage: npm run sim -- [options]
 
@@ -34,7 +35,7 @@ export interface SimOptions {
   readonly seeds: number;
   readonly workers: number;
   readonly runtime: RuntimeName | undefined;
-  readonly wishes: PlanWishes;
+  readonly overrides: CampaignOverrides;
   readonly trace: boolean;
   readonly hash: boolean;
   readonly keepGoing: boolean;
@@ -89,10 +90,10 @@ export function parseOptions(args: readonly string[]): SimOptions {
     throw new TypeError("--work calls takes no --lasting: no fault lasts");
   const nodes = count("nodes", values.nodes, 1, 7);
   const kinds = listFaults ? undefined : faults(values.faults);
-  const tooMuch = kinds?.find((kind) => FAULTS_OF_THREE.includes(kind));
+  const tooMuch = kinds?.find((kind) => THREE_NODE_FAULTS.includes(kind));
   if (nodes !== undefined && nodes < 3 && tooMuch !== undefined)
     throw new TypeError(`the fault ${JSON.stringify(tooMuch)} needs at least three nodes`);
-  const ofPrograms = kinds?.find((kind) => kind in PROGRAM_FAULTS);
+  const ofPrograms = kinds?.find((kind) => kind in UPGRADE_FAULTS);
   if (values.work === "calls" && ofPrograms !== undefined)
     throw new TypeError(`--work calls has no fault ${JSON.stringify(ofPrograms)}: nothing is upgraded`);
   return {
@@ -102,7 +103,7 @@ export function parseOptions(args: readonly string[]): SimOptions {
       (values.mutants !== undefined ? 2000 : values.seed === undefined ? 100 : 1),
     workers: alone ? 1 : (count("workers", values.workers, 1, 64) ?? 2),
     runtime: runtime(values.runtime),
-    wishes: {
+    overrides: {
       ...wish("nodes", nodes),
       ...wish("clients", count("clients", values.clients, 1, 100)),
       ...wish("calls", count("calls", values.calls, 1, 1e6)),
@@ -122,8 +123,8 @@ export function parseOptions(args: readonly string[]): SimOptions {
 }
 
 /** What has to be typed to draw the same plans. */
-export function wishArguments(wishes: PlanWishes): string[] {
-  const given = Object.entries({ ...wishes, faults: wishes.faults && (wishes.faults.join(",") || "none") });
+export function overrideArguments(overrides: CampaignOverrides): string[] {
+  const given = Object.entries({ ...overrides, faults: overrides.faults && (overrides.faults.join(",") || "none") });
   return given.filter(([, value]) => value !== undefined).map(([name, value]) => `--${name}=${value}`);
 }
 
@@ -131,11 +132,11 @@ function wish<K extends string, V>(name: K, value: V | undefined): { readonly [P
   return value === undefined ? {} : ({ [name]: value } as { readonly [P in K]: V });
 }
 
-function count(name: string, text: string | undefined, least: number, most: number): number | undefined {
+function count(name: string, text: string | undefined, min: number, max: number): number | undefined {
   if (text === undefined) return undefined;
   const value = Number(text);
-  if (text.trim() !== "" && Number.isSafeInteger(value) && value >= least && value <= most) return value;
-  throw new TypeError(`--${name} must be a whole number from ${least} to ${most}, not ${JSON.stringify(text)}`);
+  if (text.trim() !== "" && Number.isSafeInteger(value) && value >= min && value <= max) return value;
+  throw new TypeError(`--${name} must be a whole number from ${min} to ${max}, not ${JSON.stringify(text)}`);
 }
 
 function runtime(text: string | undefined): RuntimeName | undefined {
@@ -161,7 +162,7 @@ function faults(text: string | undefined): readonly string[] | undefined {
   if (text === undefined) return undefined;
   if (text === "none") return [];
   const kinds = text.split(",");
-  const unknown = kinds.find((kind) => !Object.hasOwn({ ...FAULTS, ...DEMANDED_FAULTS }, kind));
+  const unknown = kinds.find((kind) => !Object.hasOwn({ ...FAULTS, ...OPT_IN_FAULTS }, kind));
   if (unknown !== undefined) throw new TypeError(`--faults: unknown fault "${unknown}"; see --faults list`);
   return kinds;
 }

@@ -1,18 +1,20 @@
 // What a seed draws fits what clients ask for.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { drawPlan, type PlanWishes } from "../../src/simulator/plan.ts";
-import { KvCalls } from "../../src/simulator/workload/kv-calls.ts";
 import { Random } from "../../src/simulator/world/random.ts";
+import { type CampaignOverrides, campaignPlan } from "./plan.ts";
+import { KvCalls } from "./workloads/kv-calls.ts";
+import { generateRegisterPlan } from "./workloads/registers.ts";
 
-const MANY: PlanWishes = { clients: 40 };
+const MANY: CampaignOverrides = { clients: 40 };
 const SEEDS = Array.from({ length: 200 }, (_, seed) => seed);
 
-function mostKvKeys(wishes: PlanWishes): number {
-  return Math.max(...SEEDS.map((seed) => drawPlan(new Random(seed), wishes).load.kvKeys ?? 0));
+function mostKvKeys(overrides: CampaignOverrides): number {
+  return Math.max(...SEEDS.map((seed) => generateRegisterPlan(new Random(seed), campaignPlan(seed, overrides)).kvKeys));
 }
 
-test("the kv machine has more keys where more clients call it, and else those that old seeds had", () => {
+test("the kv machine has more keys where more clients call it", () => {
   assert.is(mostKvKeys({}), 6);
   assert.ok(mostKvKeys(MANY) > 50);
   assert.equal(KvCalls.keys(), ["kv1", "kv2", "kv3", "kv4", "kv5", "kv6"]);

@@ -1,12 +1,13 @@
 /**
  * The program `npm run sim`: campaigns of the simulator, from the command line.
  */
-import { campaign, type Failure, type Totals } from "../../src/simulator/campaign.ts";
-import { DEMANDED_FAULTS, FAULTS } from "../../src/simulator/faults/faults.ts";
-import { REAL_PARTS } from "../../src/simulator/parts.ts";
+
+import { FAULTS, OPT_IN_FAULTS } from "../../src/simulator/faults/faults.ts";
+import { campaign, type Failure, type Totals } from "./campaign.ts";
 import { missing, notMet, whyNotJudged } from "./coverage.ts";
 import { runMutants } from "./mutants/run.ts";
 import { parseOptions, type SimOptions, USAGE } from "./options.ts";
+import { realParts } from "./parts.ts";
 import { replayOf, runsFrom, WorkerProgram } from "./workers.ts";
 
 const PROGRESS_MS = 60_000;
@@ -20,7 +21,7 @@ function say(line: string): void {
 }
 
 async function run(options: SimOptions): Promise<Totals> {
-  const { firstSeed, seeds, wishes, keepGoing, trace, hash, workers, json } = options;
+  const { firstSeed, seeds, overrides, keepGoing, trace, hash, workers, json } = options;
   const found = (failure: Failure): void => {
     // Whatever ends the campaign before its time, what it has found is known.
     process.exitCode = 1;
@@ -36,14 +37,14 @@ async function run(options: SimOptions): Promise<Totals> {
     try {
       const program = await WorkerProgram.build({ runtime: options.runtime });
       return await program
-        .run(runsFrom(firstSeed, seeds, wishes), { workers, keepGoing, done })
+        .run(runsFrom(firstSeed, seeds, overrides), { workers, keepGoing, done })
         .finally(program.remove);
     } finally {
       end();
     }
   }
-  return campaign({ firstSeed, seeds, wishes, tell: trace, failFast: !keepGoing }, REAL_PARTS, (outcome) => {
-    for (const line of outcome.story) say(line);
+  return campaign({ firstSeed, seeds, overrides, tracing: trace, failFast: !keepGoing }, realParts, (outcome) => {
+    for (const line of outcome.trace) say(line);
     if (hash) say(`${outcome.seed} ${outcome.hash}`);
     if (outcome.violation !== undefined) found({ seed: outcome.seed, ...outcome.violation });
   });
@@ -79,8 +80,8 @@ function report(totals: Totals, seconds: number): void {
   if (totals.failures.length > 0) say(`FAILED: ${totals.failures.length} seeds`);
 }
 
-function linesOf({ seed, rule, statement, text }: Failure, { wishes }: SimOptions): string {
-  return `FAILED rule ${rule} (${statement}): ${text}\n  replay: ${replayOf(seed, wishes)}\n`;
+function linesOf({ seed, rule, statement, text }: Failure, { overrides }: SimOptions): string {
+  return `FAILED rule ${rule} (${statement}): ${text}\n  replay: ${replayOf(seed, overrides)}\n`;
 }
 
 async function main(): Promise<number> {
@@ -89,7 +90,7 @@ async function main(): Promise<number> {
   if (!options.trace && !options.hash)
     for (const [name, code] of INTERRUPTIONS) process.once(name, () => process.exit(code));
   if (options.help) say(USAGE);
-  else if (options.listFaults) for (const kind of Object.keys({ ...FAULTS, ...DEMANDED_FAULTS })) say(kind);
+  else if (options.listFaults) for (const kind of Object.keys({ ...FAULTS, ...OPT_IN_FAULTS })) say(kind);
   else if (options.mutants !== undefined) {
     const { firstSeed, seeds, workers, runtime, mutants, json } = options;
     const only = mutants === "" ? {} : { only: mutants.split(",") };
@@ -100,9 +101,12 @@ async function main(): Promise<number> {
     const began = performance.now();
     const totals = await run(options);
     const seconds = (performance.now() - began) / 1000;
-    const notJudged = whyNotJudged(options.wishes, totals);
+    const notJudged = whyNotJudged(options.overrides, totals);
     const never = notJudged === undefined ? missing(totals) : null;
-    const failures = totals.failures.map((failure) => ({ ...failure, replay: replayOf(failure.seed, options.wishes) }));
+    const failures = totals.failures.map((failure) => ({
+      ...failure,
+      replay: replayOf(failure.seed, options.overrides),
+    }));
     if (options.json) say(JSON.stringify({ ...totals, failures, seconds, never }));
     else report(totals, seconds);
     const isMissing = never !== null && never.length > 0;

@@ -1,7 +1,7 @@
 // The log storage keeps the contract on the simulator's disk, whatever the order and time in which that disk does things.
 
-import { QUICK_DISK, SimDisk, SLOW_DISK } from "../../src/simulator/world/disk.ts";
-import { Host, type Life } from "../../src/simulator/world/process.ts";
+import { FAST_DISK, SimDisk, SLOW_DISK } from "../../src/simulator/world/disk.ts";
+import { Host, type SimProcess } from "../../src/simulator/world/process.ts";
 import { World } from "../../src/simulator/world/world.ts";
 import type { Disk } from "../../src/storage/disk.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
@@ -10,7 +10,7 @@ import { testStorage } from "../storage/conformance.ts";
 /** A world in which time passes whenever somebody waits for the disk. */
 class Bench {
   readonly #world: World;
-  readonly #life: Life;
+  readonly #proc: SimProcess;
   readonly #disk: SimDisk;
   #isRunning = false;
 
@@ -18,16 +18,16 @@ class Bench {
     this.#world = new World(seed);
     const host = new Host(this.#world, "a", { promises: true });
     this.#disk = new SimDisk(host);
-    this.#disk.temper = seed % 2 === 0 ? QUICK_DISK : SLOW_DISK;
-    this.#life = host.start(() => {});
+    this.#disk.latency = seed % 2 === 0 ? FAST_DISK : SLOW_DISK;
+    this.#proc = host.start(() => {});
   }
 
   start(): ReturnType<typeof logStorage> {
     return logStorage({
-      disk: this.#watched(this.#disk.for(this.#life)),
-      randomId: () => this.#life.randomId(),
+      disk: this.#watched(this.#disk.for(this.#proc)),
+      randomId: () => this.#proc.randomId(),
       defer: (callback) => {
-        this.#world.after(0, () => this.#life.enter(callback));
+        this.#world.after(0, () => this.#proc.enter(callback));
         this.#goOn();
       },
       segmentBytes: 500,
@@ -64,7 +64,7 @@ class Bench {
     if (this.#isRunning) return;
     this.#isRunning = true;
     queueMicrotask(async () => {
-      while (this.#world.planned > 0) await this.#world.run(this.#world.now + 1000);
+      while (this.#world.scheduled > 0) await this.#world.run(this.#world.now + 1000);
       this.#isRunning = false;
     });
   }

@@ -2,11 +2,11 @@
  * Prints the hash of everything that happens in a few seeds, faults included: a line for each. With `--fast` they run as in
  * the workers of a campaign.
  */
-import { campaign } from "../../src/simulator/campaign.ts";
-import { REAL_PARTS } from "../../src/simulator/parts.ts";
-import { FAST_PARTS } from "./fast-parts.ts";
+import { campaign } from "./campaign.ts";
+import { fastParts } from "./fast-parts.ts";
+import { realParts } from "./parts.ts";
 
-const parts = process.argv.includes("--fast") ? FAST_PARTS : REAL_PARTS;
+const parts = process.argv.includes("--fast") ? fastParts : realParts;
 
 const ranges = [
   // Among these are some with copies of the state, and new clusters made of them.

@@ -4,8 +4,8 @@
  */
 import process from "node:process";
 import { createInterface } from "node:readline";
-import { campaign } from "../../src/simulator/campaign.ts";
-import { FAST_PARTS } from "./fast-parts.ts";
+import { campaign } from "./campaign.ts";
+import { fastParts } from "./fast-parts.ts";
 import type { Run } from "./workers.ts";
 
 // Errors are made all the time here, and nobody reads where.
@@ -19,8 +19,8 @@ process.on("unhandledRejection", (error) => {
 });
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { seed, wishes } = JSON.parse(line) as Run;
-  const totals = await campaign({ firstSeed: seed, seeds: 1, wishes }, FAST_PARTS);
+  const { seed, overrides } = JSON.parse(line) as Run;
+  const totals = await campaign({ firstSeed: seed, seeds: 1, overrides }, fastParts);
   // A seed is one long turn: what nobody has heeded in it is seen after that.
   await new Promise((resolve) => setImmediate(resolve));
   if (!isBroken) process.stdout.write(`${JSON.stringify(totals)}\n`);

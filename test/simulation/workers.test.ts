@@ -7,14 +7,14 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { drawPlan } from "../../src/simulator/plan.ts";
+import { generatePlan } from "../../src/simulator/plan.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { CAN_LIST_PROCESSES } from "../gate/process.ts";
 import { within } from "../harness/within.ts";
 import { findRuntime, type RuntimeName } from "../runtimes.ts";
 import type { Patch } from "./mutants/patch.ts";
 import { runMutants } from "./mutants/run.ts";
-import { parseOptions, wishArguments } from "./options.ts";
+import { overrideArguments, parseOptions } from "./options.ts";
 import { workerCommand } from "./worker-runtime.ts";
 import { runsFrom, WorkerHangs, WorkerProgram } from "./workers.ts";
 
@@ -74,8 +74,8 @@ test("a seed that ends its process is named, with what shows it again", async ()
 });
 
 test("workers run each seed once, and begin none after one has failed unless they are to keep going", async () => {
-  const file = "src/simulator/campaign.ts";
-  const find = "await simulateSeed(seed, plan, parts, options.tell)";
+  const file = "test/simulation/campaign.ts";
+  const find = "await simulateSeed(seed, plan, parts(plan), options.tracing)";
   const replace = "{ seed, counts: [], violation: seed % 10 === 0 ? { rule: 1 } : undefined }";
   for (const runtime of present().slice(0, 1)) {
     const program = await WorkerProgram.build({ runtime, limitMs: LIMIT_MS, patches: [{ file, find, replace }] });
@@ -102,21 +102,21 @@ test("a runtime is named as it is called, and any that is here does without a na
 });
 
 test("of work there is all, or calls alone", () => {
-  assert.is(parseOptions([]).wishes.work, undefined);
-  assert.equal(wishArguments(parseOptions(["--work=calls"]).wishes), ["--work=calls"]);
+  assert.is(parseOptions([]).overrides.work, undefined);
+  assert.equal(overrideArguments(parseOptions(["--work=calls"]).overrides), ["--work=calls"]);
   assert.throws(() => parseOptions(["--work=some"]), /--work must be one of calls, locks, not "some"/);
 });
 
 test("a fault is one that there is, and a trace is of the process that tells it", () => {
-  assert.equal(parseOptions(["--faults=kill,lost fsync"]).wishes.faults, ["kill", "lost fsync"]);
+  assert.equal(parseOptions(["--faults=kill,lost fsync"]).overrides.faults, ["kill", "lost fsync"]);
   assert.throws(() => parseOptions(["--faults=constructor"]), /unknown fault "constructor"/);
   assert.throws(() => parseOptions(["--hash", "--runtime=bun"]), /run in this process/);
 });
 
 test("a fault that lasts can be asked for", () => {
-  const { wishes } = parseOptions(["--nodes=3", "--lasting=stays deaf"]);
-  assert.equal(wishArguments(wishes), ["--nodes=3", "--lasting=stays deaf"]);
-  assert.equal(drawPlan(new Random(1), wishes).lasting, ["stays deaf"]);
+  const { overrides } = parseOptions(["--nodes=3", "--lasting=stays deaf"]);
+  assert.equal(overrideArguments(overrides), ["--nodes=3", "--lasting=stays deaf"]);
+  assert.equal(generatePlan(new Random(1), overrides).lasting, ["stays deaf"]);
   assert.throws(() => parseOptions(["--lasting=kill"]), /--lasting must be one of stays down, /);
   assert.throws(() => parseOptions(["--work=calls", "--lasting=stays down"]), /no fault lasts/);
 });
@@ -162,9 +162,9 @@ test("a campaign that is interrupted says how far it has come, and leaves nothin
 
 /** One of these seeds fails soon, whatever the draw: no protocol bears disks that lie. */
 function failingCampaign(...more: string[]): ChildProcessWithoutNullStreams {
-  const wishes = wishArguments({ nodes: 3, calls: 60, work: "calls", faults: ["lost fsync", "all lose power"] });
+  const overrides = overrideArguments({ nodes: 3, calls: 60, work: "calls", faults: ["lost fsync", "all lose power"] });
   const seeds = ["--seed=1", "--seeds=1000000", "--keep-going", "--workers=1"];
-  return spawn(process.execPath, ["--import", "tsx", SIM, ...seeds, ...wishes, ...more]);
+  return spawn(process.execPath, ["--import", "tsx", SIM, ...seeds, ...overrides, ...more]);
 }
 
 test("what a campaign has found is known although it does not come to its end", async () => {

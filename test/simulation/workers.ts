@@ -1,6 +1,7 @@
 /**
  * Campaigns on several processes: the simulator is bundled once, and each worker is given the next seed when it is done with one.
  */
+
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { rmSync } from "node:fs";
@@ -8,18 +9,18 @@ import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { addTotals, noTotals, type Totals } from "../../src/simulator/campaign.ts";
-import type { PlanWishes } from "../../src/simulator/plan.ts";
 import type { RuntimeName } from "../runtimes.ts";
 import { bundleSimulator } from "./build.ts";
+import { addTotals, noTotals, type Totals } from "./campaign.ts";
 import type { Patch } from "./mutants/patch.ts";
-import { wishArguments } from "./options.ts";
+import { overrideArguments } from "./options.ts";
+import type { CampaignOverrides } from "./plan.ts";
 import { workerCommand } from "./worker-runtime.ts";
 
 /** What a worker is asked for. */
 export interface Run {
   readonly seed: number;
-  readonly wishes: PlanWishes;
+  readonly overrides: CampaignOverrides;
 }
 
 export interface RunOptions {
@@ -56,13 +57,13 @@ export class WorkerHangs extends Error {
 }
 
 /** So many seeds, one after another. */
-export function* runsFrom(firstSeed: number, seeds: number, wishes: PlanWishes): Generator<Run> {
-  for (let index = 0; index < seeds; index++) yield { seed: firstSeed + index, wishes };
+export function* runsFrom(firstSeed: number, seeds: number, overrides: CampaignOverrides): Generator<Run> {
+  for (let index = 0; index < seeds; index++) yield { seed: firstSeed + index, overrides };
 }
 
 /** What shows a seed again, typed by a person. */
-export function replayOf(seed: number, wishes: PlanWishes): string {
-  const quoted = wishArguments(wishes).map((one) => (one.includes(" ") ? `"${one}"` : one));
+export function replayOf(seed: number, overrides: CampaignOverrides): string {
+  const quoted = overrideArguments(overrides).map((one) => (one.includes(" ") ? `"${one}"` : one));
   return ["npm run sim --", `--seed=${seed}`, "--trace", ...quoted].join(" ");
 }
 
@@ -143,8 +144,8 @@ class Worker {
     child.stderr.on("data", (chunk) => (this.#complaint = `${this.#complaint}${chunk}`.slice(0, MOST_COMPLAINT)));
   }
 
-  async run({ seed, wishes }: Run): Promise<Totals> {
-    this.#child.stdin.write(`${JSON.stringify({ seed, wishes } satisfies Run)}\n`);
+  async run({ seed, overrides }: Run): Promise<Totals> {
+    this.#child.stdin.write(`${JSON.stringify({ seed, overrides } satisfies Run)}\n`);
     const patience = setTimeout(this.#kill, this.#limitMs);
     const line = await this.#lines.next();
     clearTimeout(patience);
@@ -152,7 +153,7 @@ class Worker {
     const how = await this.#ended;
     const isStuck = this.#child.killed;
     const what = isStuck ? `comes to no end in ${this.#limitMs / 1000} s` : `ends its process (${how})`;
-    const text = `seed ${seed} ${what}; replay: ${replayOf(seed, wishes)}\n${this.#complaint}`;
+    const text = `seed ${seed} ${what}; replay: ${replayOf(seed, overrides)}\n${this.#complaint}`;
     throw isStuck ? new WorkerHangs(seed, text) : new Error(text);
   }
 

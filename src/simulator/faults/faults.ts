@@ -4,15 +4,25 @@
  * @module
  */
 
-import { type DiskOperation, QUICK_DISK, SLOW_DISK } from "../world/disk.ts";
+import { type DiskOperation, FAST_DISK, SLOW_DISK } from "../world/disk.ts";
 import type { SimNode } from "../world/node.ts";
 import type { Random } from "../world/random.ts";
-import { allHosts, cutFor, type Fault, isolate, later, onMessage, onNode, type Stage, startLater } from "./fault.ts";
-import { INSTANTS } from "./instants.ts";
-import { LONG_PLOTS, PLOTS } from "./plots.ts";
+import {
+  allHosts,
+  cutFor,
+  type Fault,
+  type FaultContext,
+  isolate,
+  later,
+  onMessage,
+  onNode,
+  startLater,
+} from "./fault.ts";
+import { LONG_FAULTS, MULTI_STEP_FAULTS } from "./multi-step.ts";
+import { TIMED_FAULTS } from "./timed.ts";
 
 /** Any two clocks run apart by less than the one percent that is allowed. */
-export const MOST_DRIFT = 0.0045;
+export const MAX_DRIFT = 0.0045;
 
 const DISK_OPERATIONS: readonly DiskOperation[] = [
   "append",
@@ -24,448 +34,448 @@ const DISK_OPERATIONS: readonly DiskOperation[] = [
   "syncDirectory",
 ];
 
-function replaceProgram(node: SimNode, stage: Stage, random: Random, program: number): void {
+function replaceBuild(node: SimNode, ctx: FaultContext, random: Random, build: number): void {
   if (random.chance(0.5)) node.stop();
   else node.die(random.chance(0.8) ? "kill" : "power");
   // A stop takes its time; it is the next start that counts.
-  node.program = program;
-  later(stage, random, 0, 2000, () => node.start());
+  node.build = build;
+  later(ctx, random, 0, 2000, () => node.start());
 }
 
-function startWhenSwitched(node: SimNode, stage: Stage, random: Random): void {
+function startWhenSwitched(node: SimNode, ctx: FaultContext, random: Random): void {
   const hasSwitched = ({ core, started }: SimNode): boolean => {
     const machine = core?.state.machine;
-    if (machine === undefined || started < stage.newestProgram) return false;
+    if (machine === undefined || started < ctx.newestBuild) return false;
     return machine.able.every(({ versions }, at) => machine.versions[at]?.version === versions.at(-1));
   };
-  later(stage, random, 50, 300, () => {
-    if (stage.nodes.some(hasSwitched)) node.start();
-    else startWhenSwitched(node, stage, random);
+  later(ctx, random, 50, 300, () => {
+    if (ctx.nodes.some(hasSwitched)) node.start();
+    else startWhenSwitched(node, ctx, random);
   });
 }
 
-function miscomputeFor(node: SimNode, stage: Stage, random: Random, struck: () => void): void {
-  let hasStruck = false;
+function miscomputeFor(node: SimNode, ctx: FaultContext, random: Random, injected: () => void): void {
+  let wasInjected = false;
   node.miscomputes = () => {
-    if (!hasStruck) struck();
-    hasStruck = true;
+    if (!wasInjected) injected();
+    wasInjected = true;
   };
-  later(stage, random, 500, 3000, () => {
+  later(ctx, random, 500, 3000, () => {
     node.miscomputes = undefined;
   });
 }
 
 /** What befalls programs: nothing where there is one machine version only. */
-export const PROGRAM_FAULTS: Readonly<Record<string, Fault>> = {
+export const UPGRADE_FAULTS: Readonly<Record<string, Fault>> = {
   /** Its operator gives it the program with newer machines. */
-  "newer program": onNode((node, stage, random) => {
-    if (node.program >= stage.newestProgram) return false;
-    replaceProgram(node, stage, random, random.integer(node.program + 1, stage.newestProgram));
+  "newer program": onNode((node, ctx, random) => {
+    if (node.build >= ctx.newestBuild) return false;
+    replaceBuild(node, ctx, random, random.integer(node.build + 1, ctx.newestBuild));
     return true;
   }),
   /** Its operator thinks better of it. */
-  "older program": onNode((node, stage, random) => {
-    if (node.program <= 1) return false;
-    replaceProgram(node, stage, random, random.integer(1, node.program - 1));
+  "older program": onNode((node, ctx, random) => {
+    if (node.build <= 1) return false;
+    replaceBuild(node, ctx, random, random.integer(1, node.build - 1));
     return true;
   }),
   /** All others get the newest program one by one, and switch, while one node is away; it comes back with the old one. */
-  "left behind": (stage, random) => {
-    const [late, ...others] = random.shuffle(stage.nodes);
-    if (late === undefined || others.length < 2 || late.program >= stage.newestProgram) return false;
+  "left behind": (ctx, random) => {
+    const [late, ...others] = random.shuffle(ctx.nodes);
+    if (late === undefined || others.length < 2 || late.build >= ctx.newestBuild) return false;
     late.die("kill");
     let at = 0;
     for (const node of others) {
       at += random.between(100, 700);
-      later(stage, random, at, at, () => {
+      later(ctx, random, at, at, () => {
         node.die("kill");
-        node.program = stage.newestProgram;
+        node.build = ctx.newestBuild;
         node.start();
       });
     }
-    startWhenSwitched(late, stage, random);
+    startWhenSwitched(late, ctx, random);
     return true;
   },
 };
 
 export const FAULTS: Readonly<Record<string, Fault>> = {
-  ...PROGRAM_FAULTS,
-  kill: onNode((node, stage, random) => {
+  ...UPGRADE_FAULTS,
+  kill: onNode((node, ctx, random) => {
     node.die("kill");
-    startLater(node, stage, random);
+    startLater(node, ctx, random);
   }),
-  "power loss": onNode((node, stage, random) => {
+  "power loss": onNode((node, ctx, random) => {
     node.die("power");
-    startLater(node, stage, random);
+    startLater(node, ctx, random);
   }),
-  "crash in a turn": onNode((node, stage, random, struck) => {
-    node.host.life?.dieAfter(random.integer(0, 12), random.chance(0.5) ? "power" : "kill", struck);
+  "crash in a turn": onNode((node, ctx, random, injected) => {
+    node.host.proc?.dieAfter(random.integer(0, 12), random.chance(0.5) ? "power" : "kill", injected);
     // It is dead soon, or busy so little that it does not matter.
-    later(stage, random, 500, 3000, () => node.start());
+    later(ctx, random, 500, 3000, () => node.start());
     return false;
   }),
-  "all lose power": (stage, random) => {
-    for (const node of stage.nodes) {
+  "all lose power": (ctx, random) => {
+    for (const node of ctx.nodes) {
       node.die("power");
-      startLater(node, stage, random);
+      startLater(node, ctx, random);
     }
     return true;
   },
-  stop: onNode((node, stage, random) => {
+  stop: onNode((node, ctx, random) => {
     node.stop();
-    later(stage, random, 1500, 4000, () => node.start());
+    later(ctx, random, 1500, 4000, () => node.start());
   }),
-  pause: onNode((node, stage, random) => {
+  pause: onNode((node, ctx, random) => {
     const stopped = node.host.pause();
-    later(stage, random, 20, random.chance(0.2) ? 8000 : 1500, () => node.host.resume());
+    later(ctx, random, 20, random.chance(0.2) ? 8000 : 1500, () => node.host.resume());
     return stopped;
   }),
-  suspend: onNode((node, stage, random) => {
+  suspend: onNode((node, ctx, random) => {
     const stopped = node.host.pause(true);
-    later(stage, random, 20, 3000, () => node.host.resume());
+    later(ctx, random, 20, 3000, () => node.host.resume());
     return stopped;
   }),
-  partition: (stage, random) => {
-    const sides = new Map(allHosts(stage).map((host) => [host, random.chance(0.5)]));
+  partition: (ctx, random) => {
+    const sides = new Map(allHosts(ctx).map((host) => [host, random.chance(0.5)]));
     const hosts = [...sides.keys()];
     const pairs = hosts.flatMap((from) =>
       hosts.filter((to) => sides.get(from) !== sides.get(to)).map((to) => [from, to] as const),
     );
-    return cutFor(stage, random, pairs);
+    return cutFor(ctx, random, pairs);
   },
-  "isolated node": onNode(({ host }, stage, random) => isolate(host, stage, random)),
-  "crash at a message": onMessage((node, stage, random) => {
+  "isolated node": onNode(({ host }, ctx, random) => isolate(host, ctx, random)),
+  "crash at a message": onMessage((node, ctx, random) => {
     if (!node.up) return false;
     node.die(random.chance(0.5) ? "power" : "kill");
-    startLater(node, stage, random);
+    startLater(node, ctx, random);
     return true;
   }),
-  "cut off at a message": onMessage(({ host }, stage, random) => isolate(host, stage, random)),
-  "disk hangs at a message": onMessage(({ disk }, stage, random) => {
+  "cut off at a message": onMessage(({ host }, ctx, random) => isolate(host, ctx, random)),
+  "disk hangs at a message": onMessage(({ disk }, ctx, random) => {
     disk.hang();
-    later(stage, random, 20, 1500, () => disk.unhang());
+    later(ctx, random, 20, 1500, () => disk.unhang());
   }),
-  "pause at a message": onMessage(({ host }, stage, random) => {
+  "pause at a message": onMessage(({ host }, ctx, random) => {
     const stopped = host.pause();
-    later(stage, random, 20, 2000, () => host.resume());
+    later(ctx, random, 20, 2000, () => host.resume());
     return stopped;
   }),
-  "cut pair": (stage, random) => {
-    const [a, b] = random.shuffle(stage.nodes.map(({ host }) => host));
+  "cut pair": (ctx, random) => {
+    const [a, b] = random.shuffle(ctx.nodes.map(({ host }) => host));
     if (a === undefined || b === undefined) return false;
-    return cutFor(stage, random, [
+    return cutFor(ctx, random, [
       [a, b],
       [b, a],
     ]);
   },
-  "one-way cut": (stage, random) => {
-    const [a, b] = random.shuffle(stage.nodes.map(({ host }) => host));
-    return a !== undefined && b !== undefined && cutFor(stage, random, [[a, b]]);
+  "one-way cut": (ctx, random) => {
+    const [a, b] = random.shuffle(ctx.nodes.map(({ host }) => host));
+    return a !== undefined && b !== undefined && cutFor(ctx, random, [[a, b]]);
   },
-  "deaf or mute node": onNode(({ host }, stage, random) => {
-    const others = stage.nodes.map((node) => node.host).filter((other) => other !== host);
+  "deaf or mute node": onNode(({ host }, ctx, random) => {
+    const others = ctx.nodes.map((node) => node.host).filter((other) => other !== host);
     const mute = random.chance(0.5);
     return cutFor(
-      stage,
+      ctx,
       random,
       others.map((other) => (mute ? ([host, other] as const) : ([other, host] as const))),
     );
   }),
-  "flapping link": (stage, random) => {
-    const [a, b] = random.shuffle(stage.nodes.map(({ host }) => host));
+  "flapping link": (ctx, random) => {
+    const [a, b] = random.shuffle(ctx.nodes.map(({ host }) => host));
     if (a === undefined || b === undefined) return false;
     const period = random.between(20, 400);
     for (let i = 0; i < 6; i++) {
-      later(stage, random, 2 * i * period, 2 * i * period, () => stage.network.cut(a, b));
-      later(stage, random, (2 * i + 1) * period, (2 * i + 1) * period, () => stage.network.heal(a, b));
+      later(ctx, random, 2 * i * period, 2 * i * period, () => ctx.network.cut(a, b));
+      later(ctx, random, (2 * i + 1) * period, (2 * i + 1) * period, () => ctx.network.heal(a, b));
     }
     return true;
   },
-  "slow link": (stage, random) => {
-    const [a, b] = random.shuffle(allHosts(stage));
+  "slow link": (ctx, random) => {
+    const [a, b] = random.shuffle(allHosts(ctx));
     if (a === undefined || b === undefined) return false;
-    const link = stage.network.link(a, b);
-    const most = random.pick([20, 100, 700]);
-    stage.world.story.tell(a.name, `-> ${b.name} is slow`);
-    Object.assign(link, { delay: { least: most / 4, most, rare: 2 * most }, rate: random.pick([10, 100, 10_000]) });
-    later(stage, random, 200, 4000, () => {
-      const { delay, rate } = stage.network.usual;
+    const link = ctx.network.link(a, b);
+    const max = random.pick([20, 100, 700]);
+    ctx.world.trace.log(a.name, `-> ${b.name} is slow`);
+    Object.assign(link, { delay: { min: max / 4, max, rare: 2 * max }, rate: random.pick([10, 100, 10_000]) });
+    later(ctx, random, 200, 4000, () => {
+      const { delay, rate } = ctx.network.usual;
       Object.assign(link, { delay: { ...delay }, rate });
     });
     return true;
   },
-  "reset connections": (stage, random) => {
-    const connections = stage.network.connections();
+  "reset connections": (ctx, random) => {
+    const connections = ctx.network.connections();
     if (connections.length === 0) return false;
     const all = random.chance(0.3);
     for (const connection of all ? connections : [random.pick(connections)]) connection.reset();
     return true;
   },
-  "harsh network": (stage, random) => {
+  "harsh network": (ctx, random) => {
     const p = (): number => (random.chance(0.6) ? random.between(0, 0.1) : 0);
-    stage.network.harshness = { drop: p(), repeat: p(), reorder: p() };
-    later(stage, random, 200, 3000, () => stage.network.calm());
+    ctx.network.frameFaults = { drop: p(), repeat: p(), reorder: p() };
+    later(ctx, random, 200, 3000, () => ctx.network.calm());
     return true;
   },
-  "slow disk": onNode((node, stage, random) => {
-    node.disk.temper = SLOW_DISK;
-    later(stage, random, 200, 4000, () => {
-      node.disk.temper = QUICK_DISK;
+  "slow disk": onNode((node, ctx, random) => {
+    node.disk.latency = SLOW_DISK;
+    later(ctx, random, 200, 4000, () => {
+      node.disk.latency = FAST_DISK;
     });
   }),
-  "hanging disk": onNode((node, stage, random) => {
+  "hanging disk": onNode((node, ctx, random) => {
     node.disk.hang(random.chance(0.3));
-    later(stage, random, 50, 3000, () => node.disk.unhang());
+    later(ctx, random, 50, 3000, () => node.disk.unhang());
   }),
-  "full disk": onNode((node, stage, random) => {
+  "full disk": onNode((node, ctx, random) => {
     node.disk.full = true;
-    later(stage, random, 100, 2000, () => {
+    later(ctx, random, 100, 2000, () => {
       node.disk.full = false;
       node.start();
     });
   }),
-  "failing fsync": onNode((node, stage, random) => {
+  "failing fsync": onNode((node, ctx, random) => {
     node.disk.failsSync = true;
-    later(stage, random, 50, 1000, () => {
+    later(ctx, random, 50, 1000, () => {
       node.disk.failsSync = false;
       // What the kernel dropped is gone with the power; until then the next process can read it.
       node.die(random.chance(0.5) ? "power" : "kill");
-      startLater(node, stage, random);
-      later(stage, random, 500, 4000, () => {
+      startLater(node, ctx, random);
+      later(ctx, random, 500, 4000, () => {
         node.die("power");
-        startLater(node, stage, random);
+        startLater(node, ctx, random);
       });
     });
   }),
-  "torn records": onNode((node, stage, random) => {
+  "torn records": onNode((node, ctx, random) => {
     // A hanging disk has much to lose.
     node.disk.hang(random.chance(0.7));
-    later(stage, random, 20, 300, () => {
+    later(ctx, random, 20, 300, () => {
       node.die("power");
       node.disk.unhang();
-      startLater(node, stage, random);
+      startLater(node, ctx, random);
     });
   }),
-  "crash at the disk": onNode((node, stage, random, struck) => {
+  "crash at the disk": onNode((node, ctx, random, injected) => {
     const death = random.chance(0.5) ? "power" : "kill";
-    node.disk.aim({
+    node.disk.trigger({
       operation: random.pick(DISK_OPERATIONS),
-      spared: random.integer(0, 2),
+      skip: random.integer(0, 2),
       isBefore: random.chance(0.5),
-      strike: () => {
-        struck();
+      fire: () => {
+        injected();
         node.die(death);
-        startLater(node, stage, random);
+        startLater(node, ctx, random);
       },
     });
     return false;
   }),
-  "lost disk": onNode((node, stage, random) => {
-    if (!stage.maySpare(node)) return false;
+  "lost disk": onNode((node, ctx, random) => {
+    if (!ctx.mayLoseData(node)) return false;
     node.die("power");
     node.wipe();
-    startLater(node, stage, random);
+    startLater(node, ctx, random);
     return true;
   }),
-  "interrupted transfer": onNode((node, stage, random, struck) => {
-    if (stage.maySpare(node)) {
+  "interrupted transfer": onNode((node, ctx, random, injected) => {
+    if (ctx.mayLoseData(node)) {
       // It comes back as a learner, and may need a snapshot.
       node.die("power");
       node.wipe();
-      later(stage, random, 0, 300, () => node.start());
+      later(ctx, random, 0, 300, () => node.start());
     }
-    stage.aims.arm({
-      isIt: ({ message }) => message.type === "snapshotChunk" && message.index > 0,
-      spared: random.integer(0, 3),
-      strike: ({ from, to }) => {
-        struck();
-        for (const connection of stage.network.connections())
+    ctx.triggers.arm({
+      matches: ({ message }) => message.type === "snapshotChunk" && message.index > 0,
+      skip: random.integer(0, 3),
+      fire: ({ from, to }) => {
+        injected();
+        for (const connection of ctx.network.connections())
           if ([from, to].every(({ host }) => connection.hosts.includes(host))) connection.reset();
         return false;
       },
     });
     return false;
   }),
-  "disk found again": onNode((node, stage, random) => {
-    if (!stage.maySpare(node)) return false;
+  "disk found again": onNode((node, ctx, random) => {
+    if (!ctx.mayLoseData(node)) return false;
     node.die("power");
     const putBack = node.swapDisk();
-    startLater(node, stage, random);
-    later(stage, random, 100, 4000, () => {
-      if (!stage.maySpare(node)) return;
+    startLater(node, ctx, random);
+    later(ctx, random, 100, 4000, () => {
+      if (!ctx.mayLoseData(node)) return;
       node.die("power");
       putBack();
       node.start();
     });
     return true;
   }),
-  "bit rot": onNode((node, stage, random) => {
-    if (!stage.maySpare(node)) return false;
+  "bit rot": onNode((node, ctx, random) => {
+    if (!ctx.mayLoseData(node)) return false;
     node.die("kill");
-    if (!node.rot()) return false;
-    startLater(node, stage, random);
+    if (!node.flipBit()) return false;
+    startLater(node, ctx, random);
     return true;
   }),
-  "lost end of a log": onNode((node, stage, random) => {
-    if (!stage.maySpare(node)) return false;
+  "lost end of a log": onNode((node, ctx, random) => {
+    if (!ctx.mayLoseData(node)) return false;
     node.die("kill");
     if (!node.loseEnd()) return false;
-    startLater(node, stage, random);
+    startLater(node, ctx, random);
     return true;
   }),
-  "other results": onNode((node, stage, random, struck) => {
-    miscomputeFor(node, stage, random, struck);
+  "other results": onNode((node, ctx, random, injected) => {
+    miscomputeFor(node, ctx, random, injected);
     return false;
   }),
-  "other results in a replay": onNode((node, stage, random, struck) => {
-    for (const one of random.chance(0.3) ? stage.nodes : [node]) {
+  "other results in a replay": onNode((node, ctx, random, injected) => {
+    for (const one of random.chance(0.3) ? ctx.nodes : [node]) {
       if (random.chance(0.3)) one.stop();
       else one.die(random.chance(0.7) ? "kill" : "power");
-      if (one === node || random.chance(0.8)) miscomputeFor(one, stage, random, struck);
-      later(stage, random, 0, 400, () => one.start());
+      if (one === node || random.chance(0.8)) miscomputeFor(one, ctx, random, injected);
+      later(ctx, random, 0, 400, () => one.start());
     }
     return false;
   }),
-  "wall clock set": (stage, random) => {
-    random.pick(allHosts(stage)).jumpWall(random.between(-100_000, 100_000));
+  "wall clock set": (ctx, random) => {
+    random.pick(allHosts(ctx)).jumpWall(random.between(-100_000, 100_000));
     return true;
   },
-  "clock drift": (stage, random) => {
+  "clock drift": (ctx, random) => {
     random
-      .pick(allHosts(stage))
-      .setClockRate(1 + (random.chance(0.5) ? random.pick([-1, 1]) : random.between(-1, 1)) * MOST_DRIFT);
+      .pick(allHosts(ctx))
+      .setClockRate(1 + (random.chance(0.5) ? random.pick([-1, 1]) : random.between(-1, 1)) * MAX_DRIFT);
     return true;
   },
-  "client dies": (stage, random) => {
-    const up = stage.clients.filter((client) => client.up);
+  "client dies": (ctx, random) => {
+    const up = ctx.clients.filter((client) => client.up);
     if (up.length === 0) return false;
     const client = random.pick(up);
     client.die();
-    later(stage, random, 0, 2000, () => client.start());
+    later(ctx, random, 0, 2000, () => client.start());
     return true;
   },
-  "client cut off": (stage, random) => {
-    const up = stage.clients.filter((client) => client.up);
+  "client cut off": (ctx, random) => {
+    const up = ctx.clients.filter((client) => client.up);
     if (up.length === 0) return false;
     const { host } = random.pick(up);
     const alsoDeaf = random.chance(0.5);
-    const pairs = stage.nodes.map((node) => [host, node.host] as const);
-    return cutFor(stage, random, alsoDeaf ? [...pairs, ...pairs.map(([a, b]) => [b, a] as const)] : pairs);
+    const pairs = ctx.nodes.map((node) => [host, node.host] as const);
+    return cutFor(ctx, random, alsoDeaf ? [...pairs, ...pairs.map(([a, b]) => [b, a] as const)] : pairs);
   },
-  "client unheard": (stage, random, struck) => {
-    const up = stage.clients.filter((client) => client.up);
+  "client unheard": (ctx, random, injected) => {
+    const up = ctx.clients.filter((client) => client.up);
     if (up.length === 0) return false;
     const { host } = random.pick(up);
     const late = random.pick([1, 50, 200]);
-    for (const node of stage.nodes) {
-      Object.assign(stage.network.link(node.host, host), { delay: { least: late / 2, most: late, rare: late } });
-      node.host.setClockRate(1 + MOST_DRIFT);
+    for (const node of ctx.nodes) {
+      Object.assign(ctx.network.link(node.host, host), { delay: { min: late / 2, max: late, rare: late } });
+      node.host.setClockRate(1 + MAX_DRIFT);
     }
-    host.setClockRate(1 - MOST_DRIFT);
+    host.setClockRate(1 - MAX_DRIFT);
     // Its session is as old as can be when the last thing that was heard of it is a keep-alive.
-    stage.aims.keepAlive.set(host, () => {
-      struck();
-      for (const node of stage.nodes) stage.network.cut(host, node.host);
+    ctx.triggers.keepAlive.set(host, () => {
+      injected();
+      for (const node of ctx.nodes) ctx.network.cut(host, node.host);
     });
-    later(stage, random, 1000, 5000, () => {
-      for (const node of stage.nodes) {
-        stage.network.heal(host, node.host);
-        Object.assign(stage.network.link(node.host, host), { delay: { ...stage.network.usual.delay } });
+    later(ctx, random, 1000, 5000, () => {
+      for (const node of ctx.nodes) {
+        ctx.network.heal(host, node.host);
+        Object.assign(ctx.network.link(node.host, host), { delay: { ...ctx.network.usual.delay } });
       }
     });
     return false;
   },
-  "client pauses": (stage, random) => {
-    const up = stage.clients.filter((client) => client.up);
+  "client pauses": (ctx, random) => {
+    const up = ctx.clients.filter((client) => client.up);
     if (up.length === 0) return false;
     const { host } = random.pick(up);
     const stopped = host.pause(random.chance(0.5));
-    later(stage, random, 50, random.chance(0.2) ? 8000 : 1000, () => host.resume());
+    later(ctx, random, 50, random.chance(0.2) ? 8000 : 1000, () => host.resume());
     return stopped;
   },
-  ...PLOTS,
-  ...INSTANTS,
+  ...MULTI_STEP_FAULTS,
+  ...TIMED_FAULTS,
 };
 
 /** They do nothing to a smaller cluster. */
-export const FAULTS_OF_THREE: readonly string[] = [
+export const THREE_NODE_FAULTS: readonly string[] = [
   ...["lost disk", "interrupted transfer", "disk found again", "bit rot", "lost end of a log", "rot in a transfer"],
-  ...["two accepted values", "comes back with another log", ...Object.keys(LONG_PLOTS)],
+  ...["two accepted values", "comes back with another log", ...Object.keys(LONG_FAULTS)],
 ];
 
 /**
  * What no protocol on this many copies bears, and is therefore never drawn, only asked for by name: a disk that calls
  * durable what is not, and forgets it when the power goes.
  */
-export const DEMANDED_FAULTS: Readonly<Record<string, Fault>> = {
-  "lost fsync": onNode((node, stage, random) => {
+export const OPT_IN_FAULTS: Readonly<Record<string, Fault>> = {
+  "lost fsync": onNode((node, ctx, random) => {
     node.disk.liesAboutSync = true;
-    later(stage, random, 50, 1000, () => {
+    later(ctx, random, 50, 1000, () => {
       node.die("power");
       node.disk.liesAboutSync = false;
-      startLater(node, stage, random);
+      startLater(node, ctx, random);
     });
   }),
 };
 
 /** Begins faults at moments of chance until it is told to stop. */
-export class Trouble {
-  readonly #stage: Stage;
+export class FaultInjector {
+  readonly #ctx: FaultContext;
   readonly #random: Random;
   readonly #kinds: readonly (readonly [number, string])[];
   readonly #everyMs: number;
   #over = false;
 
-  constructor(stage: Stage, random: Random, kinds: readonly string[], everyMs: number) {
-    this.#stage = stage;
+  constructor(ctx: FaultContext, random: Random, kinds: readonly string[], everyMs: number) {
+    this.#ctx = ctx;
     this.#random = random;
     this.#kinds = kinds.map((kind) => [random.between(0.2, 1), kind] as const);
     this.#everyMs = everyMs;
-    if (this.#kinds.length > 0) this.#plan();
+    if (this.#kinds.length > 0) this.#schedule();
   }
 
   stop(): void {
     this.#over = true;
   }
 
-  #plan(): void {
-    this.#stage.world.after(this.#random.between(0, 2 * this.#everyMs), () => {
+  #schedule(): void {
+    this.#ctx.world.after(this.#random.between(0, 2 * this.#everyMs), () => {
       if (this.#over) return;
-      this.#strike();
-      this.#plan();
+      this.#inject();
+      this.#schedule();
     });
   }
 
-  #strike(): void {
-    const { story } = this.#stage.world;
+  #inject(): void {
+    const { trace } = this.#ctx.world;
     const kind = this.#random.weighted(this.#kinds);
-    story.tell("", `-- ${kind}`);
-    const fault = (FAULTS[kind] ?? DEMANDED_FAULTS[kind]) as Fault;
-    const struck = (): void => story.count(kind);
-    if (fault(this.#stage, this.#random, struck)) struck();
+    trace.log("", `-- ${kind}`);
+    const fault = (FAULTS[kind] ?? OPT_IN_FAULTS[kind]) as Fault;
+    const injected = (): void => trace.count(kind);
+    if (fault(this.#ctx, this.#random, injected)) injected();
   }
 }
 
 /** Everything that is broken is whole again, everybody runs. */
-export function heal(stage: Stage): void {
-  const { network, nodes, clients, world } = stage;
-  stage.healed = true;
-  world.story.tell("", "-- everything heals");
+export function heal(ctx: FaultContext): void {
+  const { network, nodes, clients, world } = ctx;
+  ctx.healed = true;
+  world.trace.log("", "-- everything heals");
   network.healAll();
-  stage.aims.disarm();
+  ctx.triggers.disarm();
   for (const node of nodes) {
-    node.keptUp = true;
+    node.autoRestart = true;
     node.miscomputes = undefined;
-    node.disk.temper = QUICK_DISK;
+    node.disk.latency = FAST_DISK;
     node.disk.full = false;
     node.disk.failsSync = false;
     node.disk.liesAboutSync = false;
-    node.disk.aim(undefined);
+    node.disk.trigger(undefined);
     node.disk.unhang();
     node.host.resume();
-    node.host.life?.neverMind();
-    if (node.program < stage.newestProgram || node.isRotten) node.die("kill");
-    node.program = stage.newestProgram;
+    node.host.proc?.cancelCrash();
+    if (node.build < ctx.newestBuild || node.hasCorruptSnapshot) node.die("kill");
+    node.build = ctx.newestBuild;
     node.start();
   }
   for (const client of clients) {

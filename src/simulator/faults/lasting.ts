@@ -4,10 +4,10 @@
  */
 
 import type { SimNode } from "../world/node.ts";
-import type { Stage } from "./fault.ts";
+import type { FaultContext } from "./fault.ts";
 
 /** Strikes; what it gives makes it good again. */
-type LastingFault = (victim: SimNode, stage: Stage) => () => void;
+type LastingFault = (victim: SimNode, ctx: FaultContext) => () => void;
 
 function cutting(pairsOf: (victim: SimNode, other: SimNode) => readonly (readonly [SimNode, SimNode])[]): LastingFault {
   return (victim, { nodes, network }) => {
@@ -21,10 +21,10 @@ function cutting(pairsOf: (victim: SimNode, other: SimNode) => readonly (readonl
 
 export const LASTING_FAULTS: Readonly<Record<string, LastingFault>> = {
   "stays down": (victim) => {
-    victim.keptUp = false;
+    victim.autoRestart = false;
     victim.die("kill");
     return () => {
-      victim.keptUp = true;
+      victim.autoRestart = true;
       victim.start();
     };
   },
@@ -43,8 +43,8 @@ export const LASTING_FAULTS: Readonly<Record<string, LastingFault>> = {
   "stays deaf": cutting((victim, other) => [[other, victim]]),
   "stays mute": cutting((victim, other) => [[victim, other]]),
   /** Either can be reached by all others: which of the two is left out is theirs to find out. */
-  "stays cut off from one": (victim, stage) => {
-    const other = stage.nodes.find((node) => node !== victim) as SimNode;
+  "stays cut off from one": (victim, ctx) => {
+    const other = ctx.nodes.find((node) => node !== victim) as SimNode;
     return cutting((one, another) =>
       another === other
         ? [
@@ -52,7 +52,7 @@ export const LASTING_FAULTS: Readonly<Record<string, LastingFault>> = {
             [other, one],
           ]
         : [],
-    )(victim, stage);
+    )(victim, ctx);
   },
   /** It reaches the others and nobody reaches it, as behind a port that was closed: it hears those only whom it has dialed. */
   "stays undialed": (victim, { nodes, network }) => {

@@ -20,7 +20,7 @@ export class Confirmations {
   readonly #rounds: Map<NodeId, Rounds[]> = new Map();
 
   /** The moment of a question. */
-  moment(): number {
+  order(): number {
     return ++this.#order;
   }
 
@@ -33,10 +33,10 @@ export class Confirmations {
   /** An acceptor that has accepted nothing for the next view says so to a primary. */
   confirmed(identity: Identity | undefined, to: NodeId, vid: number, round: number): void {
     const { begun, confirmed } = this.#roundsOf(to, vid);
-    const moment = begun.get(round);
-    if (moment === undefined || identity === undefined) return;
+    const order = begun.get(round);
+    if (order === undefined || identity === undefined) return;
     const key = identityKey(identity);
-    confirmed.set(key, Math.max(moment, confirmed.get(key) ?? 0));
+    confirmed.set(key, Math.max(order, confirmed.get(key) ?? 0));
   }
 
   /** How many are missing to a majority that has confirmed this view of its primary since a moment. */

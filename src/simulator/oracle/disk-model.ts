@@ -7,7 +7,7 @@ import { type AcceptedValue, type Ballot, compareBallots } from "../../protocol/
 import type { Entry } from "../../protocol/entry.ts";
 import type { DurableMachines, DurableState, SnapshotInfo, StorageRecord } from "../../protocol/storage.ts";
 import { type Identity, ORIGIN, type View, type Viewstamp } from "../../protocol/view.ts";
-import { chained, ORIGIN_CHAIN } from "./chain.ts";
+import { chained, ORIGIN_CHAIN } from "./hashes.ts";
 
 /** The operation log as places: who stamped each, and a chain of hashes that says whether two logs are equal up to it. */
 export class LogModel {
@@ -209,8 +209,8 @@ export function keyOf(thing: unknown): string {
 
 const identityKeys = new WeakMap<Identity, string>();
 
-export function identityKey(who: Identity): string {
-  let key = identityKeys.get(who);
-  if (key === undefined) identityKeys.set(who, (key = `${who.id}/${who.incarnation}`));
+export function identityKey(source: Identity): string {
+  let key = identityKeys.get(source);
+  if (key === undefined) identityKeys.set(source, (key = `${source.id}/${source.incarnation}`));
   return key;
 }

@@ -3,17 +3,17 @@
  * which view, and the one history of committed entries, executed once by the ledger itself.
  * @module
  */
+
 import { type Ballot, compareBallots } from "../../protocol/ballot.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import type { Promised } from "../../protocol/messages.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { SnapshotInfo, StorageRecord } from "../../protocol/storage.ts";
 import { type Identity, type NodeId, quorumOf, type View, type Viewstamp } from "../../protocol/view.ts";
-import { chained, ORIGIN_CHAIN } from "./chain.ts";
 import { Confirmations } from "./confirmations.ts";
 import { DiskModel, identityKey, viewKey } from "./disk-model.ts";
-import { LockModel } from "./lock-model.ts";
-import type { ClientsEye, CoreEye, Position, Proposal } from "./observed.ts";
+import { chained, ORIGIN_CHAIN } from "./hashes.ts";
+import type { ObservedCore, Position, Proposal } from "./observed.ts";
 import type { Replay } from "./replay.ts";
 
 /** What the ledger needs to know of the options that all nodes share. */
@@ -28,16 +28,16 @@ export class DataFacts {
   /** The same of snapshots: one that is received may be whole while the node's own is past giving up. */
   readonly pendingSnapshots: SnapshotInfo[] = [];
   /** A fault took something that it held: whatever its node says from now on must not count. */
-  ruined: string | undefined;
+  lostBecause: string | undefined;
 }
 
 /** One node, over all its lives. */
 export class NodeFacts {
   readonly id: NodeId;
   data: DataFacts = new DataFacts();
-  life = 0;
+  run = 0;
   alive = false;
-  core: CoreEye | undefined;
+  core: ObservedCore | undefined;
   /** After the last step of this life. */
   position: Position | undefined;
   /** A fault has changed one of its replies, and no snapshot has replaced its state since. */
@@ -57,7 +57,7 @@ export class NodeFacts {
 }
 
 /** A committed place. */
-export interface CommittedPlace {
+export interface CommittedEntry {
   readonly entry: Entry;
   readonly chain: number;
   /** The view whose primary was the first to commit it. */
@@ -73,20 +73,19 @@ interface Accepts {
 /** Who leads a view, since when. */
 export interface Lead {
   readonly id: NodeId;
-  readonly life: number;
+  readonly run: number;
   /** Where its log ended when the view began. */
   readonly start: number;
 }
 
 export class Facts {
   readonly options: ViewOptions | undefined;
-  readonly clients: ClientsEye | undefined;
+
   /** True time, in milliseconds, if it is known. */
   readonly now: (() => number) | undefined;
   /** The ledger's own execution of what is committed; there from the first commit on, if a machine was given. */
   replay: Replay | undefined;
-  /** What that says about locks; there with the replay. */
-  readonly locks: LockModel = new LockModel();
+
   readonly confirmations: Confirmations = new Confirmations();
   readonly nodes: Map<NodeId, NodeFacts> = new Map();
   /** The data of every incarnation there ever was. */
@@ -99,7 +98,7 @@ export class Facts {
   /** What operators have asked for, as `action id`. */
   readonly changesAsked: Set<string> = new Set();
   /** Who activated a view, in which life. */
-  readonly activations: Map<number, { readonly id: NodeId; readonly life: number; readonly through: number }> =
+  readonly activations: Map<number, { readonly id: NodeId; readonly run: number; readonly through: number }> =
     new Map();
   newestActive = 0;
   /** Whoever was the first to speak as a view's primary. */
@@ -109,12 +108,12 @@ export class Facts {
   /** By ballot: which acceptors have promised it to its proposer, and what each had accepted then. */
   readonly #promises: Map<string, Map<string, Ballot | undefined>> = new Map();
   readonly #accepts: Map<string, Accepts> = new Map();
-  readonly #committed: CommittedPlace[] = [];
+  readonly #committed: CommittedEntry[] = [];
   readonly chainOf: (at: Viewstamp) => number | undefined = (at) => this.chainAt(at.seqno);
 
-  constructor(options?: ViewOptions, clients?: ClientsEye, now?: () => number) {
+  constructor(options?: ViewOptions, now?: () => number) {
     this.options = options;
-    this.clients = clients;
+
     this.now = now;
   }
 
@@ -131,7 +130,7 @@ export class Facts {
     return this.#committed.length;
   }
 
-  committed(seqno: number): CommittedPlace | undefined {
+  committed(seqno: number): CommittedEntry | undefined {
     return this.#committed[seqno - 1];
   }
 
@@ -139,11 +138,11 @@ export class Facts {
     return seqno === 0 ? ORIGIN_CHAIN : this.#committed[seqno - 1]?.chain;
   }
 
-  commit(entry: Entry, inView: number): CommittedPlace {
+  commit(entry: Entry, inView: number): CommittedEntry {
     const before = this.chainAt(this.committedThrough) as number;
-    const place = { entry, chain: chained(before, entry), inView };
-    this.#committed.push(place);
-    return place;
+    const committed = { entry, chain: chained(before, entry), inView };
+    this.#committed.push(committed);
+    return committed;
   }
 
   /** Remembers a value put forward under a ballot; gives it if nobody has seen that ballot before. */
@@ -175,7 +174,7 @@ export class Facts {
     if (accepts === undefined) this.#accepts.set(name, (accepts = { value, by: new Set() }));
     const base = this.chosen.get(instance - 1);
     const { identity } = node;
-    if (base === undefined || identity === undefined || node.data.ruined !== undefined) return undefined;
+    if (base === undefined || identity === undefined || node.data.lostBecause !== undefined) return undefined;
     const key = identityKey(identity);
     if (!base.acceptors.some((one) => identityKey(one) === key)) return undefined;
     accepts.by.add(key);
@@ -191,7 +190,7 @@ export class Facts {
   }
 
   /** All that was about a first view that was given up. */
-  unfound(): void {
+  forgetFirstView(): void {
     this.chosen.clear();
     this.newestChosen = 0;
     this.leads.clear();
@@ -202,12 +201,12 @@ export class Facts {
 
   /** A primary speaks in its view. */
   lead(node: NodeFacts, vid: number, start: number): void {
-    if (!this.leads.has(vid)) this.leads.set(vid, { id: node.id, life: node.life, start });
+    if (!this.leads.has(vid)) this.leads.set(vid, { id: node.id, run: node.run, start });
   }
 
   /** Whether this incarnation durably holds the committed history through `seqno`, or did when its data was ruined. */
-  holdsCommitted(who: Identity, seqno: number): boolean {
-    const data = this.dataOf.get(identityKey(who));
+  holdsCommitted(source: Identity, seqno: number): boolean {
+    const data = this.dataOf.get(identityKey(source));
     return data !== undefined && holdsChain(data.durable, seqno, this.chainAt(seqno));
   }
 
@@ -215,7 +214,7 @@ export class Facts {
   leaderOf(vid: number): NodeFacts | undefined {
     const lead = this.leads.get(vid);
     const node = lead === undefined ? undefined : this.nodes.get(lead.id);
-    return node?.alive && node.life === lead?.life && node.core?.view?.vid === vid ? node : undefined;
+    return node?.alive && node.run === lead?.run && node.core?.view?.vid === vid ? node : undefined;
   }
 
   #promisesOf(instance: number, ballot: Ballot): Map<string, Ballot | undefined> {
@@ -227,7 +226,7 @@ export class Facts {
 }
 
 /** The entry at a place, if the log holds one. */
-export function entryIn({ log }: CoreEye, seqno: number): Entry | undefined {
+export function entryIn({ log }: ObservedCore, seqno: number): Entry | undefined {
   return seqno > log.base.seqno && seqno <= log.end ? log.entry(seqno) : undefined;
 }
 

@@ -8,7 +8,7 @@ import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
 import type { View, Viewstamp } from "../../protocol/view.ts";
 
 /** A session in a replicated state, to look at only. */
-export interface SessionEye {
+export interface ObservedSession {
   readonly opened: Viewstamp;
   readonly ttlMs: number;
   readonly lastNumber: number;
@@ -18,11 +18,11 @@ export interface SessionEye {
 }
 
 /** A replicated state, to look at only. */
-export interface StateEye {
+export interface ObservedState {
   readonly hash: number;
   /** Replicated time. */
   readonly time: number;
-  readonly sessions: Iterable<SessionEye> & { readonly size: number };
+  readonly sessions: Iterable<ObservedSession> & { readonly size: number };
   query(body: Uint8Array): Uint8Array;
   readonly machine: {
     readonly versions: readonly MachineVersion[];
@@ -35,17 +35,17 @@ export interface StateEye {
 }
 
 /** A whole copy of the state, restored. */
-export interface CopyEye {
+export interface ObservedBackup {
   readonly at: Viewstamp;
   /** What was committed when it was asked for. */
   readonly askedThrough: number;
   /** Of its bytes. */
   readonly digest: number;
-  readonly state: StateEye;
+  readonly state: ObservedState;
 }
 
 /** A core, to look at only. */
-export interface CoreEye {
+export interface ObservedCore {
   readonly view: View | undefined;
   readonly role: "primary" | "backup" | "learner" | "none";
   readonly activeVid: number | undefined;
@@ -59,7 +59,7 @@ export interface CoreEye {
   readonly servedThrough?: number | undefined;
   readonly commit: number;
   readonly applied: number;
-  readonly state: StateEye;
+  readonly state: ObservedState;
   readonly log: {
     readonly base: Viewstamp;
     /** The last seqno. */
@@ -87,12 +87,4 @@ export interface Proposal {
   readonly key: string;
   /** No earlier ballot of this instance had this value: it was made, not adopted. */
   readonly isNew: boolean;
-}
-
-/** What clients rely on at this very moment, by their own clocks. Clients that are dead or paused rely on nothing. */
-export interface ClientsEye {
-  /** The number of a client that trusts the session. */
-  trusting(session: string): number | undefined;
-  /** The tokens under which anybody believes to hold the lock. */
-  believed(name: string): readonly bigint[];
 }

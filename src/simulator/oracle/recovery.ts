@@ -87,7 +87,7 @@ function resume(data: DataFacts, disk: DiskModel): void {
   data.pending.length = 0;
   data.pendingSnapshots.length = 0;
   // What rotted was nothing that counts.
-  data.ruined = undefined;
+  data.lostBecause = undefined;
   Object.assign(data.durable, disk);
   Object.assign(data.written, disk.copy());
 }

@@ -6,7 +6,7 @@ import { decodeReply, encodeCall } from "../../protocol/calls.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import type { MachineVersion, ReplicatedMachine } from "../../protocol/machine.ts";
 import { type AppliedEntry, ReplicatedState } from "../../rsm/state/state.ts";
-import type { StateEye } from "./observed.ts";
+import type { ObservedState } from "./observed.ts";
 
 export class Replay {
   readonly #newMachine: () => ReplicatedMachine;
@@ -36,12 +36,12 @@ export class Replay {
     return this.#hashes[seqno];
   }
 
-  get state(): StateEye {
+  get state(): ObservedState {
     return this.#state;
   }
 
   /** What a snapshot of the state now restores to. */
-  restored(): StateEye {
+  restored(): ObservedState {
     const state = new ReplicatedState(this.#newMachine());
     const restoration = state.restore(this.#state.applied);
     const chunks = this.#state.snapshot();
@@ -57,7 +57,7 @@ export class Replay {
 }
 
 /** @throws {Error} if the query gives no value */
-export function askState(state: StateEye, machine: string, query: string, input: unknown): unknown {
+export function askState(state: ObservedState, machine: string, query: string, input: unknown): unknown {
   const reply = decodeReply(state.query(encodeCall(machine, query, input)));
   if (reply.type !== "ok") throw new Error(`${machine}.${query} gives ${JSON.stringify(reply)}`);
   return reply.value;

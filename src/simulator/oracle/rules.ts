@@ -1,27 +1,23 @@
 /**
- * All rules, in order.
+ * The rules that hold for any machine, in order. The campaigns add those of the built-in machines.
  * @module
  */
-import type { Rule } from "./observer.ts";
-import { committedStays } from "./rules/committed-stays.ts";
+
+import type { Rule } from "./rule.ts";
+import { committedEntries } from "./rules/committed-entries.ts";
 import { durableBeforeSent } from "./rules/durable-before-sent.ts";
 import { equalStates } from "./rules/equal-states.ts";
 import { exactlyOnce } from "./rules/exactly-once.ts";
-import { exclusion } from "./rules/exclusion.ts";
-import { expiry } from "./rules/expiry.ts";
 import { freshReads } from "./rules/fresh-reads.ts";
-import { goodEnd } from "./rules/good-end.ts";
 import { inSync } from "./rules/in-sync.ts";
+import { keepAlives } from "./rules/keep-alives.ts";
+import { liveness } from "./rules/liveness.ts";
 import { noAmnesia } from "./rules/no-amnesia.ts";
 import { noCorruption } from "./rules/no-corruption.ts";
 import { noOldCommits } from "./rules/no-old-commits.ts";
+import { notifications } from "./rules/notifications.ts";
 import { onePrimary } from "./rules/one-primary.ts";
-import { oneResult } from "./rules/one-result.ts";
 import { oneValue } from "./rules/one-value.ts";
-import { servedResults } from "./rules/served-results.ts";
-import { subscriptionRules } from "./rules/subscriptions.ts";
-import { tokens } from "./rules/tokens.ts";
-import { wakeUps } from "./rules/wake-ups.ts";
 
 export const RULES: readonly Rule[] = [
   oneValue,
@@ -30,17 +26,12 @@ export const RULES: readonly Rule[] = [
   onePrimary,
   noOldCommits,
   noAmnesia,
-  committedStays,
+  committedEntries,
   freshReads,
   exactlyOnce,
   equalStates,
   noCorruption,
-  exclusion,
-  tokens,
-  wakeUps,
-  goodEnd,
-  expiry,
-  oneResult,
-  servedResults,
-  ...subscriptionRules,
+  keepAlives,
+  notifications,
+  liveness,
 ];

@@ -11,7 +11,7 @@ export interface Difference {
   readonly other: string;
 }
 
-const LONGEST = 120;
+const MAX_TEXT_LENGTH = 120;
 
 /** `undefined` if they are equal, the order of keys and members included. */
 export function differenceOf(one: unknown, other: unknown, at: string): Difference | undefined {
@@ -85,18 +85,19 @@ function isSame(one: unknown, other: unknown): boolean {
 /** A value as a text of bounded length. */
 export function shown(value: unknown): string {
   const text = textOf(value, 0);
-  return text.length <= LONGEST ? text : `${text.slice(0, LONGEST)}…`;
+  return text.length <= MAX_TEXT_LENGTH ? text : `${text.slice(0, MAX_TEXT_LENGTH)}…`;
 }
 
 function textOf(value: unknown, depth: number): string {
-  if (typeof value === "string") return JSON.stringify(value.length <= LONGEST ? value : value.slice(0, LONGEST));
+  if (typeof value === "string")
+    return JSON.stringify(value.length <= MAX_TEXT_LENGTH ? value : value.slice(0, MAX_TEXT_LENGTH));
   if (typeof value === "bigint") return `${value}n`;
   if (value instanceof Date) return `Date(${value.getTime()})`;
   if (value instanceof Uint8Array) return `${value.length} bytes`;
   if (typeof value !== "object" || value === null) return Object.is(value, -0) ? "-0" : String(value);
   if (depth === 4) return "…";
   const text = (one: unknown): string => textOf(one, depth + 1);
-  if (Array.isArray(value)) return `[${value.slice(0, LONGEST).map(text).join(", ")}]`;
+  if (Array.isArray(value)) return `[${value.slice(0, MAX_TEXT_LENGTH).map(text).join(", ")}]`;
   if (value instanceof Set) return `Set {${firstOf(value).map(text).join(", ")}}`;
   if (value instanceof Map)
     return `Map {${firstOf(value)
@@ -108,5 +109,5 @@ function textOf(value: unknown, depth: number): string {
 }
 
 function firstOf<Item>(items: Iterable<Item>): Item[] {
-  return [...items].slice(0, LONGEST);
+  return [...items].slice(0, MAX_TEXT_LENGTH);
 }

@@ -7,7 +7,7 @@
 import type { Random } from "../world/random.ts";
 
 /** What a run shows instead of the real clock and the real chance. */
-export interface Shown {
+export interface Simulated {
   /** Milliseconds since the run began. */
   readonly nowMs: () => number;
   readonly random: Random;
@@ -17,7 +17,7 @@ export interface Shown {
 export type Caught = (what: string, why: string) => void;
 
 /** Stands in for the real function. */
-type Instead = (shown: Shown, real: () => unknown, given: readonly unknown[]) => unknown;
+type Substitute = (simulated: Simulated, real: () => unknown, given: readonly unknown[]) => unknown;
 
 interface Trap {
   readonly on: object;
@@ -25,22 +25,22 @@ interface Trap {
   /** As it is written in code. */
   readonly name: string;
   readonly why: string;
-  readonly instead: Instead | undefined;
+  readonly substitute: Substitute | undefined;
 }
 
 /** The wall clock of every run begins in June 2025. */
 const BEGAN_MS = 1_750_000_000_000;
 
-function wallMs({ nowMs }: Shown): number {
+function wallMs({ nowMs }: Simulated): number {
   return Math.floor(BEGAN_MS + nowMs());
 }
 
 const SECOND_NS = 1_000_000_000n;
 
 const CLOCK = "each replica would read a different time: use ctx.now, or let the client send the time";
-const CHANCE = "each replica would get a different value: use ctx.random()";
+const RANDOMNESS = "each replica would get a different value: use ctx.random()";
 const OUTSIDE = "a machine must not wait or do I/O: do that in the client and send the result as input";
-const PLACE = "the result depends on the locale or time zone of the replica";
+const LOCALE = "the result depends on the locale or time zone of the replica";
 const LOCALE_DATA = "the result differs between JavaScript engines and their versions";
 const DIGITS = "the last digits of the result differ between JavaScript engines";
 
@@ -77,8 +77,8 @@ const inexact = [
   ...["exp", "expm1", "log", "log2", "log10", "log1p", "cbrt", "hypot"],
 ];
 
-function trapsOn(on: object, of: string, keys: readonly string[], why: string, instead?: Instead): Trap[] {
-  return keys.map((key) => ({ on, key, name: of === "" ? `${key}()` : `${of}.${key}()`, why, instead }));
+function trapsOn(on: object, of: string, keys: readonly string[], why: string, substitute?: Substitute): Trap[] {
+  return keys.map((key) => ({ on, key, name: of === "" ? `${key}()` : `${of}.${key}()`, why, substitute }));
 }
 
 function allTraps(): Trap[] {
@@ -88,16 +88,16 @@ function allTraps(): Trap[] {
     ...trapsOn(performance, "performance", ["now"], CLOCK, ({ nowMs }) => nowMs()),
     ...processTraps(),
     ...temporalTraps(),
-    ...trapsOn(Math, "Math", ["random"], CHANCE, ({ random }) => random.fraction()),
-    ...trapsOn(crypto, "crypto", ["randomUUID"], CHANCE, ({ random }) => uuidOf(random)),
-    ...trapsOn(crypto, "crypto", ["getRandomValues"], CHANCE, fill),
+    ...trapsOn(Math, "Math", ["random"], RANDOMNESS, ({ random }) => random.fraction()),
+    ...trapsOn(crypto, "crypto", ["randomUUID"], RANDOMNESS, ({ random }) => uuidOf(random)),
+    ...trapsOn(crypto, "crypto", ["getRandomValues"], RANDOMNESS, fill),
     ...trapsOn(globalThis, "", reaching, OUTSIDE),
-    ...trapsOn(String.prototype, "String.prototype", localText, PLACE),
-    ...trapsOn(Number.prototype, "Number.prototype", ["toLocaleString"], PLACE),
-    ...trapsOn(BigInt.prototype, "BigInt.prototype", ["toLocaleString"], PLACE),
-    ...trapsOn(Date.prototype, "Date.prototype", localDate, PLACE),
-    ...localMethods.flatMap(([format, keys]) => trapsOn(prototypeOf(format), `Intl.${format}`, keys, PLACE)),
-    ...trapsOn(Intl, "Intl", localFormats, PLACE),
+    ...trapsOn(String.prototype, "String.prototype", localText, LOCALE),
+    ...trapsOn(Number.prototype, "Number.prototype", ["toLocaleString"], LOCALE),
+    ...trapsOn(BigInt.prototype, "BigInt.prototype", ["toLocaleString"], LOCALE),
+    ...trapsOn(Date.prototype, "Date.prototype", localDate, LOCALE),
+    ...localMethods.flatMap(([format, keys]) => trapsOn(prototypeOf(format), `Intl.${format}`, keys, LOCALE)),
+    ...trapsOn(Intl, "Intl", localFormats, LOCALE),
     ...trapsOn(Intl, "Intl", localeData, LOCALE_DATA),
     ...trapsOn(Math, "Math", inexact, DIGITS),
   ];
@@ -139,29 +139,30 @@ function temporalTraps(): Trap[] {
   if (Temporal?.Now === undefined) return [];
   const { Now, Instant } = Temporal;
   const zoneId = Now.timeZoneId.bind(Now);
-  const now = (shown: Shown): ReturnType<typeof Instant.fromEpochMilliseconds> =>
-    Instant.fromEpochMilliseconds(wallMs(shown));
-  const zoned = (shown: Shown, [zone = zoneId()]: readonly unknown[]): Zoned => now(shown).toZonedDateTimeISO(zone);
-  const clocks: Readonly<Record<string, Instead>> = {
+  const now = (simulated: Simulated): ReturnType<typeof Instant.fromEpochMilliseconds> =>
+    Instant.fromEpochMilliseconds(wallMs(simulated));
+  const zoned = (simulated: Simulated, [zone = zoneId()]: readonly unknown[]): Zoned =>
+    now(simulated).toZonedDateTimeISO(zone);
+  const clocks: Readonly<Record<string, Substitute>> = {
     instant: now,
-    zonedDateTimeISO: (shown, _, given) => zoned(shown, given),
-    plainDateISO: (shown, _, given) => zoned(shown, given).toPlainDate(),
-    plainTimeISO: (shown, _, given) => zoned(shown, given).toPlainTime(),
-    plainDateTimeISO: (shown, _, given) => zoned(shown, given).toPlainDateTime(),
+    zonedDateTimeISO: (simulated, _, given) => zoned(simulated, given),
+    plainDateISO: (simulated, _, given) => zoned(simulated, given).toPlainDate(),
+    plainTimeISO: (simulated, _, given) => zoned(simulated, given).toPlainTime(),
+    plainDateTimeISO: (simulated, _, given) => zoned(simulated, given).toPlainDateTime(),
   };
   return [
-    ...Object.entries(clocks).flatMap(([key, instead]) => trapsOn(Now, "Temporal.Now", [key], CLOCK, instead)),
-    ...trapsOn(Now, "Temporal.Now", ["timeZoneId"], PLACE),
+    ...Object.entries(clocks).flatMap(([key, substitute]) => trapsOn(Now, "Temporal.Now", [key], CLOCK, substitute)),
+    ...trapsOn(Now, "Temporal.Now", ["timeZoneId"], LOCALE),
   ];
 }
 
-function nanoseconds({ nowMs }: Shown): bigint {
+function nanoseconds({ nowMs }: Simulated): bigint {
   return BigInt(Math.floor(nowMs() * 1e6));
 }
 
-function secondsAndNanoseconds(shown: Shown, _: () => unknown, [since]: readonly unknown[]): [number, number] {
+function secondsAndNanoseconds(simulated: Simulated, _: () => unknown, [since]: readonly unknown[]): [number, number] {
   const [seconds, more] = (since ?? [0, 0]) as [number, number];
-  const passed = nanoseconds(shown) - BigInt(seconds) * SECOND_NS - BigInt(more);
+  const passed = nanoseconds(simulated) - BigInt(seconds) * SECOND_NS - BigInt(more);
   return [Number(passed / SECOND_NS), Number(passed % SECOND_NS)];
 }
 
@@ -171,7 +172,7 @@ function uuidOf(random: Random): string {
   return digits.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12})$/, `$1-$2-4$3-${variant}$4-$5`);
 }
 
-function fill({ random }: Shown, real: () => unknown, [view]: readonly unknown[]): unknown {
+function fill({ random }: Simulated, real: () => unknown, [view]: readonly unknown[]): unknown {
   const filled = real();
   if (!ArrayBuffer.isView(view)) return filled;
   const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
@@ -194,15 +195,15 @@ export function watched<Result>(caught: Caught, code: () => Result): Result {
 }
 
 /** Sets all traps; the function it gives takes them away. One run at a time may have them. */
-export function setTraps(shown: Shown): () => void {
-  const undo = allTraps().map((trap) => setTrap(trap, shown));
-  undo.push(setDate(shown), setPow(), ...localGetters.map(([format, key]) => setGetter(format, key)));
+export function setTraps(simulated: Simulated): () => void {
+  const undo = allTraps().map((trap) => setTrap(trap, simulated));
+  undo.push(setDate(simulated), setPow(), ...localGetters.map(([format, key]) => setGetter(format, key)));
   return () => {
     for (const one of undo.reverse()) one();
   };
 }
 
-function setTrap({ on, key, name, why, instead }: Trap, shown: Shown): () => void {
+function setTrap({ on, key, name, why, substitute }: Trap, simulated: Simulated): () => void {
   const real: unknown = Reflect.get(on, key);
   if (typeof real !== "function") return () => {};
   // A proxy keeps what hangs on the function, such as `util.promisify.custom`.
@@ -210,7 +211,7 @@ function setTrap({ on, key, name, why, instead }: Trap, shown: Shown): () => voi
     apply: (_, self, given: unknown[]) => {
       running?.(name, why);
       const call = (): unknown => Reflect.apply(real, self, given);
-      return instead === undefined ? call() : instead(shown, call, given);
+      return substitute === undefined ? call() : substitute(simulated, call, given);
     },
     construct: (_, given: unknown[], target) => {
       running?.(name, why);
@@ -227,7 +228,7 @@ function setGetter(format: keyof typeof Intl, key: string): () => void {
   const { get } = own ?? {};
   if (own === undefined || get === undefined) return () => {};
   const trapped = function (this: unknown): unknown {
-    running?.(`Intl.${format}.${key}()`, PLACE);
+    running?.(`Intl.${format}.${key}()`, LOCALE);
     return Reflect.apply(get, this, []);
   };
   return Reflect.defineProperty(on, key, { ...own, get: trapped })
@@ -246,22 +247,26 @@ function isLocalTime(text: unknown): boolean {
 }
 
 /** `new Date()` and `Date()` read the clock; a date made of a moment does not, but some moments depend on the place. */
-function setDate(shown: Shown): () => void {
+function setDate(simulated: Simulated): () => void {
   const real = Date;
   const trapped: DateConstructor = new Proxy(real, {
     apply: () => {
       running?.("Date()", CLOCK);
-      return new real(wallMs(shown)).toString();
+      return new real(wallMs(simulated)).toString();
     },
     construct: (_, given: unknown[], target) => {
       if (given.length === 0) running?.("new Date()", CLOCK);
-      if (given.length > 1) running?.("new Date(year, month)", PLACE);
-      if (given.length === 1 && isLocalTime(given[0])) running?.("new Date(text without a time zone)", PLACE);
-      return Reflect.construct(real, given.length === 0 ? [wallMs(shown)] : given, target === trapped ? real : target);
+      if (given.length > 1) running?.("new Date(year, month)", LOCALE);
+      if (given.length === 1 && isLocalTime(given[0])) running?.("new Date(text without a time zone)", LOCALE);
+      return Reflect.construct(
+        real,
+        given.length === 0 ? [wallMs(simulated)] : given,
+        target === trapped ? real : target,
+      );
     },
   });
   const trappedParse = (text: string): number => {
-    if (running !== undefined && isLocalTime(text)) running("Date.parse(text without a time zone)", PLACE);
+    if (running !== undefined && isLocalTime(text)) running("Date.parse(text without a time zone)", LOCALE);
     return parse(text);
   };
   const undo = [

@@ -53,7 +53,7 @@ export type SimulatedCall<Of extends AnyMachine> = Of extends AnyMachine
   : never;
 
 /** A call as it is written down. */
-interface WrittenCall extends CallFacts {
+interface RecordedCall extends CallFacts {
   readonly machine: string;
   readonly name: string;
   readonly input: unknown;
@@ -64,20 +64,20 @@ interface WrittenCall extends CallFacts {
 }
 
 /** As many calls and pauses, or so long a time, in one round are taken for one that never ends. */
-const MOST_STEPS = 20_000;
-const MOST_ROUND_MS = 3_600_000;
+const MAX_ROUND_STEPS = 20_000;
+const MAX_ROUND_MS = 3_600_000;
 
 /** All calls of a run, in the order they were made. */
-export class CallBook {
-  readonly calls: WrittenCall[] = [];
+export class CallLog {
+  readonly calls: RecordedCall[] = [];
   readonly #now: () => number;
   readonly #tooMany: (text: string) => void;
   /** By client, of its round. */
   readonly #rounds: Map<number, { readonly began: number; steps: number }> = new Map();
-  readonly #open: Map<number, Set<WrittenCall>> = new Map();
+  readonly #open: Map<number, Set<RecordedCall>> = new Map();
   answered = 0;
   /** When a round, a call or a pause last ended, or the pause under way that ends last will. */
-  wentOnAt = 0;
+  progressAt = 0;
 
   /** `tooMany` hears of a round that does not end. */
   constructor(now: () => number, tooMany: (text: string) => void) {
@@ -87,16 +87,16 @@ export class CallBook {
 
   roundBegins(client: number): void {
     this.#rounds.set(client, { began: this.#now(), steps: 0 });
-    this.#goesOnAt(this.#now());
+    this.#recordProgress(this.#now());
   }
 
   sleeps(client: number, ms: number): void {
     this.#step(client);
-    this.#goesOnAt(this.#now() + ms);
+    this.#recordProgress(this.#now() + ms);
   }
 
-  #goesOnAt(moment: number): void {
-    this.wentOnAt = Math.max(this.wentOnAt, moment);
+  #recordProgress(moment: number): void {
+    this.progressAt = Math.max(this.progressAt, moment);
   }
 
   #step(client: number): void {
@@ -104,7 +104,7 @@ export class CallBook {
     if (round === undefined) return;
     round.steps++;
     const ms = this.#now() - round.began;
-    if (round.steps < MOST_STEPS && ms < MOST_ROUND_MS) return;
+    if (round.steps < MAX_ROUND_STEPS && ms < MAX_ROUND_MS) return;
     const seconds = Math.round(ms / 1000);
     this.#tooMany(
       `client ${client} has made ${round.steps} calls and sleeps in ${seconds} s without finishing its round`,
@@ -112,7 +112,7 @@ export class CallBook {
   }
 
   /** The calls of this client that wait for their end. */
-  openOf(client: number): readonly WrittenCall[] {
+  openOf(client: number): readonly RecordedCall[] {
     return [...(this.#open.get(client) ?? [])];
   }
 
@@ -125,7 +125,7 @@ export class CallBook {
     const open = this.#open.get(client) ?? new Set();
     this.#open.set(client, open);
     const madeMs = this.#now();
-    const call: WrittenCall = {
+    const call: RecordedCall = {
       ...{ client, machine, name, input: copyOf(input), madeMs },
       ...{ endedMs: undefined, outcome: "unknown" },
     };
@@ -139,7 +139,7 @@ export class CallBook {
       Object.assign(call, endOf(error));
     }
     call.endedMs = this.#now();
-    this.#goesOnAt(call.endedMs);
+    this.#recordProgress(call.endedMs);
     open.delete(call);
     if (call.outcome === "done" || call.outcome === "refused") this.answered++;
   }
@@ -154,26 +154,26 @@ function copyOf(value: unknown): unknown {
   }
 }
 
-function endOf(error: unknown): Pick<WrittenCall, "outcome" | "error"> {
+function endOf(error: unknown): Pick<RecordedCall, "outcome" | "error"> {
   if (error instanceof MachineError) return { outcome: "refused", error };
   if (error instanceof ViewstampError && !error.outcomeUnknown) return { outcome: "failed", error };
   return { outcome: "unknown" };
 }
 
 /** A client's core whose calls are written down. */
-export class WrittenCore implements ClientCore {
+export class RecordingCore implements ClientCore {
   readonly environment: Environment;
   readonly #core: ClientCore;
   readonly #client: number;
-  readonly #book: CallBook;
+  readonly #history: CallLog;
   readonly #closed: () => void;
 
   /** `closed` is called when whoever has it closes it. */
-  constructor(core: ClientCore, client: number, book: CallBook, closed: () => void) {
+  constructor(core: ClientCore, client: number, history: CallLog, closed: () => void) {
     this.environment = core.environment;
     this.#core = core;
     this.#client = client;
-    this.#book = book;
+    this.#history = history;
     this.#closed = closed;
   }
 
@@ -191,13 +191,13 @@ export class WrittenCore implements ClientCore {
 
   execute(machine: string, command: string, input: unknown, options?: CommandOptions): Promise<unknown> {
     const made = this.#core.execute(machine, command, input, options);
-    void this.#book.write(this.#client, machine, command, input, made);
+    void this.#history.write(this.#client, machine, command, input, made);
     return made;
   }
 
   ask(machine: string, query: string, input: unknown, options?: QueryOptions): Promise<unknown> {
     const made = this.#core.ask(machine, query, input, options);
-    void this.#book.write(this.#client, machine, query, input, made);
+    void this.#history.write(this.#client, machine, query, input, made);
     return made;
   }
 

@@ -57,36 +57,36 @@ const HINTS = {
 
 export class UserMachines {
   /** The oldest first. */
-  readonly #programs: readonly (readonly AnyMachine[])[];
+  readonly #builds: readonly (readonly AnyMachine[])[];
   readonly #found: Found;
-  readonly #said: Map<string, Applied> = new Map();
+  readonly #results: Map<string, Applied> = new Map();
   readonly #replicas: Map<NodeId, Instance> = new Map();
   /** The first states that `init` gave. */
   readonly #first: Map<string, object> = new Map();
   /** What queries said of empty states. */
-  readonly #saidOfEmpty: Map<string, Uint8Array> = new Map();
+  readonly #emptyStateResults: Map<string, Uint8Array> = new Map();
   readonly #replay: Instance;
   #restored: Instance;
   /** The versions in which the log begins are known. */
   #hasBegun = false;
   /** How many lives of nodes have begun. */
-  lives = 0;
+  starts = 0;
   #steps = 0;
   #begun: BegunSnapshot | undefined;
   #last: LogStep | undefined;
   #encodedBytes = 0;
 
-  constructor(programs: readonly (readonly AnyMachine[])[], found: Found) {
-    this.#programs = programs;
+  constructor(builds: readonly (readonly AnyMachine[])[], found: Found) {
+    this.#builds = builds;
     this.#found = found;
     this.#replay = this.#instance();
     this.#restored = this.#instance();
   }
 
   /** The machines for a new process of this node. `program` counts from 1. */
-  instanceFor(node: NodeId, program: number): Instance {
-    this.lives++;
-    const instance = this.#instance(this.#programs[program - 1]);
+  instanceFor(node: NodeId, build: number): Instance {
+    this.starts++;
+    const instance = this.#instance(this.#builds[build - 1]);
     this.#replicas.set(node, instance);
     return instance;
   }
@@ -114,7 +114,7 @@ export class UserMachines {
 
   /** Whether the log has switched to the newest versions, and every replica has come as far. */
   get isUpgraded(): boolean {
-    if (this.#programs.length === 1) return true;
+    if (this.#builds.length === 1) return true;
     const all = [this.#replay, ...this.#replicas.values()];
     const newest = this.#newest.map(({ version }) => version);
     return (
@@ -123,17 +123,17 @@ export class UserMachines {
   }
 
   /** A replica has taken a step of the log. */
-  took(node: NodeId, step: LogStep, said: Applied): void {
-    const before = this.#said.get(step.key);
-    if (before !== undefined) return this.#compareSaid(step, node, said, before);
+  took(node: NodeId, step: LogStep, result: Applied): void {
+    const before = this.#results.get(step.key);
+    if (before !== undefined) return this.#compareResults(step, node, result, before);
     this.#steps++;
     if (this.#steps % 3 !== 0 && this.mayEncode) this.#restore();
     if (this.#steps % STEPS_PER_SNAPSHOT === 0) this.#snapshotAcrossSteps();
     this.#last = step;
     const expected = this.run(step.what, () => step.take(this.#replay.machine));
-    this.#said.set(step.key, expected);
-    this.#compareSaid(step, node, said, expected);
-    this.#compareSaid(
+    this.#results.set(step.key, expected);
+    this.#compareResults(step, node, result, expected);
+    this.#compareResults(
       step,
       RESTORED,
       this.run(step.what, () => step.take(this.#restored.machine)),
@@ -163,7 +163,7 @@ export class UserMachines {
     this.#found(10, `${what} changed the state on node ${node}; a query must not modify the state`);
   }
 
-  ticksInVain(due: number, ticks: number): void {
+  tickStalled(due: number, ticks: number): void {
     const what = `after ${ticks} ticks the deadline is still ${due}, which has passed`;
     this.#found(15, `${what}: tick must advance or clear the deadline, or it runs forever`);
   }
@@ -173,26 +173,26 @@ export class UserMachines {
    * which nothing has happened is always the same, and so is what a query says of it.
    */
   askEmptyState(what: () => string, query: Uint8Array, versions: ReplicatedMachine["versions"]): void {
-    const said = this.run(what, () => {
+    const result = this.run(what, () => {
       const { machine } = new Instance(this.#newest, () => {});
       machine.begin(versions);
       return machine.query(query, 0);
     });
     const key = `${versionsText(versions)} ${query.join()}`;
-    const before = this.#saidOfEmpty.get(key) ?? said;
-    this.#saidOfEmpty.set(key, before);
-    if (isEqual(said, before)) return;
-    const differ = `returned ${replyText(said)} for an empty state, but earlier returned ${replyText(before)}`;
+    const before = this.#emptyStateResults.get(key) ?? result;
+    this.#emptyStateResults.set(key, before);
+    if (isEqual(result, before)) return;
+    const differ = `returned ${replyText(result)} for an empty state, but earlier returned ${replyText(before)}`;
     this.#found(10, `${what()} ${differ}: ${HINTS.replica}`);
   }
 
   /** A machine's own snapshot says nothing of what it leaves out; where no command goes by that, a query may. */
-  askWitnesses(what: () => string, query: Uint8Array, now: number): void {
-    const [expected, said] = [this.#replay, this.#restored].map(({ machine }) =>
+  compareQuery(what: () => string, query: Uint8Array, now: number): void {
+    const [expected, result] = [this.#replay, this.#restored].map(({ machine }) =>
       this.run(what, () => machine.query(query, now)),
     );
-    if (isEqual(said!, expected!)) return;
-    const differ = `returned ${replyText(said!)} on ${RESTORED}, but ${replyText(expected!)} in ${REPLAY}`;
+    if (isEqual(result!, expected!)) return;
+    const differ = `returned ${replyText(result!)} on ${RESTORED}, but ${replyText(expected!)} in ${REPLAY}`;
     this.#found(10, `${what()} ${differ}: ${this.#hintFor(RESTORED)}`);
   }
 
@@ -220,16 +220,16 @@ export class UserMachines {
     }
   }
 
-  #compareSaid(step: LogStep, who: string, said: Applied, expected: Applied): void {
-    if (isSame(said, expected)) return;
-    const on = who === RESTORED ? RESTORED : `node ${who}`;
-    const differ = `returned ${textOf(said)} on ${on}, but ${textOf(expected)} in ${REPLAY}`;
-    this.#found(10, `${step.what()} at ${step.at} ${differ}: ${this.#hintFor(who)}`);
+  #compareResults(step: LogStep, source: string, result: Applied, expected: Applied): void {
+    if (isSame(result, expected)) return;
+    const on = source === RESTORED ? RESTORED : `node ${source}`;
+    const differ = `returned ${textOf(result)} on ${on}, but ${textOf(expected)} in ${REPLAY}`;
+    this.#found(10, `${step.what()} at ${step.at} ${differ}: ${this.#hintFor(source)}`);
   }
 
-  #hintFor(who: string): string {
-    if (who === OVERTAKEN) return HINTS.overtaken;
-    if (who !== RESTORED) return HINTS.replica;
+  #hintFor(source: string): string {
+    if (source === OVERTAKEN) return HINTS.overtaken;
+    if (source !== RESTORED) return HINTS.replica;
     return this.#newest.some(({ snapshot }) => snapshot !== undefined) ? HINTS.restored : HINTS.kept;
   }
 
@@ -297,7 +297,7 @@ export class UserMachines {
   }
 
   get #newest(): readonly AnyMachine[] {
-    return this.#programs.at(-1) ?? [];
+    return this.#builds.at(-1) ?? [];
   }
 
   #instance(definitions: readonly AnyMachine[] = this.#newest): Instance {
@@ -328,9 +328,9 @@ function isSame(one: Applied, other: Applied): boolean {
 }
 
 function textOf({ reply, notices }: Applied): string {
-  const said = notices.map(({ session, body }) => `${shown(decodeNotice(body).value)} to ${session}`);
-  if (reply.length > 0) said.unshift(replyText(reply));
-  return said.length === 0 ? "nothing" : said.join(" and ");
+  const result = notices.map(({ session, body }) => `${shown(decodeNotice(body).value)} to ${session}`);
+  if (reply.length > 0) result.unshift(replyText(reply));
+  return result.length === 0 ? "nothing" : result.join(" and ");
 }
 
 function replyText(bytes: Uint8Array): string {

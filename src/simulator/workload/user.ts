@@ -6,9 +6,9 @@ import { typedClient } from "../../client/connect.ts";
 import { invalid } from "../../client/options.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import type { ClientLife, Workload } from "./contract.ts";
-import { fadingClient } from "./fading-client.ts";
-import { CallBook, WrittenCore } from "./user-calls.ts";
+import type { ClientProcess, Workload } from "./contract.ts";
+import { expiringClient } from "./expiring-client.ts";
+import { CallLog, RecordingCore } from "./user-calls.ts";
 import type { Found, UserMachines } from "./user-machine.ts";
 
 /** A seeded random source that gives the same values on every runtime. */
@@ -16,7 +16,7 @@ export interface SimulatedRandom {
   /** A number in [0, 1). */
   fraction(): number;
   /** A whole number from `least` to `most`, both included. */
-  integer(least: number, most: number): number;
+  integer(min: number, max: number): number;
   /** True with the given probability, from 0 to 1. */
   chance(probability: number): boolean;
   /** A random item; the list must not be empty. */
@@ -55,13 +55,13 @@ export interface UserSimulation {
 
 interface UserEnd {
   readonly state: unknown;
-  readonly calls: CallBook["calls"];
+  readonly calls: CallLog["calls"];
   readonly client: unknown;
   readonly notes: unknown;
 }
 
 /** What a client may meet when the cluster is in trouble: the round ends early, and that is all. */
-const TROUBLES: readonly string[] = [
+const EXPECTED_CODES: readonly string[] = [
   "Timeout",
   "SessionExpired",
   "NoQuorum",
@@ -72,10 +72,10 @@ const TROUBLES: readonly string[] = [
 ];
 
 /** Beside those, what a client may meet until the cluster runs the newest versions. */
-const UPGRADE_TROUBLES: readonly string[] = ["WrongMachine", "UnknownCommand", "InvalidInput"];
+const UPGRADE_CODES: readonly string[] = ["WrongMachine", "UnknownCommand", "InvalidInput"];
 
-const PROBE_AGAIN_MS = 50;
-const MOST_SLEEP_MS = 3_600_000;
+const PROBE_RETRY_MS = 50;
+const MAX_SLEEP_MS = 3_600_000;
 
 /** One life of a client that is at work. */
 interface Worker {
@@ -85,7 +85,7 @@ interface Worker {
 
 export class UserWorkload implements Workload {
   readonly ticks: boolean;
-  readonly #book: CallBook;
+  readonly #history: CallLog;
   readonly #simulation: UserSimulation;
   readonly #machines: UserMachines;
   readonly #found: Found;
@@ -100,7 +100,7 @@ export class UserWorkload implements Workload {
     this.#simulation = simulation;
     this.#machines = machines;
     this.#found = found;
-    this.#book = new CallBook(now, (text) => found(15, text));
+    this.#history = new CallLog(now, (text) => found(15, text));
     this.#begun = Array.from({ length: simulation.clients }, () => 0);
     try {
       this.#notes = simulation.notes?.();
@@ -111,11 +111,11 @@ export class UserWorkload implements Workload {
   }
 
   get answered(): number {
-    return this.#book.answered;
+    return this.#history.answered;
   }
 
-  get wentOnAt(): number {
-    return this.#book.wentOnAt;
+  get progressAt(): number {
+    return this.#history.progressAt;
   }
 
   get isDone(): boolean {
@@ -123,13 +123,13 @@ export class UserWorkload implements Workload {
     return this.#begun.every((begun) => begun >= this.#simulation.rounds);
   }
 
-  begin(life: ClientLife): Promise<void>[] {
-    if (this.#concluding === "to do") return [this.#check(life)];
-    return this.#concluding === "begun" ? [] : [this.#work(life)];
+  begin(proc: ClientProcess): Promise<void>[] {
+    if (this.#concluding === "to do") return [this.#check(proc)];
+    return this.#concluding === "begun" ? [] : [this.#work(proc)];
   }
 
   /** A command that no machine has goes through the log as any other, and changes nothing. */
-  async probe({ core, sleep }: ClientLife): Promise<void> {
+  async probe({ core, sleep }: ClientProcess): Promise<void> {
     const [machine] = [this.#simulation.machines].flat();
     for (;;) {
       try {
@@ -137,21 +137,21 @@ export class UserWorkload implements Workload {
       } catch (error) {
         if (!(error instanceof ViewstampError)) throw error;
         if (["UnknownCommand", "WrongMachine", "Closed"].includes(error.code)) return;
-        await sleep(PROBE_AGAIN_MS);
+        await sleep(PROBE_RETRY_MS);
       }
     }
   }
 
   died(client: number): void {
     this.#workers.delete(client);
-    this.#book.died(client);
+    this.#history.died(client);
   }
 
   open(): string {
     const [first] = this.#workers;
     if (first === undefined) return "not all clients have started";
     const [number, { round, asleep }] = first;
-    const calls = this.#book.openOf(number).map(({ machine, name }) => `${machine}.${name}`);
+    const calls = this.#history.openOf(number).map(({ machine, name }) => `${machine}.${name}`);
     const waits = [...calls, ...(asleep > 0 ? ["sleep"] : [])];
     const end =
       this.#concluding === "not yet" ? `round ${round} of client ${number} does not end` : "check does not end";
@@ -178,36 +178,36 @@ export class UserWorkload implements Workload {
     this.#isOver = true;
   }
 
-  async #work(life: ClientLife): Promise<void> {
-    const { number, random, sleep } = life;
+  async #work(proc: ClientProcess): Promise<void> {
+    const { number, random, sleep } = proc;
     const { rounds, pauseMs, workload } = this.#simulation;
     const worker: Worker = { round: 0, asleep: 0 };
     this.#workers.set(number, worker);
     const isAlive = (): boolean => this.#workers.get(number) === worker;
     const rest = async (ms: number): Promise<void> => {
       // As `setTimeout`, it takes whatever is a number.
-      if (!(Number(ms) <= MOST_SLEEP_MS))
-        throw invalid(`sleep takes milliseconds, at most ${MOST_SLEEP_MS}, not ${String(ms)}`, {});
-      this.#book.sleeps(number, Number(ms));
+      if (!(Number(ms) <= MAX_SLEEP_MS))
+        throw invalid(`sleep takes milliseconds, at most ${MAX_SLEEP_MS}, not ${String(ms)}`, {});
+      this.#history.sleeps(number, Number(ms));
       worker.asleep++;
       await sleep(ms);
       worker.asleep--;
     };
-    const client = this.#clientOf(life);
+    const client = this.#clientOf(proc);
     while (isAlive() && this.#begunBy(number) < rounds) {
       worker.round = this.#begunBy(number) + 1;
       this.#begun[number - 1] = worker.round;
-      this.#book.roundBegins(number);
+      this.#history.roundBegins(number);
       const own = random.fork(`round ${worker.round}`);
-      const { isUpgraded: wasUpgraded, lives } = this.#machines;
+      const { isUpgraded: wasUpgraded, starts } = this.#machines;
       try {
         await workload({ client, number, round: worker.round, random: own, sleep: rest, notes: this.#notes });
       } catch (error) {
         // A replica that was restarted meanwhile may be behind the switch again.
-        const isUpgraded = wasUpgraded && lives === this.#machines.lives && this.#machines.isUpgraded;
-        const troubles = isUpgraded ? TROUBLES : [...TROUBLES, ...UPGRADE_TROUBLES];
-        const isTrouble = error instanceof ViewstampError && troubles.includes(error.code);
-        if (isAlive() && !isTrouble) this.#roundFailed(number, worker.round, error);
+        const isUpgraded = wasUpgraded && starts === this.#machines.starts && this.#machines.isUpgraded;
+        const expected = isUpgraded ? EXPECTED_CODES : [...EXPECTED_CODES, ...UPGRADE_CODES];
+        const isExpected = error instanceof ViewstampError && expected.includes(error.code);
+        if (isAlive() && !isExpected) this.#roundFailed(number, worker.round, error);
       }
       await sleep(random.between(0, pauseMs));
     }
@@ -222,31 +222,31 @@ export class UserWorkload implements Workload {
     this.#found(0, `the workload threw in round ${round} of client ${number}: ${String(error)}`, error);
   }
 
-  async #check(life: ClientLife): Promise<void> {
+  async #check(proc: ClientProcess): Promise<void> {
     this.#concluding = "begun";
     const worker: Worker = { round: 0, asleep: 0 };
-    this.#workers.set(life.number, worker);
+    this.#workers.set(proc.number, worker);
     const { machines, check } = this.#simulation;
     const { states } = this.#machines;
     const state = Array.isArray(machines) ? Object.fromEntries(states) : [...states.values()][0];
-    const calls = [...this.#book.calls];
-    this.#book.roundBegins(life.number);
+    const calls = [...this.#history.calls];
+    this.#history.roundBegins(proc.number);
     try {
-      const said = await check?.({ state, calls, client: this.#clientOf(life), notes: this.#notes });
-      if (said === false) this.#found(0, "the check returned false");
+      const result = await check?.({ state, calls, client: this.#clientOf(proc), notes: this.#notes });
+      if (result === false) this.#found(0, "the check returned false");
     } catch (error) {
       this.#found(0, `the check threw: ${error instanceof Error ? error.message : String(error)}`, error);
     }
-    this.#workers.delete(life.number);
+    this.#workers.delete(proc.number);
   }
 
-  #clientOf({ core, number }: ClientLife): unknown {
+  #clientOf({ core, number }: ClientProcess): unknown {
     const closed = (): void => {
       // After the check nobody needs it any more.
       if (this.#concluding === "not yet")
         this.#found(0, `the workload closed client ${number}, which later rounds need; let the simulator close it`);
     };
-    const client = typedClient(new WrittenCore(core, number, this.#book, closed), this.#simulation.machines);
-    return fadingClient(client, () => this.#isOver);
+    const client = typedClient(new RecordingCore(core, number, this.#history, closed), this.#simulation.machines);
+    return expiringClient(client, () => this.#isOver);
   }
 }

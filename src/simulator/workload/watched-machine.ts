@@ -20,7 +20,7 @@ import type { Instance } from "./instance.ts";
 import { areEqual, type UserMachines } from "./user-machine.ts";
 
 /** A machine may do what is due bit by bit; one that leaves the same deadline so often in a row will never come to an end. */
-const TICKS_IN_VAIN = 300;
+const MAX_STALLED_TICKS = 300;
 
 export class WatchedMachine implements ReplicatedMachine {
   readonly able: ReplicatedMachine["able"];
@@ -28,7 +28,7 @@ export class WatchedMachine implements ReplicatedMachine {
   readonly #instance: Instance;
   readonly #machine: ReplicatedMachine;
   readonly #all: UserMachines;
-  #ticksInVain = 0;
+  #stalledTicks = 0;
 
   constructor(node: NodeId, instance: Instance, all: UserMachines) {
     this.#node = node;
@@ -79,7 +79,7 @@ export class WatchedMachine implements ReplicatedMachine {
     if (before !== undefined && !areEqual(before, this.#all.encoded(this.#instance)))
       this.#all.changedByQuery(what(), this.#node);
     this.#all.askEmptyState(what, query, this.versions);
-    this.#all.askWitnesses(what, query, now);
+    this.#all.compareQuery(what, query, now);
     return reply;
   }
 
@@ -92,9 +92,9 @@ export class WatchedMachine implements ReplicatedMachine {
     const take = (machine: ReplicatedMachine): Applied => silent(machine.tick(context));
     const due = this.nextDeadline();
     const { notices } = this.#step("tick", "", context, () => "tick", take);
-    const isInVain = due !== undefined && due <= context.now && this.nextDeadline() === due;
-    this.#ticksInVain = isInVain ? this.#ticksInVain + 1 : 0;
-    if (isInVain && this.#ticksInVain === TICKS_IN_VAIN) this.#all.ticksInVain(due, TICKS_IN_VAIN);
+    const isStalled = due !== undefined && due <= context.now && this.nextDeadline() === due;
+    this.#stalledTicks = isStalled ? this.#stalledTicks + 1 : 0;
+    if (isStalled && this.#stalledTicks === MAX_STALLED_TICKS) this.#all.tickStalled(due, MAX_STALLED_TICKS);
     return notices;
   }
 

@@ -2,6 +2,7 @@
  * A cluster and its clients in one world: real nodes on simulated machines, watched by the ledger.
  * @module
  */
+
 import type { ClientCore } from "../../client/contract.ts";
 import { decodeClientFrame, decodePeerFrame, decodeServerFrame, encodePeerFrame } from "../../protocol/codec/wire.ts";
 import type { ReplicatedMachine } from "../../protocol/machine.ts";
@@ -10,16 +11,15 @@ import type { CoreOptions } from "../../protocol/options.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import { findById, type Identity, type NodeId, sameIdentity } from "../../protocol/view.ts";
 import { DRIVER_LIMITS, type MakeCoreFactory } from "../../replica/contract.ts";
-import { Aims } from "../faults/aims.ts";
-import type { Stage } from "../faults/fault.ts";
+import type { FaultContext } from "../faults/fault.ts";
+import { Triggers } from "../faults/triggers.ts";
 import { identityKey } from "../oracle/disk-model.ts";
-import { Ledger, type Violation } from "../oracle/ledger.ts";
-import { Believers } from "../workload/believers.ts";
-import type { Witness, Workload } from "../workload/contract.ts";
-import type { Violated } from "../workload/lock-checks.ts";
+import { Oracle, type Violation } from "../oracle/oracle.ts";
+import type { Rule } from "../oracle/rule.ts";
+import type { Violated, Workload } from "../workload/contract.ts";
 import { Network } from "./network.ts";
 import { SimNode } from "./node.ts";
-import { Host, type Life } from "./process.ts";
+import { Host, type SimProcess } from "./process.ts";
 import { SimClient, sleeper } from "./sim-client.ts";
 import { type Drained, World } from "./world.ts";
 
@@ -28,88 +28,89 @@ export interface ClusterOptions {
   readonly clients: number;
   readonly options: CoreOptions;
   /** How long a turn of a node lasts, in milliseconds. */
-  readonly turnMs: number;
+  readonly iterationMs: number;
   /** A segment of the log on disk ends at about this size. */
   readonly segmentBytes: number;
   /** The clocks of nodes run fast or slow by up to this share. */
   readonly drift: number;
   /** The newest machine version that each node's first program can run, in order; 1 by default. */
-  readonly programs?: readonly number[];
+  readonly builds?: readonly number[];
   /** The newest machine version that there is. */
-  readonly newestProgram?: number;
+  readonly newestBuild?: number;
   /** The others do not know of the last node until an operator adds it. */
   readonly isLastAdded?: boolean;
 }
 
 /** In one seed of so many the ledger reads the bytes themselves, as their receivers always do. */
-const READ_EVERY = 8;
+const DECODE_EVERY_SEEDS = 8;
 
 /** The real parts that a cluster is made of. */
 export interface ClusterParts {
   /** The machine of one life of a node; it may see violations of its own rules. */
-  readonly machine: (violated: Violated, node: NodeId, program: number) => ReplicatedMachine;
+  readonly machine: (violated: Violated, node: NodeId, build: number) => ReplicatedMachine;
   /** Like the machine of a node: for the ledger, which executes the log once itself; none if the machine has its own witness. */
   readonly replay?: () => ReplicatedMachine;
   readonly makeCoreFactory: MakeCoreFactory;
-  readonly connect: (transport: Transport, life: Life, urls: readonly string[]) => ClientCore;
-  readonly workload: (now: () => number, violated: Violated, witness: Witness) => Workload;
+  readonly connect: (transport: Transport, proc: SimProcess, urls: readonly string[]) => ClientCore;
+  readonly workload: (now: () => number, violated: Violated) => Workload;
+  /** Defaults to the rules that hold for any machine. The cluster is still being constructed when this is called. */
+  readonly rules?: (cluster: SimCluster) => readonly Rule[];
   readonly drained?: Drained;
 }
 
 export class SimCluster {
   readonly world: World;
   readonly network: Network;
-  readonly ledger: Ledger;
+  readonly oracle: Oracle;
   readonly nodes: readonly SimNode[];
   readonly clients: readonly SimClient[];
-  readonly stage: Stage;
+  readonly faults: FaultContext;
   readonly workload: Workload;
   /** The first rule that was broken: the world stands still from then on. */
   violation: Violation | undefined;
   readonly #options: ClusterOptions;
   readonly #parts: ClusterParts;
   readonly #cores: Map<SimClient, ClientCore> = new Map();
-  readonly #believers: Believers = new Believers();
-  readonly #aims: Aims = new Aims();
+
+  readonly #triggers: Triggers = new Triggers();
   #lanes = 0;
   /** What a node has just made a frame of: the ledger need not decode it. */
   #framed: { readonly frame: Uint8Array; readonly messages: readonly PeerMessage[] } | undefined;
 
-  constructor(seed: number, options: ClusterOptions, parts: ClusterParts, tell: boolean) {
+  constructor(seed: number, options: ClusterOptions, parts: ClusterParts, tracing: boolean) {
     this.#options = options;
     this.#parts = parts;
-    this.world = new World(seed, { tell, drained: parts.drained });
+    this.world = new World(seed, { tracing, drained: parts.drained });
     this.network = new Network(this.world);
-    this.ledger = new Ledger((violation) => this.found(violation), {
+    this.oracle = new Oracle((violation) => this.found(violation), {
       options: options.options,
-      clients: this.#believers,
+      ...(parts.rules && { rules: parts.rules(this) }),
       now: () => this.world.now,
       ...(parts.replay && { machine: parts.replay }),
     });
-    this.workload = parts.workload(() => this.world.now, this.violated, this.ledger);
-    this.#believers.holds = (name, inside) => this.workload.believed?.(name, inside) ?? [];
+    this.workload = parts.workload(() => this.world.now, this.violated);
     this.nodes = this.#makeNodes();
     this.clients = this.#makeClients();
-    this.stage = {
+    this.faults = {
       world: this.world,
       network: this.network,
       nodes: this.nodes,
       clients: this.clients,
-      maySpare: (node) => this.#maySpare(node),
-      aims: this.#aims,
-      newestProgram: options.newestProgram ?? 1,
+      mayLoseData: (node) => this.#mayLoseData(node),
+      triggers: this.#triggers,
+      newestBuild: options.newestBuild ?? 1,
       removesUntil: 0,
       healed: false,
     };
     this.#watchFrames();
   }
 
-  readonly violated: Violated = (rule, text) => this.ledger.violated(rule, text);
+  readonly violated: Violated = (rule, text) => this.oracle.violated(rule, text);
 
   found(violation: Violation): void {
     if (this.violation !== undefined) return;
     this.violation = violation;
-    this.world.story.tell("", `!! rule ${violation.rule}: ${violation.text}`);
+    this.world.trace.log("", `!! rule ${violation.rule}: ${violation.text}`);
     this.world.stop();
   }
 
@@ -133,15 +134,15 @@ export class SimCluster {
   probe(): () => boolean {
     let waiting = 0;
     for (const client of this.clients) {
-      const { life } = client.host;
+      const { proc } = client.host;
       const core = this.coreOf(client);
-      if (life === undefined || core === undefined) continue;
+      if (proc === undefined || core === undefined) continue;
       waiting++;
       const random = this.world.random.fork(`probe ${client.number}`);
-      life.enter(() => {
-        const call = this.workload.probe?.({ number: client.number, core, random, sleep: sleeper(life) });
+      proc.enter(() => {
+        const call = this.workload.probe?.({ number: client.number, core, random, sleep: sleeper(proc) });
         this.#follow(
-          life,
+          proc,
           (call ?? Promise.resolve()).then(() => void waiting--),
         );
       });
@@ -153,15 +154,16 @@ export class SimCluster {
    * Whether all others can go on without these nodes: they are whole, have joined and know it, are a majority of those who
    * choose the next view, and one is a member of the newest. Whether they know of that does not matter: they can find it out.
    */
-  canDoWithout(missing: readonly SimNode[]): boolean {
-    const { facts } = this.ledger;
-    if (this.nodes.length < 3 || !this.isLetBack) return false;
+  canServeWithout(missing: readonly SimNode[]): boolean {
+    const { facts } = this.oracle;
+    if (this.nodes.length < 3 || !this.isMembershipRestored) return false;
     const left = this.nodes.filter((node) => !missing.includes(node));
-    if (left.some(({ isRotten }) => isRotten)) return false;
+    if (left.some(({ hasCorruptSnapshot }) => hasCorruptSnapshot)) return false;
     const others = left.map(({ id }) => facts.node(id));
     const known = Math.max(...others.map(({ data }) => data.durable.view?.vid ?? 0));
-    const isWhole = others.every(
-      ({ identity, data }) => data.ruined === undefined && identity !== undefined && this.#hasJoined(identity, known),
+    const isComplete = others.every(
+      ({ identity, data }) =>
+        data.lostBecause === undefined && identity !== undefined && this.#hasJoined(identity, known),
     );
     const newest = facts.chosen.get(facts.newestChosen);
     const isMember = (identity: Identity): boolean => newest?.members.some((m) => sameIdentity(m, identity)) === true;
@@ -169,19 +171,19 @@ export class SimCluster {
       const there = acceptors.filter(({ id }) => left.some((node) => node.id === id));
       return vid < known || 2 * there.length > acceptors.length;
     });
-    return isWhole && isMajority && others.some(({ identity }) => identity !== undefined && isMember(identity));
+    return isComplete && isMajority && others.some(({ identity }) => identity !== undefined && isMember(identity));
   }
 
   /** Whoever an operator has removed is back, and no value is under way that would remove anybody after all. */
-  get isLetBack(): boolean {
-    const { removesUntil } = this.stage;
+  get isMembershipRestored(): boolean {
+    const { removesUntil } = this.faults;
     if (removesUntil === 0) return true;
-    return this.world.now >= removesUntil && this.isWhole;
+    return this.world.now >= removesUntil && this.isComplete;
   }
 
   /** All nodes are members of the newest view and know it, and nobody has accepted another one. */
-  get isWhole(): boolean {
-    const { facts } = this.ledger;
+  get isComplete(): boolean {
+    const { facts } = this.oracle;
     const next = facts.newestChosen + 1;
     return this.nodes.every(({ id, core }) => {
       const view = core?.view;
@@ -192,7 +194,7 @@ export class SimCluster {
 
   /** All clients end their sessions. */
   closeClients(): void {
-    for (const [client, core] of this.#cores) if (client.up) client.host.life?.enter(() => void core.close());
+    for (const [client, core] of this.#cores) if (client.up) client.host.proc?.enter(() => void core.close());
   }
 
   /**
@@ -200,7 +202,7 @@ export class SimCluster {
    * chosen without anybody knowing: then it waits.)
    */
   get isConverged(): boolean {
-    const { committedThrough } = this.ledger.facts;
+    const { committedThrough } = this.oracle.facts;
     const vid = this.nodes[0]?.core?.view?.vid;
     return this.nodes.every(({ core, isStopping }) => {
       if (
@@ -237,27 +239,27 @@ export class SimCluster {
 
   /** What each node takes for the present. */
   views(): string {
-    const said = this.nodes.map(({ id, core, up }) => {
+    const lines = this.nodes.map(({ id, core, up }) => {
       const view = core?.view;
       const members = view?.members.map((member) => member.id).join("");
       return up
         ? `${id}: ${core?.role} view ${view?.vid} {${members}} of ${view?.primary} applied ${core?.applied}`
         : `${id}: down`;
     });
-    return `${said.join("; ")} (committed ${this.ledger.facts.committedThrough})`;
+    return `${lines.join("; ")} (committed ${this.oracle.facts.committedThrough})`;
   }
 
   #makeNodes(): SimNode[] {
-    const { nodes, options, turnMs, segmentBytes, drift, isLastAdded = false } = this.#options;
+    const { nodes, options, iterationMs, segmentBytes, drift, isLastAdded = false } = this.#options;
     const random = this.world.random.fork("hosts");
     const slices = this.world.random.fork("slices");
     const ids = Array.from({ length: nodes }, (_, i) => String.fromCharCode(97 + i));
     const cluster = ids.map((id) => ({ id, url: `memory://${id}` }));
     const setup = {
       network: this.network,
-      ledger: this.ledger,
+      oracle: this.oracle,
       cluster,
-      machine: (node: NodeId, program: number) => this.#parts.machine(this.violated, node, program),
+      machine: (node: NodeId, build: number) => this.#parts.machine(this.violated, node, build),
       makeCoreFactory: this.#parts.makeCoreFactory,
       options,
       // Time does not pass within a turn: whatever is done in slices has a turn for each.
@@ -271,7 +273,7 @@ export class SimCluster {
       },
       segmentBytes,
       framed: (frame: Uint8Array, messages: readonly PeerMessage[]) => {
-        if (this.world.seed % READ_EVERY !== 0) this.#framed = { frame, messages };
+        if (this.world.seed % DECODE_EVERY_SEEDS !== 0) this.#framed = { frame, messages };
       },
       broken: (node: SimNode, code: string, text: string) =>
         this.found({
@@ -281,10 +283,10 @@ export class SimCluster {
         }),
     };
     return ids.map((id, index) => {
-      const host = new Host(this.world, id, { clockRate: 1 + random.between(-drift, drift), turnMs });
+      const host = new Host(this.world, id, { clockRate: 1 + random.between(-drift, drift), iterationMs });
       const isAdded = isLastAdded && index === nodes - 1;
       const node = new SimNode(id, isLastAdded && !isAdded ? { ...setup, cluster: cluster.slice(0, -1) } : setup, host);
-      node.program = this.#options.programs?.[index] ?? 1;
+      node.build = this.#options.builds?.[index] ?? 1;
       return node;
     });
   }
@@ -293,32 +295,29 @@ export class SimCluster {
     const urls = this.nodes.map(({ url }) => url);
     const setup = {
       network: this.network,
-      connect: (transport: Transport, life: Life) => this.#parts.connect(transport, life, urls),
-      died: ({ number }: SimClient) => {
-        this.#believers.died(number);
-        this.workload.died(number);
-      },
-      work: (client: SimClient, core: ClientCore, life: Life) => this.#work(client, core, life),
+      connect: (transport: Transport, proc: SimProcess) => this.#parts.connect(transport, proc, urls),
+      died: ({ number }: SimClient) => this.workload.died(number),
+      work: (client: SimClient, core: ClientCore, proc: SimProcess) => this.#work(client, core, proc),
     };
     return Array.from({ length: this.#options.clients }, (_, i) => new SimClient(i + 1, setup, {}));
   }
 
-  #work(client: SimClient, core: ClientCore, life: Life): void {
+  #work(client: SimClient, core: ClientCore, proc: SimProcess): void {
     this.#cores.set(client, core);
-    this.#believers.began(client.number, core);
-    const random = this.world.random.fork(`client ${client.number} life ${life.number}`);
-    for (const lane of this.workload.begin({ number: client.number, core, random, sleep: sleeper(life) }))
-      this.#follow(life, lane);
+
+    const random = this.world.random.fork(`client ${client.number} life ${proc.number}`);
+    for (const lane of this.workload.begin({ number: client.number, core, random, sleep: sleeper(proc) }))
+      this.#follow(proc, lane);
   }
 
-  #follow(life: Life, lane: Promise<void>): void {
+  #follow(proc: SimProcess, lane: Promise<void>): void {
     let over = false;
     const end = (): void => {
       if (!over) this.#lanes--;
       over = true;
     };
     this.#lanes++;
-    life.onEnd(end);
+    proc.onEnd(end);
     lane.then(end, (error: unknown) => {
       end();
       this.found({ rule: 0, statement: "No unexpected error is thrown.", text: stackOf(error) });
@@ -327,39 +326,41 @@ export class SimCluster {
 
   #watchFrames(): void {
     const nodes = new Map(this.nodes.map((node) => [node.host, node]));
-    const { story } = this.world;
-    this.network.harshly = (from, to) => nodes.has(from) && nodes.has(to);
+    const { trace } = this.world;
+    this.network.hasFrameFaults = (from, to) => nodes.has(from) && nodes.has(to);
     // A probe is empty, a hello begins with a letter, every other frame with its version.
-    const isTalk = (frame: Uint8Array): boolean => frame.length > 0 && frame[0] !== 0x76;
+    const hasMessages = (frame: Uint8Array): boolean => frame.length > 0 && frame[0] !== 0x76;
     this.network.mayLeave = (from, to, frame) => {
-      if (this.#aims.isEmpty || !isTalk(frame)) return true;
+      if (this.#triggers.isEmpty || !hasMessages(frame)) return true;
       const [a, b] = [nodes.get(from), nodes.get(to)];
       if (a === undefined || b === undefined) return true;
-      return this.#decoded(a.id, frame).every((message) => this.#aims.mayLeave({ from: a, to: b, message }));
+      return this.#decoded(a.id, frame).every((message) => this.#triggers.mayLeave({ from: a, to: b, message }));
     };
-    this.network.lessen = (from, to, frame) => {
-      if (this.#aims.losesNothing || !isTalk(frame)) return frame;
+    this.network.filterFrame = (from, to, frame) => {
+      if (this.#triggers.losesNothing || !hasMessages(frame)) return frame;
       const [a, b] = [nodes.get(from), nodes.get(to)];
       if (a === undefined || b === undefined) return frame;
       const all = this.#decoded(a.id, frame);
-      const left = all.filter((message) => !this.#aims.isLost({ from: a, to: b, message }));
+      const left = all.filter((message) => !this.#triggers.isLost({ from: a, to: b, message }));
       if (left.length === all.length) return frame;
-      story.count("message lost");
+      trace.count("message lost");
       return left.length === 0 ? undefined : encodePeerFrame(left);
     };
     this.network.watch = (from, to, frame) => {
-      if (this.#aims.keepAlive.awaits(from) && isTalk(frame) && isKeepAlive(frame)) this.#aims.keepAlive.met(from);
-      if (this.#aims.notice.awaits(to) && isTalk(frame) && isNotice(frame)) this.#aims.notice.met(to);
+      if (this.#triggers.keepAlive.awaits(from) && hasMessages(frame) && isKeepAlive(frame))
+        this.#triggers.keepAlive.met(from);
+      if (this.#triggers.notice.awaits(to) && hasMessages(frame) && isNotice(frame)) this.#triggers.notice.met(to);
       const [a, b] = [nodes.get(from), nodes.get(to)];
-      if (!isTalk(frame)) return;
+      if (!hasMessages(frame)) return;
       if (a === undefined || b === undefined) {
-        if (story.told) for (const message of talk(frame, a)) story.tell(from.name, `-> ${to.name} ${short(message)}`);
+        if (trace.enabled)
+          for (const message of clientMessages(frame, a)) trace.log(from.name, `-> ${to.name} ${short(message)}`);
         return;
       }
       for (const message of this.#decoded(a.id, frame)) {
-        if (story.told) story.tell(a.id, `-> ${b.id} ${short(message)}`);
-        this.ledger.sent(a.id, b.id, message);
-        if (message.type === "snapshotChunk" && message.index >= CHUNKS_AT_ONCE) story.count("long transfer");
+        if (trace.enabled) trace.log(a.id, `-> ${b.id} ${short(message)}`);
+        this.oracle.sent(a.id, b.id, message);
+        if (message.type === "snapshotChunk" && message.index >= CHUNKS_AT_ONCE) trace.count("long transfer");
       }
     };
   }
@@ -382,15 +383,15 @@ export class SimCluster {
    * The protocol bears the loss of one disk at a time: all nodes' data must be in use, in the newest view, and none be
    * taken out of it by an operator. Where one copy is enough it bears none: a view of that node alone may yet be chosen.
    */
-  #maySpare(node: SimNode): boolean {
-    const { facts } = this.ledger;
-    if (this.stage.removesUntil > 0 || facts.options?.minCopies === 1) return false;
+  #mayLoseData(node: SimNode): boolean {
+    const { facts } = this.oracle;
+    if (this.faults.removesUntil > 0 || facts.options?.minCopies === 1) return false;
     const isInUse = ({ id }: SimNode): boolean => {
       const { identity, data } = facts.node(id);
       const vid = data.durable.view?.vid;
       return vid === facts.newestChosen && identity !== undefined && this.#hasJoined(identity, vid);
     };
-    return this.canDoWithout([node]) && this.nodes.every(isInUse);
+    return this.canServeWithout([node]) && this.nodes.every(isInUse);
   }
 
   /**
@@ -400,7 +401,7 @@ export class SimCluster {
   #hasJoined(identity: Identity, through: number): boolean {
     const key = identityKey(identity);
     let hasJoined = false;
-    for (const view of this.ledger.facts.chosen.values()) {
+    for (const view of this.oracle.facts.chosen.values()) {
       if (view.vid > through) continue;
       if (view.acceptors.some((one) => identityKey(one) === key)) hasJoined = true;
       else if (view.barred.includes(identity.id) || findById(view.acceptors, identity.id) !== undefined)
@@ -414,7 +415,7 @@ export class SimCluster {
 const CHUNKS_AT_ONCE = 8;
 
 /** What a node and a client say to each other. */
-function talk(frame: Uint8Array, node: SimNode | undefined): readonly { readonly type: string }[] {
+function clientMessages(frame: Uint8Array, node: SimNode | undefined): readonly { readonly type: string }[] {
   return node === undefined ? decodeClientFrame(frame) : decodeServerFrame(frame);
 }
 

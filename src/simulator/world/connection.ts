@@ -5,15 +5,15 @@
  */
 import { decodeHello } from "../../protocol/codec/hello-codec.ts";
 import type { Closed, Connection, ConnectionHandler } from "../../protocol/transport.ts";
-import type { Harshness, Link } from "./link.ts";
-import type { Host, Life } from "./process.ts";
+import type { FrameFaults, Link } from "./link.ts";
+import type { Host, SimProcess } from "./process.ts";
 import type { Random } from "./random.ts";
 import type { World } from "./world.ts";
 
 export type Accept = (connection: Connection) => ConnectionHandler;
 
 export interface Listening {
-  readonly life: Life;
+  readonly proc: SimProcess;
   readonly accept: Accept;
 }
 
@@ -21,29 +21,29 @@ export interface Listening {
 export interface Carrier {
   readonly world: World;
   readonly random: Random;
-  readonly harshness: Harshness;
-  readonly harshly: (from: Host, to: Host) => boolean;
+  readonly frameFaults: FrameFaults;
+  readonly hasFrameFaults: (from: Host, to: Host) => boolean;
   readonly mayLeave: ((from: Host, to: Host, frame: Uint8Array) => boolean) | undefined;
-  readonly lessen: ((from: Host, to: Host, frame: Uint8Array) => Uint8Array | undefined) | undefined;
+  readonly filterFrame: ((from: Host, to: Host, frame: Uint8Array) => Uint8Array | undefined) | undefined;
   readonly watch: ((from: Host, to: Host, frame: Uint8Array) => void) | undefined;
   hostAt(url: string): Host | undefined;
   isNode(host: Host): boolean;
   listeningAt(url: string): Listening | undefined;
   link(from: Host, to: Host): Link;
   delay(link: Link): number;
-  whenWhole(link: Link, go: () => void): void;
+  whenHealed(link: Link, go: () => void): void;
   nextConnection(): number;
   track(connection: SimConnection, open: boolean): void;
 }
 
 /** When a dial that nobody answers tries again, in milliseconds after its start. */
-const REDIALS: readonly number[] = [1000, 3000, 7000, 15_000];
+const REDIALS_MS: readonly number[] = [1000, 3000, 7000, 15_000];
 const GIVE_UP_MS = 20_000;
 /** A frame out of order arrives within this time. */
-const MOST_LATE_MS = 40;
+const MAX_REORDER_MS = 40;
 
 /** What goes down a pipe: a frame, or what the other end is to do. */
-type Cargo = Uint8Array | ((to: End) => void);
+type Payload = Uint8Array | ((to: End) => void);
 
 interface Pipe {
   readonly link: Link;
@@ -51,7 +51,7 @@ interface Pipe {
   readonly to: Host;
   /** When the last frame so far arrives, for order and for the rate. */
   busyUntil: number;
-  parked: Cargo[] | undefined;
+  parked: Payload[] | undefined;
   queuedBytes: number;
   frames: number;
   /** When the first frame arrives. */
@@ -59,22 +59,22 @@ interface Pipe {
 }
 
 /** Starts a connection from a process to an address. */
-export function dial(network: Carrier, life: Life, url: string, handler: ConnectionHandler): Connection {
-  const connection = new SimConnection(network, life, url, handler);
-  if (life.act()) connection.knock();
+export function dial(network: Carrier, proc: SimProcess, url: string, handler: ConnectionHandler): Connection {
+  const connection = new SimConnection(network, proc, url, handler);
+  if (proc.act()) connection.attempt();
   return connection.dialer;
 }
 
 class End implements Connection {
-  readonly life: Life;
+  readonly proc: SimProcess;
   readonly pipe: Pipe;
   readonly connection: SimConnection;
   handler: ConnectionHandler | undefined;
   state: "new" | "open" | "closed" = "new";
 
-  constructor(connection: SimConnection, life: Life, pipe: Pipe) {
+  constructor(connection: SimConnection, proc: SimProcess, pipe: Pipe) {
     this.connection = connection;
-    this.life = life;
+    this.proc = proc;
     this.pipe = pipe;
   }
 
@@ -83,21 +83,21 @@ class End implements Connection {
   }
 
   send(frame: Uint8Array): void {
-    if (this.state !== "open" || !this.life.act()) return;
+    if (this.state !== "open" || !this.proc.act()) return;
     this.connection.carry(this, frame);
   }
 
   close(reason: string, abrupt: boolean = false): void {
-    if (this.state === "closed" || !this.life.act()) return;
+    if (this.state === "closed" || !this.proc.act()) return;
     const was = this.state;
     this.state = "closed";
-    this.connection.network.world.after(0, () => this.#tell({ refused: false, reason }));
-    if (was === "open") this.connection.farewell(this, reason, abrupt);
+    this.connection.network.world.after(0, () => this.#notifyClosed({ refused: false, reason }));
+    if (was === "open") this.connection.notifyClose(this, reason, abrupt);
   }
 
   open(): void {
-    if (this.state !== "new" || !this.life.alive) return;
-    this.life.enter(() => {
+    if (this.state !== "new" || !this.proc.alive) return;
+    this.proc.enter(() => {
       if (this.state !== "new") return;
       this.state = "open";
       this.handler?.opened();
@@ -105,7 +105,7 @@ class End implements Connection {
   }
 
   receive(frame: Uint8Array): void {
-    this.life.enter(() => {
+    this.proc.enter(() => {
       if (this.state === "open") this.handler?.received(frame);
     });
   }
@@ -114,7 +114,7 @@ class End implements Connection {
   ended(closed: Closed): void {
     if (this.state === "closed") return;
     // In order with what was received before: a paused process reads all of it first.
-    this.life.enter(() => {
+    this.proc.enter(() => {
       if (this.state === "closed") return;
       this.state = "closed";
       this.handler?.closed(closed);
@@ -126,8 +126,8 @@ class End implements Connection {
     this.state = "closed";
   }
 
-  #tell(closed: Closed): void {
-    this.life.enter(() => this.handler?.closed(closed));
+  #notifyClosed(closed: Closed): void {
+    this.proc.enter(() => this.handler?.closed(closed));
   }
 }
 
@@ -138,43 +138,43 @@ export class SimConnection {
   readonly dialer: End;
   #listener: End | undefined;
   readonly #startedAt: number;
-  #knocks = 0;
+  #attempts = 0;
   #answered = false;
-  #damaged = false;
+  #lostFrame = false;
   #isRelay = false;
 
-  constructor(network: Carrier, life: Life, url: string, handler: ConnectionHandler) {
+  constructor(network: Carrier, proc: SimProcess, url: string, handler: ConnectionHandler) {
     this.network = network;
     this.number = network.nextConnection();
     this.url = url;
     this.#startedAt = network.world.now;
-    const target = network.hostAt(url) ?? life.host;
-    this.dialer = new End(this, life, pipeOf(network, life.host, target));
+    const target = network.hostAt(url) ?? proc.host;
+    this.dialer = new End(this, proc, pipeOf(network, proc.host, target));
     this.dialer.handler = handler;
-    life.onEnd((death) => this.#orphan(this.dialer, death === "kill"));
+    proc.onEnd((death) => this.#orphan(this.dialer, death === "kill"));
   }
 
   /** Tries to reach the other side; again later if nothing answers. */
-  knock(): void {
+  attempt(): void {
     const { network, dialer } = this;
     const target = network.hostAt(this.url);
     if (target === undefined) {
       network.world.after(0, () => dialer.ended({ refused: true, reason: `no such address: ${this.url}` }));
       return;
     }
-    const link = network.link(dialer.life.host, target);
-    if (!link.cut) network.world.after(network.delay(link), () => this.#knocked(target));
-    const next = REDIALS[this.#knocks++] ?? GIVE_UP_MS;
+    const link = network.link(dialer.proc.host, target);
+    if (!link.cut) network.world.after(network.delay(link), () => this.#reached(target));
+    const next = REDIALS_MS[this.#attempts++] ?? GIVE_UP_MS;
     network.world.at(this.#startedAt + next, () => {
-      if (this.#answered || dialer.state !== "new" || !dialer.life.alive) return;
-      if (next < GIVE_UP_MS) this.knock();
+      if (this.#answered || dialer.state !== "new" || !dialer.proc.alive) return;
+      if (next < GIVE_UP_MS) this.attempt();
       else dialer.ended({ refused: false, reason: "nothing answers" });
     });
   }
 
   /** Whether it has lost a frame. */
-  get damaged(): boolean {
-    return this.#damaged;
+  get lostFrame(): boolean {
+    return this.#lostFrame;
   }
 
   /** Whether a node dialed it to relay a client. It then carries client messages, which need TCP's order. */
@@ -187,12 +187,12 @@ export class SimConnection {
     return this.dialer.state === "open" && this.#listener?.state === "open";
   }
 
-  acceptedBy(life: Life): boolean {
-    return this.#listener?.life === life;
+  acceptedBy(proc: SimProcess): boolean {
+    return this.#listener?.proc === proc;
   }
 
-  closeBy(life: Life, reason: string): void {
-    for (const end of this.#ends()) if (end.life === life) end.close(reason);
+  closeBy(proc: SimProcess, reason: string): void {
+    for (const end of this.#ends()) if (end.proc === proc) end.close(reason);
   }
 
   get hosts(): readonly [Host, Host] {
@@ -203,7 +203,7 @@ export class SimConnection {
   reset(): void {
     const { world, random } = this.network;
     const [from, to] = this.hosts;
-    world.story.tell(from.name, `-/- ${to.name}: a connection is reset`);
+    world.trace.log(from.name, `-/- ${to.name}: a connection is reset`);
     for (const end of this.#ends())
       world.after(random.between(0, 20), () => end.ended({ refused: false, reason: "reset by the network" }));
     this.#forget();
@@ -214,50 +214,50 @@ export class SimConnection {
     const { pipe } = from;
     if (from === this.dialer && pipe.frames === 0 && network.isNode(pipe.from)) this.#isRelay = isClientHello(whole);
     if (this.#isRelay) {
-      if (++pipe.frames === 2 && from === this.dialer) network.world.story.count("client relayed");
-      network.world.story.foldBytes(whole);
+      if (++pipe.frames === 2 && from === this.dialer) network.world.trace.count("client relayed");
+      network.world.trace.foldBytes(whole);
       return this.#inOrder(from, whole);
     }
-    if (network.mayLeave?.(pipe.from, pipe.to, whole) === false || !from.life.alive) return;
-    const frame = network.lessen === undefined ? whole : network.lessen(pipe.from, pipe.to, whole);
+    if (network.mayLeave?.(pipe.from, pipe.to, whole) === false || !from.proc.alive) return;
+    const frame = network.filterFrame === undefined ? whole : network.filterFrame(pipe.from, pipe.to, whole);
     if (frame === undefined) return;
-    network.world.story.foldBytes(frame);
+    network.world.trace.foldBytes(frame);
     network.watch?.(pipe.from, pipe.to, frame);
     pipe.frames++;
-    const harsh = pipe.frames > 1 && network.harshly(pipe.from, pipe.to) ? network.harshness : undefined;
-    if (harsh === undefined || (harsh.drop === 0 && harsh.repeat === 0 && harsh.reorder === 0))
+    const faults = pipe.frames > 1 && network.hasFrameFaults(pipe.from, pipe.to) ? network.frameFaults : undefined;
+    if (faults === undefined || (faults.drop === 0 && faults.repeat === 0 && faults.reorder === 0))
       return this.#inOrder(from, frame);
     const fate = network.random.fraction();
-    if (fate < harsh.drop) {
-      this.#damaged = true;
-      return network.world.story.count("frame dropped");
+    if (fate < faults.drop) {
+      this.#lostFrame = true;
+      return network.world.trace.count("frame dropped");
     }
-    if (fate < harsh.drop + harsh.reorder) {
-      network.world.story.count("frame reordered");
+    if (fate < faults.drop + faults.reorder) {
+      network.world.trace.count("frame reordered");
       return this.#outOfOrder(from, frame);
     }
-    if (fate < harsh.drop + harsh.reorder + harsh.repeat) {
-      network.world.story.count("frame repeated");
+    if (fate < faults.drop + faults.reorder + faults.repeat) {
+      network.world.trace.count("frame repeated");
       this.#outOfOrder(from, frame.slice());
     }
     this.#inOrder(from, frame);
   }
 
   /** An end closes: the other hears of it after what was sent before, or at once if abrupt. */
-  farewell(from: End, reason: string, abrupt: boolean): void {
+  notifyClose(from: End, reason: string, abrupt: boolean): void {
     this.#forget();
-    const say = (to: End): void => to.ended({ refused: false, reason: `closed by the other side: ${reason}` });
-    if (!abrupt) return this.#inOrder(from, say);
+    const notify = (to: End): void => to.ended({ refused: false, reason: `closed by the other side: ${reason}` });
+    if (!abrupt) return this.#inOrder(from, notify);
     from.pipe.parked?.splice(0);
-    this.network.whenWhole(from.pipe.link, () =>
+    this.network.whenHealed(from.pipe.link, () =>
       this.network.world.after(this.network.delay(from.pipe.link), () => {
         const to = this.#other(from);
-        if (to !== undefined) say(to);
+        if (to !== undefined) notify(to);
       }),
     );
   }
 
-  #knocked(target: Host): void {
+  #reached(target: Host): void {
     if (this.#answered) return;
     const { network, dialer } = this;
     if (!target.powered) return;
@@ -268,11 +268,11 @@ export class SimConnection {
       return;
     }
     // A process that stands still accepts nothing, so its dialer goes on waiting.
-    listening.life.enter(() => {
-      const end = new End(this, listening.life, pipeOf(network, target, dialer.life.host));
+    listening.proc.enter(() => {
+      const end = new End(this, listening.proc, pipeOf(network, target, dialer.proc.host));
       this.#listener = end;
       network.track(this, true);
-      listening.life.onEnd((death) => this.#orphan(end, death === "kill"));
+      listening.proc.onEnd((death) => this.#orphan(end, death === "kill"));
       end.handler = listening.accept(end);
       end.open();
       this.#inOrder(end, (to) => to.open());
@@ -280,54 +280,55 @@ export class SimConnection {
   }
 
   #back(from: Host, go: () => void): void {
-    const link = this.network.link(from, this.dialer.life.host);
-    this.network.whenWhole(link, () => this.network.world.after(this.network.delay(link), go));
+    const link = this.network.link(from, this.dialer.proc.host);
+    this.network.whenHealed(link, () => this.network.world.after(this.network.delay(link), go));
   }
 
   /** At any time, but not before the hello. */
   #outOfOrder(from: End, frame: Uint8Array): void {
     const { random, world } = this.network;
-    const arrival = Math.max(world.now + random.between(0, MOST_LATE_MS), from.pipe.helloAt);
+    const arrival = Math.max(world.now + random.between(0, MAX_REORDER_MS), from.pipe.helloAt);
     world.at(arrival, () => this.#other(from)?.receive(frame));
   }
 
   /** Sends something down the pipe, behind all before it. */
-  #inOrder(from: End, cargo: Cargo): void {
+  #inOrder(from: End, payload: Payload): void {
     const { pipe } = from;
-    pipe.queuedBytes += bytesOf(cargo);
-    if (pipe.parked !== undefined) pipe.parked.push(cargo);
-    else if (pipe.link.cut) this.#park(from, cargo);
-    else this.#transmit(from, cargo);
+    pipe.queuedBytes += bytesOf(payload);
+    if (pipe.parked !== undefined) pipe.parked.push(payload);
+    else if (pipe.link.cut) this.#park(from, payload);
+    else this.#transmit(from, payload);
   }
 
-  #transmit(from: End, cargo: Cargo): void {
+  #transmit(from: End, payload: Payload): void {
     const { pipe } = from;
     const { world } = this.network;
     const start = Math.max(pipe.busyUntil, world.now);
     // The delay of a frame overlaps with those before it, its transmission does not.
-    pipe.busyUntil = Math.max(start + bytesOf(cargo) / pipe.link.rate, world.now + this.network.delay(pipe.link));
+    pipe.busyUntil = Math.max(start + bytesOf(payload) / pipe.link.rate, world.now + this.network.delay(pipe.link));
     if (pipe.frames <= 1) pipe.helloAt = pipe.busyUntil;
-    world.at(pipe.busyUntil, () => this.#arrive(from, cargo));
+    world.at(pipe.busyUntil, () => this.#arrive(from, payload));
   }
 
-  #park(from: End, cargo: Cargo): void {
+  #park(from: End, payload: Payload): void {
     const { pipe } = from;
-    const parked = [cargo];
+    const parked = [payload];
     pipe.parked = parked;
-    this.network.whenWhole(pipe.link, () => {
+    this.network.whenHealed(pipe.link, () => {
       pipe.parked = undefined;
       for (const one of parked) this.#transmit(from, one);
     });
   }
 
-  #arrive(from: End, cargo: Cargo): void {
-    from.pipe.queuedBytes -= bytesOf(cargo);
+  #arrive(from: End, payload: Payload): void {
+    from.pipe.queuedBytes -= bytesOf(payload);
     const to = this.#other(from);
     if (to === undefined) return;
-    if (to.life.alive && to.state !== "closed") return typeof cargo === "function" ? cargo(to) : to.receive(cargo);
+    if (to.proc.alive && to.state !== "closed")
+      return typeof payload === "function" ? payload(to) : to.receive(payload);
     // Nobody is there any more: a machine that is on says so, one that is off says nothing.
-    if (from.state !== "open" || !to.life.host.powered) return;
-    this.network.whenWhole(to.pipe.link, () =>
+    if (from.state !== "open" || !to.proc.host.powered) return;
+    this.network.whenHealed(to.pipe.link, () =>
       this.network.world.after(this.network.delay(to.pipe.link), () =>
         from.ended({ refused: false, reason: "reset: the process there is gone" }),
       ),
@@ -340,7 +341,7 @@ export class SimConnection {
     const was = end.state;
     end.vanish();
     if (!kernelLives || was !== "open") return;
-    this.farewell(end, "the process died", this.network.random.chance(0.5));
+    this.notifyClose(end, "the process died", this.network.random.chance(0.5));
   }
 
   #ends(): End[] {
@@ -364,8 +365,8 @@ function isClientHello(frame: Uint8Array): boolean {
   }
 }
 
-function bytesOf(cargo: Cargo): number {
-  return typeof cargo === "function" ? 0 : cargo.length;
+function bytesOf(payload: Payload): number {
+  return typeof payload === "function" ? 0 : payload.length;
 }
 
 function pipeOf(network: Carrier, from: Host, to: Host): Pipe {

@@ -8,17 +8,17 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import type { Disk, DiskFile, Got } from "../../storage/disk.ts";
 import { Inode } from "./inode.ts";
-import type { Death, Host, Life } from "./process.ts";
+import type { Death, Host, SimProcess } from "./process.ts";
 import type { Random } from "./random.ts";
 
 /** How long operations take, in milliseconds, and what goes wrong with them. */
-export interface DiskTemper {
-  readonly write: { readonly least: number; readonly most: number };
-  readonly sync: { readonly least: number; readonly most: number };
+export interface DiskLatency {
+  readonly write: { readonly min: number; readonly max: number };
+  readonly sync: { readonly min: number; readonly max: number };
 }
 
-export const QUICK_DISK: DiskTemper = { write: { least: 0, most: 0.05 }, sync: { least: 0.05, most: 1 } };
-export const SLOW_DISK: DiskTemper = { write: { least: 0, most: 2 }, sync: { least: 2, most: 40 } };
+export const FAST_DISK: DiskLatency = { write: { min: 0, max: 0.05 }, sync: { min: 0.05, max: 1 } };
+export const SLOW_DISK: DiskLatency = { write: { min: 0, max: 2 }, sync: { min: 2, max: 40 } };
 
 const END_BYTES = 200;
 
@@ -26,17 +26,17 @@ const END_BYTES = 200;
 export type DiskOperation = "append" | "overwrite" | "sync" | "create" | "rename" | "remove" | "syncDirectory";
 
 /** Strikes when an operation of this kind comes to its end: just before it is done, or just after, when nobody knows yet. */
-export interface DiskAim {
+export interface DiskTrigger {
   readonly operation: DiskOperation;
   /** So many are done before it strikes. */
-  readonly spared: number;
+  readonly skip: number;
   readonly isBefore: boolean;
-  readonly strike: () => void;
+  readonly fire: () => void;
 }
 
 /** What a process has asked of its disk. */
 interface Task {
-  readonly life: Life;
+  readonly proc: SimProcess;
   readonly work: () => unknown;
   readonly done: Got<unknown>;
   readonly operation: DiskOperation | undefined;
@@ -50,7 +50,7 @@ type DirectoryChange =
 export class SimDisk {
   readonly host: Host;
   readonly random: Random;
-  temper: DiskTemper = QUICK_DISK;
+  latency: DiskLatency = FAST_DISK;
   /** Appends and new files fail. */
   full = false;
   /** Only files of snapshots cannot be made. */
@@ -62,11 +62,11 @@ export class SimDisk {
   #files: Map<string, Inode> = new Map();
   #durable: Map<string, Inode> = new Map();
   #changes: DirectoryChange[] = [];
-  #lockedBy: Life | undefined;
+  #lockedBy: SimProcess | undefined;
   #hung: Task[] | undefined;
   #hangsSyncsOnly = false;
-  #aim: DiskAim | undefined;
-  #spared = 0;
+  #trigger: DiskTrigger | undefined;
+  #skip = 0;
   #lied = false;
 
   constructor(host: Host) {
@@ -84,20 +84,20 @@ export class SimDisk {
   }
 
   /** The disk as one process sees it. */
-  for(life: Life): Disk {
-    life.onEnd((death) => this.#crash(life, death));
+  for(proc: SimProcess): Disk {
+    proc.onEnd((death) => this.#crash(proc, death));
     return {
       name: `the disk of ${this.host.name}`,
-      lock: (done) => this.#lock(life, done),
-      unlock: (done) => this.#do(life, done, () => this.#unlock(life)),
+      lock: (done) => this.#lock(proc, done),
+      unlock: (done) => this.#do(proc, done, () => this.#unlock(proc)),
       list: (done) =>
-        this.#do(life, done, () => [...this.#files].map(([name, inode]) => ({ name, bytes: inode.length }))),
-      read: (name, offset, length, done) => this.#do(life, done, () => this.#find(name).read(offset, length)),
-      create: (name, done) => this.#do(life, done, () => this.#create(life, name), "create"),
-      open: (name, done) => this.#do(life, done, () => this.#open(life, this.#find(name))),
-      rename: (from, to, done) => this.#do(life, done, () => this.#rename(from, to), "rename"),
-      remove: (name, done) => this.#do(life, done, () => this.#remove(name), "remove"),
-      syncDirectory: (done) => this.#syncDirectory(life, done),
+        this.#do(proc, done, () => [...this.#files].map(([name, inode]) => ({ name, bytes: inode.length }))),
+      read: (name, offset, length, done) => this.#do(proc, done, () => this.#find(name).read(offset, length)),
+      create: (name, done) => this.#do(proc, done, () => this.#create(proc, name), "create"),
+      open: (name, done) => this.#do(proc, done, () => this.#open(proc, this.#find(name))),
+      rename: (from, to, done) => this.#do(proc, done, () => this.#rename(from, to), "rename"),
+      remove: (name, done) => this.#do(proc, done, () => this.#remove(name), "remove"),
+      syncDirectory: (done) => this.#syncDirectory(proc, done),
     };
   }
 
@@ -118,33 +118,33 @@ export class SimDisk {
 
   /** Operations no longer end until `unhang`; or syncs only, so that much is written that is not synced. */
   hang(syncsOnly: boolean = false): void {
-    this.host.world.story.tell(this.host.name, `has a disk that hangs${syncsOnly ? " at each sync" : ""}`);
+    this.host.world.trace.log(this.host.name, `has a disk that hangs${syncsOnly ? " at each sync" : ""}`);
     this.#hung ??= [];
     this.#hangsSyncsOnly = syncsOnly;
   }
 
   /** One aim at a time: a new one takes the place of the last. */
-  aim(aim: DiskAim | undefined): void {
-    this.#aim = aim;
-    this.#spared = aim?.spared ?? 0;
+  trigger(trigger: DiskTrigger | undefined): void {
+    this.#trigger = trigger;
+    this.#skip = trigger?.skip ?? 0;
   }
 
   unhang(): void {
     const hung = this.#hung;
     if (hung === undefined) return;
     this.#hung = undefined;
-    this.host.world.story.tell(this.host.name, "has a disk that answers again");
+    this.host.world.trace.log(this.host.name, "has a disk that answers again");
     for (const task of hung) this.#later(task, false);
   }
 
   /** All that was written is on the platter, as it is after a while without anybody's doing. */
   writeBack(): void {
     for (const change of this.#changes.splice(0)) applyChange(this.#durable, change);
-    for (const inode of this.#files.values()) inode.synced(inode.mark());
+    for (const inode of this.#files.values()) inode.synced(inode.syncScope());
   }
 
   /** Flips a bit of bytes that have long been written; false if there are none. */
-  rot(): boolean {
+  flipBit(): boolean {
     this.writeBack();
     const files = [...this.#files.values()].filter(({ length }) => length > 0);
     if (files.length === 0) return false;
@@ -152,13 +152,13 @@ export class SimDisk {
     const log = this.random.chance(0.5) ? this.#newestLog() : undefined;
     const inode = log ?? this.random.pick(files);
     const end = log?.dataLength ?? inode.length;
-    const least = log === undefined ? 0 : Math.max(0, end - END_BYTES);
-    inode.flip(this.random.integer(least, end - 1), this.random.integer(0, 7));
+    const min = log === undefined ? 0 : Math.max(0, end - END_BYTES);
+    inode.flip(this.random.integer(min, end - 1), this.random.integer(0, 7));
     return true;
   }
 
   /** Flips a bit of the newest snapshot that is there; gives its file. */
-  rotSnapshot(): Inode | undefined {
+  flipSnapshotBit(): Inode | undefined {
     const name = [...this.#files.keys()]
       .filter((one) => /^snapshot-\d+$/.test(one))
       .sort()
@@ -187,16 +187,16 @@ export class SimDisk {
     return inode !== undefined && inode.dataLength > 0 ? inode : undefined;
   }
 
-  #lock(life: Life, done: Done): void {
-    this.#do(life, done, () => {
+  #lock(proc: SimProcess, done: Done): void {
+    this.#do(proc, done, () => {
       if (this.#lockedBy !== undefined)
         throw new ViewstampError("DataInUse", `${this.host.name}: another replica has the disk`);
-      this.#lockedBy = life;
+      this.#lockedBy = proc;
     });
   }
 
-  #unlock(life: Life): void {
-    if (this.#lockedBy === life) this.#lockedBy = undefined;
+  #unlock(proc: SimProcess): void {
+    if (this.#lockedBy === proc) this.#lockedBy = undefined;
   }
 
   #find(name: string): Inode {
@@ -205,13 +205,13 @@ export class SimDisk {
     return inode;
   }
 
-  #create(life: Life, name: string): DiskFile {
+  #create(proc: SimProcess, name: string): DiskFile {
     if (this.#files.has(name)) throw new Error(`${this.host.name}: ${name} is there already`);
     this.#checkSpace(name);
     const inode = new Inode();
     this.#files.set(name, inode);
     this.#changes.push({ type: "put", name, inode });
-    return this.#open(life, inode);
+    return this.#open(proc, inode);
   }
 
   #rename(from: string, to: string): void {
@@ -227,7 +227,7 @@ export class SimDisk {
     this.#changes.push({ type: "remove", name });
   }
 
-  #open(life: Life, inode: Inode): DiskFile {
+  #open(proc: SimProcess, inode: Inode): DiskFile {
     return {
       append: (bytes, done) => {
         const before = inode.length;
@@ -236,23 +236,23 @@ export class SimDisk {
           inode.append(bytes);
           inode.torn = undefined;
         };
-        this.#do(life, done, work, "append");
-        if (life.alive && !this.full) inode.torn = { at: before, bytes };
+        this.#do(proc, done, work, "append");
+        if (proc.alive && !this.full) inode.torn = { at: before, bytes };
       },
-      overwrite: (offset, bytes, done) => this.#do(life, done, () => inode.overwrite(offset, bytes), "overwrite"),
-      sync: (done) => this.#sync(life, inode, done),
-      truncate: (bytes, done) => this.#do(life, done, () => this.#truncate(inode, bytes)),
-      close: (done) => this.#do(life, done, () => {}),
+      overwrite: (offset, bytes, done) => this.#do(proc, done, () => inode.overwrite(offset, bytes), "overwrite"),
+      sync: (done) => this.#sync(proc, inode, done),
+      truncate: (bytes, done) => this.#do(proc, done, () => this.#truncate(inode, bytes)),
+      close: (done) => this.#do(proc, done, () => {}),
     };
   }
 
   #truncate(inode: Inode, bytes: number): void {
-    if (bytes < inode.length) this.host.world.story.count("torn end cut off");
+    if (bytes < inode.length) this.host.world.trace.count("torn end cut off");
     inode.truncate(bytes);
   }
 
-  #sync(life: Life, inode: Inode, done: Done): void {
-    const through = inode.mark();
+  #sync(proc: SimProcess, inode: Inode, done: Done): void {
+    const through = inode.syncScope();
     const work = (): void => {
       if (this.failsSync) {
         inode.dropped(through);
@@ -261,17 +261,17 @@ export class SimDisk {
       if (this.liesAboutSync) this.#lied = true;
       else inode.synced(through);
     };
-    this.#do(life, done, work, "sync");
+    this.#do(proc, done, work, "sync");
   }
 
-  #syncDirectory(life: Life, done: Done): void {
+  #syncDirectory(proc: SimProcess, done: Done): void {
     const through = this.#changes.length;
     const work = (): void => {
       if (this.failsSync) throw new Error(`${this.host.name}: fsync of the directory failed`);
       if (this.liesAboutSync) this.#lied = true;
       else for (const change of this.#changes.splice(0, through)) applyChange(this.#durable, change);
     };
-    this.#do(life, done, work, "syncDirectory");
+    this.#do(proc, done, work, "syncDirectory");
   }
 
   #checkSpace(name = ""): void {
@@ -279,26 +279,26 @@ export class SimDisk {
     if (isFull) throw Object.assign(new Error(`${this.host.name}: no space left on device`), { code: "ENOSPC" });
   }
 
-  #do<T>(life: Life, done: Got<T>, work: () => T, operation?: DiskOperation): void {
+  #do<T>(proc: SimProcess, done: Got<T>, work: () => T, operation?: DiskOperation): void {
     const isSync = operation === "sync" || operation === "syncDirectory";
-    if (life.act()) this.#later({ life, work, done: done as Got<unknown>, operation }, isSync);
+    if (proc.act()) this.#later({ proc, work, done: done as Got<unknown>, operation }, isSync);
   }
 
   #later(task: Task, isSync: boolean): void {
-    const { least, most } = isSync ? this.temper.sync : this.temper.write;
-    this.host.world.after(this.random.between(least, most), () => {
+    const { min, max } = isSync ? this.latency.sync : this.latency.write;
+    this.host.world.after(this.random.between(min, max), () => {
       if (this.#hung === undefined || (this.#hangsSyncsOnly && !isSync)) this.#end(task);
       else this.#hung.push(task);
     });
   }
 
   /** Works when the time of the operation is over, unless the process is dead by then; an error is its result. */
-  #end({ life, work, done, operation }: Task): void {
-    if (!life.alive) return;
-    const aim = this.#aim?.operation === operation && this.#spared-- <= 0 ? this.#aim : undefined;
-    if (aim !== undefined) this.#aim = undefined;
-    if (aim?.isBefore === true) aim.strike();
-    if (!life.alive) return;
+  #end({ proc, work, done, operation }: Task): void {
+    if (!proc.alive) return;
+    const trigger = this.#trigger?.operation === operation && this.#skip-- <= 0 ? this.#trigger : undefined;
+    if (trigger !== undefined) this.#trigger = undefined;
+    if (trigger?.isBefore === true) trigger.fire();
+    if (!proc.alive) return;
     let error: Error | undefined;
     let value: unknown;
     try {
@@ -306,12 +306,12 @@ export class SimDisk {
     } catch (thrown) {
       error = thrown as Error;
     }
-    if (aim?.isBefore === false) aim.strike();
-    life.enter(() => done(error, value));
+    if (trigger?.isBefore === false) trigger.fire();
+    proc.enter(() => done(error, value));
   }
 
-  #crash(life: Life, death: Death): void {
-    this.#unlock(life);
+  #crash(proc: SimProcess, death: Death): void {
+    this.#unlock(proc);
     // What the process was writing: any part of it got as far as the page cache.
     for (const inode of this.#files.values()) inode.tear(this.random);
     if (death === "kill") return;
@@ -320,7 +320,7 @@ export class SimDisk {
     for (const change of survivors(this.#changes, this.random)) applyChange(left, change);
     for (const inode of new Set(left.values())) {
       const loss = inode.losePower(this.random);
-      if (loss !== undefined) this.host.world.story.count(loss);
+      if (loss !== undefined) this.host.world.trace.count(loss);
     }
     this.#files = left;
     this.#durable = new Map(left);

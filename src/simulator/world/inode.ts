@@ -5,7 +5,7 @@
 import { BytePool } from "../../util/byte-pool.ts";
 import type { Random } from "./random.ts";
 
-interface Stretch {
+interface ByteRange {
   readonly from: number;
   readonly to: number;
 }
@@ -13,7 +13,7 @@ interface Stretch {
 /** What a sync covers: all that was written before it began. */
 export interface Covered {
   readonly length: number;
-  readonly stretches: readonly Stretch[];
+  readonly ranges: readonly ByteRange[];
   readonly truncations: number;
 }
 
@@ -22,18 +22,18 @@ export const LOSSES = ["truncation lost", "writes lost", "writes torn", "writes 
 export type Loss = (typeof LOSSES)[number];
 
 /** Most files stay shorter, and never grow into another buffer. */
-const LEAST_BYTES = 2048;
+const MIN_BUFFER_BYTES = 2048;
 
 /** A run makes hundreds of files, and a buffer of its own for each costs more than all that is done with it. */
-const pool = new BytePool(32 * LEAST_BYTES);
+const pool = new BytePool(32 * MIN_BUFFER_BYTES);
 
 export class Inode {
-  #bytes: Uint8Array = pool.take(LEAST_BYTES);
+  #bytes: Uint8Array = pool.take(MIN_BUFFER_BYTES);
   #length = 0;
-  #saved: Uint8Array = pool.take(LEAST_BYTES);
+  #saved: Uint8Array = pool.take(MIN_BUFFER_BYTES);
   #savedLength = 0;
   /** Written since, and saved by the next sync. */
-  #unsaved: readonly Stretch[] = [];
+  #unsaved: readonly ByteRange[] = [];
   /** The least length since the last sync. */
   #shortest = 0;
   #truncations = 0;
@@ -74,8 +74,8 @@ export class Inode {
   }
 
   /** What a sync that begins now will cover. */
-  mark(): Covered {
-    return { length: this.#length, stretches: this.#unsaved, truncations: this.#truncations };
+  syncScope(): Covered {
+    return { length: this.#length, ranges: this.#unsaved, truncations: this.#truncations };
   }
 
   synced(covered: Covered): void {
@@ -83,7 +83,7 @@ export class Inode {
     if (covered.truncations !== this.#truncations) return;
     this.#saved = roomFor(covered.length, this.#saved);
     this.#saved.fill(0, Math.min(this.#shortest, covered.length), covered.length);
-    for (const { from, to } of covered.stretches) this.#saved.set(this.#bytes.subarray(from, to), from);
+    for (const { from, to } of covered.ranges) this.#saved.set(this.#bytes.subarray(from, to), from);
     this.#savedLength = covered.length;
     this.#shortest = covered.length;
     this.#forget(covered);
@@ -121,8 +121,8 @@ export class Inode {
 
   #loseSome(random: Random): Loss | undefined {
     const length = this.#length;
-    const least = this.#unsaved.reduce((first, { from }) => Math.min(first, from), this.#shortest);
-    const cut = random.integer(least, length);
+    const min = this.#unsaved.reduce((first, { from }) => Math.min(first, from), this.#shortest);
+    const cut = random.integer(min, length);
     switch (random.integer(0, 4)) {
       case 0:
         this.#leave(this.#shortest, 0, 0);
@@ -144,11 +144,11 @@ export class Inode {
 
   /** The file has this length, and of what was not saved only the bytes `from` to `to`; where nothing ever was are zeros. */
   #leave(length: number, from: number, to: number): void {
-    const left = new Uint8Array(Math.max(LEAST_BYTES, length));
+    const left = new Uint8Array(Math.max(MIN_BUFFER_BYTES, length));
     left.set(this.#saved.subarray(0, Math.min(this.#shortest, length)));
-    for (const stretch of this.#unsaved) {
-      const first = Math.max(from, stretch.from);
-      left.set(this.#bytes.subarray(first, Math.max(first, Math.min(to, stretch.to))), Math.min(first, length));
+    for (const range of this.#unsaved) {
+      const first = Math.max(from, range.from);
+      left.set(this.#bytes.subarray(first, Math.max(first, Math.min(to, range.to))), Math.min(first, length));
     }
     this.#bytes = left;
     this.#saved = left.slice();
@@ -164,8 +164,8 @@ export class Inode {
     this.#unsaved = unsaved;
   }
 
-  #forget({ stretches }: Covered): void {
-    this.#unsaved = stretches === this.#unsaved ? [] : this.#unsaved.filter((one) => !stretches.includes(one));
+  #forget({ ranges }: Covered): void {
+    this.#unsaved = ranges === this.#unsaved ? [] : this.#unsaved.filter((one) => !ranges.includes(one));
   }
 }
 

@@ -6,7 +6,7 @@
 /** One direction between two hosts. */
 export interface Link {
   /** Milliseconds: each frame takes from `least` to `most`, and now and then up to `rare`. */
-  delay: { least: number; most: number; rare: number };
+  delay: { min: number; max: number; rare: number };
   /** Bytes per millisecond; a slow link makes frames queue up. */
   rate: number;
   cut: boolean;
@@ -15,7 +15,7 @@ export interface Link {
 }
 
 /** Faults inside a connection that TCP would never show; the protocol claims to bear them. Probabilities per frame. */
-export interface Harshness {
+export interface FrameFaults {
   readonly drop: number;
   readonly repeat: number;
   readonly reorder: number;

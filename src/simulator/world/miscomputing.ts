@@ -9,29 +9,29 @@
 import type { ReplicatedMachine } from "../../protocol/machine.ts";
 import { featureLevel } from "../../protocol/machine-versions.ts";
 import type { MakeCoreFactory } from "../../replica/contract.ts";
-import type { CoreEye } from "../oracle/observed.ts";
+import type { ObservedCore } from "../oracle/observed.ts";
 
 /** `strikes` is asked for each reply that may be changed. */
-export function miscomputing(makeCoreFactory: MakeCoreFactory, strikes: () => boolean): MakeCoreFactory {
+export function miscomputing(makeCoreFactory: MakeCoreFactory, shouldChange: () => boolean): MakeCoreFactory {
   return (machine) => {
-    let core: CoreEye | undefined;
+    let core: ObservedCore | undefined;
     let recordedThrough = 0;
     const apply = machine.apply.bind(machine);
     const changed: ReplicatedMachine["apply"] = (command, session, context) => {
       const applied = apply(command, session, context);
       const { seqno } = context.viewstamp;
       const isChecked = seqno <= recordedThrough || seqno === core?.servedThrough;
-      if (!isChecked || featureLevel(machine.versions) < 1 || !strikes()) return applied;
+      if (!isChecked || featureLevel(machine.versions) < 1 || !shouldChange()) return applied;
       return { ...applied, reply: Uint8Array.from([...applied.reply, 0]) };
     };
-    const brain = makeCoreFactory(Object.assign(machine, { apply: changed }));
+    const factory = makeCoreFactory(Object.assign(machine, { apply: changed }));
     return {
-      restore: (at) => brain.restore(at),
+      restore: (at) => factory.restore(at),
       createCore: (start) => {
-        const woken = brain.createCore(start);
-        core = woken as unknown as CoreEye;
+        const created = factory.createCore(start);
+        core = created as unknown as ObservedCore;
         recordedThrough = core.servedThrough ?? 0;
-        return woken;
+        return created;
       },
     };
   };

@@ -7,26 +7,26 @@
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Listener, Transport } from "../../protocol/transport.ts";
 import { type Accept, type Carrier, dial, type Listening, type SimConnection } from "./connection.ts";
-import type { Harshness, Link } from "./link.ts";
-import type { Host, Life } from "./process.ts";
+import type { FrameFaults, Link } from "./link.ts";
+import type { Host, SimProcess } from "./process.ts";
 import type { Random } from "./random.ts";
 import type { World } from "./world.ts";
 
-export const GENTLE: Harshness = { drop: 0, repeat: 0, reorder: 0 };
+export const NO_FRAME_FAULTS: FrameFaults = { drop: 0, repeat: 0, reorder: 0 };
 
-const FAST: Link = { delay: { least: 0.1, most: 1, rare: 10 }, rate: 100_000, cut: false, refuses: false };
+const FAST: Link = { delay: { min: 0.1, max: 1, rare: 10 }, rate: 100_000, cut: false, refuses: false };
 const RARE = 0.01;
 
 export class Network implements Carrier {
   readonly world: World;
   readonly random: Random;
   /** Applies to frames after the first of a connection (the hello), between hosts for which `harshly` holds. */
-  harshness: Harshness = GENTLE;
-  harshly: (from: Host, to: Host) => boolean = () => true;
+  frameFaults: FrameFaults = NO_FRAME_FAULTS;
+  hasFrameFaults: (from: Host, to: Host) => boolean = () => true;
   /** Asked about every frame before it leaves: if false it never does, nor if its process dies of the question. */
   mayLeave: ((from: Host, to: Host, frame: Uint8Array) => boolean) | undefined;
   /** What is left of a frame that loses some of its messages; `undefined` if nothing is. */
-  lessen: ((from: Host, to: Host, frame: Uint8Array) => Uint8Array | undefined) | undefined;
+  filterFrame: ((from: Host, to: Host, frame: Uint8Array) => Uint8Array | undefined) | undefined;
   /** Sees every frame that leaves. */
   watch: ((from: Host, to: Host, frame: Uint8Array) => void) | undefined;
   readonly #links: Map<string, Link> = new Map();
@@ -35,7 +35,7 @@ export class Network implements Carrier {
   readonly #open: Set<SimConnection> = new Set();
   readonly #healed: Map<Link, (() => void)[]> = new Map();
   /** Hosts that dial and have no address. */
-  readonly #guests: Map<string, Host> = new Map();
+  readonly #dialers: Map<string, Host> = new Map();
   #usual: Link = FAST;
   #connections = 0;
 
@@ -83,7 +83,7 @@ export class Network implements Carrier {
   /** Cuts one direction: what is sent waits. */
   cut(from: Host, to: Host): void {
     const link = this.link(from, to);
-    if (!link.cut) this.world.story.tell(from.name, `-/> ${to.name} is cut`);
+    if (!link.cut) this.world.trace.log(from.name, `-/> ${to.name} is cut`);
     link.cut = true;
   }
 
@@ -91,7 +91,7 @@ export class Network implements Carrier {
     const link = this.link(from, to);
     if (!link.cut) return;
     link.cut = false;
-    this.world.story.tell(from.name, `-> ${to.name} is whole again`);
+    this.world.trace.log(from.name, `-> ${to.name} is whole again`);
     const waiting = this.#healed.get(link) ?? [];
     this.#healed.delete(link);
     for (const go of waiting) go();
@@ -99,8 +99,8 @@ export class Network implements Carrier {
 
   /** No harshness any more; what lost a frame by it is reset, as TCP would have done. */
   calm(): void {
-    this.harshness = GENTLE;
-    for (const connection of this.connections()) if (connection.damaged) connection.reset();
+    this.frameFaults = NO_FRAME_FAULTS;
+    for (const connection of this.connections()) if (connection.lostFrame) connection.reset();
   }
 
   /** Every link as it usually is, and no harshness. */
@@ -108,12 +108,12 @@ export class Network implements Carrier {
     this.calm();
     for (const link of this.#links.values())
       Object.assign(link, { delay: { ...this.#usual.delay }, rate: this.#usual.rate, refuses: false });
-    const hosts = [...this.#hosts.values(), ...this.#guests.values()];
+    const hosts = [...this.#hosts.values(), ...this.#dialers.values()];
     for (const from of hosts) for (const to of hosts) this.heal(from, to);
   }
 
   /** Calls back when the link is whole: at once if it is. */
-  whenWhole(link: Link, go: () => void): void {
+  whenHealed(link: Link, go: () => void): void {
     if (!link.cut) return go();
     const waiting = this.#healed.get(link);
     if (waiting === undefined) this.#healed.set(link, [go]);
@@ -121,8 +121,8 @@ export class Network implements Carrier {
   }
 
   delay(link: Link): number {
-    const { least, most, rare } = link.delay;
-    return this.random.between(least, this.random.chance(RARE) ? rare : most);
+    const { min, max, rare } = link.delay;
+    return this.random.between(min, this.random.chance(RARE) ? rare : max);
   }
 
   /** The open connections, in the order they were made. */
@@ -141,31 +141,31 @@ export class Network implements Carrier {
 
   listeningAt(url: string): Listening | undefined {
     const listening = this.#listening.get(url);
-    return listening?.life.alive ? listening : undefined;
+    return listening?.proc.alive ? listening : undefined;
   }
 
   /** The transport of one process. */
-  transport(life: Life): Transport {
-    this.#guests.set(life.host.name, life.host);
+  transport(proc: SimProcess): Transport {
+    this.#dialers.set(proc.host.name, proc.host);
     return {
-      dial: (url, handler) => dial(this, life, url, handler),
-      listen: (url, accept) => this.#listen(life, url, accept),
+      dial: (url, handler) => dial(this, proc, url, handler),
+      listen: (url, accept) => this.#listen(proc, url, accept),
     };
   }
 
-  #listen(life: Life, url: string, accept: Accept): Promise<Listener> {
+  #listen(proc: SimProcess, url: string, accept: Accept): Promise<Listener> {
     if (this.listeningAt(url) !== undefined)
       return Promise.reject(new ViewstampError("AddressInUse", `${url} is taken by another process`));
-    this.#listening.set(url, { life, accept });
+    this.#listening.set(url, { proc, accept });
     this.world.touch();
-    return Promise.resolve({ url, close: () => this.#unlisten(life, url) });
+    return Promise.resolve({ url, close: () => this.#unlisten(proc, url) });
   }
 
-  #unlisten(life: Life, url: string): Promise<void> {
+  #unlisten(proc: SimProcess, url: string): Promise<void> {
     this.world.touch();
-    if (this.#listening.get(url)?.life === life) this.#listening.delete(url);
+    if (this.#listening.get(url)?.proc === proc) this.#listening.delete(url);
     for (const connection of this.connections())
-      if (connection.acceptedBy(life)) connection.closeBy(life, "the listener is closed");
+      if (connection.acceptedBy(proc)) connection.closeBy(proc, "the listener is closed");
     return Promise.resolve();
   }
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";
-import type { Planned } from "./agenda.ts";
+import type { Scheduled } from "./event-queue.ts";
 import type { Random } from "./random.ts";
 import type { World } from "./world.ts";
 
@@ -17,7 +17,7 @@ export interface HostOptions {
   /** Whether its code uses promises all the time (clients do, running nodes do not). */
   readonly promises?: boolean;
   /** How long a turn lasts, in milliseconds: what arrives in it is handled in one batch; 0 by default. */
-  readonly turnMs?: number;
+  readonly iterationMs?: number;
 }
 
 /** A machine with a clock, on which one process lives at a time. */
@@ -25,7 +25,7 @@ export class Host {
   readonly name: string;
   readonly world: World;
   readonly promises: boolean;
-  readonly turnMs: number;
+  readonly iterationMs: number;
   readonly #random: Random;
   #clockRate: number;
   #localBase: number;
@@ -35,23 +35,23 @@ export class Host {
   /** The wall clock was set back, or the machine has slept, and its process has not looked at it since. */
   #setBack = false;
   #slept = false;
-  #life: Life | undefined;
-  #lives = 0;
+  #proc: SimProcess | undefined;
+  #starts = 0;
   #powered = true;
 
   constructor(world: World, name: string, options: HostOptions = {}) {
     this.world = world;
     this.name = name;
     this.promises = options.promises ?? false;
-    this.turnMs = options.turnMs ?? 0;
+    this.iterationMs = options.iterationMs ?? 0;
     this.#clockRate = options.clockRate ?? 1;
     this.#random = world.random.fork(`host ${name}`);
     this.#localBase = this.#random.integer(0, 1_000_000);
     this.#wallOffset = 1_750_000_000_000 + this.#random.integer(-1000, 1000);
   }
 
-  get life(): Life | undefined {
-    return this.#life;
+  get proc(): SimProcess | undefined {
+    return this.#proc;
   }
 
   /** Whether the machine is on: if so, an address nobody listens at refuses; else nothing answers. */
@@ -82,37 +82,37 @@ export class Host {
     // A clock that stands still goes on from where it stands.
     if (this.#frozenSince !== undefined) this.#frozenSince = this.world.now;
     this.#clockRate = rate;
-    this.world.story.tell(this.name, `has a clock that runs at ${rate}`);
+    this.world.trace.log(this.name, `has a clock that runs at ${rate}`);
   }
 
   /** The wall clock is set by someone; not back before its process has seen that the machine slept: else nobody could tell. */
   jumpWall(ms: number): void {
     if (ms < 0 && this.#slept) return;
     this.#wallOffset += ms;
-    this.world.story.tell(this.name, `has its wall clock set by ${ms.toFixed()} ms`);
+    this.world.trace.log(this.name, `has its wall clock set by ${ms.toFixed()} ms`);
     if (ms < 0) this.#setBack = true;
   }
 
   /** Starts a process; what it does belongs to this life. */
-  start(main: (life: Life) => void): Life {
-    if (this.#life !== undefined) throw new Error(`${this.name} is running`);
+  start(main: (proc: SimProcess) => void): SimProcess {
+    if (this.#proc !== undefined) throw new Error(`${this.name} is running`);
     this.#powered = true;
-    this.#lives++;
-    const life = new Life(this, this.#lives, this.#random.fork(`life ${this.#lives}`));
-    this.#life = life;
-    life.enter(() => main(life));
+    this.#starts++;
+    const proc = new SimProcess(this, this.#starts, this.#random.fork(`life ${this.#starts}`));
+    this.#proc = proc;
+    proc.enter(() => main(proc));
     this.world.touch();
-    return life;
+    return proc;
   }
 
   /** Ends the process at once. */
   die(death: Death): void {
-    const life = this.#life;
+    const proc = this.#proc;
     if (death === "power") this.#powered = false;
-    if (life === undefined) return;
-    this.#life = undefined;
+    if (proc === undefined) return;
+    this.#proc = undefined;
     this.#thaw();
-    life.end(death);
+    proc.end(death);
   }
 
   /**
@@ -120,9 +120,9 @@ export class Host {
    * was set back and nobody has looked at it since: then it could not be told that it slept). False if there is none that runs.
    */
   pause(suspended: boolean = false): boolean {
-    if (this.#life === undefined || this.#life.paused) return false;
-    this.#life.pause();
-    this.world.story.tell(this.name, suspended ? "sleeps, the whole machine" : "is paused");
+    if (this.#proc === undefined || this.#proc.paused) return false;
+    this.#proc.pause();
+    this.world.trace.log(this.name, suspended ? "sleeps, the whole machine" : "is paused");
     if (!suspended || this.#setBack) return true;
     this.#frozenSince = this.world.now;
     this.#slept = true;
@@ -130,10 +130,10 @@ export class Host {
   }
 
   resume(): void {
-    if (this.#life === undefined || !this.#life.paused) return;
+    if (this.#proc === undefined || !this.#proc.paused) return;
     this.#thaw();
-    this.world.story.tell(this.name, "goes on");
-    this.#life.resume();
+    this.world.trace.log(this.name, "goes on");
+    this.#proc.resume();
   }
 
   #thaw(): void {
@@ -145,7 +145,7 @@ export class Host {
 }
 
 /** One process from its start to its end. */
-export class Life implements Environment {
+export class SimProcess implements Environment {
   readonly host: Host;
   readonly number: number;
   readonly #random: Random;
@@ -155,7 +155,7 @@ export class Life implements Environment {
   #paused = false;
   #timers = 0;
   /** What waits for the end of the turn, if that is planned. */
-  #turn: (() => void)[] | undefined;
+  #iterationCallbacks: (() => void)[] | undefined;
   #deathIn: { calls: number; readonly death: Death; readonly died: () => void } | undefined;
 
   constructor(host: Host, number: number, random: Random) {
@@ -195,7 +195,7 @@ export class Life implements Environment {
     if (this.#deathIn === undefined) return true;
     if (this.#deathIn.calls-- > 0) return true;
     const { death, died } = this.#deathIn;
-    this.host.world.story.tell(this.host.name, `dies (${death}) in the middle of a turn`);
+    this.host.world.trace.log(this.host.name, `dies (${death}) in the middle of a turn`);
     died();
     this.host.die(death);
     return false;
@@ -207,7 +207,7 @@ export class Life implements Environment {
   }
 
   /** An armed crash is called off. */
-  neverMind(): void {
+  cancelCrash(): void {
     this.#deathIn = undefined;
   }
 
@@ -250,7 +250,7 @@ export class Life implements Environment {
   }
 
   setTimer(ms: number, callback: () => void): Timer {
-    return this.act() ? new LifeTimer(this, ms, callback) : NO_TIMER;
+    return this.act() ? new ProcessTimer(this, ms, callback) : NO_TIMER;
   }
 
   /** Counts timers set and not yet fired or cancelled. */
@@ -260,9 +260,9 @@ export class Life implements Environment {
 
   endOfTurn(callback: () => void): void {
     if (!this.#alive) return;
-    if (this.#turn !== undefined) return void this.#turn.push(callback);
-    this.#turn = [callback];
-    this.host.world.after(this.host.turnMs, this.#enterEndOfTurn);
+    if (this.#iterationCallbacks !== undefined) return void this.#iterationCallbacks.push(callback);
+    this.#iterationCallbacks = [callback];
+    this.host.world.after(this.host.iterationMs, this.#enterEndOfIteration);
   }
 
   random(): number {
@@ -290,53 +290,53 @@ export class Life implements Environment {
     });
   }
 
-  readonly #enterEndOfTurn = (): void => this.enter(this.#endTurn);
+  readonly #enterEndOfIteration = (): void => this.enter(this.#endIteration);
 
-  readonly #endTurn = (): void => {
-    const callbacks = this.#turn ?? [];
-    this.#turn = undefined;
+  readonly #endIteration = (): void => {
+    const callbacks = this.#iterationCallbacks ?? [];
+    this.#iterationCallbacks = undefined;
     for (const callback of callbacks) if (this.#alive) callback();
   };
 }
 
 /** No runtime fires earlier; without it a timer for the last rounding error of a time would be set for ever. */
-const LEAST_TIMER_MS = 0.5;
+const MIN_TIMER_MS = 0.5;
 
 const NO_TIMER: Timer = { cancel() {} };
 
-class LifeTimer implements Timer {
-  readonly #life: Life;
+class ProcessTimer implements Timer {
+  readonly #proc: SimProcess;
   readonly #due: number;
   #callback: (() => void) | undefined;
-  #planned: Planned | undefined;
+  #scheduled: Scheduled | undefined;
 
-  constructor(life: Life, ms: number, callback: () => void) {
-    this.#life = life;
-    this.#due = life.now() + Math.max(LEAST_TIMER_MS, ms);
+  constructor(proc: SimProcess, ms: number, callback: () => void) {
+    this.#proc = proc;
+    this.#due = proc.now() + Math.max(MIN_TIMER_MS, ms);
     this.#callback = callback;
-    life.countTimer(1);
+    proc.countTimer(1);
     this.#plan();
   }
 
   cancel(): void {
     if (this.#callback === undefined) return;
     this.#callback = undefined;
-    this.#life.countTimer(-1);
-    this.#planned?.cancel();
+    this.#proc.countTimer(-1);
+    this.#scheduled?.cancel();
   }
 
   #plan(): void {
-    const { host } = this.#life;
-    this.#planned = host.world.after(host.untilLocal(this.#due), () => this.#life.enter(() => this.#fire()));
+    const { host } = this.#proc;
+    this.#scheduled = host.world.after(host.untilLocal(this.#due), () => this.#proc.enter(() => this.#fire()));
   }
 
   #fire(): void {
     const callback = this.#callback;
     if (callback === undefined) return;
     // After a sleep of the machine its clock is behind the world's: the timer goes on.
-    if (this.#life.now() < this.#due - 1e-6) return this.#plan();
+    if (this.#proc.now() < this.#due - 1e-6) return this.#plan();
     this.#callback = undefined;
-    this.#life.countTimer(-1);
+    this.#proc.countTimer(-1);
     callback();
   }
 }

@@ -48,13 +48,13 @@ export class Random {
   }
 
   /** A whole number from `least` to `most`, both included. */
-  integer(least: number, most: number): number {
-    return least + Math.floor(this.fraction() * (most - least + 1));
+  integer(min: number, max: number): number {
+    return min + Math.floor(this.fraction() * (max - min + 1));
   }
 
   /** In [least, most). */
-  between(least: number, most: number): number {
-    return least + this.fraction() * (most - least);
+  between(min: number, max: number): number {
+    return min + this.fraction() * (max - min);
   }
 
   chance(probability: number): boolean {

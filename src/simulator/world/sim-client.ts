@@ -5,14 +5,14 @@
 import type { ClientCore } from "../../client/contract.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import type { Network } from "./network.ts";
-import { Host, type HostOptions, type Life } from "./process.ts";
+import { Host, type HostOptions, type SimProcess } from "./process.ts";
 
 export interface ClientSetup {
   readonly network: Network;
   /** Makes the real client. */
-  readonly connect: (transport: Transport, life: Life) => ClientCore;
+  readonly connect: (transport: Transport, proc: SimProcess) => ClientCore;
   /** What it does, from the beginning of each life. */
-  readonly work: (client: SimClient, core: ClientCore, life: Life) => void;
+  readonly work: (client: SimClient, core: ClientCore, proc: SimProcess) => void;
   readonly died: (client: SimClient) => void;
 }
 
@@ -28,26 +28,26 @@ export class SimClient {
   }
 
   get up(): boolean {
-    return this.host.life !== undefined;
+    return this.host.proc !== undefined;
   }
 
   start(): void {
     if (this.up) return;
-    this.host.start((life) => {
-      life.onEnd(() => this.#setup.died(this));
-      const core = this.#setup.connect(this.#setup.network.transport(life), life);
-      this.#setup.work(this, core, life);
+    this.host.start((proc) => {
+      proc.onEnd(() => this.#setup.died(this));
+      const core = this.#setup.connect(this.#setup.network.transport(proc), proc);
+      this.#setup.work(this, core, proc);
     });
   }
 
   die(): void {
     if (!this.up) return;
-    this.host.world.story.tell(this.host.name, "is killed");
+    this.host.world.trace.log(this.host.name, "is killed");
     this.host.die("kill");
   }
 }
 
 /** A promise that is kept after so many of this process's milliseconds; never, if it is dead by then. */
-export function sleeper(life: Life): (ms: number) => Promise<void> {
-  return (ms) => new Promise((wake) => life.setTimer(ms, wake));
+export function sleeper(proc: SimProcess): (ms: number) => Promise<void> {
+  return (ms) => new Promise((wake) => proc.setTimer(ms, wake));
 }

@@ -4,41 +4,47 @@
  */
 import type { Done, SnapshotWriter, Storage } from "../../protocol/storage.ts";
 import type { NodeId, Viewstamp } from "../../protocol/view.ts";
-import { Digest } from "../oracle/chain.ts";
-import type { Ledger } from "../oracle/ledger.ts";
-import type { Life } from "./process.ts";
+import { Digest } from "../oracle/hashes.ts";
+import type { Oracle } from "../oracle/oracle.ts";
+import type { SimProcess } from "./process.ts";
 
-export function observed(storage: Storage, ledger: Ledger, id: NodeId, life: Life): Storage {
+export function observed(storage: Storage, oracle: Oracle, id: NodeId, proc: SimProcess): Storage {
   return {
     open: (done) =>
       storage.open((error, state) => {
-        if (life.alive && state !== undefined) ledger.recovered(id, state);
+        if (proc.alive && state !== undefined) oracle.recovered(id, state);
         done(error, state);
       }),
     write: (records, done) => {
-      if (!life.alive) return;
-      const { story } = life.host.world;
-      const kinds = story.told ? records.map(({ kind }) => kind).join(", ") : "";
-      if (story.told) story.tell(id, `writes ${kinds}`);
-      ledger.written(id, records);
+      if (!proc.alive) return;
+      const { trace } = proc.host.world;
+      const kinds = trace.enabled ? records.map(({ kind }) => kind).join(", ") : "";
+      if (trace.enabled) trace.log(id, `writes ${kinds}`);
+      oracle.written(id, records);
       storage.write(records, (error) => {
-        if (story.told) story.tell(id, error === undefined ? `wrote ${kinds}` : `could not write: ${error.message}`);
-        if (life.alive && error === undefined) ledger.durable(id);
+        if (trace.enabled) trace.log(id, error === undefined ? `wrote ${kinds}` : `could not write: ${error.message}`);
+        if (proc.alive && error === undefined) oracle.durable(id);
         done(error);
       });
     },
     recordResult: (record, sync, done) => storage.recordResult?.(record, sync, done),
-    writeSnapshot: (at) => observedWriter(storage.writeSnapshot(at), at, ledger, id, life),
+    writeSnapshot: (at) => observedWriter(storage.writeSnapshot(at), at, oracle, id, proc),
     readSnapshotChunk: (at, index, done) => storage.readSnapshotChunk(at, index, done),
     setAside: (reason, clusterId, done) => {
-      if (life.alive) ledger.setAside(id, reason);
+      if (proc.alive) oracle.setAside(id, reason);
       storage.setAside(reason, clusterId, done);
     },
     close: (done) => storage.close(done),
   };
 }
 
-function observedWriter(writer: SnapshotWriter, at: Viewstamp, ledger: Ledger, id: NodeId, life: Life): SnapshotWriter {
+function observedWriter(
+  writer: SnapshotWriter,
+  at: Viewstamp,
+  oracle: Oracle,
+  id: NodeId,
+  proc: SimProcess,
+): SnapshotWriter {
   let chunks = 0;
   const digest = new Digest();
   return {
@@ -49,9 +55,9 @@ function observedWriter(writer: SnapshotWriter, at: Viewstamp, ledger: Ledger, i
     },
     commit: (done: Done) => {
       const snapshot = { at, chunks };
-      if (life.alive) ledger.snapshotBegun(id, snapshot, digest.value);
+      if (proc.alive) oracle.snapshotBegun(id, snapshot, digest.value);
       writer.commit((error) => {
-        if (life.alive && error === undefined) ledger.snapshotDurable(id, snapshot);
+        if (proc.alive && error === undefined) oracle.snapshotDurable(id, snapshot);
         done(error);
       });
     },

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { Story } from "../story.ts";
-import { Agenda, type Planned } from "./agenda.ts";
+import { Trace } from "../trace.ts";
+import { EventQueue, type Scheduled } from "./event-queue.ts";
 import { Random } from "./random.ts";
 
 /**
@@ -19,7 +19,7 @@ const DONE: Promise<void> = Promise.resolve();
 const ROUNDS_PER_EVENT = 100_000;
 
 /** As many events at one moment are a bug in the code under test. */
-const MOST_AT_ONCE = 100_000;
+const MAX_EVENTS_PER_INSTANT = 100_000;
 
 /** Thrown out of `run` when the code under test spins without time passing. */
 export class Spinning extends Error {
@@ -30,15 +30,15 @@ export class Spinning extends Error {
 export type Drained = () => Promise<void>;
 
 export interface WorldOptions {
-  readonly tell?: boolean;
+  readonly tracing?: boolean;
   readonly drained?: Drained | undefined;
 }
 
 export class World {
   readonly seed: number;
   readonly random: Random;
-  readonly story: Story;
-  readonly #agenda: Agenda = new Agenda();
+  readonly trace: Trace;
+  readonly #queue: EventQueue = new EventQueue();
   readonly #afterEach: (() => void)[] = [];
   readonly #drained: Drained | undefined;
   #now = 0;
@@ -51,7 +51,7 @@ export class World {
     this.#drained = options.drained;
     this.seed = seed;
     this.random = new Random(seed);
-    this.story = new Story(() => this.#now, options.tell ?? false);
+    this.trace = new Trace(() => this.#now, options.tracing ?? false);
   }
 
   /** Milliseconds since the world began. */
@@ -65,15 +65,15 @@ export class World {
   }
 
   /** What is planned, timers included. */
-  get planned(): number {
-    return this.#agenda.size;
+  get scheduled(): number {
+    return this.#queue.size;
   }
 
-  at(time: number, action: () => void): Planned {
-    return this.#agenda.add(Math.max(time, this.#now), action);
+  at(time: number, action: () => void): Scheduled {
+    return this.#queue.add(Math.max(time, this.#now), action);
   }
 
-  after(ms: number, action: () => void): Planned {
+  after(ms: number, action: () => void): Scheduled {
     return this.at(this.#now + ms, action);
   }
 
@@ -83,8 +83,8 @@ export class World {
   }
 
   /** Called after every event, when its promises have come to rest. */
-  afterEach(look: () => void): void {
-    this.#afterEach.push(look);
+  afterEach(hook: () => void): void {
+    this.#afterEach.push(hook);
   }
 
   stop(): void {
@@ -94,12 +94,12 @@ export class World {
   /** Lets time pass until `until` milliseconds, or until nothing is planned, or `stop`. */
   async run(until: number): Promise<void> {
     this.#stopped = false;
-    if (this.#touched) await this.#rest();
+    if (this.#touched) await this.#settlePromises();
     this.#touched = false;
     while (this.#runToPromises(until)) {
-      await this.#rest();
+      await this.#settlePromises();
       this.#touched = false;
-      this.#look();
+      this.#runHooks();
     }
     if (!this.#stopped && this.#now < until) this.#now = until;
   }
@@ -107,28 +107,28 @@ export class World {
   /** Event after event; true after one whose promises have to come to rest. */
   #runToPromises(until: number): boolean {
     while (!this.#stopped) {
-      const action = this.#agenda.next(until);
+      const action = this.#queue.next(until);
       if (action === undefined) break;
-      this.#countStep(this.#agenda.now);
+      this.#countStep(this.#queue.now);
       action();
       if (this.#touched) return true;
-      this.#look();
+      this.#runHooks();
     }
     return false;
   }
 
-  #look(): void {
-    for (const look of this.#afterEach) look();
+  #runHooks(): void {
+    for (const hook of this.#afterEach) hook();
   }
 
   #countStep(time: number): void {
     this.#sameTime = time === this.#now ? this.#sameTime + 1 : 0;
-    if (this.#sameTime > MOST_AT_ONCE) throw new Spinning("events went on for ever without time passing");
+    if (this.#sameTime > MAX_EVENTS_PER_INSTANT) throw new Spinning("events went on for ever without time passing");
     this.#now = time;
     this.#steps++;
   }
 
-  #rest(): Promise<void> {
+  #settlePromises(): Promise<void> {
     return this.#drained?.() ?? this.#countTicks();
   }
 

@@ -4,7 +4,7 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const wishes = { faults: ["other results", "other results in a replay"] };
+const overrides = { faults: ["other results", "other results in a replay"] };
 const why = "The default mix rarely has a difference at the moment that matters.";
 
 export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
@@ -18,7 +18,7 @@ export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
         replace: "",
       },
     ],
-    wishes,
+    overrides,
     why,
   },
   {
@@ -31,7 +31,7 @@ export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
         replace: "",
       },
     ],
-    wishes,
+    overrides,
     why,
   },
   {
@@ -44,7 +44,7 @@ export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
         replace: "undefined",
       },
     ],
-    wishes,
+    overrides,
     why,
   },
 ];

@@ -2,7 +2,7 @@
  * Mutants of `singleFlight`.
  * @module
  */
-import { ONE_RESULT } from "../../../src/simulator/oracle/rules/one-result.ts";
+import { ONE_RESULT } from "../rules/one-result.ts";
 import type { Mutant } from "./mutant.ts";
 
 const FLIGHTS = "src/locks/machine/flights.ts";

@@ -2,7 +2,7 @@
  * What a mutant is: a bug that a tired programmer could plant, as a change of the sources.
  * @module
  */
-import type { PlanWishes } from "../../../src/simulator/plan.ts";
+import type { CampaignOverrides } from "../plan.ts";
 import type { Patch } from "./patch.ts";
 
 /** The number of rules in docs/internals/invariants.md. */
@@ -15,7 +15,7 @@ export interface Mutant {
   readonly rules: readonly number[];
   readonly patches: readonly Patch[];
   /** Only where the usual draw would take too long, with the reason in `why`. */
-  readonly wishes?: PlanWishes;
+  readonly overrides?: CampaignOverrides;
   /** How it comes to harm, where that is not plain. */
   readonly why?: string;
 }

@@ -42,7 +42,7 @@ test(`there are at least ${LEAST} mutants, each with a rule that is to catch it`
 });
 
 test("a mutant that asks for more than the usual draw says why", () => {
-  const silent = MUTANTS.filter(({ wishes, why }) => wishes !== undefined && why === undefined);
+  const silent = MUTANTS.filter(({ overrides, why }) => overrides !== undefined && why === undefined);
   assert.equal(
     silent.map(({ name }) => name),
     [],

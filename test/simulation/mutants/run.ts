@@ -3,8 +3,9 @@
  * real code passes the same seed.
  * @module
  */
-import type { Failure } from "../../../src/simulator/campaign.ts";
+
 import type { RuntimeName } from "../../runtimes.ts";
+import type { Failure } from "../campaign.ts";
 import { runsFrom, WorkerHangs, WorkerProgram } from "../workers.ts";
 import { type Mutant, RULES } from "./mutant.ts";
 import { MUTANTS } from "./table.ts";
@@ -93,7 +94,7 @@ async function hunted(
   real: WorkerProgram,
   { seeds = DEFAULT_SEEDS, firstSeed = 1 }: MutantsOptions,
 ): Promise<Trial> {
-  const { wishes = {} } = mutant;
+  const { overrides = {} } = mutant;
   const began = performance.now();
   const voidSeeds: number[] = [];
   let done = 0;
@@ -103,7 +104,7 @@ async function hunted(
   while (done < seeds) {
     let failure: Failure | undefined;
     try {
-      [failure] = (await program.run(runsFrom(firstSeed + done, seeds - done, wishes))).failures;
+      [failure] = (await program.run(runsFrom(firstSeed + done, seeds - done, overrides))).failures;
     } catch (error) {
       const text = (error as Error).message;
       if (!(error instanceof WorkerHangs)) return over({ kind: "broke", text });
@@ -112,7 +113,7 @@ async function hunted(
     }
     done = failure === undefined ? seeds : failure.seed - firstSeed + 1;
     if (failure === undefined) break;
-    const same = await real.run([{ seed: failure.seed, wishes }]);
+    const same = await real.run([{ seed: failure.seed, overrides }]);
     if (same.failures.length === 0) return over({ kind: "caught", failure });
     voidSeeds.push(failure.seed);
   }

@@ -50,7 +50,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "a notice has to be lost with its connection",
-    wishes: { work: "locks", faults: ["client cut off", "client unheard", "reset connections", "harsh network"] },
+    overrides: { work: "locks", faults: ["client cut off", "client unheard", "reset connections", "harsh network"] },
   },
   {
     name: "that a tenure is kept is missing from the snapshot",
@@ -170,7 +170,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "a client that stands still is robbed when its session is over, not after a second",
-    wishes: { work: "locks", faults: ["client pauses", "client cut off"] },
+    overrides: { work: "locks", faults: ["client pauses", "client cut off"] },
   },
   {
     name: "those who wait for a kept lock are forgotten when it goes",

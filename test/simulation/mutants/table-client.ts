@@ -19,7 +19,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "a client has to be cut off in the round trip after a keep-alive, and act until the end",
-    wishes: { work: "locks", faults: ["clock drift", "client cut off", "client unheard"] },
+    overrides: { work: "locks", faults: ["clock drift", "client cut off", "client unheard"] },
   },
   {
     name: "client deadline not shortened by the drift",
@@ -31,7 +31,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
         replace: "return this.#ttlMs * (1 - Math.min(0, driftPercent));",
       },
     ],
-    wishes: { faults: ["clock drift", "client cut off", "client unheard"] },
+    overrides: { faults: ["clock drift", "client cut off", "client unheard"] },
     why: "the client must be cut off while its clock is the slower one by nearly all that is allowed: once in some thousand seeds",
   },
   {
@@ -61,7 +61,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "a process that wakes up acts under its lock before its timers are looked at",
-    wishes: { work: "locks", faults: ["client pauses"] },
+    overrides: { work: "locks", faults: ["client pauses"] },
   },
   {
     name: "a call that was sent is said not to be done",

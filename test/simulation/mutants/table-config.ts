@@ -191,7 +191,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "an acceptor that is behind, and still hears the deposed primary, helps nobody",
-    wishes: { nodes: 3, versions: 1, faults: ["misses a new primary"], lasting: "stays down" },
+    overrides: { nodes: 3, versions: 1, faults: ["misses a new primary"], lasting: "stays down" },
   },
   {
     name: "stickiness to a primary that cannot do its work",
@@ -226,7 +226,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     rules: [15],
     patches: [{ file: CAMPAIGNS, find: `if (this.#mustFinish) return { kind: "finish" };`, replace: "" }],
     why: "reads are never confirmed again; it takes a proposer that is stopped just after its accept, and a primary that stays",
-    wishes: { nodes: 3, calls: 600, work: "calls", faults: ["messages lost", "two accepted values"] },
+    overrides: { nodes: 3, calls: 600, work: "calls", faults: ["messages lost", "two accepted values"] },
   },
   {
     name: "the first view does not wait for everybody",

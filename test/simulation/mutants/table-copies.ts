@@ -52,7 +52,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "an upgrade comes between",
-    wishes: { versions: 3, faults: ["newer program", "kill"] },
+    overrides: { versions: 3, faults: ["newer program", "kill"] },
   },
   {
     name: "a new cluster goes on at the places of the old one",

@@ -8,7 +8,7 @@ export const FOUND_MUTANTS: readonly Mutant[] = [
   {
     name: "found: nobody listens to data whose place other data had taken and that was found again",
     rules: [15],
-    wishes: { faults: ["disk found again", "lost disk"] },
+    overrides: { faults: ["disk found again", "lost disk"] },
     why: "the node that comes back with it is heard by nobody, and stays out",
     patches: [
       {
@@ -28,7 +28,7 @@ export const FOUND_MUTANTS: readonly Mutant[] = [
   {
     name: "found: a connection is forgotten where a view counts another life of its node",
     rules: [15],
-    wishes: { faults: ["lost disk"] },
+    overrides: { faults: ["lost disk"] },
     why: "the node cannot be reached, is removed, and is never admitted again",
     patches: [
       {
@@ -62,7 +62,7 @@ export const FOUND_MUTANTS: readonly Mutant[] = [
         replace: "if (moved < LEAST_MS) return moved;",
       },
     ],
-    wishes: { nodes: 1, faults: ["client sleeps after a set clock"] },
+    overrides: { nodes: 1, faults: ["client sleeps after a set clock"] },
   },
   {
     name: "found: grants before and after a probe's end share a token",

@@ -118,7 +118,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "shared ones behind an exclusive one that gives up stay in line beside shared holders",
-    wishes: { work: "locks" },
+    overrides: { work: "locks" },
   },
   {
     name: "waiter lost at abort: the cluster is not told",
@@ -166,7 +166,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "most calls are for no locks",
-    wishes: { work: "locks" },
+    overrides: { work: "locks" },
   },
   {
     name: "those in line missing from the snapshot",
@@ -285,7 +285,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "a holder has to act in the moment between the end of its session and its timer",
-    wishes: { work: "locks", faults: ["client pauses", "client unheard", "clock drift"] },
+    overrides: { work: "locks", faults: ["client pauses", "client unheard", "clock drift"] },
   },
   {
     name: "an untrusted grant is taken",
@@ -305,7 +305,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     ],
     why: `a process that wakes up is told of a grant that was taken back while it slept. The clock is looked at when the frame
 comes, when the grant is taken, and when it is handed over: two of the three changes do no harm that can be seen here`,
-    wishes: { faults: ["client pauses", "client cut off", "client unheard", "cut pair"] },
+    overrides: { faults: ["client pauses", "client cut off", "client unheard", "cut pair"] },
   },
   {
     name: "who hears too late that it may run something once runs it",
@@ -314,7 +314,7 @@ comes, when the grant is taken, and when it is handed over: two of the three cha
       { file: "src/locks/recipes/once.ts", find: "if (!trust.isOver()) return", replace: "if (trust !== null) return" },
     ],
     why: "another has claimed it by then, and runs it first",
-    wishes: { faults: ["client pauses", "client cut off", "client unheard", "cut pair"] },
+    overrides: { faults: ["client pauses", "client cut off", "client unheard", "cut pair"] },
   },
   {
     name: "what was claimed to be run once is forgotten in half its time",

@@ -60,7 +60,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "few steal, and fewer lose the answer",
-    wishes: { work: "locks" },
+    overrides: { work: "locks" },
   },
   {
     name: "the robbed are not told when it happens",
@@ -134,7 +134,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
         replace: "this.#told.time",
       },
     ],
-    wishes: { nodes: 3, faults: ["time forgotten"] },
+    overrides: { nodes: 3, faults: ["time forgotten"] },
   },
   {
     name: "a query is told no time",
@@ -147,6 +147,6 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "few ask for what depends on the time",
-    wishes: { nodes: 1, work: "locks", faults: ["client dies"] },
+    overrides: { nodes: 1, work: "locks", faults: ["client dies"] },
   },
 ];

@@ -49,7 +49,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "two different values must have been accepted, and the lower one be met together with the higher",
-    wishes: { faults: ["two accepted values", "messages lost", "partition"] },
+    overrides: { faults: ["two accepted values", "messages lost", "partition"] },
   },
   {
     name: "promise without what was accepted",

@@ -38,7 +38,7 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "few hold several locks at once, and fewer are robbed of one of them",
-    wishes: { work: "locks" },
+    overrides: { work: "locks" },
   },
   {
     name: "a signal is not heard in the turn of the grant",
@@ -51,14 +51,14 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "a signal has to abort in the very turn of the grant",
-    wishes: { work: "locks" },
+    overrides: { work: "locks" },
   },
   {
     name: "what is taken back in the turn of the grant is not given back",
     rules: [14, 15],
     patches: [{ file: REQUEST, find: "    releaseAll(uses);\n    this.failed", replace: "    this.failed" }],
     why: "a signal has to abort in the very turn of the grant",
-    wishes: { work: "locks" },
+    overrides: { work: "locks" },
   },
   {
     name: "an observer takes the leader of another election for this one's",

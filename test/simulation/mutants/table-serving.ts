@@ -177,7 +177,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "a late repetition of a request whose session has ended is executed again",
-    wishes: { faults: ["client cut off", "client unheard", "client pauses", "reset connections"] },
+    overrides: { faults: ["client cut off", "client unheard", "client pauses", "reset connections"] },
   },
   {
     name: "a retry is executed again",
@@ -277,7 +277,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "some must be open before the one whose client dies, and with a lock that others want",
-    wishes: { clients: 12, work: "locks", faults: ["client dies"] },
+    overrides: { clients: 12, work: "locks", faults: ["client dies"] },
   },
   {
     name: "the end of a session is confirmed when it is stamped",

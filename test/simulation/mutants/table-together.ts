@@ -144,7 +144,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "a node has to restore in the moment in which a lock is kept free",
-    wishes: { work: "locks", faults: ["client dies", "lost disk"] },
+    overrides: { work: "locks", faults: ["client dies", "lost disk"] },
   },
   {
     name: "lockDelayMs: a session that fell silent ends like one that was closed",
@@ -167,7 +167,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     rules: [12, 13],
     patches: [{ file: ELECTION, find: "this.#lock.assertHeld();", replace: "" }],
     why: "a leader has to outlive its session",
-    wishes: { nodes: 1, clients: 3, faults: ["client cut off", "client unheard"] },
+    overrides: { nodes: 1, clients: 3, faults: ["client cut off", "client unheard"] },
   },
   {
     name: "election: two leaders, as one is not told that its term is over",
@@ -181,6 +181,6 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
       { file: ELECTION, find: "this.#lock.assertHeld();", replace: "this.signal.throwIfAborted();" },
     ],
     why: "whoever trusts its signal alone must be told",
-    wishes: { nodes: 1, clients: 3, faults: ["client cut off", "client unheard"] },
+    overrides: { nodes: 1, clients: 3, faults: ["client cut off", "client unheard"] },
   },
 ];

@@ -2,11 +2,11 @@
  * Mutants of machine versions: when a cluster switches, who comes along, and which code executes what.
  * @module
  */
-import type { PlanWishes } from "../../../src/simulator/plan.ts";
+import type { CampaignOverrides } from "../plan.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** The usual draw upgrades half of its clusters, and few of them at an unhappy moment. */
-const UPGRADES: PlanWishes = {
+const UPGRADES: CampaignOverrides = {
   versions: 3,
   faults: [
     "newer program",
@@ -52,7 +52,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
         replace: "",
       },
     ],
-    wishes: UPGRADES,
+    overrides: UPGRADES,
     why: "its disk must be slower than the way to the others and theirs",
   },
   {
@@ -93,7 +93,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
       },
       { file: "src/rsm/primary/progress.ts", find: "    this.readied = undefined;\n", replace: "" },
     ],
-    wishes: { nodes: 2, versions: 3, faults: ["newer program", "restarted in an upgrade"] },
+    overrides: { nodes: 2, versions: 3, faults: ["newer program", "restarted in an upgrade"] },
     why: "one that cannot be missed must be restarted before it has saved the new state, and not be heard once it has tried anew",
   },
   {
@@ -122,7 +122,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
         replace: "",
       },
     ],
-    wishes: UPGRADES,
+    overrides: UPGRADES,
     why: "a node must be away while all others are upgraded",
   },
   {

@@ -1,4 +1,5 @@
 // Rules 7 to 11: what is committed, read, executed, equal on all replicas, and on disk.
+
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { replicated } from "../../../src/machine/replicated.ts";
@@ -7,14 +8,18 @@ import { encodeValue } from "../../../src/protocol/codec/values.ts";
 import type { Entry } from "../../../src/protocol/entry.ts";
 import type { SnapshotInfo } from "../../../src/protocol/storage.ts";
 import { ORIGIN } from "../../../src/protocol/view.ts";
-import { digestOf } from "../../../src/simulator/oracle/chain.ts";
 import { Facts } from "../../../src/simulator/oracle/facts.ts";
-import type { StateEye } from "../../../src/simulator/oracle/observed.ts";
+import { digestOf } from "../../../src/simulator/oracle/hashes.ts";
+import type { ObservedState } from "../../../src/simulator/oracle/observed.ts";
 import { Replay } from "../../../src/simulator/oracle/replay.ts";
 import { exactlyOnce } from "../../../src/simulator/oracle/rules/exactly-once.ts";
-import { Load } from "../../../src/simulator/workload/registers.ts";
-import { tester } from "../../../src/simulator/workload/tester-machine.ts";
+import { Random } from "../../../src/simulator/world/random.ts";
 import { viewOf } from "../../config/views.ts";
+import { campaignPlan } from "../plan.ts";
+import { LockModel } from "../rules/lock-model.ts";
+import { LockWitness } from "../rules/lock-witness.ts";
+import { generateRegisterPlan, Registers } from "../workloads/registers.ts";
+import { tester } from "../workloads/tester-machine.ts";
 import { ballot, EMPTY_DISK, entry, Scene, stateOf } from "./scene.ts";
 
 const SESSION = { vid: 1, seqno: 1 };
@@ -205,13 +210,13 @@ nine("a request that stands twice in the log is executed once, and in an open se
   const { applied } = exactlyOnce.watch(new Facts(), (text) => found.push(text));
   const again = entry(1, 3, { number: 1, body: ADD.body });
   const done = { reply: new Uint8Array([1]), duplicate: false, notices: [] };
-  applied?.(OPEN, { reply: undefined, duplicate: false, notices: [] }, undefined);
-  applied?.(ADD, done, undefined);
-  applied?.(again, { ...done, duplicate: true }, undefined);
+  applied?.(OPEN, { reply: undefined, duplicate: false, notices: [] });
+  applied?.(ADD, done);
+  applied?.(again, { ...done, duplicate: true });
   assert.equal(found, []);
-  applied?.(again, done, undefined);
+  applied?.(again, done);
   assert.is(found.length, 1);
-  applied?.(entry(1, 4, { session: { vid: 1, seqno: 9 } }), done, undefined);
+  applied?.(entry(1, 4, { session: { vid: 1, seqno: 9 } }), done);
   assert.is(found.length, 2);
 });
 
@@ -250,17 +255,17 @@ nine("a reply other than the one of the ledger's own execution is seen", () => {
 
 nine("an end of the run that does not fit what clients were told is seen", async () => {
   const found: number[] = [];
-  const options = { calls: 3, keys: 1, thinkMs: 0, reads: 0, timeoutMs: 1000 };
-  const load = new Load(
+  const options = generateRegisterPlan(new Random(1), campaignPlan(1));
+  const load = new Registers(
     options,
     () => 0,
     (rule) => found.push(rule),
-    { acts: () => {}, relies: () => {}, sees: () => {}, met: () => {} },
+    new LockWitness(new LockModel(), () => {}),
   );
   load.tallies.set("k", { sure: 2, perhaps: 1 });
   const ending = (total: number, repeated: number[] = [], missing: number[] = []): number[] => {
     found.length = 0;
-    load.judge((query) => (query === "total" ? total : query === "repeated" ? repeated : missing));
+    load.judge((_machine, query) => (query === "total" ? total : query === "repeated" ? repeated : missing));
     return [...found];
   };
   assert.equal(ending(2), []);
@@ -298,13 +303,13 @@ ten("a state that differs from a full replay is seen", () => {
 });
 
 ten("a restored state that lacks what its snapshot has left out is seen", () => {
-  const withSession = (replies: number[], ...outstanding: Uint8Array[]): StateEye => {
+  const withSession = (replies: number[], ...outstanding: Uint8Array[]): ObservedState => {
     const list = replies.map((byte) => Uint8Array.of(byte));
     const session = { opened: SESSION, ttlMs: 1, lastNumber: 3, acknowledgedThrough: 0, replies: list };
     return { ...stateOf(7, outstanding), sessions: Object.assign([session], { size: 1 }) };
   };
   const notice = Uint8Array.of(1);
-  const restored = (state: StateEye): Scene => {
+  const restored = (state: ObservedState): Scene => {
     const scene = Scene.of("a* b");
     const at = { vid: 1, seqno: 1 };
     scene.append("ab", entry(1, 1));
@@ -313,8 +318,8 @@ ten("a restored state that lacks what its snapshot has left out is seen", () => 
     scene.step("b", { commit: 1, applied: 1, state: withSession([3], notice) }, { type: "tick" }, [
       { type: "saveSnapshot", at, chunks },
     ]);
-    scene.ledger.snapshotBegun("b", { at, chunks: 1 }, digestOf(stateOf(7).snapshot()));
-    scene.ledger.snapshotDurable("b", { at, chunks: 1 });
+    scene.oracle.snapshotBegun("b", { at, chunks: 1 }, digestOf(stateOf(7).snapshot()));
+    scene.oracle.snapshotDurable("b", { at, chunks: 1 });
     scene.restart("b");
     scene.step("b", { commit: 1, applied: 1, entries: [entry(1, 1)], state });
     return scene;
@@ -337,10 +342,10 @@ ten("two snapshots of one place with other bytes are seen", () => {
   const scene = Scene.of("a* b");
   scene.append("ab", entry(1, 1));
   const snapshot = { at: { vid: 1, seqno: 1 }, chunks: 1 };
-  scene.ledger.snapshotBegun("a", snapshot, 5);
-  scene.ledger.snapshotBegun("b", snapshot, 5);
+  scene.oracle.snapshotBegun("a", snapshot, 5);
+  scene.oracle.snapshotBegun("b", snapshot, 5);
   assert.equal(scene.texts, []);
-  scene.ledger.snapshotBegun("b", snapshot, 6);
+  scene.oracle.snapshotBegun("b", snapshot, 6);
   assert.equal(scene.broken, [10]);
 });
 
@@ -351,8 +356,8 @@ ten("a state restored from a snapshot gives the same snapshot again", () => {
     scene.commit("a", 1);
     scene.step("b", { commit: 1, applied: 1 });
     const snapshot = { at: { vid: 1, seqno: 1 }, chunks: 1 };
-    scene.ledger.snapshotBegun("b", snapshot, digestOf(stateOf(7).snapshot()));
-    scene.ledger.snapshotDurable("b", snapshot);
+    scene.oracle.snapshotBegun("b", snapshot, digestOf(stateOf(7).snapshot()));
+    scene.oracle.snapshotDurable("b", snapshot);
     scene.restart("b");
     scene.step("b", { commit: 1, applied: 1, entries: [entry(1, 1)], state: stateOf(7, [], new Uint8Array(bytes)) });
     return scene;
@@ -365,10 +370,10 @@ ten("states with equal hashes and other bytes are seen at the end", () => {
   const scene = Scene.of("a* b");
   scene.step("a");
   scene.step("b");
-  scene.ledger.ended();
+  scene.oracle.ended();
   assert.equal(scene.texts, []);
   scene.step("b", { state: stateOf(7, [], new Uint8Array([1])) });
-  scene.ledger.ended();
+  scene.oracle.ended();
   assert.equal(scene.broken, [10]);
 });
 
@@ -406,11 +411,11 @@ eleven("a promise that a disk has forgotten is seen", () => {
 eleven("damaged data is set aside, and never read as absence; whole data is not set aside", () => {
   const setAside = { clusterId: "c", reason: "a bad record" };
   const damaged = Scene.of("a* b");
-  damaged.ledger.facts.node("b").data.ruined = "a bit was flipped";
+  damaged.oracle.facts.node("b").data.lostBecause = "a bit was flipped";
   damaged.start("b", { ...EMPTY_DISK, setAside });
   assert.equal(damaged.texts, []);
   const absent = Scene.of("a* b");
-  absent.ledger.facts.node("b").data.ruined = "a bit was flipped";
+  absent.oracle.facts.node("b").data.lostBecause = "a bit was flipped";
   absent.start("b", EMPTY_DISK);
   assert.equal(absent.broken, [11]);
   const whole = Scene.of("a* b");
@@ -420,7 +425,7 @@ eleven("damaged data is set aside, and never read as absence; whole data is not 
 
 eleven("a running node that sets whole data aside is seen", () => {
   const scene = Scene.of("a* b");
-  scene.ledger.setAside("b", "test");
+  scene.oracle.setAside("b", "test");
   assert.equal(scene.broken, [11]);
 });
 
@@ -428,7 +433,7 @@ eleven("a snapshot under way may have become the newest, another one may not", (
   const begun = (): Scene => {
     const scene = Scene.of("a* b");
     scene.append("b", entry(1, 1), entry(1, 2));
-    scene.ledger.snapshotBegun("b", { at: { vid: 1, seqno: 1 }, chunks: 1 });
+    scene.oracle.snapshotBegun("b", { at: { vid: 1, seqno: 1 }, chunks: 1 });
     return scene;
   };
   const scene = begun();
@@ -444,8 +449,8 @@ eleven("of two snapshots under way either may have become the newest, but not th
   const brokenBy = (found: SnapshotInfo, durable?: SnapshotInfo): number[] => {
     const scene = Scene.of("a* b");
     scene.append("b", entry(1, 1), entry(1, 2));
-    for (const snapshot of [first, second]) scene.ledger.snapshotBegun("b", snapshot);
-    if (durable !== undefined) scene.ledger.snapshotDurable("b", durable);
+    for (const snapshot of [first, second]) scene.oracle.snapshotBegun("b", snapshot);
+    if (durable !== undefined) scene.oracle.snapshotDurable("b", durable);
     scene.restart("b", { snapshot: found });
     return scene.broken;
   };

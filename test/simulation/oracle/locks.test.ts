@@ -6,67 +6,67 @@ import { LockTable } from "../../../src/locks/machine/state.ts";
 import { encodeNotice } from "../../../src/protocol/calls.ts";
 import type { Notice } from "../../../src/protocol/machine.ts";
 import { ORIGIN } from "../../../src/protocol/view.ts";
-import { faultOfEnded, faultOfHolders } from "../../../src/simulator/oracle/rules/exclusion.ts";
-import { faultOfQueue } from "../../../src/simulator/oracle/rules/wake-ups.ts";
 import { viewOf } from "../../config/views.ts";
-import { declined, granted, revoke, Story } from "./lock-story.ts";
+import { faultOfEnded, faultOfHolders } from "../rules/exclusion.ts";
+import { faultOfQueue } from "../rules/wake-ups.ts";
+import { declined, granted, LockHistory, revoke } from "./lock-history.ts";
 import { ballot, entry, Scene, stateOf } from "./scene.ts";
 
 const twelve = suite("rule 12");
 
 twelve("a lock goes from one to the next", () => {
-  const story = new Story();
-  story.acquire(story.one, 1, 10n);
-  story.acquire(story.two, 1, "queued");
-  story.acquire(story.two, 2, "unavailable", "ifAvailable");
-  story.release(story.one, 1, 10n, [granted(story.two, 1, 20n)]);
-  story.cancel(story.two, 1);
-  story.end(story.one);
-  story.end(story.two);
-  story.over();
-  assert.equal(story.broken, []);
+  const history = new LockHistory();
+  history.acquire(history.one, 1, 10n);
+  history.acquire(history.two, 1, "queued");
+  history.acquire(history.two, 2, "unavailable", "ifAvailable");
+  history.release(history.one, 1, 10n, [granted(history.two, 1, 20n)]);
+  history.cancel(history.two, 1);
+  history.end(history.one);
+  history.end(history.two);
+  history.over();
+  assert.equal(history.broken, []);
 });
 
 twelve("shared holders stand beside each other, and none beside an exclusive one", () => {
-  const story = new Story();
-  story.acquire(story.one, 1, 10n, "wait", "shared");
-  story.acquire(story.two, 1, 20n, "wait", "shared");
-  assert.equal(story.broken, []);
-  story.acquire(story.two, 2, 30n);
-  assert.equal(story.broken, [12]);
+  const history = new LockHistory();
+  history.acquire(history.one, 1, 10n, "wait", "shared");
+  history.acquire(history.two, 1, 20n, "wait", "shared");
+  assert.equal(history.broken, []);
+  history.acquire(history.two, 2, 30n);
+  assert.equal(history.broken, [12]);
 });
 
 twelve("a release under another tenure's token frees nothing", () => {
-  const story = new Story();
-  story.acquire(story.one, 1, 10n);
-  story.release(story.one, 1, 9n);
-  assert.equal(story.broken, []);
-  story.acquire(story.two, 1, 20n);
-  assert.equal(story.broken, [12]);
+  const history = new LockHistory();
+  history.acquire(history.one, 1, 10n);
+  history.release(history.one, 1, 9n);
+  assert.equal(history.broken, []);
+  history.acquire(history.two, 1, 20n);
+  assert.equal(history.broken, [12]);
 });
 
 twelve("a robbed holder does not count, and may hear of it late", () => {
-  const story = new Story({ trusting: () => undefined, believed: () => [10n] });
-  story.acquire(story.one, 1, 10n);
-  story.acquire(story.two, 1, 20n, "steal");
-  assert.equal(story.broken, []);
+  const history = new LockHistory({ trusting: () => undefined, believed: () => [10n] });
+  history.acquire(history.one, 1, 10n);
+  history.acquire(history.two, 1, 20n, "steal");
+  assert.equal(history.broken, []);
 });
 
 twelve("a steal from a client that may not use the lock, before it could say so, is seen", () => {
-  const keeping = (): Story => {
-    const story = new Story();
-    story.keep(story.one, 1, 10n);
-    return story;
+  const keeping = (): LockHistory => {
+    const history = new LockHistory();
+    history.keep(history.one, 1, 10n);
+    return history;
   };
-  const told = (story: Story): { told: Notice[] } => ({ told: [revoke(story.one, 1, 10n, true)] });
+  const told = (history: LockHistory): { told: Notice[] } => ({ told: [revoke(history.one, 1, 10n, true)] });
   const atOnce = keeping();
   atOnce.acquire(atOnce.two, 1, 30n, "steal");
   assert.equal(atOnce.broken, [12]);
-  const asking = (): Story => {
-    const story = keeping();
-    story.acquire(story.two, 1, "queued", "steal", "exclusive", told(story));
-    story.pass(999);
-    return story;
+  const asking = (): LockHistory => {
+    const history = keeping();
+    history.acquire(history.two, 1, "queued", "steal", "exclusive", told(history));
+    history.pass(999);
+    return history;
   };
   const early = asking();
   early.tick([granted(early.two, 1, 30n)]);
@@ -86,43 +86,43 @@ twelve("a steal from a client that may not use the lock, before it could say so,
 });
 
 twelve("a settlement of what was not kept, or into what was not had, is seen", () => {
-  const kept = (act: (story: Story) => void): number[] => {
-    const story = new Story();
-    story.keep(story.one, 1, 10n, "shared");
-    assert.equal(story.broken, []);
-    act(story);
-    return story.broken;
+  const kept = (act: (history: LockHistory) => void): number[] => {
+    const history = new LockHistory();
+    history.keep(history.one, 1, 10n, "shared");
+    assert.equal(history.broken, []);
+    act(history);
+    return history.broken;
   };
   assert.equal(
-    kept((story) => story.settle(story.one, [1, 10n], [[2, 12n, "shared"]])),
+    kept((history) => history.settle(history.one, [1, 10n], [[2, 12n, "shared"]])),
     [],
   );
   assert.equal(
-    kept((story) => story.settle(story.two, [1, 10n], [[2, 12n, "shared"]])),
+    kept((history) => history.settle(history.two, [1, 10n], [[2, 12n, "shared"]])),
     [12],
   );
   assert.equal(
-    kept((story) => story.settle(story.one, [1, 10n], [[2, 12n, "shared"]], [], false)),
+    kept((history) => history.settle(history.one, [1, 10n], [[2, 12n, "shared"]], [], false)),
     [12],
   );
   assert.equal(
-    kept((story) => story.settle(story.one, [1, 10n], [[2, 20n, "shared"]])),
+    kept((history) => history.settle(history.one, [1, 10n], [[2, 20n, "shared"]])),
     [12],
   );
   assert.equal(
-    kept((story) => {
-      story.keep(story.two, 1, 30n, "shared");
-      story.settle(story.one, [1, 10n], [[2, 12n, "exclusive"]]);
+    kept((history) => {
+      history.keep(history.two, 1, 30n, "shared");
+      history.settle(history.one, [1, 10n], [[2, 12n, "exclusive"]]);
     }),
     [12],
   );
 });
 
 twelve("a grant to a session that is over is seen", () => {
-  const story = new Story();
-  story.end(story.one);
-  story.acquire(story.one, 1, 10n);
-  assert.equal(story.broken, [12]);
+  const history = new LockHistory();
+  history.end(history.one);
+  history.acquire(history.one, 1, 10n);
+  assert.equal(history.broken, [12]);
 });
 
 twelve("a replica's own table is looked at", () => {
@@ -175,24 +175,24 @@ twelve.run();
 const thirteen = suite("rule 13");
 
 thirteen("a token that repeats or falls is seen, one that is told again is not", () => {
-  const story = new Story();
-  story.acquire(story.one, 1, 10n);
-  story.acquire(story.one, 1, 10n);
-  assert.equal(story.broken, []);
-  story.release(story.one, 1, 10n);
-  story.acquire(story.two, 1, 10n);
-  assert.equal(story.broken, [13]);
+  const history = new LockHistory();
+  history.acquire(history.one, 1, 10n);
+  history.acquire(history.one, 1, 10n);
+  assert.equal(history.broken, []);
+  history.release(history.one, 1, 10n);
+  history.acquire(history.two, 1, 10n);
+  assert.equal(history.broken, [13]);
 });
 
 thirteen("a client that trusts a session or a tenure that is over is seen", () => {
-  const calm = new Story({ trusting: () => undefined, believed: () => [] });
+  const calm = new LockHistory({ trusting: () => undefined, believed: () => [] });
   calm.acquire(calm.one, 1, 10n);
   calm.end(calm.one);
   assert.equal(calm.broken, []);
-  const session = new Story({ trusting: () => 1, believed: () => [] });
+  const session = new LockHistory({ trusting: () => 1, believed: () => [] });
   session.end(session.one);
   assert.equal(session.broken, [13]);
-  const tenure = new Story({ trusting: () => undefined, believed: () => [10n] });
+  const tenure = new LockHistory({ trusting: () => undefined, believed: () => [10n] });
   tenure.acquire(tenure.one, 1, 10n);
   assert.equal(tenure.broken, []);
   tenure.end(tenure.one);
@@ -200,7 +200,7 @@ thirteen("a client that trusts a session or a tenure that is over is seen", () =
 });
 
 thirteen("a client that acts under a tenure that is over is seen, one that was robbed may not know", () => {
-  const held = new Story();
+  const held = new LockHistory();
   held.keep(held.one, 1, 10n);
   held.act(10n);
   held.act(12n);
@@ -209,7 +209,7 @@ thirteen("a client that acts under a tenure that is over is seen, one that was r
   held.act(12n);
   held.act(20n);
   assert.equal(held.broken, []);
-  const anew = new Story();
+  const anew = new LockHistory();
   anew.keep(anew.one, 1, 10n);
   anew.settle(anew.one, [1, 10n], [[2, 12n, "exclusive"]]);
   anew.acquire(anew.two, 1, 20n, "steal");
@@ -218,7 +218,7 @@ thirteen("a client that acts under a tenure that is over is seen, one that was r
   held.end(held.two);
   held.act(20n);
   assert.equal(held.broken, [13]);
-  const never = new Story();
+  const never = new LockHistory();
   never.acquire(never.two, 1, 10n);
   never.acquire(never.one, 1, "queued");
   never.act(5n);
@@ -226,37 +226,38 @@ thirteen("a client that acts under a tenure that is over is seen, one that was r
 });
 
 thirteen("a holder that is shown to others and never was one is seen, one that was may be shown late", () => {
-  const story = new Story();
-  story.keep(story.one, 1, 10n);
-  story.release(story.one, 1, 10n);
-  story.acquire(story.two, 1, 20n);
-  story.see(story.one, 10n);
-  story.see(story.two, 20n);
-  assert.equal(story.broken, []);
-  story.see(story.one, 20n);
-  assert.equal(story.broken, [13]);
+  const history = new LockHistory();
+  history.keep(history.one, 1, 10n);
+  history.release(history.one, 1, 10n);
+  history.acquire(history.two, 1, 20n);
+  history.see(history.one, 10n);
+  history.see(history.two, 20n);
+  assert.equal(history.broken, []);
+  history.see(history.one, 20n);
+  assert.equal(history.broken, [13]);
 });
 
 thirteen("a client that takes a session for alive when it is over is seen", () => {
-  const story = new Story();
-  story.rely(story.one);
-  story.end(story.two);
-  story.rely(story.one);
-  assert.equal(story.broken, []);
-  story.rely(story.two);
-  assert.equal(story.broken, [13]);
+  const history = new LockHistory();
+  history.rely(history.one);
+  history.end(history.two);
+  history.rely(history.one);
+  assert.equal(history.broken, []);
+  history.rely(history.two);
+  assert.equal(history.broken, [13]);
 });
 
 thirteen("a local re-acquisition belongs to its tenure, for as long as its tokens go", () => {
-  const believing = (token: bigint): Story => new Story({ trusting: () => undefined, believed: () => [token] });
+  const believing = (token: bigint): LockHistory =>
+    new LockHistory({ trusting: () => undefined, believed: () => [token] });
   for (const [token, broken] of [
     [15n, []],
     [20n, [13]],
   ] as const) {
-    const story = believing(token);
-    story.keep(story.one, 1, 10n);
-    story.acquire(story.two, 1, "queued", "wait", "exclusive", { told: [revoke(story.one, 1, 10n)] });
-    assert.equal(story.broken, broken);
+    const history = believing(token);
+    history.keep(history.one, 1, 10n);
+    history.acquire(history.two, 1, "queued", "wait", "exclusive", { told: [revoke(history.one, 1, 10n)] });
+    assert.equal(history.broken, broken);
   }
   const refilled = believing(45n);
   refilled.keep(refilled.one, 1, 10n, "shared");
@@ -272,12 +273,12 @@ thirteen("a local re-acquisition belongs to its tenure, for as long as its token
 });
 
 thirteen("a token that a kept tenure may have used is given to nobody else", () => {
-  const story = new Story();
-  story.keep(story.one, 1, 10n);
-  story.release(story.one, 1, 10n);
-  story.acquire(story.two, 1, 19n);
-  assert.equal(story.broken, [13]);
-  const other = new Story();
+  const history = new LockHistory();
+  history.keep(history.one, 1, 10n);
+  history.release(history.one, 1, 10n);
+  history.acquire(history.two, 1, 19n);
+  assert.equal(history.broken, [13]);
+  const other = new LockHistory();
   other.keep(other.one, 1, 10n, "shared");
   other.keep(other.two, 1, 30n, "shared");
   other.refill(other.one, [1, 10n], 39n);
@@ -286,20 +287,20 @@ thirteen("a token that a kept tenure may have used is given to nobody else", () 
 
 thirteen("the uses that a kept tenure is settled into are what its client believes in", () => {
   const believed: bigint[] = [12n, 14n];
-  const story = new Story({ trusting: () => undefined, believed: () => believed });
-  story.keep(story.one, 1, 10n, "shared");
-  story.settle(
-    story.one,
+  const history = new LockHistory({ trusting: () => undefined, believed: () => believed });
+  history.keep(history.one, 1, 10n, "shared");
+  history.settle(
+    history.one,
     [1, 10n],
     [
       [2, 12n, "shared"],
       [3, 14n, "shared"],
     ],
   );
-  story.acquire(story.two, 1, 30n, "wait", "shared");
-  assert.equal(story.broken, []);
-  story.release(story.one, 3, 14n);
-  assert.equal(story.broken, [13]);
+  history.acquire(history.two, 1, 30n, "wait", "shared");
+  assert.equal(history.broken, []);
+  history.release(history.one, 3, 14n);
+  assert.equal(history.broken, [13]);
 });
 
 const KEEP = { type: "keepAlive", xid: 1, session: { vid: 1, seqno: 1 } } as const;
@@ -349,49 +350,49 @@ thirteen.run();
 const fourteen = suite("rule 14");
 
 fourteen("a waiter that is forgotten at a release is seen", () => {
-  const story = new Story();
-  story.acquire(story.one, 1, 10n);
-  story.acquire(story.two, 1, "queued");
-  assert.equal(story.broken, []);
-  story.release(story.one, 1, 10n);
-  assert.equal(story.broken, [14]);
+  const history = new LockHistory();
+  history.acquire(history.one, 1, 10n);
+  history.acquire(history.two, 1, "queued");
+  assert.equal(history.broken, []);
+  history.release(history.one, 1, 10n);
+  assert.equal(history.broken, [14]);
 });
 
 fourteen("a waiter lost with another's cancellation is seen", () => {
-  const story = new Story();
-  story.acquire(story.one, 1, 10n);
-  story.acquire(story.two, 1, "queued");
-  story.acquire(story.two, 2, "queued");
-  story.cancel(story.two, 1);
-  assert.equal(story.broken, []);
-  story.release(story.one, 1, 10n);
-  assert.equal(story.broken, [14]);
+  const history = new LockHistory();
+  history.acquire(history.one, 1, 10n);
+  history.acquire(history.two, 1, "queued");
+  history.acquire(history.two, 2, "queued");
+  history.cancel(history.two, 1);
+  assert.equal(history.broken, []);
+  history.release(history.one, 1, 10n);
+  assert.equal(history.broken, [14]);
 });
 
 fourteen("one that overtakes the line is seen", () => {
-  const story = new Story();
-  story.acquire(story.one, 1, 10n, "wait", "shared");
-  story.acquire(story.two, 1, "queued");
-  story.acquire(story.one, 2, 20n, "ifAvailable", "shared");
-  assert.equal(story.broken, [14]);
+  const history = new LockHistory();
+  history.acquire(history.one, 1, 10n, "wait", "shared");
+  history.acquire(history.two, 1, "queued");
+  history.acquire(history.one, 2, 20n, "ifAvailable", "shared");
+  assert.equal(history.broken, [14]);
 });
 
 fourteen("one who keeps a lock that others want is told, and whoever waits for an answer gets one", () => {
-  const waiting = (how: string, told: (story: Story) => Notice[]): Story => {
-    const story = new Story();
-    story.keep(story.one, 1, 10n);
-    story.acquire(story.two, 1, "queued", how, "exclusive", { told: told(story) });
-    return story;
+  const waiting = (how: string, told: (history: LockHistory) => Notice[]): LockHistory => {
+    const history = new LockHistory();
+    history.keep(history.one, 1, 10n);
+    history.acquire(history.two, 1, "queued", how, "exclusive", { told: told(history) });
+    return history;
   };
   assert.equal(waiting("wait", () => []).broken, [14]);
   assert.equal(waiting("wait", ({ one }) => [revoke(one, 1, 10n)]).broken, []);
   assert.equal(waiting("wait", ({ one }) => [revoke(one, 1, 9n)]).broken, [14]);
   assert.equal(waiting("ifAvailable", ({ one }) => [revoke(one, 1, 10n)]).broken, [14]);
-  const answered = (told: (story: Story) => Notice[]): number[] => {
-    const story = waiting("ifAvailable", ({ one }) => [revoke(one, 1, 10n, true)]);
-    assert.equal(story.broken, []);
-    story.settle(story.one, [1, 10n], [[2, 11n, "exclusive"]], told(story));
-    return story.broken;
+  const answered = (told: (history: LockHistory) => Notice[]): number[] => {
+    const history = waiting("ifAvailable", ({ one }) => [revoke(one, 1, 10n, true)]);
+    assert.equal(history.broken, []);
+    history.settle(history.one, [1, 10n], [[2, 11n, "exclusive"]], told(history));
+    return history.broken;
   };
   assert.equal(
     answered(() => []),
@@ -408,35 +409,35 @@ fourteen("one who keeps a lock that others want is told, and whoever waits for a
 });
 
 fourteen("a grant to somebody who does not wait is seen", () => {
-  const story = new Story();
-  story.acquire(story.one, 1, 10n);
-  story.release(story.one, 1, 10n, [granted(story.two, 7, 20n)]);
-  assert.equal(story.broken, [14]);
+  const history = new LockHistory();
+  history.acquire(history.one, 1, 10n);
+  history.release(history.one, 1, 10n, [granted(history.two, 7, 20n)]);
+  assert.equal(history.broken, [14]);
 });
 
 fourteen("whoever was robbed is to be told until its client has let go", () => {
-  const story = new Story();
-  story.acquire(story.one, 1, 10n);
-  story.acquire(story.two, 1, 20n, "steal");
-  assert.equal(story.outstanding(story.one), [{ type: "stolen", name: "x", xid: 1, answer: false }]);
-  story.release(story.one, 1, 10n);
-  assert.equal(story.outstanding(story.one), []);
-  assert.equal(story.broken, []);
+  const history = new LockHistory();
+  history.acquire(history.one, 1, 10n);
+  history.acquire(history.two, 1, 20n, "steal");
+  assert.equal(history.outstanding(history.one), [{ type: "stolen", name: "x", xid: 1, answer: false }]);
+  history.release(history.one, 1, 10n);
+  assert.equal(history.outstanding(history.one), []);
+  assert.equal(history.broken, []);
 });
 
 fourteen("a thief may wait for an earlier one, also where that stands behind somebody who only waits", () => {
   const brokenBehind = (how: string): number[] => {
-    const story = new Story();
-    const { one, two } = story;
-    const three = story.open();
-    story.keep(one, 1, 10n, "shared");
-    story.keep(two, 1, 20n, "shared");
+    const history = new LockHistory();
+    const { one, two } = history;
+    const three = history.open();
+    history.keep(one, 1, 10n, "shared");
+    history.keep(two, 1, 20n, "shared");
     const told = [revoke(one, 1, 10n, true), revoke(two, 1, 20n, true)];
-    story.acquire(three, 1, "queued", "wait", "exclusive", { told });
-    story.acquire(three, 2, "queued", how);
-    story.settle(one, [1, 10n], [[2, 11n, "shared"]]);
-    story.acquire(two, 2, "queued", "steal");
-    return story.broken;
+    history.acquire(three, 1, "queued", "wait", "exclusive", { told });
+    history.acquire(three, 2, "queued", how);
+    history.settle(one, [1, 10n], [[2, 11n, "shared"]]);
+    history.acquire(two, 2, "queued", "steal");
+    return history.broken;
   };
   assert.equal([brokenBehind("steal"), brokenBehind("wait")], [[], [14]]);
 });

@@ -11,9 +11,10 @@ import type { PeerMessage } from "../../../src/protocol/messages.ts";
 import type { DurableState, StorageRecord } from "../../../src/protocol/storage.ts";
 import { type NodeId, ORIGIN, type View, type Viewstamp } from "../../../src/protocol/view.ts";
 import type { CoreEvent, Effect } from "../../../src/rsm/events.ts";
-import { Ledger, type LedgerOptions } from "../../../src/simulator/oracle/ledger.ts";
-import type { CoreEye, StateEye } from "../../../src/simulator/oracle/observed.ts";
+import type { ObservedCore, ObservedState } from "../../../src/simulator/oracle/observed.ts";
+import { Oracle, type OracleOptions } from "../../../src/simulator/oracle/oracle.ts";
 import { viewOf } from "../../config/views.ts";
+import { allRules } from "../rules/all.ts";
 
 export const EMPTY_DISK: DurableState = {
   identity: undefined,
@@ -41,18 +42,18 @@ export function ballot(round: number, node: NodeId): Ballot {
   return { round, node };
 }
 
-export class FakeCore implements CoreEye {
+export class FakeCore implements ObservedCore {
   view: View | undefined;
-  role: CoreEye["role"] = "backup";
+  role: ObservedCore["role"] = "backup";
   activeVid: number | undefined;
-  config: CoreEye["config"];
+  config: ObservedCore["config"];
   commit = 0;
   applied = 0;
   base: Viewstamp = ORIGIN;
   entries: Entry[] = [];
-  state: StateEye = stateOf(7);
+  state: ObservedState = stateOf(7);
 
-  get log(): CoreEye["log"] {
+  get log(): ObservedCore["log"] {
     const { base, entries } = this;
     return {
       base,
@@ -67,7 +68,11 @@ export class FakeCore implements CoreEye {
 }
 
 /** A state of which only the hash is of interest, and what is outstanding for anybody. */
-export function stateOf(hash: number, outstanding: readonly Uint8Array[] = [], bytes: Uint8Array = NO_BYTES): StateEye {
+export function stateOf(
+  hash: number,
+  outstanding: readonly Uint8Array[] = [],
+  bytes: Uint8Array = NO_BYTES,
+): ObservedState {
   return {
     hash,
     time: 0,
@@ -81,18 +86,21 @@ export function stateOf(hash: number, outstanding: readonly Uint8Array[] = [], b
 const TICK: CoreEvent = { type: "tick" };
 
 export class Scene {
-  readonly ledger: Ledger;
+  readonly oracle: Oracle;
   readonly texts: string[] = [];
   readonly #rules: number[] = [];
   readonly #cores: Map<NodeId, FakeCore> = new Map();
-  #lives = 0;
+  #runs = 0;
   #rounds = 0;
 
-  constructor(options: LedgerOptions = {}) {
-    this.ledger = new Ledger(({ rule, text }) => {
-      this.#rules.push(rule);
-      this.texts.push(`rule ${rule}: ${text}`);
-    }, options);
+  constructor(options: OracleOptions = {}) {
+    this.oracle = new Oracle(
+      ({ rule, text }) => {
+        this.#rules.push(rule);
+        this.texts.push(`rule ${rule}: ${text}`);
+      },
+      { rules: allRules(), ...options },
+    );
   }
 
   /** The rules that were broken, each once, in order. */
@@ -101,7 +109,7 @@ export class Scene {
   }
 
   /** A cluster with view 1, in which the first is primary: `"a* b c"`. */
-  static of(text: string, options: LedgerOptions = {}): Scene {
+  static of(text: string, options: OracleOptions = {}): Scene {
     const scene = new Scene(options);
     const view = viewOf(text, 1);
     const all = view.acceptors;
@@ -116,18 +124,18 @@ export class Scene {
 
   start(id: NodeId, state: DurableState = EMPTY_DISK): void {
     this.#cores.delete(id);
-    this.ledger.started(id, ++this.#lives);
-    this.ledger.recovered(id, state);
+    this.oracle.started(id, ++this.#runs);
+    this.oracle.recovered(id, state);
   }
 
   /** The node is killed, and starts again with what its disk holds. */
   restart(id: NodeId, changes: Partial<DurableState> = {}): void {
-    this.ledger.died(id);
+    this.oracle.died(id);
     this.start(id, { ...this.disk(id), ...changes });
   }
 
   disk(id: NodeId): DurableState {
-    const { durable } = this.ledger.facts.node(id).data;
+    const { durable } = this.oracle.facts.node(id).data;
     const instance = durable.vid + 1;
     return {
       ...EMPTY_DISK,
@@ -150,23 +158,23 @@ export class Scene {
 
   /** Gives records to the disk of a node. */
   write(id: NodeId, ...records: StorageRecord[]): void {
-    this.ledger.written(id, records);
+    this.oracle.written(id, records);
   }
 
   /** And they are durable. */
   keep(id: NodeId, ...records: StorageRecord[]): void {
     this.write(id, ...records);
-    this.ledger.durable(id);
+    this.oracle.durable(id);
   }
 
   send(from: NodeId, to: NodeId, message: PeerMessage): void {
-    this.ledger.sent(from, to, message);
+    this.oracle.sent(from, to, message);
   }
 
   step(id: NodeId, changes: Partial<FakeCore> = {}, event: CoreEvent = TICK, effects: readonly Effect[] = []): void {
     const core = this.core(id);
     Object.assign(core, changes);
-    this.ledger.stepped(id, core, event, effects);
+    this.oracle.stepped(id, core, event, effects);
   }
 
   /** A client asks, and everybody confirms the primary's view afterwards. */
@@ -214,7 +222,7 @@ export class Scene {
 
   /** A promise that is on the disk of its acceptor leaves for the proposer. */
   promise(from: NodeId, instance: number, to: Ballot, accepted?: Ballot): void {
-    const held = this.ledger.facts.node(from).data.durable.acceptedIn(instance);
+    const held = this.oracle.facts.node(from).data.durable.acceptedIn(instance);
     const value = accepted === undefined ? undefined : (held?.value ?? viewOf("a*", instance));
     this.keep(from, { kind: "promised", instance, ballot: to });
     const report = accepted === undefined || value === undefined ? undefined : { ballot: accepted, value };

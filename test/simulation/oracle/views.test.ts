@@ -195,17 +195,17 @@ three("a learner that drops what it promised to hold is seen", () => {
 three("a learner takes a snapshot of what it lacks, a member does not", () => {
   const snapshot = { at: { vid: 2, seqno: 2 }, chunks: 1 };
   const scene = withLearner(0);
-  scene.ledger.snapshotBegun("c", snapshot);
+  scene.oracle.snapshotBegun("c", snapshot);
   assert.equal(scene.texts, []);
   const member = Scene.of("a* b");
-  member.ledger.snapshotBegun("b", snapshot);
+  member.oracle.snapshotBegun("b", snapshot);
   assert.equal(member.broken, [3]);
 });
 
 three("a learner takes no snapshot that ends below its promise", () => {
   const scene = withLearner(2);
   scene.keep("c", { kind: "level", vid: 2, through: { vid: 2, seqno: 2 } });
-  scene.ledger.snapshotBegun("c", { at: { vid: 1, seqno: 1 }, chunks: 1 });
+  scene.oracle.snapshotBegun("c", { at: { vid: 1, seqno: 1 }, chunks: 1 });
   assert.equal(scene.broken, [3]);
 });
 
@@ -327,8 +327,8 @@ const six = suite("rule 6");
 /** b's disk is new and empty, and it has another incarnation. */
 function wiped(): Scene {
   const scene = Scene.of("a* b c");
-  scene.ledger.died("b");
-  scene.ledger.facts.node("b").data.ruined = "its disk is gone";
+  scene.oracle.died("b");
+  scene.oracle.facts.node("b").data.lostBecause = "its disk is gone";
   scene.start("b", { ...EMPTY_DISK, setAside: { clusterId: "c", reason: "test" } });
   scene.keep("b", { kind: "identity", incarnation: "b2", clusterId: "c" }, { kind: "view", view: viewOf("a* b c", 1) });
   return scene;
@@ -349,21 +349,21 @@ six("a commit that counts a member whose data is gone is seen, unless it had the
   assert.equal(scene.broken, [6]);
   const late = Scene.of("a* b c");
   late.append("abc", entry(1, 1));
-  late.ledger.facts.node("b").data.ruined = "its disk is gone";
+  late.oracle.facts.node("b").data.lostBecause = "its disk is gone";
   late.commit("a", 1);
   assert.equal(late.texts, []);
 });
 
 six("what a node says from ruined data is seen", () => {
   const scene = Scene.of("a* b");
-  scene.ledger.facts.node("b").data.ruined = "a bit was flipped";
+  scene.oracle.facts.node("b").data.lostBecause = "a bit was flipped";
   scene.send("b", "a", { type: "invoked", vid: 1, seqno: 0 });
   assert.equal(scene.broken, [6]);
 });
 
 six("an old incarnation on a new disk is seen", () => {
   const scene = Scene.of("a* b");
-  scene.ledger.facts.node("b").data.ruined = "its disk is gone";
+  scene.oracle.facts.node("b").data.lostBecause = "its disk is gone";
   scene.start("b", { ...EMPTY_DISK, setAside: { clusterId: "c", reason: "test" } });
   scene.keep("b", { kind: "identity", incarnation: "b1", clusterId: "c" });
   assert.equal(scene.broken, [6]);

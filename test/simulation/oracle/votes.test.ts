@@ -45,8 +45,8 @@ function foundedTwice(first: string): Scene {
   };
   for (const id of "abc") begin(id, `${id}1`);
   scene.adopt(first, viewOf("a* b c", 1));
-  scene.ledger.died("a");
-  scene.ledger.newData("a", new DataFacts(), "its disk was wiped");
+  scene.oracle.died("a");
+  scene.oracle.newData("a", new DataFacts(), "its disk was wiped");
   begin("a", "a2");
   scene.adopt("a", viewOf("a2* b c", 1));
   return scene;
@@ -195,7 +195,7 @@ two("accepted leaves when it is durable, and not before", () => {
   scene.write("a", { kind: "accepted", instance: 2, accepted: { ballot: B1, value: FIRST } });
   scene.send("a", "b", { type: "accepted", instance: 2, ballot: B1 });
   assert.equal(scene.broken, [2]);
-  scene.ledger.durable("a");
+  scene.oracle.durable("a");
   scene.send("a", "b", { type: "accepted", instance: 2, ballot: B1 });
   assert.is(scene.texts.length, 1);
 });
@@ -250,7 +250,7 @@ two("leveled before the promise to be level is durable is seen", () => {
   scene.write("b", { kind: "level", vid: 1, through });
   scene.send("b", "a", { type: "leveled", vid: 1, through });
   assert.equal(scene.broken, [2]);
-  scene.ledger.durable("b");
+  scene.oracle.durable("b");
   scene.send("b", "a", { type: "leveled", vid: 1, through });
   assert.is(scene.texts.length, 1);
 });

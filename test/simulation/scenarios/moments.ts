@@ -88,7 +88,7 @@ export class Moments {
   }
 
   get #committed(): number {
-    return this.#cluster.ledger.facts.committedThrough;
+    return this.#cluster.oracle.facts.committedThrough;
   }
 
   /** The last of these entries if it is not committed, else 0. */

@@ -144,8 +144,8 @@ function rotLog(s: Stage, id: string): void {
   const file = disk.files.get(name)!;
   const at = s.random.integer(0, Math.floor(SURELY_MARKED * file.length));
   file.flip(at, s.random.integer(0, 7));
-  s.world.story.tell(id, `has a bit flipped at ${at} of ${name}`);
-  s.cluster.ledger.facts.node(id).data.ruined = "a bit of its log was flipped";
+  s.world.trace.log(id, `has a bit flipped at ${at} of ${name}`);
+  s.cluster.oracle.facts.node(id).data.lostBecause = "a bit of its log was flipped";
 }
 
 scenario(34, "one bit of an acknowledged log record is flipped on one node, which restarts", three, async (s) => {

@@ -4,7 +4,7 @@ import type { ServerMessage } from "../../../src/protocol/client-messages.ts";
 import { encodeHello } from "../../../src/protocol/codec/hello-codec.ts";
 import { decodeServerFrame, encodeClientFrame } from "../../../src/protocol/codec/wire.ts";
 import { PROTOCOL_LEAST, PROTOCOL_NEWEST } from "../../../src/protocol/hello.ts";
-import { Host, type Life } from "../../../src/simulator/world/process.ts";
+import { Host, type SimProcess } from "../../../src/simulator/world/process.ts";
 import type { Stage } from "./stage.ts";
 
 const hello = encodeHello({
@@ -22,16 +22,16 @@ const open = encodeClientFrame([{ type: "open", xid: 1, ttlMs: 10_000 }]);
 export async function refusesWrites(stage: Stage, id: string): Promise<void> {
   const host = new Host(stage.world, `asker ${stage.world.steps}`);
   let answer: ServerMessage | undefined;
-  host.start((life) => ask(stage, life, stage.node(id).url, (given) => (answer = given)));
+  host.start((proc) => ask(stage, proc, stage.node(id).url, (given) => (answer = given)));
   await stage.until(`${id} answers a write`, () => answer !== undefined);
   assert.is(answer?.type, "declined");
   assert.is(answer?.type === "declined" && answer.code, "BUSY");
   host.die("kill");
 }
 
-function ask(stage: Stage, life: Life, url: string, answered: (answer: ServerMessage) => void): void {
+function ask(stage: Stage, proc: SimProcess, url: string, answered: (answer: ServerMessage) => void): void {
   let welcomed = false;
-  const connection = stage.cluster.network.transport(life).dial(url, {
+  const connection = stage.cluster.network.transport(proc).dial(url, {
     opened: () => connection.send(hello),
     received: (frame) => {
       if (!welcomed) connection.send(open);

@@ -82,7 +82,7 @@ async function secondDies(s: Stage, second: string): Promise<void> {
   s.moments.diesBeforeItsOk("e");
   await s.until("e dies before its OK", () => !s.node("e").up);
   await s.until(`${second} dies on learning the view without e`, () => !s.node(second).up);
-  assert.not(s.cluster.ledger.facts.activations.has(2), "it is not active");
+  assert.not(s.cluster.oracle.facts.activations.has(2), "it is not active");
 }
 
 scenario(14, "a second backup dies on learning the view, before it is active", five, async (s) => {

@@ -46,6 +46,6 @@ async function play(
     throw new Error(`${name}, seed ${seed} (replay: ${replay}): ${String(error)}`, { cause: error });
   } finally {
     if (isVerbose)
-      console.log(`${name}, seed ${seed}, ${stage.world.steps} steps\n${stage.world.story.lines.join("\n")}`);
+      console.log(`${name}, seed ${seed}, ${stage.world.steps} steps\n${stage.world.trace.lines.join("\n")}`);
   }
 }

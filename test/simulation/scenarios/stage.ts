@@ -3,7 +3,7 @@
 import type { CacheOptions } from "../../../src/locks/client/options.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../../../src/protocol/options.ts";
 import type { View } from "../../../src/protocol/view.ts";
-import { MOST_DRIFT } from "../../../src/simulator/faults/faults.ts";
+import { MAX_DRIFT } from "../../../src/simulator/faults/faults.ts";
 import { type ClusterParts, SimCluster } from "../../../src/simulator/world/cluster.ts";
 import type { SimNode } from "../../../src/simulator/world/node.ts";
 import { Random } from "../../../src/simulator/world/random.ts";
@@ -54,14 +54,14 @@ export class Stage {
   #probe: Visitor | undefined;
   #probes = 0;
 
-  constructor(seed: number, options: StageOptions, tell: boolean, parts: ClusterParts = PARTS) {
+  constructor(seed: number, options: StageOptions, tracing: boolean, parts: ClusterParts = PARTS) {
     this.random = new Random(seed).fork("script");
-    this.cluster = new SimCluster(seed, drawn(this.random, options), parts, tell);
+    this.cluster = new SimCluster(seed, drawn(this.random, options), parts, tracing);
     this.world = this.cluster.world;
     this.#cache = options.cache ?? (this.random.fork("cache").chance(0.5) ? { minReuses: 0, idleMs: 10_000 } : false);
     this.moments = new Moments(this.cluster);
     const { network } = this.cluster;
-    const delay = this.random.pick([network.usual.delay, { least: 0.5, most: 3, rare: 20 }]);
+    const delay = this.random.pick([network.usual.delay, { min: 0.5, max: 3, rare: 20 }]);
     network.setUsual({ delay, rate: options.rate ?? network.usual.rate });
     this.world.afterEach(() => {
       if (this.#awaited() || this.#failures.length > 0) this.world.stop();
@@ -94,7 +94,7 @@ export class Stage {
   async finish(): Promise<void> {
     for (const load of this.#loads) await load.ends();
     await this.agree();
-    const lone = [...this.cluster.ledger.facts.chosen.values()].find(({ members }) => members.length < 2);
+    const lone = [...this.cluster.oracle.facts.chosen.values()].find(({ members }) => members.length < 2);
     if (lone !== undefined) throw new Error(`view ${lone.vid} has one copy only`);
   }
 
@@ -107,11 +107,11 @@ export class Stage {
   }
 
   /** Waits until it is so, and fails if it is not within so many milliseconds. */
-  async until(what: string, isSo: () => boolean, withinMs: number = STEP_MS): Promise<void> {
+  async until(what: string, condition: () => boolean, withinMs: number = STEP_MS): Promise<void> {
     const end = this.world.now + withinMs;
-    this.#awaited = isSo;
+    this.#awaited = condition;
     this.world.touch();
-    while (!isSo()) {
+    while (!condition()) {
       if (this.world.now >= end) throw new Error(`not within ${withinMs} ms: ${what}; ${this.cluster.views()}`);
       await this.#run(end);
     }
@@ -187,7 +187,7 @@ export class Stage {
 
   /** The newest view that was ever chosen. */
   get newest(): View {
-    const { facts } = this.cluster.ledger;
+    const { facts } = this.cluster.oracle;
     return facts.chosen.get(facts.newestChosen)!;
   }
 
@@ -213,7 +213,7 @@ export class Stage {
 
   /** Asserts the whole sequence of chosen views. The primary is the capital letter: `hadViews("Abc", "Bc")`. */
   hadViews(...expected: string[]): void {
-    const chosen = [...this.cluster.ledger.facts.chosen.values()]
+    const chosen = [...this.cluster.oracle.facts.chosen.values()]
       .sort((a, b) => a.vid - b.vid)
       .map((view) => membersOf(view).replace(view.primary, view.primary.toUpperCase()));
     assertViews(chosen, expected);
@@ -229,9 +229,9 @@ export class Stage {
 
   /** All nodes that run are members, have applied the same, and are equal. (That equal places are equal the ledger sees.) */
   async agree(): Promise<void> {
-    const { ledger, nodes } = this.cluster;
+    const { oracle, nodes } = this.cluster;
     await this.until("all nodes that run are equal", () =>
-      nodes.every(({ up, core }) => !up || (core !== undefined && core.applied === ledger.facts.committedThrough)),
+      nodes.every(({ up, core }) => !up || (core !== undefined && core.applied === oracle.facts.committedThrough)),
     );
     const hashes = new Set(nodes.flatMap(({ core }) => (core === undefined ? [] : [core.state.hash])));
     if (hashes.size !== 1) throw new Error(`the states differ: ${this.cluster.views()}`);
@@ -293,8 +293,8 @@ function drawn(random: Random, { nodes, core }: StageOptions): ConstructorParame
     nodes,
     clients: MOST_CLIENTS,
     options: { ...CORE_DEFAULTS, snapshotEveryBytes, ...core },
-    turnMs: random.pick([0, 0.2, 1]),
+    iterationMs: random.pick([0, 0.2, 1]),
     segmentBytes: random.pick([4_000, 1 << 20]),
-    drift: MOST_DRIFT,
+    drift: MAX_DRIFT,
   };
 }

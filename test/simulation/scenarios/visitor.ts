@@ -1,4 +1,5 @@
 // The clients of a stage: the real library on simulated machines. They do nothing by themselves.
+
 import type { ClientCore } from "../../../src/client/contract.ts";
 import { startCore } from "../../../src/client/core.ts";
 import type { ClientOptions } from "../../../src/client/options.ts";
@@ -9,12 +10,15 @@ import { locks } from "../../../src/locks/machine/machine.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
 import { realCoreFactory } from "../../../src/replica/core-factory.ts";
 import type { Workload } from "../../../src/simulator/workload/contract.ts";
-import { watchedLocks } from "../../../src/simulator/workload/lock-checks.ts";
 import type { ClusterParts } from "../../../src/simulator/world/cluster.ts";
 import type { Host } from "../../../src/simulator/world/process.ts";
 import type { SimClient } from "../../../src/simulator/world/sim-client.ts";
 import { tally } from "../../harness/tally.ts";
 import { drained } from "../fast-parts.ts";
+import { allRules } from "../rules/all.ts";
+import { clientBeliefs } from "../rules/client-beliefs.ts";
+import { LockModel } from "../rules/lock-model.ts";
+import { watchedLocks } from "../workloads/locks/checked-machine.ts";
 
 /** The default of the client library. */
 export const TTL_MS = 10_000;
@@ -35,8 +39,9 @@ export const PARTS: ClusterParts = {
   machine: (violated) => replicated([kv, tally, watchedLocks(violated)]),
   replay: () => replicated([kv, tally, locks]),
   makeCoreFactory: realCoreFactory,
-  connect: (transport, life, urls) => startCore({ cluster: urls, transport, environment: life, machines: VERSIONS }),
+  connect: (transport, proc, urls) => startCore({ cluster: urls, transport, environment: proc, machines: VERSIONS }),
   workload: () => NOTHING,
+  rules: (cluster) => allRules(new LockModel(), clientBeliefs(cluster)),
 };
 
 export class Visitor {

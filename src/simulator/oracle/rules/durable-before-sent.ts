@@ -9,7 +9,7 @@ import type { PeerMessage, Promised } from "../../../protocol/messages.ts";
 import type { Identity } from "../../../protocol/view.ts";
 import { identityKey, keyOf } from "../disk-model.ts";
 import { type Facts, holdsChain, type NodeFacts } from "../facts.ts";
-import type { Rule } from "../observer.ts";
+import type { Rule } from "../rule.ts";
 
 export const durableBeforeSent: Rule = {
   number: 2,

@@ -4,19 +4,19 @@
  * @module
  */
 import type { Facts } from "../facts.ts";
-import type { StateEye } from "../observed.ts";
-import type { Rule } from "../observer.ts";
-import { directLook, snapshotLook } from "./state-looks.ts";
+import type { ObservedState } from "../observed.ts";
+import type { Rule } from "../rule.ts";
+import { directDigest, snapshotDigest } from "./state-digests.ts";
 
 /** The ledger makes so many snapshots of its own in a run, to hold those of the nodes against. */
-const OWN_SNAPSHOTS = 8;
+const MAX_OWN_SNAPSHOTS = 8;
 
 /** The ledger restores a snapshot of its own state at most once in so many entries. */
-const RESTORES_EVERY = 40;
+const RESTORE_INTERVAL_ENTRIES = 40;
 
 interface Seen {
   readonly value: number;
-  readonly who: string;
+  readonly source: string;
 }
 
 export const equalStates: Rule = {
@@ -27,15 +27,15 @@ export const equalStates: Rule = {
     const hashes = new Map<number, Seen>();
     const snapshots = new Map<number, Seen>();
     /** Of states as they were when a snapshot of them was begun. */
-    const looks = new Map<number, Seen>();
+    const digests = new Map<number, Seen>();
     /** The place at which a node has just restored its state from a snapshot. */
     const restored = new Map<string, number>();
     let own = 0;
     let restoresFrom = 0;
-    const compare = (known: Map<number, Seen>, at: number, value: number, who: string, what: string): void => {
+    const compare = (known: Map<number, Seen>, at: number, value: number, source: string, what: string): void => {
       const before = known.get(at);
-      if (before === undefined) known.set(at, { value, who });
-      else if (before.value !== value) violated(`${who} and ${before.who} differ in ${what} at ${at}`);
+      if (before === undefined) known.set(at, { value, source });
+      else if (before.value !== value) violated(`${source} and ${before.source} differ in ${what} at ${at}`);
     };
     return {
       recovered(node, state) {
@@ -43,34 +43,34 @@ export const equalStates: Rule = {
         if (state.snapshot !== undefined) restored.set(node.id, state.snapshot.at.seqno);
       },
       saves(node, core, { seqno }) {
-        if (!looks.has(seqno)) looks.set(seqno, { value: directLook(core.state), who: node.id });
+        if (!digests.has(seqno)) digests.set(seqno, { value: directDigest(core.state), source: node.id });
       },
       answered(node, core, _client, message) {
         if (message.type !== "copied" || message.index > 0) return;
         const { seqno } = message.at;
         const state = facts.replay?.applied === seqno ? facts.replay.state : core.state;
-        if (!snapshots.has(seqno)) snapshots.set(seqno, { value: snapshotLook(state), who: node.id });
-        if (!looks.has(seqno)) looks.set(seqno, { value: directLook(core.state), who: node.id });
+        if (!snapshots.has(seqno)) snapshots.set(seqno, { value: snapshotDigest(state), source: node.id });
+        if (!digests.has(seqno)) digests.set(seqno, { value: directDigest(core.state), source: node.id });
       },
       copied({ at: { seqno }, digest, state }) {
         compare(snapshots, seqno, digest, "a copy", "the snapshots of their states");
-        compare(looks, seqno, directLook(state), "a copy", "their sessions or locks");
+        compare(digests, seqno, directDigest(state), "a copy", "their sessions or locks");
         const replayed = facts.replay?.hashAt(seqno);
         if (replayed !== undefined && replayed !== state.hash)
           violated(`a copy differs in its state at ${seqno} from a full replay`);
       },
       snapshot(node, { at }, digest) {
         if (digest === undefined) return;
-        if (facts.replay?.applied === at.seqno && !snapshots.has(at.seqno) && own++ < OWN_SNAPSHOTS)
-          snapshots.set(at.seqno, { value: snapshotLook(facts.replay.state), who: "a full replay" });
+        if (facts.replay?.applied === at.seqno && !snapshots.has(at.seqno) && own++ < MAX_OWN_SNAPSHOTS)
+          snapshots.set(at.seqno, { value: snapshotDigest(facts.replay.state), source: "a full replay" });
         compare(snapshots, at.seqno, digest, node.id, "their snapshots");
       },
       moved(node, core, before, event) {
         if (event.type === "snapshotInstalled") restored.set(node.id, event.snapshot.at.seqno);
         const { applied, state } = core;
         if (restored.get(node.id) === applied) {
-          compare(snapshots, applied, snapshotLook(state), `${node.id}, restored,`, "the snapshots of their states");
-          compare(looks, applied, directLook(state), `${node.id}, restored,`, "their sessions or locks");
+          compare(snapshots, applied, snapshotDigest(state), `${node.id}, restored,`, "the snapshots of their states");
+          compare(digests, applied, directDigest(state), `${node.id}, restored,`, "their sessions or locks");
         }
         restored.delete(node.id);
         // Rule 18 watches a node that a fault has made differ.
@@ -82,8 +82,8 @@ export const equalStates: Rule = {
       // What somebody is still to be told is the rarest thing that a snapshot has to hold.
       applied({ seqno }, { notices }) {
         if (notices.length === 0 || seqno < restoresFrom || facts.replay === undefined) return;
-        restoresFrom = seqno + RESTORES_EVERY;
-        if (directLook(facts.replay.restored()) !== directLook(facts.replay.state))
+        restoresFrom = seqno + RESTORE_INTERVAL_ENTRIES;
+        if (directDigest(facts.replay.restored()) !== directDigest(facts.replay.state))
           violated(`a snapshot of the state at ${seqno} restores to another`);
       },
       committed(node, _view, from, through) {
@@ -102,17 +102,20 @@ export const equalStates: Rule = {
 function differencesAtEnd(facts: Facts): string[] {
   const faults: string[] = [];
   const states = [...statesOf(facts)];
-  for (const [index, [who, applied, state]] of states.entries()) {
-    const other = states.findIndex(([, place]) => place === applied);
+  for (const [index, [source, applied, state]] of states.entries()) {
+    const other = states.findIndex(([, committed]) => committed === applied);
     const [before, , first] = states[other] as (typeof states)[number];
     if (other === index) continue;
-    const isSame = snapshotLook(state) === snapshotLook(first) && directLook(state) === directLook(first);
-    if (!isSame) faults.push(`${who} and ${before} differ in their whole states at ${applied}`);
+    const isSame = snapshotDigest(state) === snapshotDigest(first) && directDigest(state) === directDigest(first);
+    if (!isSame) faults.push(`${source} and ${before} differ in their whole states at ${applied}`);
   }
   return faults;
 }
 
-function* statesOf({ replay, nodes }: Facts): Generator<readonly [who: string, applied: number, state: StateEye]> {
+function* statesOf({
+  replay,
+  nodes,
+}: Facts): Generator<readonly [source: string, applied: number, state: ObservedState]> {
   if (replay !== undefined) yield ["a full replay", replay.applied, replay.state];
   for (const { id, core } of nodes.values()) if (core !== undefined) yield [id, core.applied, core.state];
 }

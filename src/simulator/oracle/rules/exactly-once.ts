@@ -5,8 +5,8 @@
  */
 import { sessionIdOf } from "../../../protocol/session.ts";
 import type { Viewstamp } from "../../../protocol/view.ts";
-import { hashBytes } from "../chain.ts";
-import type { Rule } from "../observer.ts";
+import { hashBytes } from "../hashes.ts";
+import type { Rule } from "../rule.ts";
 
 export const exactlyOnce: Rule = {
   number: 9,

@@ -7,8 +7,8 @@ import type { StorageRecord } from "../../../protocol/storage.ts";
 import { sameIdentity, type View, type Viewstamp } from "../../../protocol/view.ts";
 import { identityKey, viewKey } from "../disk-model.ts";
 import type { Facts, NodeFacts } from "../facts.ts";
-import type { CoreEye, Position } from "../observed.ts";
-import type { Rule } from "../observer.ts";
+import type { ObservedCore, Position } from "../observed.ts";
+import type { Rule } from "../rule.ts";
 import { faultOfChange } from "./view-changes.ts";
 
 export const inSync: Rule = {
@@ -80,8 +80,8 @@ function faultOfRecord(
     case "append": {
       const vid = record.entries.at(-1)?.vid ?? 0;
       const { identity } = node;
-      const isStamped = identity !== undefined && admitting.get(vid) === identityKey(identity);
-      return isStamped ? `appends in view ${vid} after it has proposed to admit a learner` : undefined;
+      const isOwnEntry = identity !== undefined && admitting.get(vid) === identityKey(identity);
+      return isOwnEntry ? `appends in view ${vid} after it has proposed to admit a learner` : undefined;
     }
     default:
       return undefined;
@@ -99,17 +99,17 @@ function faultOfView(facts: Facts, view: View): string | undefined {
 function faultOfDrop(facts: Facts, node: NodeFacts, seqno: number): string | undefined {
   const { written } = node.data;
   const first = seqno + 1;
-  const stampedIn = written.log.vidAt(first);
-  if (stampedIn === undefined || first <= written.log.base.seqno) return undefined;
-  const name = `${stampedIn}.${first}`;
+  const entryVid = written.log.vidAt(first);
+  if (entryVid === undefined || first <= written.log.base.seqno) return undefined;
+  const name = `${entryVid}.${first}`;
   if (isCommittedBy(facts, first, written.vid) && written.log.chainAt(first) === facts.chainAt(first))
     return `drops entry ${name}, which is committed`;
-  if (stampedIn === written.vid) return `drops entry ${name} of its own view`;
-  const level = written.binding;
-  if (level !== undefined && seqno < level.through.seqno)
-    return `drops entry ${name}, and has promised to hold its log through ${level.through.seqno}`;
+  if (entryVid === written.vid) return `drops entry ${name} of its own view`;
+  const caughtUp = written.binding;
+  if (caughtUp !== undefined && seqno < caughtUp.through.seqno)
+    return `drops entry ${name}, and has promised to hold its log through ${caughtUp.through.seqno}`;
   const theirs = facts.leaderOf(written.vid)?.data.written.log;
-  if (theirs !== undefined && first > theirs.base.seqno && theirs.vidAt(first) === stampedIn)
+  if (theirs !== undefined && first > theirs.base.seqno && theirs.vidAt(first) === entryVid)
     return `drops entry ${name}, which the primary of view ${written.vid} has too`;
   return undefined;
 }
@@ -118,15 +118,15 @@ function faultOfDrop(facts: Facts, node: NodeFacts, seqno: number): string | und
 function faultOfSnapshot(node: NodeFacts, at: Viewstamp): string | undefined {
   const { written } = node.data;
   if (written.log.holds(at)) return undefined;
-  const level = written.binding;
-  if (level !== undefined && at.seqno < level.through.seqno)
-    return `takes a snapshot of ${at.seqno}, and has promised to hold its log through ${level.through.seqno}`;
+  const caughtUp = written.binding;
+  if (caughtUp !== undefined && at.seqno < caughtUp.through.seqno)
+    return `takes a snapshot of ${at.seqno}, and has promised to hold its log through ${caughtUp.through.seqno}`;
   const self = node.identity;
   const isMember = self !== undefined && written.view?.members.some((member) => sameIdentity(member, self)) === true;
   return isMember ? `takes a snapshot of ${at.seqno} as a member of view ${written.vid}` : undefined;
 }
 
-function faultOfMove(facts: Facts, node: NodeFacts, core: CoreEye, before: Position): string | undefined {
+function faultOfMove(facts: Facts, node: NodeFacts, core: ObservedCore, before: Position): string | undefined {
   const vid = core.view?.vid ?? 0;
   const was = before.view?.vid ?? 0;
   const { end } = core.log;
@@ -144,6 +144,6 @@ function faultOfMove(facts: Facts, node: NodeFacts, core: CoreEye, before: Posit
  * and it may follow the primary of an older view that has no such entry.
  */
 function isCommittedBy(facts: Facts, seqno: number, vid: number): boolean {
-  const place = facts.committed(seqno);
-  return place !== undefined && place.inView <= vid;
+  const committed = facts.committed(seqno);
+  return committed !== undefined && committed.inView <= vid;
 }

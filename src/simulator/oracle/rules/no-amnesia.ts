@@ -4,7 +4,7 @@
  */
 import { includesIdentity, type View } from "../../../protocol/view.ts";
 import { identityKey } from "../disk-model.ts";
-import type { Rule } from "../observer.ts";
+import type { Rule } from "../rule.ts";
 
 export const noAmnesia: Rule = {
   number: 6,
@@ -17,9 +17,11 @@ export const noAmnesia: Rule = {
       },
       committed(node, view, _from, through) {
         for (const member of view.members) {
-          const ruined = facts.dataOf.get(identityKey(member))?.ruined;
-          if (ruined === undefined || facts.holdsCommitted(member, through)) continue;
-          violated(`${node.id} commits ${through} and counts ${identityKey(member)}, which cannot have it: ${ruined}`);
+          const lostBecause = facts.dataOf.get(identityKey(member))?.lostBecause;
+          if (lostBecause === undefined || facts.holdsCommitted(member, through)) continue;
+          violated(
+            `${node.id} commits ${through} and counts ${identityKey(member)}, which cannot have it: ${lostBecause}`,
+          );
         }
       },
       writing(node, record) {
@@ -31,8 +33,8 @@ export const noAmnesia: Rule = {
       sent(node, to, message) {
         const { type } = message;
         if (type !== "promise" && type !== "accepted" && type !== "invoked" && type !== "leveled") return;
-        if (node.data.ruined !== undefined)
-          violated(`${node.id} sent ${type} to ${to} from data that is not whole: ${node.data.ruined}`);
+        if (node.data.lostBecause !== undefined)
+          violated(`${node.id} sent ${type} to ${to} from data that is not whole: ${node.data.lostBecause}`);
         if (type !== "promise" && type !== "accepted") return;
         const base = facts.chosen.get(message.instance - 1);
         const { identity } = node;

@@ -4,8 +4,8 @@
  */
 import type { DurableState } from "../../../protocol/storage.ts";
 import type { NodeFacts } from "../facts.ts";
-import type { Rule } from "../observer.ts";
 import type { Recovery } from "../recovery.ts";
+import type { Rule } from "../rule.ts";
 
 export const noCorruption: Rule = {
   number: 11,
@@ -16,22 +16,22 @@ export const noCorruption: Rule = {
         const fault = faultOf(node, state, recovery);
         if (fault !== undefined) violated(`${node.id} ${fault}`);
       },
-      settingAside(node, reason) {
+      quarantining(node, reason) {
         // What a running node lacks only a fault can have taken.
-        if (node.data.ruined === undefined) violated(`${node.id} sets its data aside without need: ${reason}`);
+        if (node.data.lostBecause === undefined) violated(`${node.id} sets its data aside without need: ${reason}`);
       },
     };
   },
 };
 
 function faultOf(node: NodeFacts, state: DurableState, recovery: Recovery): string | undefined {
-  const { ruined, durable } = node.data;
+  const { lostBecause, durable } = node.data;
   switch (recovery.kind) {
     case "known":
       return undefined;
     case "setAside": {
       // An identity given to a storage that was closed before it was written does not count.
-      const isNeeded = ruined !== undefined || durable.identity === undefined;
+      const isNeeded = lostBecause !== undefined || durable.identity === undefined;
       return isNeeded ? undefined : `set its data aside without need: ${recovery.reason}`;
     }
     case "unknown":

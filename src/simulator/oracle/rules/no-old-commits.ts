@@ -3,7 +3,7 @@
  * @module
  */
 import { entryIn } from "../facts.ts";
-import type { Rule } from "../observer.ts";
+import type { Rule } from "../rule.ts";
 
 export const noOldCommits: Rule = {
   number: 5,
@@ -23,13 +23,13 @@ export const noOldCommits: Rule = {
         if (core.activeVid === undefined || core.activeVid >= facts.newestActive || core.role !== "primary") return;
         // What it holds at that place must be what the newer view began with.
         const entry = entryIn(core, core.commit);
-        const place = facts.committed(core.commit);
-        if (entry !== undefined && place !== undefined && entry.vid !== place.entry.vid)
+        const committed = facts.committed(core.commit);
+        if (entry !== undefined && committed !== undefined && entry.vid !== committed.entry.vid)
           violated(
             `${node.id} has committed ${entry.vid}.${core.commit} in view ${core.activeVid}, and view ${facts.newestActive} is active with another entry there`,
           );
       },
-      says(node, core, to, message) {
+      decidesToSend(node, core, to, message) {
         // Who knows a newer view acknowledges nothing in an older one, or that could go on committing.
         if (message.type === "invoked" && message.vid < (core.view?.vid ?? 0))
           violated(`${node.id} acknowledges view ${message.vid} to ${to}, and knows view ${core.view?.vid}`);

@@ -3,20 +3,20 @@
  * @module
  */
 import type { Entry } from "../../../protocol/entry.ts";
-import { hashEntry } from "../chain.ts";
-import type { Rule } from "../observer.ts";
+import { hashEntry } from "../hashes.ts";
+import type { Rule } from "../rule.ts";
 
 export const onePrimary: Rule = {
   number: 4,
   statement: "A view has at most one active primary and is activated by one process. A viewstamp identifies one entry.",
   watch(facts, violated) {
     /** By seqno and vid: the hash of the entry. */
-    const stamped = new Map<number, Map<number, number>>();
+    const entryHashes = new Map<number, Map<number, number>>();
     /** The view that each node found on its disk at the start of this life. */
     const found = new Map<string, number>();
-    const stamp = (id: string, entry: Entry): void => {
-      let views = stamped.get(entry.seqno);
-      if (views === undefined) stamped.set(entry.seqno, (views = new Map()));
+    const remember = (id: string, entry: Entry): void => {
+      let views = entryHashes.get(entry.seqno);
+      if (views === undefined) entryHashes.set(entry.seqno, (views = new Map()));
       const before = views.get(entry.vid);
       const hash = hashEntry(entry);
       if (before === undefined) views.set(entry.vid, hash);
@@ -30,23 +30,23 @@ export const onePrimary: Rule = {
         const before = facts.activations.get(view.vid);
         if (view.primary !== node.id)
           violated(`${node.id} activates view ${view.vid}, whose primary is ${view.primary}`);
-        if (before !== undefined && (before.id !== node.id || before.life !== node.life))
+        if (before !== undefined && (before.id !== node.id || before.run !== node.run))
           violated(
-            `view ${view.vid} is activated by ${before.id} (run ${before.life}) and ${node.id} (run ${node.life})`,
+            `view ${view.vid} is activated by ${before.id} (run ${before.run}) and ${node.id} (run ${node.run})`,
           );
         if (found.get(node.id) === view.vid) violated(`${node.id} activates view ${view.vid}, found on its own disk`);
       },
       sent(node, _to, message) {
         if (message.type !== "invoke" && message.type !== "heartbeat") return;
         const lead = facts.leads.get(message.vid);
-        if (lead === undefined || (lead.id === node.id && lead.life === node.life && lead.start === message.start))
+        if (lead === undefined || (lead.id === node.id && lead.run === node.run && lead.start === message.start))
           return;
         violated(
-          `view ${message.vid} is led by ${lead.id} (run ${lead.life}) from ${lead.start} and ${node.id} (run ${node.life}) from ${message.start}`,
+          `view ${message.vid} is led by ${lead.id} (run ${lead.run}) from ${lead.start} and ${node.id} (run ${node.run}) from ${message.start}`,
         );
       },
       writing(node, record) {
-        if (record.kind === "append") for (const entry of record.entries) stamp(node.id, entry);
+        if (record.kind === "append") for (const entry of record.entries) remember(node.id, entry);
       },
     };
   },

@@ -8,23 +8,25 @@ import type { StorageRecord } from "../../../protocol/storage.ts";
 import { quorumOf, type View } from "../../../protocol/view.ts";
 import { identityKey, viewKey } from "../disk-model.ts";
 import { ballotName, type Facts, type NodeFacts } from "../facts.ts";
-import type { CoreEye, Proposal } from "../observed.ts";
-import type { Rule } from "../observer.ts";
+import type { ObservedCore, Proposal } from "../observed.ts";
+import type { Rule } from "../rule.ts";
 
 export const oneValue: Rule = {
   number: 1,
   statement: "At most one value is decided for a Paxos instance, and at most one is accepted under a ballot.",
   watch(facts, violated) {
     const campaigns = new Map<string, number>();
-    const one = (instance: number, ballot: Ballot, value: View, who: string): void => {
+    const one = (instance: number, ballot: Ballot, value: View, source: string): void => {
       const known = facts.proposals.get(instance)?.find((proposal) => compareBallots(proposal.ballot, ballot) === 0);
       if (known !== undefined && known.key !== viewKey(value))
-        violated(`${who}: ballot ${ballotName(instance, ballot)} has two values, ${known.key} and ${viewKey(value)}`);
+        violated(
+          `${source}: ballot ${ballotName(instance, ballot)} has two values, ${known.key} and ${viewKey(value)}`,
+        );
     };
-    const decide = (view: View, who: string): void => {
+    const decide = (view: View, source: string): void => {
       const known = facts.chosen.get(view.vid);
       if (known !== undefined && viewKey(known) !== viewKey(view))
-        violated(`${who}: view ${view.vid} is decided as ${viewKey(known)} and as ${viewKey(view)}`);
+        violated(`${source}: view ${view.vid} is decided as ${viewKey(known)} and as ${viewKey(view)}`);
     };
     return {
       sent(node, _to, message) {
@@ -34,9 +36,9 @@ export const oneValue: Rule = {
           const name = ballotName(message.view.vid + 1, message.ballot);
           // Another view 1, after one that was given up with its founder's disk, has instances of its own.
           const campaign = `${name} after ${viewKey(message.view)}`;
-          const life = campaigns.get(campaign);
-          if (life === undefined) campaigns.set(campaign, node.life);
-          else if (life !== node.life) violated(`${node.id} uses ballot ${name} again in another process run`);
+          const run = campaigns.get(campaign);
+          if (run === undefined) campaigns.set(campaign, node.run);
+          else if (run !== node.run) violated(`${node.id} uses ballot ${name} again in another process run`);
         }
       },
       writing(node, record) {
@@ -107,8 +109,8 @@ function promiseFault(facts: Facts, proposer: NodeFacts, proposal: Proposal, bas
   const { identity } = proposer;
   if (identity === undefined) return undefined;
   const own = ownAccepted(proposer, instance, ballot);
-  const reports = [...facts.promises(instance, ballot)].filter(([who]) => isAcceptor(base, who));
-  const reported = reports.filter(([who]) => who !== identityKey(identity)).map(([, accepted]) => accepted);
+  const reports = [...facts.promises(instance, ballot)].filter(([source]) => isAcceptor(base, source));
+  const reported = reports.filter(([source]) => source !== identityKey(identity)).map(([, accepted]) => accepted);
   if (isAcceptor(base, identityKey(identity))) reported.push(own);
   const needed = quorumOf(base);
   if (reported.length < needed) return `after ${reported.length} of ${needed} promises`;
@@ -135,7 +137,7 @@ function isAcceptor(base: View, key: string): boolean {
 }
 
 /** To promise or to accept under a ballot is to take part in none below it, in this life as in all later ones. */
-function forgottenBallot({ config }: CoreEye, record: StorageRecord): string | undefined {
+function forgottenBallot({ config }: ObservedCore, record: StorageRecord): string | undefined {
   if (config === undefined || (record.kind !== "promised" && record.kind !== "accepted")) return undefined;
   const ballot = record.kind === "promised" ? record.ballot : record.accepted.ballot;
   const { instance, promised } = config.acceptor;

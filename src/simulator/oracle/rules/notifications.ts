@@ -1,0 +1,88 @@
+/**
+ * The part of rule 14 that holds for any machine: a primary sends a session all its outstanding notifications before it
+ * answers the session's keep-alive.
+ * @module
+ */
+import { sessionIdOf } from "../../../protocol/session.ts";
+import type { NodeFacts } from "../facts.ts";
+import { hashBytes } from "../hashes.ts";
+import type { ObservedCore } from "../observed.ts";
+import type { Rule, Violated, Watcher } from "../rule.ts";
+
+export const notifications: Rule = {
+  number: 14,
+  statement: "A free lock with a waiter is always being granted, also after a failover.",
+  watch: (_facts, violated) => watchNotifications(violated),
+};
+
+/** Lets the rule of a particular machine check more. */
+export interface NotificationHooks {
+  /** A notification was sent again on a new connection. */
+  resent(body: Uint8Array): void;
+  keptAlive(node: NodeFacts, core: ObservedCore, session: string, outstanding: readonly Uint8Array[]): void;
+}
+
+export function watchNotifications(violated: Violated, hooks?: NotificationHooks): Watcher {
+  /** By question: the session that asks to be kept alive. */
+  const keepAlives = new Map<string, string>();
+  /** By connection: the notices that were sent on it. */
+  const delivered = new Map<string, Set<number>>();
+  /** By session: the connection on which it spoke last, as long as that is there. Only who is on it hears anything. */
+  const lastConnection = new Map<string, string>();
+  /** Notices that were ever sent. */
+  const ever = new Set<number>();
+  /** Sessions kept alive in the present step, with their connections. */
+  const kept: (readonly [session: string, connection: string])[] = [];
+  return {
+    asked(node, _core, client, message) {
+      const { type } = message;
+      if (type !== "keepAlive" && type !== "request") return;
+      const [connection, session] = [connectionOf(node, client), sessionIdOf(message.session)];
+      lastConnection.set(session, connection);
+      if (type === "keepAlive") keepAlives.set(`${connection} ${message.xid}`, session);
+    },
+    gone(node, client) {
+      const connection = connectionOf(node, client);
+      for (const [session, last] of lastConnection) if (last === connection) lastConnection.delete(session);
+    },
+    answered(node, _core, client, message) {
+      const { type } = message;
+      if (type !== "notice" && type !== "keptAlive" && type !== "declined") return;
+      const connection = connectionOf(node, client);
+      if (type === "notice") {
+        const hash = hashBytes(message.body);
+        if (ever.has(hash) && !listOf(delivered, connection).has(hash)) hooks?.resent(message.body);
+        ever.add(hash);
+        listOf(delivered, connection).add(hash);
+        return;
+      }
+      const question = `${connection} ${message.xid}`;
+      const session = keepAlives.get(question);
+      keepAlives.delete(question);
+      if (session !== undefined && type === "keptAlive") kept.push([session, connection]);
+    },
+    answeredAll(node, core) {
+      for (const [session, connection] of kept) {
+        if (lastConnection.get(session) !== connection) continue;
+        const sent = delivered.get(connection);
+        const outstanding = core.state.machine.outstanding(session);
+        if (outstanding.some((body) => sent?.has(hashBytes(body)) !== true))
+          violated(
+            `${node.id} keeps session ${session} alive and does not tell it what is outstanding (whatever comes into a machine's notices has to be notified, too)`,
+          );
+        hooks?.keptAlive(node, core, session, outstanding);
+      }
+      kept.length = 0;
+    },
+  };
+}
+
+function connectionOf(node: NodeFacts, client: number): string {
+  return `${node.id} ${node.run} ${client}`;
+}
+
+function listOf(lists: Map<string, Set<number>>, key: string): Set<number> {
+  let list = lists.get(key);
+  if (list === undefined) lists.set(key, (list = new Set()));
+  return list;
+}

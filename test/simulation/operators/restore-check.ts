@@ -1,0 +1,154 @@
+/**
+ * What comes after a run in which copies were taken: a new cluster, from one of the copies or by force from what one node has
+ * on its disk.
+ * @module
+ */
+
+import type { CopiedState } from "../../../src/client/admin/backup.ts";
+import {
+  type ChunkList,
+  clusterOfCopy,
+  clusterOfRemains,
+  DEFAULT_SKIP,
+  type NewCluster,
+} from "../../../src/offline/new-cluster.ts";
+import { salvage } from "../../../src/offline/salvage.ts";
+import type { ReplicatedMachine } from "../../../src/protocol/machine.ts";
+import type { Done } from "../../../src/protocol/storage.ts";
+import type { Member } from "../../../src/protocol/view.ts";
+import { placeOfState } from "../../../src/rsm/state/state-chunks.ts";
+import type { ObservedState } from "../../../src/simulator/oracle/observed.ts";
+import { askState } from "../../../src/simulator/oracle/replay.ts";
+import type { Plan } from "../../../src/simulator/plan.ts";
+import type { ClusterParts, SimCluster } from "../../../src/simulator/world/cluster.ts";
+import type { SimNode } from "../../../src/simulator/world/node.ts";
+import type { Random } from "../../../src/simulator/world/random.ts";
+import type { DiskReader, Got } from "../../../src/storage/disk.ts";
+import { inTurn, type Step, then } from "../../../src/storage/steps.ts";
+import type { Question } from "../workloads/load.ts";
+
+import { MEMBERS, RestoredCluster, type RestoredData } from "./restored-cluster.ts";
+
+export interface BackupFile extends Pick<CopiedState, "at" | "machines"> {
+  readonly chunks: readonly Uint8Array[];
+}
+
+/** A copy, and the state that it restores to. */
+export interface KnownBackup {
+  readonly copy: BackupFile;
+  readonly state: ObservedState;
+}
+
+const CLUSTER_ID = "cafecafecafecafe";
+const READ_MS = 10_000;
+
+export class RestoreCheck {
+  readonly #cluster: SimCluster;
+  readonly #plan: Plan;
+  readonly #parts: ClusterParts;
+  readonly #random: Random;
+  readonly #questions: readonly Question[];
+
+  constructor(cluster: SimCluster, plan: Plan, parts: ClusterParts, questions: readonly Question[]) {
+    this.#cluster = cluster;
+    this.#plan = plan;
+    this.#parts = parts;
+    this.#random = cluster.world.random.fork("afterlife");
+    this.#questions = questions;
+  }
+
+  async begin(copies: readonly KnownBackup[]): Promise<void> {
+    const { world } = this.#cluster;
+    const { trace } = world;
+    const machine = this.#parts.replay?.();
+    const data =
+      machine === undefined || this.#random.chance(0.5)
+        ? this.#fromBackup(this.#random.pick(copies))
+        : await this.#fromNode(this.#random.pick(this.#cluster.nodes), machine);
+    if (data === undefined) return;
+    trace.log("", "-- a new cluster begins");
+    const seed = this.#random.bits();
+    const restored = new RestoredCluster(seed, this.#plan, this.#parts, trace.enabled, this.#cluster.violated);
+    await restored.live(data);
+    trace.lines.push(...restored.world.trace.lines);
+    trace.fold(restored.world.steps);
+  }
+
+  #fromBackup({ copy, state }: KnownBackup): RestoredData {
+    const { at, machines, chunks } = copy;
+    this.#cluster.world.trace.count("restored from a copy");
+    const members = MEMBERS.slice(0, this.#random.integer(1, 2));
+    return {
+      cluster: clusterOfCopy(CLUSTER_ID, { at, machines, ...inMemory(chunks) }, members, DEFAULT_SKIP),
+      known: this.#questions.map((question) => [question, askState(state, ...question)]),
+      usedThrough: this.#cluster.oracle.facts.committedThrough,
+    };
+  }
+
+  /** All has healed, and every node is a member: what any of them has durably is all that was ever committed. */
+  async #fromNode(node: SimNode, machine: ReplicatedMachine): Promise<RestoredData | undefined> {
+    const { oracle, world, violated } = this.#cluster;
+    node.autoRestart = false;
+    node.die(this.#random.chance(0.5) ? "power" : "kill");
+    let read: { readonly error: Error | undefined; readonly cluster: NewCluster | undefined } | undefined;
+    node.host.start((proc) =>
+      readRemains(node.disk.for(proc), machine, (error, cluster) => {
+        read = { error, cluster };
+      }),
+    );
+    await world.run(world.now + READ_MS);
+    node.host.die("kill");
+    if (read?.cluster === undefined) {
+      violated(11, `the data of ${node.id} cannot be recovered by force: ${String(read?.error)}`);
+      return undefined;
+    }
+    world.trace.count("recovered by force");
+    return {
+      cluster: read.cluster,
+      known: this.#questions.map((question) => [question, oracle.ask(...question)]),
+      usedThrough: oracle.facts.committedThrough,
+    };
+  }
+}
+
+/** What `viewstamp recover --force` makes of a disk, on which nothing is damaged. */
+function readRemains(disk: DiskReader, machine: ReplicatedMachine, done: Got<NewCluster>): void {
+  const failed: Done = (error) => done(error, undefined);
+  salvage(
+    disk,
+    placeOfState,
+    then(failed, (found) => {
+      if (found.damage !== undefined) return failed(new Error(found.damage));
+      const remains = { clusterId: CLUSTER_ID, found, member: MEMBERS[0] as Member, skip: DEFAULT_SKIP, machine };
+      clusterOfRemains(
+        remains,
+        then(failed, (cluster) => readAll(cluster, done)),
+      );
+    }),
+  );
+}
+
+/** The disk is not there any more when the chunks are wanted. */
+function readAll(cluster: NewCluster, done: Got<NewCluster>): void {
+  const { snapshot } = cluster;
+  if (snapshot === undefined) return done(undefined, cluster);
+  const chunks: Uint8Array[] = [];
+  const steps = Array.from({ length: snapshot.count }, (_, index): Step => {
+    const keep = (chunk: Uint8Array, next: Done): void => {
+      chunks.push(chunk);
+      next(undefined);
+    };
+    return (next) =>
+      snapshot.chunk(
+        index,
+        then(next, (chunk) => keep(chunk, next)),
+      );
+  });
+  inTurn(steps, (error) => {
+    done(error, error === undefined ? { ...cluster, snapshot: { at: snapshot.at, ...inMemory(chunks) } } : undefined);
+  });
+}
+
+function inMemory(chunks: readonly Uint8Array[]): ChunkList {
+  return { count: chunks.length, chunk: (index, done) => done(undefined, chunks[index]) };
+}

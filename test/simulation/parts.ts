@@ -1,0 +1,102 @@
+/**
+ * The real parts that the simulator runs by default: the core, the client, and the tester machine.
+ * @module
+ */
+
+import { startCore } from "../../src/client/core.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { kvVersion1 } from "../../src/kv/v1.ts";
+import { locks } from "../../src/locks/machine/machine.ts";
+import type { AnyMachine } from "../../src/machine/definition.ts";
+import { replicated } from "../../src/machine/replicated.ts";
+import { withSystem } from "../../src/machine/system.ts";
+import type { ReplicatedMachine } from "../../src/protocol/machine.ts";
+import { realCoreFactory } from "../../src/replica/core-factory.ts";
+import { RESTARTED_IN_UPGRADE } from "../../src/simulator/plan.ts";
+import type { Parts } from "../../src/simulator/simulation.ts";
+import { BackupOperator } from "./operators/backup-operator.ts";
+import { RestoreCheck } from "./operators/restore-check.ts";
+import type { CampaignPlan } from "./plan.ts";
+import { allRules } from "./rules/all.ts";
+import { clientBeliefs } from "./rules/client-beliefs.ts";
+import { LockModel } from "./rules/lock-model.ts";
+import { LockWitness } from "./rules/lock-witness.ts";
+import { added } from "./workloads/added-machine.ts";
+import { CampaignWorkload } from "./workloads/all.ts";
+import { watchedLocks } from "./workloads/locks/checked-machine.ts";
+import { testerOf } from "./workloads/tester-machine.ts";
+
+/** How many slices a migration dry run is padded with, so that a restart can interrupt it. */
+const LONG_DRY_RUN_SLICES = 200;
+
+export function realParts(plan: CampaignPlan): Parts {
+  const model = new LockModel();
+  let workload: CampaignWorkload;
+  const dryRunSlices = plan.newestBuild > 1 && plan.faults.includes(RESTARTED_IN_UPGRADE) ? LONG_DRY_RUN_SLICES : 0;
+  let watched: AnyMachine | undefined;
+  // A run with upgrades takes kv and locks from version 1 to 2 with its second program.
+  const builtIn = (build: number, lockMachine: AnyMachine): AnyMachine[] =>
+    build === 1 && plan.newestBuild > 1 ? [lockMachine.previous!, kvVersion1] : [lockMachine, kv];
+  const { addingBuild } = plan;
+  const adds = (build: number): boolean => addingBuild !== undefined && build >= addingBuild;
+  const testerVersion = (build: number): number => (adds(build) ? build - 1 : build);
+  // The programs before the one that adds a machine also lack the system machine, as the first release does.
+  const machineOf = (build: number, lockMachine: AnyMachine): ReplicatedMachine => {
+    const machines = [testerOf(testerVersion(build)), ...builtIn(build, lockMachine)];
+    if (addingBuild === undefined) return replicated(withSystem(machines));
+    return replicated(adds(build) ? withSystem([added, ...machines]) : machines);
+  };
+  const parts: Parts = {
+    machine: (violated, _node, build) =>
+      withLongDryRun(dryRunSlices, machineOf(build, (watched ??= watchedLocks(violated)))),
+    replay: () => machineOf(plan.newestBuild, locks),
+    makeCoreFactory: realCoreFactory,
+    connect: (transport, proc, urls) =>
+      startCore({
+        cluster: urls,
+        transport,
+        environment: proc,
+        machines: [
+          kv,
+          locks,
+          {
+            name: "tester",
+            version: plan.newestBuild === 1 ? 1 : 1 + Math.floor(proc.random() * testerVersion(plan.newestBuild)),
+          },
+        ],
+        sessionTtlMs: plan.sessionTtlMs,
+      }),
+    workload: (now, violated) =>
+      (workload = new CampaignWorkload(
+        { plan, now, violated, witness: new LockWitness(model, violated) },
+        model.counts,
+      )),
+    rules: (cluster) =>
+      allRules(
+        model,
+        clientBeliefs(cluster, (name, inside) => workload.believed(name, inside)),
+      ),
+    operators: (cluster) =>
+      plan.copies > 0
+        ? [new BackupOperator(cluster, plan, new RestoreCheck(cluster, plan, parts, workload.questions))]
+        : [],
+  };
+  return parts;
+}
+
+/** To try whether a state can be migrated takes so many slices more, as if it were larger. */
+function withLongDryRun(slices: number, machine: ReplicatedMachine): ReplicatedMachine {
+  if (slices === 0) return machine;
+  const rehearse = machine.rehearse.bind(machine);
+  return Object.assign(machine, {
+    *rehearse(): Generator<number, boolean> {
+      for (let slice = 0; slice < slices; slice++) yield Number.POSITIVE_INFINITY;
+      const trial = rehearse();
+      for (;;) {
+        const step = trial.next();
+        if (step.done === true) return step.value;
+        yield step.value;
+      }
+    },
+  });
+}

@@ -1,0 +1,65 @@
+/**
+ * The plan of a campaign's run: the cluster, and the few traits that its workloads, machines and operators share.
+ * @module
+ */
+import { generatePlan, type Plan, type PlanOverrides, withoutOperations } from "../../src/simulator/plan.ts";
+import { Random } from "../../src/simulator/world/random.ts";
+
+/** `calls` runs only plain calls and faults. `locks` spends most calls on locks. */
+export const WORKS = ["calls", "locks"] as const;
+export type Work = (typeof WORKS)[number];
+
+export interface CampaignOverrides extends PlanOverrides {
+  readonly calls?: number;
+  readonly work?: Work;
+}
+
+export interface CampaignPlan extends Plan {
+  readonly seed: number;
+  /** `undefined` for the default mix. */
+  readonly work: Work | undefined;
+  /** Roughly how many calls all clients make together. Workloads scale with it. */
+  readonly calls: number;
+  /** How many calls one client has in flight. */
+  readonly lanes: number;
+  /** The minimum size of a register's value. */
+  readonly valueBytes: number;
+  /** The build that adds a machine instead of raising the tester's version. */
+  readonly addingBuild: number | undefined;
+  /** How many backups an operator requests during the fault phase. If any, the run ends with a restore. */
+  readonly copies: number;
+}
+
+const DEFAULT_CALLS = 200;
+const ADDED_MACHINE_CHANCE = 0.4;
+/** Large values make a snapshot longer than the window of chunks that is sent to a learner at once. */
+const LARGE_VALUE_BYTES = 20_000;
+const LARGE_VALUES_CHANCE = 0.02;
+/** Snapshots of large values take megabytes, so they must be rare. */
+const MIN_VALUES_PER_SNAPSHOT = 20;
+
+export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): CampaignPlan {
+  const plan = generatePlan(new Random(seed).fork("plan"), overrides);
+  const random = new Random(seed).fork("campaign");
+  const { work, calls = DEFAULT_CALLS } = overrides;
+  const shared = { seed, work, calls, lanes: random.pick([1, 2, 4, 8, 16]) };
+  const plain = { ...shared, work: "calls", valueBytes: 0, addingBuild: undefined, copies: 0 } as const;
+  if (work === "calls") return { ...withoutOperations(plan), ...plain, distance: 0 };
+  // The lock workload's timeouts assume a local network, and more calls would not finish in time.
+  if (plan.distance > 0) return { ...plan, ...plain, calls: Math.min(calls, DEFAULT_CALLS) };
+  const { options, newestBuild } = plan;
+  const valueBytes = random.chance(LARGE_VALUES_CHANCE) ? LARGE_VALUE_BYTES : 0;
+  const addsMachine = overrides.versions === undefined && newestBuild > 1 && random.chance(ADDED_MACHINE_CHANCE);
+  return {
+    ...plan,
+    ...shared,
+    valueBytes,
+    addingBuild: addsMachine ? random.integer(2, newestBuild) : undefined,
+    copies: random.pick([0, 0, 0, 0, 0, 0, 0, 1, 3, 8]),
+    options: {
+      ...options,
+      maxPendingBytes: options.maxPendingBytes + 3 * valueBytes,
+      snapshotEveryBytes: Math.max(options.snapshotEveryBytes, MIN_VALUES_PER_SNAPSHOT * valueBytes),
+    },
+  };
+}

@@ -1,0 +1,31 @@
+/**
+ * Every rule of docs/internals/invariants.md: those that hold for any machine, and those of the built-in machines.
+ * @module
+ */
+
+import type { Rule } from "../../../src/simulator/oracle/rule.ts";
+import { RULES } from "../../../src/simulator/oracle/rules.ts";
+import type { ObservedClients } from "./client-beliefs.ts";
+import { exclusion } from "./exclusion.ts";
+import { expiry } from "./expiry.ts";
+import { LockModel } from "./lock-model.ts";
+import { oneResult } from "./one-result.ts";
+import { servedResults } from "./served-results.ts";
+import { subscriptionRules } from "./subscriptions.ts";
+import { tokens } from "./tokens.ts";
+import { wakeUps } from "./wake-ups.ts";
+
+/** The rules for one run. A rule listed here replaces the general one with the same number. */
+export function allRules(model: LockModel = new LockModel(), clients?: ObservedClients): readonly Rule[] {
+  const own: readonly Rule[] = [
+    exclusion(model),
+    tokens(model, clients),
+    wakeUps(model),
+    expiry,
+    oneResult,
+    servedResults,
+    ...subscriptionRules,
+  ];
+  const general = RULES.filter(({ number }) => !own.some((rule) => rule.number === number));
+  return [...general, ...own].sort((a, b) => a.number - b.number);
+}

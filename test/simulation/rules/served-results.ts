@@ -1,0 +1,30 @@
+/**
+ * Rule 18. The oracle's own replay says which results are right; what a node believes about itself does not count.
+ * @module
+ */
+import type { ServerMessage } from "../../../src/protocol/client-messages.ts";
+import type { NodeFacts } from "../../../src/simulator/oracle/facts.ts";
+import type { ObservedCore } from "../../../src/simulator/oracle/observed.ts";
+import type { Rule } from "../../../src/simulator/oracle/rule.ts";
+
+const FROM_STATE: ReadonlySet<ServerMessage["type"]> = new Set(["reply", "answer", "notice", "copied", "published"]);
+
+export const servedResults: Rule = {
+  number: 18,
+  statement:
+    "A replica whose results differ from those that were served answers nothing from its state, saves no snapshot of it, and activates no view.",
+  watch(facts, violated) {
+    const check = (node: NodeFacts, { applied, state }: ObservedCore, what: string): void => {
+      const replayed = node.hasMiscomputed ? facts.replay?.hashAt(applied) : undefined;
+      if (replayed !== undefined && replayed !== state.hash)
+        violated(`${node.id} ${what}, and its results through ${applied} differ from those that were served`);
+    };
+    return {
+      answered(node, core, _client, { type }) {
+        if (FROM_STATE.has(type)) check(node, core, `sends a client "${type}"`);
+      },
+      saves: (node, core) => check(node, core, "saves a snapshot"),
+      activated: (node, core, view) => check(node, core, `activates view ${view.vid}`),
+    };
+  },
+};

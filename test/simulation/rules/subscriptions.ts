@@ -1,0 +1,13 @@
+/**
+ * Rules 19 to 23. They concern what a client's iterators yield, so the workload checks them (workload/watching.ts).
+ * @module
+ */
+import type { Rule } from "../../../src/simulator/oracle/rule.ts";
+
+export const subscriptionRules: readonly Rule[] = [
+  "A watcher sees changes in the order of the log, and a snapshot never takes it back.",
+  "A watcher misses no change: its snapshots are exact, and every later change reaches it.",
+  "A watcher sees no change twice.",
+  "A watcher sees each transaction whole, in one batch.",
+  "A live query never goes back, never repeats a result, and reaches the latest.",
+].map((statement, index) => ({ number: 19 + index, statement, watch: () => ({}) }));

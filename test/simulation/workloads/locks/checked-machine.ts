@@ -1,0 +1,69 @@
+/**
+ * Rules 12 and 14 as seen in the lock machine's state, after every step of every replica.
+ * @module
+ */
+
+import { type LockCommands, type LockMachine, locks } from "../../../../src/locks/machine/machine.ts";
+import type { LockTable } from "../../../../src/locks/machine/state.ts";
+import type {
+  AnyMachine,
+  Command,
+  CommandContext,
+  SessionEndContext,
+  StepContext,
+} from "../../../../src/machine/definition.ts";
+import type { Violated } from "../../../../src/simulator/workload/contract.ts";
+import { faultOfEnded, faultOfHolders } from "../../rules/exclusion.ts";
+import { faultOfQueue } from "../../rules/wake-ups.ts";
+
+/** The real lock machine, checked after every step in both of its versions. */
+export function watchedLocks(violated: Violated): AnyMachine {
+  const previous = watchedVersion(locks.previous as unknown as LockMachine, violated);
+  return Object.freeze({ ...watchedVersion(locks, violated), previous });
+}
+
+function watchedVersion(machine: LockMachine, violated: Violated): AnyMachine {
+  const watched = <Input, Output>(given: Command<LockTable, Input, Output>): Command<LockTable, Input, Output> =>
+    Object.assign((table: LockTable, input: Input, ctx: CommandContext) => {
+      const reply = given(table, input, ctx);
+      checkAll(table, violated);
+      return reply;
+    }, given);
+  const { acquire, acquireAll, release, cancel, settle, refill, inquire } = machine.commands;
+  const commands: LockCommands = {
+    ...machine.commands,
+    acquire: watched(acquire),
+    acquireAll: watched(acquireAll),
+    release: watched(release),
+    cancel: watched(cancel),
+    settle: watched(settle),
+    refill: watched(refill),
+    inquire: watched(inquire),
+  };
+  const sessionEnded = (table: LockTable, session: string, ctx: SessionEndContext): void => {
+    const names = table.namesOf(session);
+    machine.sessionEnded?.(table, session, ctx);
+    checkAll(table, violated);
+    for (const name of names) {
+      const left = faultOfEnded(session, name, table.get(name));
+      if (left !== undefined) violated(12, left);
+    }
+    if (table.groups.of(session).length > 0)
+      violated(12, `session ${session} has ended and one of its groups is still queued`);
+  };
+  const tick = (table: LockTable, ctx: StepContext): void => {
+    machine.tick?.(table, ctx);
+    checkAll(table, violated);
+  };
+  return Object.freeze({ ...machine, commands, sessionEnded, tick }) as unknown as AnyMachine;
+}
+
+/** A step may let somebody in at another lock than its own. */
+function checkAll(table: LockTable, violated: Violated): void {
+  for (const [name, lock] of table.from("")) {
+    const held = faultOfHolders(name, lock);
+    if (held !== undefined) violated(12, held);
+    const queued = faultOfQueue(table, name, lock);
+    if (queued !== undefined) violated(14, queued);
+  }
+}
