@@ -103,6 +103,7 @@ export class Campaigns {
   }
 
   admit(learner: Member, now: number): void {
+    assert(this.#newest.leads, "only the leading primary admits a learner");
     if (this.#learner !== undefined && sameIdentity(this.#learner, learner)) return;
     this.#learner = learner;
     this.#restart(now);
@@ -117,16 +118,19 @@ export class Campaigns {
   }
 
   handOver(now: number): void {
+    assert(this.#newest.isPrimary(), "only the primary hands over");
     if (this.#isHandingOver) return;
     this.#isHandingOver = true;
     this.#restart(now);
   }
 
   passOn(successor: NodeId | undefined): void {
+    assert(successor === undefined || this.#newest.leads, "only the leading primary names a successor");
     this.#successor = successor;
   }
 
   change(change: MembershipChange, now: number): void {
+    assert(this.#newest.leads, "only the leading primary changes the membership");
     this.#change = change;
     this.#restart(now);
   }
@@ -307,6 +311,8 @@ export class Campaigns {
   #propose(campaign: Campaign, value: View, now: number): void {
     const { proposer } = campaign;
     const { acceptor } = this.#newest;
+    assert(campaign === this.#campaign, "only the current campaign enters phase 2");
+    assert(proposer.instance === acceptor.instance, "a campaign ends with the view that it began in");
     proposer.propose(value);
     if (!acceptor.accept(proposer.ballot, value)) {
       this.abandon(now);

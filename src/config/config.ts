@@ -4,6 +4,7 @@
  * @module
  */
 import type { Acceptor } from "../paxos/acceptor.ts";
+import { assert } from "../protocol/errors.ts";
 import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
 import { cannotRun, canRun, oldestOf } from "../protocol/machine-versions.ts";
 import type {
@@ -309,6 +310,7 @@ export class Config {
   /** Adopts a view that this node got chosen, and sends it to the old and new acceptors once it is durable here. */
   #decide(chosen: View | undefined, now: number): View | undefined {
     if (chosen === undefined) return undefined;
+    assert(chosen.vid === this.#newest.vid + 1, "a proposer decides only the view after its newest");
     const concerned = new Set([...(this.view?.acceptors ?? []), ...chosen.acceptors].map((node) => node.id));
     concerned.delete(this.self.id);
     this.#adopt(chosen, now);
@@ -397,6 +399,7 @@ export class Config {
     if (!this.#isFresh() || this.#bootstrap?.isBootstrapper !== true) return undefined;
     const view = this.#bootstrap.firstView();
     if (view === undefined) return undefined;
+    assert(this.acceptor.round === 0, "a node without a view has promised nothing");
     const origin = this.#bootstrap.origin(this.#able);
     this.#takeClusterId(this.#ownClusterId, origin);
     this.#adopt(view, now);
@@ -435,6 +438,8 @@ export class Config {
   }
 
   #takeClusterId(clusterId: ClusterId, origin: readonly MachineVersion[]): void {
+    assert(this.view === undefined, "a node takes a cluster id only before its first view");
+    assert((this.#clusterId ?? clusterId) === clusterId, "a node never changes its cluster");
     this.#origin = origin;
     this.#output.persist({ kind: "machines", origin, promised: [] });
     if (this.#recordedClusterId === clusterId) return;

@@ -3,10 +3,12 @@
  * first is built here, as a shrink, a takeover or an admission. Each of these keeps the in-sync invariant.
  * @module
  */
+import { assert } from "../protocol/errors.ts";
 import {
   compareIds,
   findById,
   type Invitation,
+  includesIdentity,
   type Member,
   type NodeId,
   sameIdentity,
@@ -202,6 +204,16 @@ function finish(situation: Situation, next: Omit<View, "vid">): View {
     if (url === undefined || known === undefined || !sameIdentity(known, member)) return member;
     return { ...member, url };
   };
+  assert(findById(next.members, next.primary) !== undefined, "the primary is a member");
+  assert(
+    next.members.every((member) => includesIdentity(next.acceptors, member)),
+    "every member is an acceptor",
+  );
+  assert(
+    situation.intent.kind === "admit" ||
+      next.members.every((member) => includesIdentity(situation.view.members, member)),
+    "only an admission adds a member",
+  );
   return {
     vid: situation.view.vid + 1,
     members: sortById(next.members).map(current),
