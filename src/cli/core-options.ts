@@ -3,12 +3,12 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
-import { CORE_OPTIONS, type CoreOptions } from "../protocol/options.ts";
+import { CORE_OPTIONS, type TuningOptions } from "../protocol/options.ts";
 import { kebab } from "../util/spelling.ts";
 import type { Arguments } from "./arguments.ts";
 import type { OptionSpecs } from "./option-spec.ts";
 
-const names = Object.keys(CORE_OPTIONS) as (keyof CoreOptions)[];
+const names = Object.keys(CORE_OPTIONS) as (keyof TuningOptions)[];
 
 export const coreOptionSpecs: OptionSpecs = Object.fromEntries(
   names.map((name) => {
@@ -18,7 +18,7 @@ export const coreOptionSpecs: OptionSpecs = Object.fromEntries(
 );
 
 /** The options that were given. The replica checks the ranges, which depend on each other. */
-export function coreOptionsOf(args: Arguments): Partial<CoreOptions> {
+export function coreOptionsOf(args: Arguments): Partial<TuningOptions> {
   const given = names.filter((name) => args.has(kebab(name)));
   return Object.fromEntries(given.map((name) => [name, args.number(kebab(name), undefined, Number.NEGATIVE_INFINITY)]));
 }

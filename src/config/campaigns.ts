@@ -340,7 +340,7 @@ export class Campaigns {
       returned: this.#addresses.returned(view, this.#suspicions),
       urls: this.#addresses.urls,
       forgettable: this.#suspicions.forgettable(now),
-      minCopies: this.#options.minCopies,
+      options: this.#options,
       leads: this.#newest.leads,
     };
   }

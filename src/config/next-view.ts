@@ -4,6 +4,7 @@
  * @module
  */
 import { assert } from "../protocol/errors.ts";
+import type { CoreOptions } from "../protocol/options.ts";
 import {
   compareIds,
   findById,
@@ -36,6 +37,16 @@ export type Intent =
   /** Primary only: make one learner a member. */
   | { readonly kind: "admit"; readonly learner: Member };
 
+export type SizeOptions = Pick<CoreOptions, "minCopies" | "keepsMajority">;
+
+/**
+ * The fewest members that a shrink may leave in a view with this many acceptors. If the members are a majority, then every
+ * majority of the acceptors contains a member, which can lead the next view.
+ */
+export function minMembers({ minCopies, keepsMajority }: SizeOptions, acceptors: number): number {
+  return keepsMajority === true ? Math.max(minCopies, Math.floor(acceptors / 2) + 1) : minCopies;
+}
+
 export interface Situation {
   readonly view: View;
   readonly self: Member;
@@ -50,7 +61,7 @@ export interface Situation {
   readonly urls: ReadonlyMap<NodeId, string>;
   /** Acceptors that have been silent for `forgetAfterMs`. */
   readonly forgettable: readonly NodeId[];
-  readonly minCopies: number;
+  readonly options: SizeOptions;
   /** Whether this node is the view's primary and may append in it. */
   readonly leads: boolean;
 }
@@ -91,7 +102,7 @@ function shrinkOrTakeOver(situation: Situation): View | undefined {
 }
 
 function shrunkMembers(situation: Situation): readonly Member[] | undefined {
-  const { view, responders, unfit, returned, minCopies, intent, self } = situation;
+  const { view, responders, unfit, returned, options, intent, self } = situation;
   const removed = intent.kind === "shrink" && intent.change?.action === "remove" ? intent.change.id : undefined;
   const isCandidate = (member: Member): boolean =>
     responders.has(member.id) &&
@@ -99,7 +110,8 @@ function shrunkMembers(situation: Situation): readonly Member[] | undefined {
     member.id !== removed &&
     !(intent.kind === "handOver" && member.id === self.id);
   const kept = view.members.filter((member) => isCandidate(member) && !unfit.has(member.id));
-  if (kept.length >= minCopies) return kept;
+  const acceptors = view.acceptors.filter(({ id }) => id !== removed);
+  if (kept.length >= minMembers(options, acceptors.length)) return kept;
   const candidates = view.members.filter(isCandidate);
   if (candidates.length === view.members.length) {
     // No member can be spared. Keep them all, unless the purpose was to remove an unfit one.

@@ -18,7 +18,7 @@ import type { SeededRandom } from "../util/random.ts";
 import { AckPace } from "./ack-pace.ts";
 import { Liveness } from "./liveness.ts";
 import type { NewestView } from "./newest-view.ts";
-import { forget } from "./next-view.ts";
+import { forget, minMembers } from "./next-view.ts";
 import type { ConfigOutput } from "./output.ts";
 
 /**
@@ -174,11 +174,16 @@ export class Suspicions {
     return this.liveness.silence(node, now) <= this.#options.suspectMs && this.liveness.isReached(node.id, now);
   }
 
+  /** The fewest members that a shrink of the newest view may leave. */
+  get minMembers(): number {
+    return minMembers(this.#options, this.#newest.view?.acceptors.length ?? 0);
+  }
+
   /** Whether enough members would remain without the suspected ones. Otherwise a ballot would be wasted. */
   canShrink(now: number): boolean {
     const view = this.#newest.view as View;
     const fit = view.members.filter((member) => this.reason(member, now) === undefined);
-    if (fit.length >= this.#options.minCopies) return true;
+    if (fit.length >= this.minMembers) return true;
     const survivors = view.members.filter((member) => !this.liveness.hasReturned(member));
     return survivors.length < view.members.length && survivors.every((member) => fit.includes(member));
   }
@@ -194,7 +199,7 @@ export class Suspicions {
       if (sameIdentity(member, self)) return false;
       return isPrimary ? this.reason(member, now) === undefined : !this.liveness.isGone(member);
     });
-    return left !== undefined && left.length >= this.#options.minCopies;
+    return left !== undefined && left.length >= this.minMembers;
   }
 
   /** Acceptors that are not members and have been silent for `forgetAfterMs`. */

@@ -18,7 +18,7 @@ import {
   refuseUnknown,
   shownValue,
 } from "../protocol/option-checks.ts";
-import { CORE_DEFAULTS, CORE_OPTIONS, type CoreOptions } from "../protocol/options.ts";
+import { CORE_DEFAULTS, CORE_OPTIONS, type CoreOptions, type TuningOptions } from "../protocol/options.ts";
 import type { Storage } from "../protocol/storage.ts";
 import { MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
@@ -38,7 +38,7 @@ import type { Host } from "./host.ts";
 import { runtimeName } from "./runtime.ts";
 
 /** Options of `startReplica`. Times are milliseconds, sizes are bytes. */
-export interface ReplicaOptions extends Partial<CoreOptions> {
+export interface ReplicaOptions extends Partial<TuningOptions> {
   /** This node's id: up to 64 letters, digits, `.`, `_` and `-`. A data directory stays bound to its id. */
   readonly id: NodeId;
   /**
@@ -92,8 +92,8 @@ const MAX_URL_LENGTH = 2048;
 /** Room in a frame for the headers around a body, an entry or a message. */
 const FRAME_OVERHEAD_BYTES = 16 * 1024;
 
-const CORE_NAMES = Object.keys(CORE_OPTIONS) as (keyof CoreOptions)[];
-const NODE_NAMES: readonly Exclude<keyof ReplicaOptions, keyof CoreOptions>[] = [
+const CORE_NAMES = Object.keys(CORE_OPTIONS) as (keyof TuningOptions)[];
+const NODE_NAMES: readonly Exclude<keyof ReplicaOptions, keyof TuningOptions>[] = [
   "id",
   "cluster",
   "machine",
@@ -293,6 +293,7 @@ function coreOptionsOf(given: ReplicaOptions, nodes: number): CoreOptions {
     ...CORE_DEFAULTS,
     ...memoryDefaults(heapLimitBytes()),
     minCopies: Math.min(CORE_DEFAULTS.minCopies, nodes),
+    keepsMajority: given.minCopies === undefined,
     minSuspectMs: given.suspectMs ?? CORE_DEFAULTS.minSuspectMs,
     ...chosen,
   };

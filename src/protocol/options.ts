@@ -5,7 +5,7 @@
 import { MAX_FRAME_BYTES } from "./transport.ts";
 
 /** Tuning of the replication protocol. Times are milliseconds, sizes are bytes. */
-export interface CoreOptions {
+export interface TuningOptions {
   /**
    * The interval between the primary's heartbeats.
    * @default 100
@@ -24,8 +24,8 @@ export interface CoreOptions {
    */
   readonly minSuspectMs?: number | undefined;
   /**
-   * No view has fewer members than this; 1 in a one-node cluster. Must agree within a cluster. With 1 a single
-   * lost disk can end a cluster of any size.
+   * A write needs at least this many replicas. Must agree within a cluster. Unless it is set, a view also keeps a majority of
+   * the nodes as members, so that five nodes survive the loss of any two. With 1, a single lost disk can end a cluster.
    * @default 2, or 1 in a one-node cluster
    */
   readonly minCopies: number;
@@ -123,6 +123,11 @@ export interface CoreOptions {
   readonly acceptResultsThrough?: number | undefined;
 }
 
+export interface CoreOptions extends TuningOptions {
+  /** New views keep a majority of their acceptors as members. True unless the user has set `minCopies`. */
+  readonly keepsMajority?: boolean;
+}
+
 /** One row of `CORE_OPTIONS`. */
 export interface OptionRow {
   readonly default: number | undefined;
@@ -143,7 +148,7 @@ const DAY_MS = 86_400_000;
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
 
 /** The defaults, the replica's range checks and the CLI's flags are all derived from this table. */
-export const CORE_OPTIONS: Readonly<Record<keyof CoreOptions, OptionRow>> = /* @__PURE__ */ optionTable();
+export const CORE_OPTIONS: Readonly<Record<keyof TuningOptions, OptionRow>> = /* @__PURE__ */ optionTable();
 
 export const CORE_DEFAULTS: CoreOptions = /* @__PURE__ */ defaultsOf(CORE_OPTIONS);
 

@@ -11,6 +11,7 @@ interface Told {
   readonly returned?: string;
   readonly forgettable?: string;
   readonly minCopies?: number;
+  readonly keepsMajority?: boolean;
   /** By default a primary leads. */
   readonly leads?: boolean;
 }
@@ -25,7 +26,7 @@ function situation(view: View, self: string, promises: string, told: Told = {}):
     returned: new Map(members(told.returned ?? "").map((one) => [one.id, one])),
     urls: new Map(),
     forgettable: [...(told.forgettable ?? "")],
-    minCopies: told.minCopies ?? 2,
+    options: { minCopies: told.minCopies ?? 2, keepsMajority: told.keepsMajority ?? false },
     leads: told.leads ?? view.primary === self,
   };
 }
@@ -76,6 +77,22 @@ test("where nobody can be spared the same members are a view for an operator's c
     "a* b | ?c",
   );
   assert.is(next("a* b | !c", "a", "ab", { ...change({ action: "lift", id: "c" }), unfit: "b" }), "a* b");
+});
+
+test("by default a shrink keeps a majority of the acceptors as members", () => {
+  const keepsMajority = true;
+  assert.is(next("a* b c d | e", "a", "abc", { keepsMajority }), "a* b c | d e");
+  assert.is(next("a* b c | d e", "a", "abd", { keepsMajority }), "none");
+  assert.is(next("a* b c | d e", "c", "cde", { keepsMajority }), "a b c* | d e");
+  assert.is(next("a* b c | d e", "a", "abcd", { ...handOver, keepsMajority }), "none");
+  assert.match(next("a* b c | d", "a", "abd", { ...remove("c"), keepsMajority }), "a* b | d");
+});
+
+test("a view below a majority may be kept, may grow, and arises from dropping a lost incarnation", () => {
+  const keepsMajority = true;
+  assert.is(next("a* b | c d e", "a", "abc", { keepsMajority, leads: false }), "a* b | c d e");
+  assert.is(next("a* b | c d e", "a", "abc", { ...admit("c"), keepsMajority }), "a* b c | d e");
+  assert.is(next("a* b c | d e", "a", "abd", { returned: "c2", keepsMajority }), "a* b | c2 d e");
 });
 
 test("no view has fewer than minCopies members", () => {
@@ -244,7 +261,8 @@ test("whatever the situation, a view is made by shrink, takeover or admit", () =
     fc.property(anySituation, (told) => {
       const made = nextView(told);
       if (made === undefined) return;
-      const { view, intent, responders, returned, minCopies, self } = told;
+      const { view, intent, responders, returned, self } = told;
+      const { minCopies } = told.options;
       const fresh = made.members.filter((one) => !includesIdentity(view.members, one));
       const dropped = view.members.filter((one) => !includesIdentity(made.members, one));
       assert.ok(findById(made.members, made.primary) !== undefined, "the primary is a member");

@@ -145,10 +145,14 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     name: "shrink below minCopies",
     rules: [15],
     patches: [
-      { file: NEXT, find: "if (kept.length >= minCopies) return kept;", replace: "if (kept.length >= 1) return kept;" },
+      {
+        file: NEXT,
+        find: "if (kept.length >= minMembers(options, acceptors.length)) return kept;",
+        replace: "if (kept.length >= 1) return kept;",
+      },
       {
         file: "src/config/suspicions.ts",
-        find: "if (fit.length >= this.#options.minCopies) return true;",
+        find: "if (fit.length >= this.minMembers) return true;",
         replace: "if (fit.length >= 1) return true;",
       },
     ],
