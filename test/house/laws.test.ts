@@ -29,9 +29,9 @@ law("goes one way through the core", () => {
 
 law("keeps the edges apart", () => {
   assert.not(breaks("src/locks/client/client.ts", "../client/session.ts"));
-  assert.ok(breaks("src/client/session/session.ts", "../replica/replica.ts"));
+  assert.ok(breaks("src/client/session/session.ts", "../../replica/replica.ts"));
   assert.ok(breaks("src/replica/replica.ts", "../simulator/world.ts"));
-  assert.ok(breaks("src/client/session/session.ts", "../../transports/memory.ts"));
+  assert.ok(breaks("src/client/session/session.ts", "../../../transports/memory.ts"));
   assert.ok(breaks("transports/memory.ts", "../src/replica/replica.ts"));
   assert.not(breaks("src/entry/cluster.ts", "../../transports/memory.ts"));
   assert.not(breaks("src/simulator/world/world.ts", "../replica/replica.ts"));
