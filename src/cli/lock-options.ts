@@ -7,7 +7,7 @@ import { firstOf } from "../client/aborts.ts";
 import { MAX_TIMEOUT_MS, TTL_LIMITS } from "../client/options.ts";
 import { type ClusterLocks, connectLocks } from "../entry/locks.ts";
 import { whyLost } from "../locks/client/errors.ts";
-import { MAX_LOCK_DELAY_MS, MAX_OWNER_LENGTH } from "../locks/machine/words.ts";
+import { MAX_LOCK_DELAY_MS, MAX_OWNER_LENGTH } from "../locks/machine/messages.ts";
 import type { Arguments } from "./arguments.ts";
 import { accessOf } from "./connection.ts";
 import type { OptionSpecs } from "./option-spec.ts";

@@ -26,7 +26,7 @@ import {
 } from "../client/options.ts";
 import { type LockClientOptions, readClientOptions } from "../locks/client/options.ts";
 import { ClusterLocks } from "../locks/cluster-locks.ts";
-import { LOCK_MACHINE } from "../locks/machine/words.ts";
+import { LOCK_MACHINE } from "../locks/machine/messages.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { systemEnvironment } from "./environment.ts";
 
@@ -117,17 +117,17 @@ export {
   type LockQueries2,
   locks,
 } from "../locks/machine/machine.ts";
-export type { OnceRow, OnceTable } from "../locks/machine/once.ts";
-export type { Queue as LockQueue } from "../locks/machine/queue.ts";
-export type { Bar, Lock as LockState, LockTable, Named, Tenure, Waiter } from "../locks/machine/state.ts";
 export type {
   AcquireAllReply,
   AcquireReply,
   Acquisition,
+  CachedGrantId,
+  CachedGrantId as KeptTenure,
   CancelReply,
   ExclusiveHolder,
+  GrantId,
+  GrantId as TenureName,
   GroupAcquisition,
-  KeptTenure,
   ListCursor,
   Listed,
   ListPage,
@@ -136,10 +136,21 @@ export type {
   ReleaseReply,
   Request,
   Settlement,
-  TenureName,
   TokenBlock,
   Use,
-} from "../locks/machine/words.ts";
+} from "../locks/machine/messages.ts";
+export type { OnceRow, OnceTable } from "../locks/machine/once.ts";
+export type { Queue as LockQueue } from "../locks/machine/queue.ts";
+export type {
+  Grant as Tenure,
+  Grant,
+  Lock as LockState,
+  LockDelay,
+  LockDelay as Bar,
+  LockTable,
+  Named,
+  Waiter,
+} from "../locks/machine/state.ts";
 export { Election, type ElectOptions, type Leadership } from "../locks/recipes/election.ts";
 export { Fence, type FenceHolder, type FenceMark, fence } from "../locks/recipes/fence.ts";
 export { type FenceSqlOptions, fenceSql, type PlaceholderStyle, type SqlFence } from "../locks/recipes/fence-sql.ts";

@@ -5,10 +5,10 @@
 import { webSocket } from "../../transports/websocket.ts";
 import { normalizeAddress, parseNamedCluster } from "../client/connection/cluster-list.ts";
 import { canonicalUrl } from "../client/options.ts";
+import { withSystem } from "../gateway/system.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";
 import { checkMachines, replicated } from "../machine/replicated.ts";
-import { withSystem } from "../machine/system.ts";
 import { withoutSystem } from "../protocol/machine-versions.ts";
 import {
   checkNumber,

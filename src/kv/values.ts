@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import { withShortcut } from "../machine/input.ts";
-import { knownSynchronous } from "../machine/valibot-parts.ts";
+import { knownSynchronous } from "../machine/valibot-inspection.ts";
 import { Reader } from "../protocol/codec/bytes.ts";
 import { decodeValue, encodeValue, readValue } from "../protocol/codec/values.ts";
 import type { VersionedMap } from "../util/versioned-map.ts";

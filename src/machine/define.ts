@@ -21,7 +21,7 @@ import type {
 } from "./definition.ts";
 import { isSynchronousSchema } from "./input.ts";
 import { checkName } from "./names.ts";
-import { hasMemory, isValibot } from "./valibot-parts.ts";
+import { hasStatefulPattern, isValibot } from "./valibot-inspection.ts";
 
 /**
  * Defines a command from the schema of its input and its handler. The handler changes the state and returns the reply,
@@ -168,7 +168,7 @@ function checkCall(kind: "command" | "query", schema: unknown, handler: unknown)
     `the first argument of ${kind} must be a valibot schema without async parts, or another synchronous Standard Schema (zod, arktype)`,
   );
   demand(
-    !isValibot(schema) || !hasMemory(schema),
+    !isValibot(schema) || !hasStatefulPattern(schema),
     `a pattern in the schema of a ${kind} must have no flag g or y, because it would remember earlier inputs`,
   );
   demand(typeof handler === "function", `the second argument of ${kind} must be a function (state, input, ctx)`);

@@ -7,7 +7,7 @@ import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { AnyMachine, Schema } from "./definition.ts";
 import { isThenable } from "./parts.ts";
-import { hasAsyncPart, isValibot, reachesPromise } from "./valibot-parts.ts";
+import { hasAsyncPart, isValibot, reachesPromise } from "./valibot-inspection.ts";
 
 /** Why an input is none. */
 export interface InputIssue {

@@ -82,7 +82,7 @@ export type NamesCheck<Calls, Others> = {
 };
 
 const identifier = /^[A-Za-z_$][A-Za-z0-9_$]*$/;
-const longest = 64;
+const MAX_LENGTH = 64;
 const reserved: ReadonlySet<string> = new Set(RESERVED_NAMES);
 
 /**
@@ -95,8 +95,8 @@ export function checkName(what: string, name: unknown): asserts name is string {
   };
   if (typeof name !== "string" || !identifier.test(name)) {
     refuse("a name must be an identifier of ASCII letters, digits, _ and $ that does not begin with a digit");
-  } else if (name.length > longest) {
-    refuse(`a name may have at most ${longest} characters`);
+  } else if (name.length > MAX_LENGTH) {
+    refuse(`a name may have at most ${MAX_LENGTH} characters`);
   } else if (reserved.has(name)) {
     refuse("it would hide a member of the client");
   }

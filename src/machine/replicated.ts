@@ -1,10 +1,9 @@
 /**
- * The machines of a cluster as the one machine that the core replicates: calls are routed by name, deadlines, sessions
- * and snapshots are shared.
+ * Combines the machines of a cluster into the single `ReplicatedMachine` that the core replicates.
  * @module
  */
 import type { CallAccess, ReadScope } from "../protocol/access.ts";
-import { type Call, calleeOf, decodeCall, encodeReply } from "../protocol/calls.ts";
+import { calleeOf } from "../protocol/calls.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type {
   Applied,
@@ -19,38 +18,34 @@ import type {
   ReplicatedMachine,
 } from "../protocol/machine.ts";
 import type { Measured } from "../protocol/machine-memory.ts";
-import { SYSTEM_MACHINE, versionOf } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { compareIds } from "../protocol/view.ts";
-import { accessOf, type CallKind } from "./access.ts";
+import type { CallKind } from "./access.ts";
 import { isMachine } from "./define.ts";
 import type { AnyMachine } from "./definition.ts";
 import { digester } from "./digest.ts";
-import { Gateway } from "./gateway/gateway.ts";
-import type { GatewayState } from "./gateway/state.ts";
-import { asynchronousIssue, issueText } from "./input.ts";
-import type { MachineHooks, Parts } from "./parts.ts";
+import { type Executor, isIntercepting, tryDecodeCall } from "./interceptor.ts";
+import type { MachineHooks } from "./parts.ts";
+import { Router } from "./router.ts";
 import { MachineRunner } from "./runner.ts";
 import { abandon, chunksOf, SnapshotRestoration, type StateStream } from "./snapshot.ts";
 
-const NO_CALL = encodeReply({ type: "failed", code: "InvalidInput", text: "the bytes are no call of a machine" });
-
 /**
- * Makes one or several machines ready to be replicated, each with its empty state.
+ * Prepares one or more machines for replication, each with its empty state.
  *
  * @example
  * ```ts
  * const machine = replicated([stock, kv], { trace: (fault) => log.error(fault) });
  * ```
  *
- * @throws {ViewstampError} `InvalidOptions` for no machine, a name twice, or an `init` without a usable state
+ * @throws {ViewstampError} `InvalidOptions` for no machine, a duplicate name, or an `init` that returns no usable state
  */
 export function replicated(machines: AnyMachine | readonly AnyMachine[], hooks: MachineHooks = {}): ReplicatedMachine {
   return new Combination(checkMachines(machines), hooks);
 }
 
 /**
- * The machines of a cluster as a list, in the order of their names.
+ * Validates the machines of a cluster and returns them sorted by name.
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function checkMachines(machines: AnyMachine | readonly AnyMachine[]): readonly AnyMachine[] {
@@ -70,76 +65,62 @@ export function checkMachines(machines: AnyMachine | readonly AnyMachine[]): rea
   return checked.sort((a, b) => compareIds(a.name, b.name));
 }
 
-/** By name, so that every replica runs them in one order, whatever order it was given them in. */
 class Combination implements ReplicatedMachine {
   readonly able: readonly MachineAbility[];
-  /** Every machine of the program, also those that the cluster has not added yet. */
-  readonly #all: ReadonlyMap<string, MachineRunner>;
-  /** The machines that run. The others have no effect on replies or snapshots, as on a node that lacks them. */
-  #runners: readonly MachineRunner[];
-  readonly #gateway: Gateway = new Gateway(
-    {
-      apply: (command, session, context) => this.#execute(decoded(command), session, context),
-      endSession: (session, isLost, context) => this.#endSession(session, isLost, context),
-    },
-    () => this.#running(SYSTEM_MACHINE)?.state as GatewayState | undefined,
-  );
+  readonly #router: Router;
+  /** The interceptor if there is one, and otherwise the router. */
+  readonly #front: Executor;
+  readonly #interceptorName: string | undefined;
 
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
-    this.#runners = machines.map((machine) => new MachineRunner(machine, hooks));
-    this.able = this.#runners.map(({ name, versions }) => ({ name, versions }));
-    this.#all = new Map(this.#runners.map((runner) => [runner.name, runner]));
+    const router = new Router(machines.map((machine) => new MachineRunner(machine, hooks)));
+    const intercepting = machines.find(isIntercepting);
+    this.able = router.running.map(({ name, versions }) => ({ name, versions }));
+    this.#router = router;
+    this.#front = intercepting?.intercept(router, () => router.find(intercepting.name)) ?? router;
+    this.#interceptorName = intercepting?.name;
   }
 
   get versions(): readonly MachineVersion[] {
-    return this.#runners.map(({ name, version }) => ({ name, version }));
+    return this.#router.running.map(({ name, version }) => ({ name, version }));
   }
 
   begin(versions: readonly MachineVersion[]): void {
-    for (const { name, version } of versions) this.#all.get(name)?.begin(version);
-    this.#runOnly(versions);
+    for (const { name, version } of versions) this.#router.all.get(name)?.begin(version);
+    this.#router.runOnly(versions);
   }
 
   upgrade(to: readonly MachineVersion[]): boolean {
-    const changing = this.#runners.filter((runner) => to.some((one) => isAnotherVersion(runner, one)));
-    const kept = changing.map((runner) => ({ runner, values: runner.kept() }));
+    const { all, running } = this.#router;
+    const changing = running.filter(({ name, version }) =>
+      to.some((one) => one.name === name && one.version !== version),
+    );
+    const saved = changing.map((runner) => ({ runner, values: runner.saveState() }));
     const states = to.map(({ name, version }) =>
-      this.#running(name) ? this.#all.get(name)?.migrated(version) : this.#all.get(name)?.initial(version),
+      this.#router.find(name) ? all.get(name)?.migrated(version) : all.get(name)?.initial(version),
     );
     const hasFailed = states.includes(undefined);
-    for (const { runner, values } of kept) {
+    for (const { runner, values } of saved) {
       if (values === undefined) continue;
-      if (hasFailed) runner.putBack(values);
+      if (hasFailed) runner.revertTo(values);
       abandon(values);
     }
     if (hasFailed) return false;
-    for (const [index, { name, version }] of to.entries()) this.#all.get(name)?.replaceState(version, states[index]!);
-    this.#runOnly(to);
+    for (const [index, { name, version }] of to.entries()) all.get(name)?.replaceState(version, states[index]!);
+    this.#router.runOnly(to);
     return true;
   }
 
   *rehearse(): Generator<number, boolean> {
-    for (const runner of this.#all.values()) {
-      const dryRun = this.#runners.includes(runner) ? runner.rehearsal() : runner.rehearsalOfStart();
+    for (const runner of this.#router.all.values()) {
+      const dryRun = this.#router.running.includes(runner) ? runner.dryRun() : runner.dryRunOfInit();
       if (!(yield* dryRun)) return false;
     }
     return true;
   }
 
   apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied {
-    const call = decoded(command);
-    const own = call && this.#gateway.execute(call, session, context);
-    if (own !== undefined) return own;
-    const applied = this.#execute(call, session, context);
-    const notices = this.#gateway.routed(applied.notices, context);
-    return notices === applied.notices ? applied : { ...applied, notices };
-  }
-
-  #execute(call: Call | undefined, session: SessionId, context: EntryContext): Applied {
-    if (call === undefined) return { reply: NO_CALL, notices: [] };
-    const runner = this.#running(call.machine);
-    if (runner === undefined) return { reply: unknownMachine(call.machine), notices: [] };
-    return runner.execute(call, session, context);
+    return this.#front.apply(tryDecodeCall(command), session, context);
   }
 
   query(
@@ -149,86 +130,59 @@ class Combination implements ReplicatedMachine {
     onThrown?: (thrown: Exception) => void,
     onTimeRead?: () => void,
   ): Uint8Array {
-    const outer = decoded(query);
-    const forwarded = outer && this.#gateway.queryIn(outer);
-    const call = forwarded === undefined ? outer : decoded(forwarded.body);
-    if (call === undefined) return NO_CALL;
-    const runner = this.#running(call.machine);
-    if (runner === undefined) return unknownMachine(call.machine);
-    return runner.ask(call, now, forwarded?.readable ?? scope?.(call.machine), onThrown, onTimeRead);
+    return this.#front.query(tryDecodeCall(query), { now, scope, onThrown, onTimeRead });
   }
 
   changedNames(machine: string, after: number): readonly string[] | undefined {
-    return this.#running(machine)?.changedNames(after);
+    return this.#router.find(machine)?.changedNames(after);
   }
 
   access(kind: CallKind, body: Uint8Array): CallAccess {
-    const call = decoded(body);
-    if (call === undefined) return { needs: ["admin"], grows: kind === "command" };
-    if (call.machine !== SYSTEM_MACHINE) return accessOf(kind, call, this.#versionsFor(call));
-    return this.#gateway.access(call, (inner) => {
-      const innerCall = decoded(inner);
-      return innerCall === undefined || accessOf(kind, innerCall, this.#versionsFor(innerCall)).grows;
-    });
+    return this.#front.access(kind, tryDecodeCall(body));
   }
 
   refusal(command: Uint8Array): string | undefined {
-    if (this.#isSynchronous(calleeOf(command))) return undefined;
-    const outer = decoded(command);
-    const inner = outer && this.#gateway.commandBodyIn(outer);
-    const call = inner === undefined ? outer : decoded(inner);
-    if (call === undefined) return undefined;
-    for (const { commands } of this.#versionsFor(call)) {
-      const handler = Object.hasOwn(commands, call.name) ? commands[call.name] : undefined;
-      const issue = handler && asynchronousIssue(handler.schema, call.input);
-      if (issue !== undefined) return issueText(`${call.machine}.${call.name}`, issue);
-    }
-    return undefined;
-  }
-
-  /** Whether no version of the command has a schema that could be asynchronous. A forwarded command is not looked into. */
-  #isSynchronous(callee: Pick<Call, "machine" | "name"> | undefined): boolean {
-    if (callee === undefined || callee.machine === SYSTEM_MACHINE) return false;
-    return this.#all.get(callee.machine)?.maybeAsynchronous.has(callee.name) !== true;
+    const callee = calleeOf(command);
+    if (callee === undefined) return undefined;
+    // Most commands have no schema that could be asynchronous, so their input is not decoded here.
+    const needsCheck =
+      callee.machine === this.#interceptorName ||
+      this.#router.all.get(callee.machine)?.maybeAsynchronous.has(callee.name);
+    return needsCheck === true ? this.#front.refusal(tryDecodeCall(command)) : undefined;
   }
 
   canWait(command: Uint8Array): boolean {
     const callee = calleeOf(command);
     if (callee === undefined) return false;
-    return this.#running(callee.machine)?.canWait(callee.name, () => decoded(command)?.input) === true;
+    return this.#router.find(callee.machine)?.canWait(callee.name, () => tryDecodeCall(command)?.input) === true;
   }
 
   gauges(): readonly Gauge[] {
-    return this.#runners.flatMap((runner) => runner.gauges());
+    return this.#router.running.flatMap((runner) => runner.gauges());
   }
 
   *measure(): Generator<Measured, undefined, undefined> {
-    for (const runner of this.#runners) {
+    for (const runner of this.#router.running) {
       try {
         yield* runner.measure();
       } catch {
-        // Such a state cannot be saved either, and the failed snapshot is reported.
+        // A state that cannot be measured cannot be saved either, and the failed snapshot is reported.
       }
     }
     return undefined;
   }
 
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
-    return this.#gateway.routed(this.#endSession(session, isLost, context), context, (step) => step.nodeGone(session));
-  }
-
-  #endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
-    return this.#runners.flatMap((runner) => runner.endSession(session, isLost, context));
+    return this.#front.endSession(session, isLost, context);
   }
 
   tick(context: EntryContext): readonly Notice[] {
-    const notices = this.#runners.flatMap((runner) => runner.tick(context));
-    return this.#gateway.routed(notices, context, (step) => step.expire());
+    return this.#front.tick(context);
   }
 
   nextDeadline(): number | undefined {
     let next: number | undefined;
-    for (const runner of this.#runners) {
+    for (const runner of this.#router.running) {
       const due = runner.nextDeadline();
       if (due !== undefined && (next === undefined || due < next)) next = due;
     }
@@ -236,13 +190,13 @@ class Combination implements ReplicatedMachine {
   }
 
   outstanding(session: SessionId): readonly Uint8Array[] {
-    return [...this.#runners.flatMap((runner) => runner.outstanding(session)), ...this.#gateway.outstanding(session)];
+    return this.#front.outstanding(session);
   }
 
   snapshot(): Iterator<Uint8Array> {
     const streams: StateStream[] = [];
     try {
-      for (const runner of this.#runners) {
+      for (const runner of this.#router.running) {
         const { name, version } = runner;
         streams.push({ name, version, values: runner.snapshot() });
       }
@@ -254,43 +208,10 @@ class Combination implements ReplicatedMachine {
   }
 
   restore(): CheckedRestoration {
-    return new SnapshotRestoration([...this.#all.values()], (versions) => this.#runOnly(versions));
+    return new SnapshotRestoration([...this.#router.all.values()], (versions) => this.#router.runOnly(versions));
   }
 
   digester(): MachineDigester {
     return digester(this.able);
   }
-
-  #running(name: string): MachineRunner | undefined {
-    for (const runner of this.#runners) if (runner.name === name) return runner;
-    return undefined;
-  }
-
-  #runOnly(versions: readonly MachineVersion[]): void {
-    this.#runners = [...this.#all.values()].filter(({ name }) => versionOf(versions, name) > 0);
-  }
-
-  /** The versions that may execute a call that is appended now: an upgrade may be executed before it. */
-  #versionsFor({ machine }: Call): readonly Parts[] {
-    const oldest = this.#running(machine)?.version ?? 0;
-    return this.#all.get(machine)?.chain.filter(({ version }) => version >= oldest) ?? [];
-  }
-}
-
-function isAnotherVersion(runs: MachineVersion, wanted: MachineVersion): boolean {
-  return runs.name === wanted.name && runs.version !== wanted.version;
-}
-
-function decoded(bytes: Uint8Array): Call | undefined {
-  try {
-    return decodeCall(bytes);
-  } catch {
-    return undefined;
-  }
-}
-
-/** The reply is hashed, and must be the same whether or not a node has the machine in its program. */
-function unknownMachine(name: string): Uint8Array {
-  const text = `the cluster runs no machine ${JSON.stringify(name.slice(0, 80))}`;
-  return encodeReply({ type: "failed", code: "UnknownCommand", text });
 }

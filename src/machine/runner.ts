@@ -15,9 +15,9 @@ import type { AnyMachine, StateRestoration } from "./definition.ts";
 import { exceptionOf } from "./exception.ts";
 import { issueText, parseInput, parseNewInput, replicatedIssueText } from "./input.ts";
 import { type Handler, isThenable, type MachineFault, type MachineHooks, type Parts } from "./parts.ts";
-import { copying, emptyState, encodedState, isState, restorationOf, snapshotUnderWay, stateOf } from "./state.ts";
-import { Step } from "./step.ts";
-import { mayReachPromise } from "./valibot-parts.ts";
+import { copying, emptyState, encodedState, isState, restorationOf, stateOf, watchSnapshot } from "./state.ts";
+import { ReusableContext } from "./step-context.ts";
+import { mayReachPromise } from "./valibot-inspection.ts";
 
 const DEFAULT_MAX_REPLY_BYTES = 256 * 1024;
 
@@ -38,7 +38,7 @@ export class MachineRunner {
   readonly maybeAsynchronous: ReadonlySet<string>;
   /** Those of the version that runs. */
   #parts: Parts;
-  readonly #step: Step;
+  readonly #step: ReusableContext;
   readonly #trace: ((fault: MachineFault) => void) | undefined;
   readonly #maxReplyBytes: number;
   #state: object;
@@ -57,7 +57,7 @@ export class MachineRunner {
     this.#parts = machine as unknown as Parts;
     this.#trace = hooks.trace;
     this.#maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
-    this.#step = new Step(machine.name, this.#maxReplyBytes);
+    this.#step = new ReusableContext(machine.name, this.#maxReplyBytes);
     this.#state = emptyState(this.#parts);
   }
 
@@ -142,13 +142,13 @@ export class MachineRunner {
    * The state as it is, to be put back: `migrated` may change what it is given. `undefined` for one that fits into no
    * snapshot, since to migrate may be what mends it.
    */
-  kept(): Iterator<Uint8Array> | undefined {
+  saveState(): Iterator<Uint8Array> | undefined {
     return this.#guard("snapshot", undefined, () => encodedState(this.#parts, this.#state, (part) => part()));
   }
 
   /** Goes back to what was kept, in the same version. */
-  putBack(kept: Iterator<Uint8Array>): void {
-    this.#state = this.#guard("restore", undefined, () => stateOf(this.#parts, kept)) ?? this.#state;
+  revertTo(saved: Iterator<Uint8Array>): void {
+    this.#state = this.#guard("restore", undefined, () => stateOf(this.#parts, saved)) ?? this.#state;
   }
 
   /** The state with which the machine is added to a running cluster; `undefined` if `init` fails. */
@@ -157,7 +157,7 @@ export class MachineRunner {
   }
 
   /** The dry run for a machine that is not added yet: whether its first state can be created, saved and restored. */
-  *rehearsalOfStart(): Generator<number, boolean> {
+  *dryRunOfInit(): Generator<number, boolean> {
     const newest = this.chain.at(-1) as Parts;
     const state = this.initial(newest.version);
     return state !== undefined && (yield* this.#copying(newest, state, "snapshot")) !== undefined;
@@ -172,7 +172,7 @@ export class MachineRunner {
    * Whether the state can become that of the newest version, and that be saved: tried on a copy, for a migration may change
    * what it is given. In steps, each of which tells how many bytes it took; only `migrate` is one, however long it takes.
    */
-  *rehearsal(): Generator<number, boolean> {
+  *dryRun(): Generator<number, boolean> {
     const parts = this.#parts;
     const newest = this.chain.at(-1) as Parts;
     if (newest === parts) return true;
@@ -180,7 +180,7 @@ export class MachineRunner {
     if (copy === undefined) return false;
     let checkSnapshot = (): void => {};
     const migrated = this.#migrate(newest.version, () => {
-      checkSnapshot = snapshotUnderWay(parts, copy);
+      checkSnapshot = watchSnapshot(parts, copy);
       return copy;
     });
     if (migrated === undefined) return false;

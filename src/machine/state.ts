@@ -111,13 +111,13 @@ export function* copying(parts: Parts, state: object): Generator<number, object>
  * Begins a snapshot that goes on while the state changes; what it gives says whether the values after the first stayed as they were.
  * Some are enough to tell.
  */
-export function snapshotUnderWay(parts: Parts, state: object): () => void {
+export function watchSnapshot(parts: Parts, state: object): () => void {
   if (parts.snapshot === undefined) return () => {};
   const begin = (): Iterator<Uint8Array> => encodedState(parts, state, (part) => part());
   const before = firstOf(begin());
-  const underWay = begin();
+  const inProgress = begin();
   return () => {
-    const isSame = firstOf(underWay).every((bytes, at) => sameBytes(bytes, before[at]));
+    const isSame = firstOf(inProgress).every((bytes, at) => sameBytes(bytes, before[at]));
     if (!isSame)
       throw new TypeError(
         "values were changed in place while a snapshot was reading them; replace them with new values instead",

@@ -14,10 +14,11 @@ const law: Readonly<Record<string, readonly string[]>> = {
   client: ["protocol", "machine"],
   locks: ["protocol", "machine", "client"],
   kv: ["protocol", "machine", "client"],
+  gateway: ["protocol", "machine", "locks"],
   auth: ["protocol"],
   adapters: ["client", "locks", "kv"],
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],
-  http: ["protocol", "machine", "client", "locks", "kv", "auth", "replica"],
+  http: ["protocol", "machine", "gateway", "client", "locks", "kv", "auth", "replica"],
   offline: ["protocol", "rsm", "storage"],
   edge: ["protocol", "machine", "client", "kv", "locks"],
 };

@@ -2,7 +2,7 @@ import ts from "typescript";
 import { importsOf, lineOf, type Source, walk } from "./source.ts";
 
 /** Deterministic code. */
-const core = [/^src\/(util|protocol|paxos|config|rsm|machine|kv)\//, /^src\/locks\/machine\//];
+const core = [/^src\/(util|protocol|paxos|config|rsm|machine|gateway|kv)\//, /^src\/locks\/machine\//];
 
 /** Code that may wait and read clocks. A path in neither list is an error, so that no new folder escapes the check. */
 const outsideCore = [

@@ -1,10 +1,10 @@
 // Leases and idempotency keys as replicated state, without a network.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { withSystem } from "../../src/gateway/system.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { replicated } from "../../src/machine/replicated.ts";
-import { withSystem } from "../../src/machine/system.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import type { Notice } from "../../src/protocol/machine.ts";
 import { Mutator } from "../fuzz/mutate.ts";

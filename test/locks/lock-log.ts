@@ -3,8 +3,8 @@
  * @module
  */
 import { locks } from "../../src/locks/machine/machine.ts";
+import type { LockNotice } from "../../src/locks/machine/messages.ts";
 import { sliceTable } from "../../src/locks/machine/snapshot.ts";
-import type { LockNotice } from "../../src/locks/machine/words.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { MachineError, ViewstampError } from "../../src/protocol/errors.ts";

@@ -1,9 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { withSystem } from "../../src/gateway/system.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { replicated } from "../../src/machine/replicated.ts";
-import { withSystem } from "../../src/machine/system.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
 import { answer, answers, open, pathCount } from "./kit.ts";

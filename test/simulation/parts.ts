@@ -4,12 +4,12 @@
  */
 
 import { startCore } from "../../src/client/core.ts";
+import { withSystem } from "../../src/gateway/system.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { kvVersion1 } from "../../src/kv/v1.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
 import { replicated } from "../../src/machine/replicated.ts";
-import { withSystem } from "../../src/machine/system.ts";
 import type { ReplicatedMachine } from "../../src/protocol/machine.ts";
 import { realCoreFactory } from "../../src/replica/core-factory.ts";
 import { RESTARTED_IN_UPGRADE } from "../../src/simulator/plan.ts";

@@ -5,9 +5,9 @@
 import { existsSync } from "node:fs";
 import { lstat, readdir, readFile, realpath, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { withSystem } from "../../gateway/system.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import { replicated } from "../../machine/replicated.ts";
-import { withSystem } from "../../machine/system.ts";
 import { clusterOfRemains, machinesKnown, type NewCluster, withCalledSystem } from "../../offline/new-cluster.ts";
 import { type Salvaged, salvage } from "../../offline/salvage.ts";
 import type { Entry } from "../../protocol/entry.ts";

@@ -6,9 +6,9 @@
 import { expiredText, type Principal } from "../../auth/credentials.ts";
 import { forbiddenText, missingRight, quoted, readScope } from "../../auth/rights.ts";
 import type { ClientCore } from "../../client/contract.ts";
+import { GATEWAY_CALL, type GatewayCommand, type GatewayRefusal, type Origin } from "../../gateway/calls.ts";
 import type { CallKind } from "../../machine/access.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
-import { GATEWAY_CALL, type GatewayCommand, type GatewayRefusal, type Origin } from "../../machine/gateway/calls.ts";
 import { type Call, encodeCall } from "../../protocol/calls.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Timer } from "../../protocol/environment.ts";

@@ -5,8 +5,8 @@
 import * as v from "valibot";
 import { quoted } from "../../auth/rights.ts";
 import { MAX_TIMEOUT_MS } from "../../client/options.ts";
-import { MAX_NAME_LENGTH, MAX_OWNER_LENGTH } from "../../locks/machine/words.ts";
-import { GATEWAY_CALL, type LeaseReply, type LeaseRequest } from "../../machine/gateway/calls.ts";
+import { acquireCall, GATEWAY_CALL, type LeaseReply, type LeaseRequest } from "../../gateway/calls.ts";
+import { MAX_NAME_LENGTH, MAX_OWNER_LENGTH } from "../../locks/machine/messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import { HttpError, invalidInput } from "../errors.ts";
@@ -40,8 +40,7 @@ export async function acquireLock(caller: Caller, rest: string): Promise<Respons
   if (name.length > MAX_NAME_LENGTH) throw invalidInput(`a lock name may have at most ${MAX_NAME_LENGTH} characters`);
   const { ttlMs, waitMs, mode, owner, steal } = optionsOf(caller, inputOf(await caller.body()));
   const how = steal ? "steal" : waitMs === 0 ? "ifAvailable" : "wait";
-  const input = { name, xid: 1, mode, owner, how, keep: false, ageMs: 0 };
-  caller.authorize("command", { ...ACQUIRE, input, version: 1 });
+  caller.authorize("command", acquireCall({ name, mode, how, owner }));
   const { environment, options } = caller.node;
   const request: LeaseRequest = {
     type: "acquire",

@@ -2,8 +2,9 @@
  * Lists and searches locks in bounded steps. Only the machine's `list` query is used, so cached locks stay cached.
  * @module
  */
+
+import { type ListCursor, type Listed, type ListPage, MAX_NAME_LENGTH } from "../../locks/machine/messages.ts";
 import { semaphoreName, shownName } from "../../locks/machine/names.ts";
-import { type ListCursor, type Listed, type ListPage, MAX_NAME_LENGTH } from "../../locks/machine/words.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { LockRow, LockSearch, Page } from "./api.ts";
 import type { Caller } from "./caller.ts";

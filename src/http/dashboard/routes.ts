@@ -6,7 +6,7 @@ import { Hono } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import * as v from "valibot";
 import { keySchema } from "../../kv/values.ts";
-import { MAX_NAME_LENGTH } from "../../locks/machine/words.ts";
+import { MAX_NAME_LENGTH } from "../../locks/machine/messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { type Calls, PAGE_ROWS } from "./api.ts";

@@ -5,7 +5,7 @@
  */
 import { startCore } from "../../client/core.ts";
 import { LockClient } from "../../locks/client/client.ts";
-import { LOCK_MACHINE } from "../../locks/machine/words.ts";
+import { LOCK_MACHINE } from "../../locks/machine/messages.ts";
 import type { Steal } from "./api.ts";
 import type { Caller } from "./caller.ts";
 

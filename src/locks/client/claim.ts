@@ -5,8 +5,8 @@
 import type { Timer } from "../../protocol/environment.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
+import type { LockMode } from "../machine/messages.ts";
 import { shownName } from "../machine/names.ts";
-import type { LockMode } from "../machine/words.ts";
 import { type CheckedController, checkedController } from "./checked-signal.ts";
 import { releasedError } from "./errors.ts";
 import { showFacts } from "./inspect.ts";

@@ -14,16 +14,16 @@ import {
   acquireReplySchema,
   BYTES_PER_USE,
   blockSchema,
-  bytesOfTenure,
+  bytesOfGrant,
+  type CachedGrantId,
+  type GrantId,
   type GroupAcquisition,
-  type KeptTenure,
   type Listed,
   type LockNotice,
   MAX_REQUESTS_PER_SESSION,
   noticeSchema,
-  type TenureName,
   type TokenBlock,
-} from "../machine/words.ts";
+} from "../machine/messages.ts";
 import { Worth } from "./cache/policy.ts";
 import { Claim, type ClaimKeeper, type ClaimWaiter, Use } from "./claim.ts";
 import { ClaimBook } from "./claim-table.ts";
@@ -34,7 +34,7 @@ import type { CacheLimits, GroupTerms, Terms, Wish } from "./options.ts";
 import { endUses, Returns, tenureOf } from "./releases.ts";
 
 /** A kept lock as its own client knows it. */
-export interface KeptLock extends KeptTenure {
+export interface KeptLock extends CachedGrantId {
   /** Its uses, and who waits for it here; nothing if it is free. */
   readonly requests: readonly Listed[];
 }
@@ -182,7 +182,7 @@ export class Claims implements ClaimKeeper {
   /** A kept claim with more uses at a time could not be settled. */
   mostUses({ name }: Claim): number {
     const { maxBodyBytes = 0 } = this.#core.session ?? {};
-    return Math.max(1, Math.floor((maxBodyBytes - bytesOfTenure(name)) / BYTES_PER_USE));
+    return Math.max(1, Math.floor((maxBodyBytes - bytesOfGrant(name)) / BYTES_PER_USE));
   }
 
   /** One use more of a granted claim, which must have a token left for it. */
@@ -416,7 +416,7 @@ export class Claims implements ClaimKeeper {
     }
   }
 
-  #onStolen(claim: Claim, { token }: TenureName): void {
+  #onStolen(claim: Claim, { token }: GrantId): void {
     // The news of the grant was overtaken by this: whoever is robbed has had the lock.
     if (claim.state === "acquiring") this.#grant(claim, { token, keep: 0 });
     if (claim.token !== token) return;

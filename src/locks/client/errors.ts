@@ -3,8 +3,8 @@
  * @module
  */
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import { MAX_REQUESTS_PER_SESSION } from "../machine/messages.ts";
 import { semaphoreIn, shownName } from "../machine/names.ts";
-import { MAX_REQUESTS_PER_SESSION } from "../machine/words.ts";
 import { withJson } from "./inspect.ts";
 
 /** Why a lock was lost. */

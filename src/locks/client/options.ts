@@ -14,8 +14,7 @@ import {
   refuseUnknown,
   shownValue,
 } from "../../protocol/option-checks.ts";
-import { semaphoreName } from "../machine/names.ts";
-import type { LockMode } from "../machine/words.ts";
+import type { LockMode } from "../machine/messages.ts";
 import {
   type Acquisition,
   type GroupAcquisition,
@@ -24,7 +23,8 @@ import {
   MAX_NAME_LENGTH,
   MAX_OWNER_LENGTH,
   MAX_PERMITS,
-} from "../machine/words.ts";
+} from "../machine/messages.ts";
+import { semaphoreName } from "../machine/names.ts";
 import { quoted } from "./errors.ts";
 import { warnOfMisspellings } from "./misspelling.ts";
 import type { LockQueryOptions } from "./types.ts";

@@ -9,18 +9,18 @@ import type { CallOptions, ClientCore, QueryOptions } from "../../client/contrac
 import { checkQueryOptions } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { backoffMs } from "../../util/backoff.ts";
-import { NameSet } from "../machine/name-map.ts";
-import { semaphoreName, shownName } from "../machine/names.ts";
 import {
-  bytesOfTenure,
-  type KeptTenure,
+  bytesOfGrant,
+  type CachedGrantId,
   type ListCursor,
   type Listed,
   type ListPage,
   MAX_NAME_LENGTH,
   MAX_SURVEYED,
   pageSchema,
-} from "../machine/words.ts";
+} from "../machine/messages.ts";
+import { NameSet } from "../machine/name-map.ts";
+import { semaphoreName, shownName } from "../machine/names.ts";
 import type { KeptLock } from "./claims.ts";
 import { withJson } from "./inspect.ts";
 import type { LockInfo, LockQueryOptions, LockSnapshot } from "./types.ts";
@@ -138,13 +138,13 @@ class Survey {
   }
 
   /** Has the clients of these tenures say what they use. */
-  async ask(kept: readonly KeptTenure[]): Promise<void> {
+  async ask(kept: readonly CachedGrantId[]): Promise<void> {
     const { maxBodyBytes } = await this.#patiently(() => this.#core.openSession(this.#callInTime()));
     for (const part of partsOf(kept, maxBodyBytes)) await this.#ask(part);
   }
 
   /** Lists them as far as their clients have answered in time; others may be kept by now. */
-  answered(kept: readonly KeptTenure[], mine: Kept): Promise<Listed[]> {
+  answered(kept: readonly CachedGrantId[], mine: Kept): Promise<Listed[]> {
     const { environment } = this.#core;
     const asked = new Set([...mine.keys(), ...kept.map(keyOf)]);
     return this.#all(async (from) => {
@@ -200,7 +200,7 @@ class Survey {
     }
   }
 
-  async #ask(kept: readonly KeptTenure[]): Promise<void> {
+  async #ask(kept: readonly CachedGrantId[]): Promise<void> {
     for (;;) {
       await this.#patiently(() => this.#core.openSession(this.#callInTime()));
       try {
@@ -241,11 +241,11 @@ function onlyOf(name: string, { requests, next }: ListPage): ListPage {
 }
 
 /** Each fits into one command. */
-function* partsOf(kept: readonly KeptTenure[], maxBytes: number): Generator<readonly KeptTenure[], void> {
-  let part: KeptTenure[] = [];
+function* partsOf(kept: readonly CachedGrantId[], maxBytes: number): Generator<readonly CachedGrantId[], void> {
+  let part: CachedGrantId[] = [];
   let bytes = 0;
   for (const tenure of kept) {
-    const more = bytesOfTenure(tenure.name);
+    const more = bytesOfGrant(tenure.name);
     if (part.length === MAX_SURVEYED || (part.length > 0 && bytes + more > maxBytes)) {
       yield part;
       part = [];
@@ -257,11 +257,11 @@ function* partsOf(kept: readonly KeptTenure[], maxBytes: number): Generator<read
   yield part;
 }
 
-function keptIn(requests: readonly Listed[]): KeptTenure[] {
+function keptIn(requests: readonly Listed[]): CachedGrantId[] {
   return requests.flatMap(({ name, session, kept }) => (kept === undefined ? [] : { name, session, xid: kept }));
 }
 
-function keyOf({ session, xid }: KeptTenure): string {
+function keyOf({ session, xid }: CachedGrantId): string {
   return `${session} ${xid}`;
 }
 

@@ -4,7 +4,7 @@
  */
 
 import type { SessionId } from "../../protocol/session.ts";
-import type { LockMode } from "../machine/words.ts";
+import type { LockMode } from "../machine/messages.ts";
 import { NameCounts } from "./name-counts.ts";
 import { InOrder } from "./ordered-list.ts";
 

@@ -3,7 +3,7 @@
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
-import type { Request, Settlement, TenureName } from "../machine/words.ts";
+import type { GrantId, Request, Settlement } from "../machine/messages.ts";
 import { Claim, type ClaimKeeper, type Use } from "./claim.ts";
 import type { ClaimBook } from "./claim-table.ts";
 import type { Outbox } from "./command-queue.ts";
@@ -124,7 +124,7 @@ export class Returns {
   }
 }
 
-export function tenureOf({ name, xid, token }: Claim): TenureName {
+export function tenureOf({ name, xid, token }: Claim): GrantId {
   return { name, xid, token };
 }
 

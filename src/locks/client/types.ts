@@ -3,9 +3,9 @@
  * @module
  */
 import type { QueryOptions } from "../../client/contract.ts";
-import type { LockMode } from "../machine/words.ts";
+import type { LockMode } from "../machine/messages.ts";
 
-export type { LockMode } from "../machine/words.ts";
+export type { LockMode } from "../machine/messages.ts";
 
 /** Options of a lock request: those of the Web Locks API, plus time limits and an owner label. */
 export interface LockOptions {

@@ -2,7 +2,7 @@
  * The messages and limits of `singleFlight`, which version 2 of the lock machine adds.
  * @module
  */
-import type { Request } from "./words.ts";
+import type { Request } from "./messages.ts";
 
 /** The input of `joinFlight`. `name` is the key. */
 export interface FlightJoin extends Request {

@@ -12,7 +12,7 @@ import {
   MAX_RESULT_BYTES,
 } from "./flight-messages.ts";
 import type { Flight, FlightCaller } from "./flights.ts";
-import { MAX_ONCE_TTL_MS, nameSchema as name } from "./words.ts";
+import { MAX_ONCE_TTL_MS, nameSchema as name } from "./messages.ts";
 
 const positive = v.pipe(v.number(), v.safeInteger(), v.minValue(1));
 const request = { name, xid: positive };

@@ -15,7 +15,7 @@ import type {
   FlightNotice,
   FlightStatus,
 } from "./flight-messages.ts";
-import { MAX_REQUESTS_PER_SESSION } from "./words.ts";
+import { MAX_REQUESTS_PER_SESSION } from "./messages.ts";
 
 /** A flight, as snapshots store it. */
 export interface Flight {
@@ -109,7 +109,7 @@ export class FlightTable {
     if (runner.state.status !== "running") return runner.state.status === "done";
     const id = runner.flight;
     this.putFlight({ name, id, result: { value, until: ctx.now + ttlMs } });
-    for (const caller of [...under(this.#queues, id)]) this.#tell(caller, { status: "done", flight: id }, ctx);
+    for (const caller of [...under(this.#queues, id)]) this.#setState(caller, { status: "done", flight: id }, ctx);
     return true;
   }
 
@@ -208,17 +208,17 @@ export class FlightTable {
 
   #fail(runner: FlightCaller, failed: FlightStatus, ctx: StepContext): void {
     for (const waiter of [...under(this.#queues, runner.flight)]) {
-      if (!(runner.retry && waiter.retry)) this.#tell(waiter, failed, ctx);
+      if (!(runner.retry && waiter.retry)) this.#setState(waiter, failed, ctx);
     }
   }
 
   #runNext({ name, flight }: FlightCaller, ctx: StepContext): void {
     const [next] = under(this.#queues, flight);
     if (next === undefined) this.#flights.delete([name, -flight]);
-    else this.#tell(next, running(ctx), ctx);
+    else this.#setState(next, running(ctx), ctx);
   }
 
-  #tell(caller: FlightCaller, state: FlightStatus, ctx: StepContext): void {
+  #setState(caller: FlightCaller, state: FlightStatus, ctx: StepContext): void {
     const changed = { ...caller, state, isNotified: true };
     this.#remove(caller);
     this.putCaller(changed);

@@ -4,10 +4,10 @@
  */
 import type { QueryContext } from "../../machine/definition.ts";
 import { covers, EVERY_NAME } from "../../protocol/access.ts";
+import type { ExclusiveHolder, ListCursor, Listed, ListPage } from "./messages.ts";
 import { semaphoreName, shownName } from "./names.ts";
 import type { Queue } from "./queue.ts";
-import { type Bar, isThief, type Lock, type LockTable, type Tenure, type Waiter } from "./state.ts";
-import type { ExclusiveHolder, ListCursor, Listed, ListPage } from "./words.ts";
+import { type Grant, isSteal, type Lock, type LockDelay, type LockTable, type Waiter } from "./state.ts";
 
 /** A page holds requests worth about this many bytes on the wire. */
 const PAGE_BYTES = 96 * 1024;
@@ -19,12 +19,12 @@ export function listPage(table: LockTable, from: ListCursor, ctx: QueryContext):
   for (const [name, { holders, queue, barred }] of readableFrom(table, from.name, ctx)) {
     // By what each uses the lock for, not by when its client came to keep it.
     const uses = [...holders].sort((a, b) => a.since - b.since);
-    const having: readonly (Bar | Tenure)[] = barred === undefined ? uses : [barred];
-    const line = waitingIn(queue);
-    const count = having.length + line.length;
+    const holding: readonly (LockDelay | Grant)[] = barred === undefined ? uses : [barred];
+    const waiting = waitingIn(queue);
+    const count = holding.length + waiting.length;
     for (let index = name === from.name ? from.index : 0; index < count; index++) {
       if (room <= 0 || requests.length === from.limit) return { requests, next: { name, index } };
-      const listed = listedOf(name, having[index] ?? line.at(index - having.length)!, ctx.now);
+      const listed = listedOf(name, holding[index] ?? waiting.at(index - holding.length)!, ctx.now);
       requests.push(listed);
       room -= BYTES_PER_REQUEST + 3 * (name.length + listed.owner.length);
     }
@@ -63,10 +63,10 @@ function* readableFrom(table: LockTable, from: string, ctx: QueryContext): Gener
  */
 function waitingIn(queue: Queue): Pick<Queue, "length" | "at"> {
   if (queue.probes + queue.thieves === 0) return queue;
-  return queue.slice().filter((waiter) => !waiter.probes && !isThief(waiter));
+  return queue.slice().filter((waiter) => !waiter.probes && !isSteal(waiter));
 }
 
-function listedOf(name: string, request: Bar | Tenure | Waiter, now: number): Listed {
+function listedOf(name: string, request: LockDelay | Grant | Waiter, now: number): Listed {
   const { session, owner, since } = request;
   const base = { name, session, owner, ageMs: Math.max(0, now - since) };
   if ("until" in request) {

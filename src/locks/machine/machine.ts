@@ -4,33 +4,29 @@
  */
 
 import * as v from "valibot";
-import { withCanWait } from "../../machine/can-wait.ts";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
+import { withCanWait } from "../../machine/hints.ts";
 import { withShortcut } from "../../machine/input.ts";
-import { inquire } from "./asking.ts";
+import { outstandingNotices, refill, settle, survey } from "./cached-grants.ts";
+import { isGrantId, isPlainAcquisition } from "./fast-validation.ts";
 import type { FlightFinish, FlightJoin, FlightLeave, FlightLookup, FlightStatus } from "./flight-messages.ts";
 import { finishSchema, joinSchema, leaveSchema, lookupSchema } from "./flight-schemas.ts";
 import { MAX_FLIGHTS } from "./flights.ts";
-import { acquire, acquireAll, cancel, endSession, release, timeIsUp, willQueue } from "./grants.ts";
-import { outstandingNotices, refill, settle, survey } from "./keeping.ts";
 import { exclusiveHolder, listPage } from "./list.ts";
-import { shownName } from "./names.ts";
-import { MAX_CLAIMS, onceSchema } from "./once.ts";
-import { isPlainAcquisition, isTenureName } from "./plain-inputs.ts";
-import { restoreTable, sliceTable, sliceWithRevision } from "./snapshot.ts";
-import { type At, LockTable } from "./state.ts";
 import {
   type AcquireAllReply,
   type AcquireReply,
   type Acquisition,
   acquisitionSchema,
+  type CachedGrantId,
   type CancelReply,
   cursorSchema,
   type ExclusiveHolder,
+  type GrantId,
   type GroupAcquisition,
+  grantIdSchema,
   groupAcquisitionSchema,
-  type KeptTenure,
   type ListCursor,
   type ListPage,
   LOCK_MACHINE,
@@ -43,10 +39,14 @@ import {
   type Settlement,
   settlementSchema,
   surveySchema,
-  type TenureName,
   type TokenBlock,
-  tenureSchema,
-} from "./words.ts";
+} from "./messages.ts";
+import { shownName } from "./names.ts";
+import { MAX_CLAIMS, onceSchema } from "./once.ts";
+import { acquire, acquireAll, cancel, endSession, expireDue, release, willQueue } from "./requests.ts";
+import { inquire } from "./revocation.ts";
+import { restoreTable, sliceTable, sliceWithRevision } from "./snapshot.ts";
+import { type LockStep, LockTable } from "./state.ts";
 
 /** The commands of the lock machine. No command blocks: `acquire` grants, queues or declines at once. */
 export type LockCommands = {
@@ -55,15 +55,15 @@ export type LockCommands = {
   /** Requests several locks atomically. Once granted, each is a separate grant. */
   readonly acquireAll: Command<LockTable, GroupAcquisition, AcquireAllReply>;
   /** Releases a grant. */
-  readonly release: Command<LockTable, TenureName, ReleaseReply>;
+  readonly release: Command<LockTable, GrantId, ReleaseReply>;
   /** Cancels a request, whether it is waiting or granted. */
   readonly cancel: Command<LockTable, Request, CancelReply>;
   /** Replaces a cached grant with one grant for each current use. Returns `false` if it was stolen first. */
   readonly settle: Command<LockTable, Settlement, boolean>;
   /** Allocates more tokens to a cached grant. Returns `null` if the grant has ended. */
-  readonly refill: Command<LockTable, TenureName, TokenBlock | null>;
+  readonly refill: Command<LockTable, GrantId, TokenBlock | null>;
   /** Asks clients whether they are using these cached grants. Returns how many were asked. */
-  readonly survey: Command<LockTable, readonly KeptTenure[], number>;
+  readonly survey: Command<LockTable, readonly CachedGrantId[], number>;
   /**
    * Asks caching clients whether they are using what this request waits for. `true` means that a notification follows.
    */
@@ -108,7 +108,7 @@ export type LockMachine = Machine<
 >;
 
 /** These commands only end the caller's own grants and requests, so they need no right and work at the quota. */
-const GIVES_BACK: CommandDeclaration<Request> = { names: () => [], grows: false };
+const RELEASES: CommandDeclaration<Request> = { names: () => [], grows: false };
 
 /** These commands act on a request that is already stored. */
 const CONTINUES: CommandDeclaration<Request> = { names: ({ name }) => [shownName(name)], grows: false };
@@ -137,7 +137,7 @@ function defineVersion2(): LockMachine {
       ...previous.commands,
       joinFlight: command(joinSchema, (table, join, ctx) => table.flights.join(join, ctx), { names }),
       finishFlight: command(finishSchema, (table, finish, ctx) => table.flights.finish(finish, ctx), { names }),
-      leaveFlight: command(leaveSchema, (table, leave, ctx) => table.flights.leave(leave, ctx), GIVES_BACK),
+      leaveFlight: command(leaveSchema, (table, leave, ctx) => table.flights.leave(leave, ctx), RELEASES),
     },
     queries: {
       ...previous.queries,
@@ -168,7 +168,7 @@ function defineVersion2(): LockMachine {
 /** The released version. Its replies, notifications and snapshots must never change. */
 function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries, LockNotice> {
   withShortcut(acquisitionSchema, isPlainAcquisition);
-  withShortcut(tenureSchema, isTenureName);
+  withShortcut(grantIdSchema, isGrantId);
   return defineMachine({
     name: "locks",
     version: 1,
@@ -183,17 +183,13 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
       acquireAll: command(groupAcquisitionSchema, (table, all, ctx) => acquireAll(table, ctx.session, all, at(ctx)), {
         names: ({ names }) => names.map(shownName),
       }),
-      release: command(tenureSchema, (table, tenure, ctx) => release(table, ctx.session, tenure, at(ctx)), GIVES_BACK),
-      cancel: command(requestSchema, (table, request, ctx) => cancel(table, ctx.session, request, at(ctx)), GIVES_BACK),
-      settle: command(
-        settlementSchema,
-        (table, tenure, ctx) => settle(table, ctx.session, tenure, at(ctx)),
-        GIVES_BACK,
-      ),
-      refill: command(tenureSchema, (table, tenure, ctx) => refill(table, ctx.session, tenure, at(ctx)), CONTINUES),
-      survey: command(surveySchema, (table, tenures, ctx) => survey(table, tenures, at(ctx)), {
+      release: command(grantIdSchema, (table, grant, ctx) => release(table, ctx.session, grant, at(ctx)), RELEASES),
+      cancel: command(requestSchema, (table, request, ctx) => cancel(table, ctx.session, request, at(ctx)), RELEASES),
+      settle: command(settlementSchema, (table, grant, ctx) => settle(table, ctx.session, grant, at(ctx)), RELEASES),
+      refill: command(grantIdSchema, (table, grant, ctx) => refill(table, ctx.session, grant, at(ctx)), CONTINUES),
+      survey: command(surveySchema, (table, grants, ctx) => survey(table, grants, at(ctx)), {
         // `query` and `observe` send this command, so the right to read is enough.
-        names: (tenures) => tenures.map(({ name }) => ({ name: shownName(name), mode: "read" as const })),
+        names: (grants) => grants.map(({ name }) => ({ name: shownName(name), mode: "read" as const })),
         grows: false,
       }),
       inquire: command(
@@ -222,7 +218,7 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
     deadline: (table) => earlier(table.once.deadline, table.deadline),
     tick: (table, ctx) => {
       table.once.tick(ctx.now);
-      timeIsUp(table, at(ctx));
+      expireDue(table, at(ctx));
     },
     snapshot: sliceTable,
     restore: restoreTable,
@@ -234,6 +230,6 @@ function earlier(one: number | undefined, other: number | undefined): number | u
   return Math.min(one, other);
 }
 
-function at(ctx: StepContext): At {
+function at(ctx: StepContext): LockStep {
   return { now: ctx.now, seqno: ctx.viewstamp.seqno, notify: ctx.notify };
 }

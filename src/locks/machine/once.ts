@@ -6,8 +6,8 @@
 import * as v from "valibot";
 import { MachineError } from "../../protocol/errors.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
+import { MAX_NAME_LENGTH, MAX_ONCE_TTL_MS, type OnceClaim } from "./messages.ts";
 import { inSlices } from "./slices.ts";
-import { MAX_NAME_LENGTH, MAX_ONCE_TTL_MS, type OnceClaim } from "./words.ts";
 
 interface Claimed {
   readonly id: string;
@@ -18,7 +18,7 @@ interface Claimed {
 export const MAX_CLAIMS = 100_000;
 const MAX_ID_LENGTH = 64;
 /** More are forgotten by the next tick. */
-const FORGOTTEN_AT_ONCE = 256;
+const MAX_EXPIRED_PER_TICK = 256;
 /** In a snapshot, beside its key. */
 const BYTES_PER_CLAIM = 128;
 
@@ -50,9 +50,9 @@ export class OnceTable {
    * @throws {MachineError} `TooManyClaims`
    */
   claim({ key, id, ttlMs, instead }: OnceClaim, now: number): boolean {
-    const standing = this.#claims.get(key);
-    if (standing !== undefined && standing.until > now && standing.id !== instead) return standing.id === id;
-    if (standing === undefined && this.#claims.size >= MAX_CLAIMS) {
+    const existing = this.#claims.get(key);
+    if (existing !== undefined && existing.until > now && existing.id !== instead) return existing.id === id;
+    if (existing === undefined && this.#claims.size >= MAX_CLAIMS) {
       throw new MachineError("TooManyClaims", { limit: MAX_CLAIMS });
     }
     this.put([key, id, now + ttlMs]);
@@ -82,7 +82,7 @@ export class OnceTable {
   tick(now: number): void {
     const over: string[] = [];
     for (const [[until, key]] of this.#due.entries()) {
-      if (until > now || over.length === FORGOTTEN_AT_ONCE) break;
+      if (until > now || over.length === MAX_EXPIRED_PER_TICK) break;
       over.push(key);
     }
     for (const key of over) this.#forget(key);
@@ -94,10 +94,10 @@ export class OnceTable {
   }
 
   #forget(key: string): void {
-    const standing = this.#claims.get(key);
-    if (standing === undefined) return;
+    const existing = this.#claims.get(key);
+    if (existing === undefined) return;
     this.#claims.delete(key);
-    this.#due.delete([standing.until, key]);
+    this.#due.delete([existing.until, key]);
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
-import type { LockMode } from "./words.ts";
+import type { LockMode } from "./messages.ts";
 
 /** A queued request. Like all lock state it is immutable. */
 export interface Waiter {
@@ -44,7 +44,7 @@ interface Count {
   readonly groups: number;
 }
 
-const NOBODY: Count = { probes: 0, thieves: 0, inquiries: 0, groups: 0 };
+const NO_COUNT: Count = { probes: 0, thieves: 0, inquiries: 0, groups: 0 };
 
 /** Shorter lists are copied: that is as fast, and they take no more room than they need. */
 const SHORT = 32;
@@ -52,7 +52,7 @@ const SHORT = 32;
 /** An immutable wait queue. The items from `#from` to `#to` never change; the shared array only grows at its end. */
 export class Queue implements Iterable<Waiter> {
   /** The empty queue. */
-  static readonly EMPTY: Queue = /* @__PURE__ */ new Queue([], 0, 0, NOBODY);
+  static readonly EMPTY: Queue = /* @__PURE__ */ new Queue([], 0, 0, NO_COUNT);
 
   readonly #count: Count;
   /** Shared with the queues that this one came from, and those that come from it. */
@@ -119,31 +119,32 @@ export class Queue implements Iterable<Waiter> {
   }
 
   /** The index of the first match, or -1. */
-  findIndex(isIt: (waiter: Waiter, place: number) => boolean): number {
-    for (let place = 0; place < this.length; place++) if (isIt(this.#items[this.#from + place]!, place)) return place;
+  findIndex(matches: (waiter: Waiter, index: number) => boolean): number {
+    for (let index = 0; index < this.length; index++)
+      if (matches(this.#items[this.#from + index]!, index)) return index;
     return -1;
   }
 
   /** The index of the last match, or -1. */
-  findLastIndex(isIt: (waiter: Waiter) => boolean): number {
+  findLastIndex(matches: (waiter: Waiter) => boolean): number {
     for (let index = this.#to - 1; index >= this.#from; index--)
-      if (isIt(this.#items[index]!)) return index - this.#from;
+      if (matches(this.#items[index]!)) return index - this.#from;
     return -1;
   }
 
   /** The first match. */
-  find(isIt: (waiter: Waiter) => boolean): Waiter | undefined {
-    return this.at(this.findIndex(isIt));
+  find(matches: (waiter: Waiter) => boolean): Waiter | undefined {
+    return this.at(this.findIndex(matches));
   }
 
   /** Whether any request matches. */
-  some(isIt: (waiter: Waiter) => boolean): boolean {
-    return this.findIndex(isIt) !== -1;
+  some(matches: (waiter: Waiter) => boolean): boolean {
+    return this.findIndex(matches) !== -1;
   }
 
   /** Whether every request matches. */
-  every(isIt: (waiter: Waiter) => boolean): boolean {
-    return !this.some((waiter) => !isIt(waiter));
+  every(matches: (waiter: Waiter) => boolean): boolean {
+    return !this.some((waiter) => !matches(waiter));
   }
 
   /** Returns a queue with the request appended. */
@@ -156,10 +157,10 @@ export class Queue implements Iterable<Waiter> {
   }
 
   /** Returns a queue with the request inserted at this index. */
-  plusAt(place: number, waiter: Waiter): Queue {
-    if (place === this.length) return this.plus(waiter);
+  plusAt(index: number, waiter: Waiter): Queue {
+    if (index === this.length) return this.plus(waiter);
     const items = this.slice();
-    items.splice(place, 0, waiter);
+    items.splice(index, 0, waiter);
     return new Queue(items, 0, items.length, sum(this.#count, countOf([waiter], 0, 1), 1));
   }
 
@@ -172,37 +173,37 @@ export class Queue implements Iterable<Waiter> {
   }
 
   /** Returns a queue with the request at this index replaced. */
-  with(place: number, waiter: Waiter): Queue {
-    return Queue.of([...this.slice(0, place), waiter, ...this.slice(place + 1)]);
+  with(index: number, waiter: Waiter): Queue {
+    return Queue.of([...this.slice(0, index), waiter, ...this.slice(index + 1)]);
   }
 
   /** Returns a queue without the request at this index. */
-  withoutAt(place: number): Queue {
-    const gone = this.at(place);
-    if (gone === undefined) return this;
-    if (place === 0) return this.after(1);
+  withoutAt(index: number): Queue {
+    const removed = this.at(index);
+    if (removed === undefined) return this;
+    if (index === 0) return this.after(1);
     const rest = this.slice();
-    rest.splice(place, 1);
-    return new Queue(rest, 0, rest.length, sum(this.#count, countOf([gone], 0, 1), -1));
+    rest.splice(index, 1);
+    return new Queue(rest, 0, rest.length, sum(this.#count, countOf([removed], 0, 1), -1));
   }
 
   /** Returns a queue without the matching requests, or this queue if none matches. */
-  without(isOut: (waiter: Waiter) => boolean): Queue {
-    const first = this.findIndex(isOut);
+  without(matches: (waiter: Waiter) => boolean): Queue {
+    const first = this.findIndex(matches);
     if (first === -1) return this;
     if (first > 0) {
-      const gone: Waiter[] = [];
+      const removed: Waiter[] = [];
       const rest = this.slice(0, first);
-      for (let place = first; place < this.length; place++) {
-        const waiter = this.at(place)!;
-        (isOut(waiter) ? gone : rest).push(waiter);
+      for (let index = first; index < this.length; index++) {
+        const waiter = this.at(index)!;
+        (matches(waiter) ? removed : rest).push(waiter);
       }
-      return new Queue(rest, 0, rest.length, sum(this.#count, countOf(gone, 0, gone.length), -1));
+      return new Queue(rest, 0, rest.length, sum(this.#count, countOf(removed, 0, removed.length), -1));
     }
     let count = 1;
-    while (count < this.length && isOut(this.at(count)!)) count++;
+    while (count < this.length && matches(this.at(count)!)) count++;
     const rest = this.after(count);
-    return rest.some(isOut) ? Queue.of(rest.slice().filter((waiter) => !isOut(waiter))) : rest;
+    return rest.some(matches) ? Queue.of(rest.slice().filter((waiter) => !matches(waiter))) : rest;
   }
 }
 
@@ -218,11 +219,11 @@ function countOf(items: readonly Waiter[], from: number, to: number): Count {
     if (waiter.inquires) inquiries++;
     if (waiter.group > 0) groups++;
   }
-  return probes + thieves + inquiries + groups === 0 ? NOBODY : { probes, thieves, inquiries, groups };
+  return probes + thieves + inquiries + groups === 0 ? NO_COUNT : { probes, thieves, inquiries, groups };
 }
 
 function sum(one: Count, other: Count, sign: 1 | -1): Count {
-  if (other === NOBODY) return one;
+  if (other === NO_COUNT) return one;
   const { probes, thieves, inquiries, groups } = other;
   return {
     probes: one.probes + sign * probes,

@@ -8,13 +8,13 @@ import { badMessage } from "../../protocol/codec/bytes.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
 import { flightSliceSchema } from "./flight-schemas.ts";
 import { groupSliceSchema } from "./groups.ts";
+import { modeSchema } from "./messages.ts";
 import { onceSliceSchema } from "./once.ts";
 import { inSlices } from "./slices.ts";
-import { type Bar, type Lock, LockTable, type Tenure, type Waiter } from "./state.ts";
-import { modeSchema } from "./words.ts";
+import { type Grant, type Lock, type LockDelay, LockTable, type Waiter } from "./state.ts";
 
 /** What both have. */
-type AskedRow = [
+type RequestRow = [
   session: string,
   xid: number,
   mode: "exclusive" | "shared",
@@ -23,27 +23,27 @@ type AskedRow = [
   permits: number,
   delayMs: number,
 ];
-type WaiterRow = [...AskedRow, group: number, keeps: boolean, probes: boolean, robsAt: number, inquires: boolean];
-type TenureRow = [...AskedRow, token: bigint, waited: boolean, keep: number, asked: boolean, watched: boolean];
+type WaiterRow = [...RequestRow, group: number, keeps: boolean, probes: boolean, robsAt: number, inquires: boolean];
+type GrantRow = [...RequestRow, token: bigint, waited: boolean, keep: number, asked: boolean, watched: boolean];
 type NamedRow = [session: string, xid: number];
-type BarRow = [session: string, owner: string, since: number, token: bigint, until: number];
+type DelayRow = [session: string, owner: string, since: number, token: bigint, until: number];
 type Part = [
   name: string,
-  holders: TenureRow[],
+  holders: GrantRow[],
   queue: WaiterRow[],
-  stolen: TenureRow[],
+  stolen: GrantRow[],
   declined: NamedRow[],
-  barred: BarRow | null,
+  barred: DelayRow | null,
 ];
 
-const askedEntries = [v.string(), v.number(), modeSchema, v.number(), v.string(), v.number(), v.number()] as const;
-const waiterRow = v.strictTuple([...askedEntries, v.number(), v.boolean(), v.boolean(), v.number(), v.boolean()]);
-const tenureRow = v.strictTuple([...askedEntries, v.bigint(), v.boolean(), v.number(), v.boolean(), v.boolean()]);
+const requestEntries = [v.string(), v.number(), modeSchema, v.number(), v.string(), v.number(), v.number()] as const;
+const waiterRow = v.strictTuple([...requestEntries, v.number(), v.boolean(), v.boolean(), v.number(), v.boolean()]);
+const grantRow = v.strictTuple([...requestEntries, v.bigint(), v.boolean(), v.number(), v.boolean(), v.boolean()]);
 const partSchema: v.GenericSchema<Part> = v.strictTuple([
   v.string(),
-  v.array(tenureRow),
+  v.array(grantRow),
   v.array(waiterRow),
-  v.array(tenureRow),
+  v.array(grantRow),
   v.array(v.strictTuple([v.string(), v.number()])),
   v.nullable(v.strictTuple([v.string(), v.string(), v.number(), v.bigint(), v.number()])),
 ]);
@@ -114,18 +114,18 @@ function* allParts(locks: Iterable<[string, Lock]>): Generator<Part> {
 
 function* partsOf(name: string, { holders, queue, stolen, declined, barred }: Lock): Generator<Part> {
   const longest = Math.max(holders.length, queue.length, stolen.length, declined.length, barred === undefined ? 0 : 1);
-  const bar = barred === undefined ? null : barToRow(barred);
+  const delay = barred === undefined ? null : delayToRow(barred);
   for (let from = 0; from < longest; from += REQUESTS_PER_PART) {
     const to = from + REQUESTS_PER_PART;
-    const tenures = (all: readonly Tenure[]): TenureRow[] => all.slice(from, to).map(tenureToRow);
+    const grants = (all: readonly Grant[]): GrantRow[] => all.slice(from, to).map(grantToRow);
     const named = declined.slice(from, to).map(({ session, xid }): NamedRow => [session, xid]);
     yield [
       name,
-      tenures(holders),
+      grants(holders),
       queue.slice(from, to).map(waiterToRow),
-      tenures(stolen),
+      grants(stolen),
       named,
-      from === 0 ? bar : null,
+      from === 0 ? delay : null,
     ];
   }
 }
@@ -135,14 +135,14 @@ function addPart(table: LockTable, [name, holderRows, queueRows, stolenRows, dec
   const { holders, queue, stolen, declined, barred } = table.get(name);
   const waiters = queueRows.map(waiterFromRow);
   table.put(name, {
-    holders: joined(holders, holderRows.map(tenureFromRow)),
-    queue: waiters.reduce((line, waiter) => line.plus(waiter), queue),
-    stolen: joined(stolen, stolenRows.map(tenureFromRow)),
+    holders: joined(holders, holderRows.map(grantFromRow)),
+    queue: waiters.reduce((longer, waiter) => longer.plus(waiter), queue),
+    stolen: joined(stolen, stolenRows.map(grantFromRow)),
     declined: joined(
       declined,
       declinedRows.map(([session, xid]) => ({ session, xid })),
     ),
-    barred: barRow === null ? barred : barFromRow(barRow),
+    barred: barRow === null ? barred : delayFromRow(barRow),
   });
   for (const [session, xid] of [...holderRows, ...queueRows, ...stolenRows, ...declinedRows]) {
     table.enter({ session, xid }, name);
@@ -168,12 +168,12 @@ function waiterToRow(waiter: Waiter): WaiterRow {
   return [session, xid, mode, since, owner, permits, delayMs, group, keeps, probes, robsAt, inquires];
 }
 
-function tenureToRow(tenure: Tenure): TenureRow {
-  const { session, xid, mode, since, owner, permits, delayMs, token, waited, keep, asked, watched } = tenure;
+function grantToRow(grant: Grant): GrantRow {
+  const { session, xid, mode, since, owner, permits, delayMs, token, waited, keep, asked, watched } = grant;
   return [session, xid, mode, since, owner, permits, delayMs, token, waited, keep, asked, watched];
 }
 
-function barToRow({ session, owner, since, token, until }: Bar): BarRow {
+function delayToRow({ session, owner, since, token, until }: LockDelay): DelayRow {
   return [session, owner, since, token, until];
 }
 
@@ -182,11 +182,11 @@ function waiterFromRow(row: WaiterRow): Waiter {
   return { session, xid, mode, since, owner, permits, delayMs, group, keeps, probes, robsAt, inquires };
 }
 
-function tenureFromRow(row: TenureRow): Tenure {
+function grantFromRow(row: GrantRow): Grant {
   const [session, xid, mode, since, owner, permits, delayMs, token, waited, keep, asked, watched] = row;
   return { session, xid, mode, since, owner, permits, delayMs, token, waited, keep, asked, watched };
 }
 
-function barFromRow([session, owner, since, token, until]: BarRow): Bar {
+function delayFromRow([session, owner, since, token, until]: DelayRow): LockDelay {
   return { session, owner, since, token, until };
 }

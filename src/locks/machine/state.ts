@@ -7,22 +7,22 @@ import { VersionedMap } from "../../util/versioned-map.ts";
 import { Durations } from "./durations.ts";
 import { FlightTable } from "./flights.ts";
 import { GroupTable } from "./groups.ts";
+import type { LockMode, LockNotice } from "./messages.ts";
 import { OnceTable } from "./once.ts";
 import { Queue, type Waiter } from "./queue.ts";
 import { compareNameKeys, keyOfName, type NameKey, nameOfKey, SortedNames } from "./sorted-names.ts";
-import type { LockMode, LockNotice } from "./words.ts";
 
 export type { LockMode, Waiter };
 
 /** The entry that is executed. */
-export interface At {
+export interface LockStep {
   readonly now: number;
   readonly seqno: number;
   readonly notify: (session: SessionId, notice: LockNotice) => void;
 }
 
 /** A granted request. `since` is the time of the grant. */
-export interface Tenure extends Omit<Waiter, "keeps" | "probes" | "robsAt" | "inquires" | "group"> {
+export interface Grant extends Omit<Waiter, "keeps" | "probes" | "robsAt" | "inquires" | "group"> {
   /** The fencing token. For a cached grant it is the first of a range. */
   readonly token: bigint;
   /** Whether the grant came from the queue, so that the client learns of it by a notification. */
@@ -44,7 +44,7 @@ export interface Named {
 }
 
 /** A lock delay: the lock is unavailable for a while because its holder's session expired. */
-export interface Bar {
+export interface LockDelay {
   /** The expired session. */
   readonly session: SessionId;
   /** The last holder's label. */
@@ -72,22 +72,22 @@ export interface Bar {
  */
 export interface Lock {
   /** The holders. */
-  readonly holders: readonly Tenure[];
+  readonly holders: readonly Grant[];
   /** The wait queue. */
   readonly queue: Queue;
   /** Stolen grants. Their clients are notified until they release them. */
-  readonly stolen: readonly Tenure[];
+  readonly stolen: readonly Grant[];
   /** Declined `ifAvailable` requests. Their clients are notified until they cancel them. */
   readonly declined: readonly Named[];
   /** The running lock delay, if any. */
-  readonly barred: Bar | undefined;
+  readonly barred: LockDelay | undefined;
 }
 
-export const NOBODY: readonly never[] = [];
-const UNWANTED: Lock = { holders: NOBODY, queue: Queue.EMPTY, stolen: NOBODY, declined: NOBODY, barred: undefined };
+export const NONE: readonly never[] = [];
+const EMPTY_LOCK: Lock = { holders: NONE, queue: Queue.EMPTY, stolen: NONE, declined: NONE, barred: undefined };
 
 /** How many requests a session has at each name, and in all; none of them has a greater number than `newest`. */
-interface Part {
+interface SessionRequests {
   readonly names: SortedNames<number>;
   requests: number;
   newest: number;
@@ -110,9 +110,9 @@ export class LockTable {
   readonly #due: VersionedMap<Due, true> = new VersionedMap<Due, true>(byTime);
   /** Derived: where a group is first in line and somebody does not wait, or inquires: what becomes of him depends on other locks. */
   readonly #heldUp: SortedNames<true> = new SortedNames();
-  readonly #parts: VersionedMap<SessionId, Part> = new VersionedMap();
+  readonly #sessions: VersionedMap<SessionId, SessionRequests> = new VersionedMap();
   /** Derived: by lock, how many clients have at least 2 parts in it, 3, and so on. */
-  readonly #crowds: SortedNames<number[]> = new SortedNames();
+  readonly #sessionCounts: SortedNames<number[]> = new SortedNames();
   #held = 0;
   #waiters = 0;
   /** Counts the changes of locks. Version 2 replicates it, so a subscriber can compare it across a fail-over. */
@@ -130,7 +130,7 @@ export class LockTable {
 
   /** Returns the lock with this name, or an empty lock if none is stored. */
   get(name: string): Lock {
-    return this.#locks.get(name) ?? UNWANTED;
+    return this.#locks.get(name) ?? EMPTY_LOCK;
   }
 
   /** Stores the lock, or deletes it if it is empty. */
@@ -147,7 +147,7 @@ export class LockTable {
     }
     if (isHeldUp(lock)) this.#heldUp.set(name, true);
     else this.#heldUp.delete(name);
-    if (partsIn(lock) > 0) this.#locks.set(name, lock);
+    if (recordCount(lock) > 0) this.#locks.set(name, lock);
     else this.#locks.delete(name);
   }
 
@@ -175,10 +175,10 @@ export class LockTable {
   }
 
   /** The names of up to `most` locks whose deadline has passed. */
-  dueBy(now: number, most: number): string[] {
+  dueBy(now: number, limit: number): string[] {
     const names: string[] = [];
     for (const [[until, key]] of this.#due.entries()) {
-      if (until > now || names.length === most) break;
+      if (until > now || names.length === limit) break;
       names.push(nameOfKey(key));
     }
     return names;
@@ -189,62 +189,62 @@ export class LockTable {
    * scanning the queue.
    */
   mayHave(session: SessionId, name: string, xid: number): boolean {
-    const part = this.#parts.get(session);
-    return part !== undefined && xid <= part.newest && part.names.has(name);
+    const own = this.#sessions.get(session);
+    return own !== undefined && xid <= own.newest && own.names.has(name);
   }
 
   /** Adds a request to the session index. */
   enter({ session, xid }: Named, name: string): void {
-    let part = this.#parts.get(session);
-    if (part === undefined) this.#parts.set(session, (part = { names: new SortedNames(), requests: 0, newest: xid }));
-    const count = (part.names.get(name) ?? 0) + 1;
-    part.names.set(name, count);
+    let own = this.#sessions.get(session);
+    if (own === undefined) this.#sessions.set(session, (own = { names: new SortedNames(), requests: 0, newest: xid }));
+    const count = (own.names.get(name) ?? 0) + 1;
+    own.names.set(name, count);
     if (count > 1) {
-      let crowd = this.#crowds.get(name);
-      if (crowd === undefined) this.#crowds.set(name, (crowd = []));
-      crowd[count - 2] = (crowd[count - 2] ?? 0) + 1;
+      let counts = this.#sessionCounts.get(name);
+      if (counts === undefined) this.#sessionCounts.set(name, (counts = []));
+      counts[count - 2] = (counts[count - 2] ?? 0) + 1;
     }
-    part.requests++;
-    part.newest = Math.max(part.newest, xid);
+    own.requests++;
+    own.newest = Math.max(own.newest, xid);
   }
 
   /** Removes a request from the session index. */
   leave(session: SessionId, name: string): void {
-    const part = this.#parts.get(session);
-    const count = part?.names.get(name);
-    if (part === undefined || count === undefined) return;
-    if (count > 1) part.names.set(name, count - 1);
-    else part.names.delete(name);
-    this.#thin(name, count, count - 1);
-    if (--part.requests === 0) this.#parts.delete(session);
+    const own = this.#sessions.get(session);
+    const count = own?.names.get(name);
+    if (own === undefined || count === undefined) return;
+    if (count > 1) own.names.set(name, count - 1);
+    else own.names.delete(name);
+    this.#lowerCounts(name, count, count - 1);
+    if (--own.requests === 0) this.#sessions.delete(session);
   }
 
   /** Removes a session from the index. The caller removes its requests from the locks. */
   leaveAll(session: SessionId): void {
-    for (const [name, count] of this.#parts.get(session)?.names ?? []) this.#thin(name, count, 0);
-    this.#parts.delete(session);
+    for (const [name, count] of this.#sessions.get(session)?.names ?? []) this.#lowerCounts(name, count, 0);
+    this.#sessions.delete(session);
   }
 
-  #thin(name: string, from: number, to: number): void {
-    const crowd = this.#crowds.get(name);
-    if (crowd === undefined) return;
-    for (let count = from; count > Math.max(1, to); count--) if (--crowd[count - 2]! === 0) crowd.length = count - 2;
-    if (crowd.length === 0) this.#crowds.delete(name);
+  #lowerCounts(name: string, from: number, to: number): void {
+    const counts = this.#sessionCounts.get(name);
+    if (counts === undefined) return;
+    for (let count = from; count > Math.max(1, to); count--) if (--counts[count - 2]! === 0) counts.length = count - 2;
+    if (counts.length === 0) this.#sessionCounts.delete(name);
   }
 
   /** The number of sessions with at least `parts` requests for the lock. `parts` must be 2 or more. */
   countWith(parts: number, name: string): number {
-    return this.#crowds.get(name)?.[parts - 2] ?? 0;
+    return this.#sessionCounts.get(name)?.[parts - 2] ?? 0;
   }
 
   /** The number of requests that the session has for the lock. */
   partsOf(session: SessionId, name: string): number {
-    return this.#parts.get(session)?.names.get(name) ?? 0;
+    return this.#sessions.get(session)?.names.get(name) ?? 0;
   }
 
   /** The number of requests that the session has in total. */
   requestsOf(session: SessionId): number {
-    return this.#parts.get(session)?.requests ?? 0;
+    return this.#sessions.get(session)?.requests ?? 0;
   }
 
   /** The names of the session's locks, sorted so that every replica sees the same order. */
@@ -254,12 +254,12 @@ export class LockTable {
 
   /** The same names one at a time, which makes looking up a long name cheap. The loop must not `enter` or `leave`. */
   *eachNameOf(session: SessionId): Generator<string, void> {
-    for (const [name] of this.#parts.get(session)?.names ?? []) yield name;
+    for (const [name] of this.#sessions.get(session)?.names ?? []) yield name;
   }
 }
 
 /** How many have a part in the lock. */
-export function partsIn({ holders, queue, stolen, declined, barred }: Lock): number {
+export function recordCount({ holders, queue, stolen, declined, barred }: Lock): number {
   return holders.length + queue.length + stolen.length + declined.length + (barred === undefined ? 0 : 1);
 }
 
@@ -273,7 +273,7 @@ export function isCompatible({ holders, barred }: Lock, { mode, permits }: Pick<
   const [first] = holders;
   if (barred !== undefined) return false;
   if (permits > 0) return holders.length < permits;
-  return first === undefined || (isUse(first) && mode === "shared" && first.mode === "shared");
+  return first === undefined || (isUncached(first) && mode === "shared" && first.mode === "shared");
 }
 
 /**
@@ -283,33 +283,33 @@ export function isCompatible({ holders, barred }: Lock, { mode, permits }: Pick<
 export function isUsedAgainst(lock: Lock, waiter: Pick<Waiter, "session" | "mode" | "permits">): boolean {
   if (isCompatible(lock, waiter)) return false;
   if (waiter.permits > 0 || lock.barred !== undefined) return true;
-  return lock.holders.some((one) => (isUse(one) || one.session === waiter.session) && conflicts(one, waiter));
+  return lock.holders.some((one) => (isUncached(one) || one.session === waiter.session) && conflicts(one, waiter));
 }
 
 /** Whether it may be that another than this request's client has the lock without using it. */
-export function isKept({ holders: [first] }: Lock, { session }: Pick<Waiter, "session">): boolean {
-  return first !== undefined && !isUse(first) && first.session !== session;
+export function isCachedByOther({ holders: [first] }: Lock, { session }: Pick<Waiter, "session">): boolean {
+  return first !== undefined && !isUncached(first) && first.session !== session;
 }
 
 /** The first in line that steals. */
-export function firstThief({ queue }: Lock): Waiter | undefined {
-  return queue.thieves > 0 ? queue.find(isThief) : undefined;
+export function firstSteal({ queue }: Lock): Waiter | undefined {
+  return queue.thieves > 0 ? queue.find(isSteal) : undefined;
 }
 
 /** When somebody in line steals at the latest, whoever has not answered by then. */
-export function timeToRob({ queue }: Lock): number | undefined {
+export function stealDeadline({ queue }: Lock): number | undefined {
   if (queue.thieves === 0) return undefined;
   let first = Number.POSITIVE_INFINITY;
-  for (const one of queue) if (isThief(one)) first = Math.min(first, one.robsAt);
+  for (const one of queue) if (isSteal(one)) first = Math.min(first, one.robsAt);
   return first;
 }
 
-export function isThief({ robsAt }: Waiter): boolean {
+export function isSteal({ robsAt }: Waiter): boolean {
   return robsAt > 0;
 }
 
 /** Whether the holder is known to use the lock. */
-export function isUse({ keep }: Tenure): boolean {
+export function isUncached({ keep }: Grant): boolean {
   return keep === 0;
 }
 
@@ -325,7 +325,7 @@ function isHeldUp({ queue }: Lock): boolean {
 
 /** When something happens to it by itself. While it is barred nobody waits to steal it. */
 function dueOf(lock: Lock): number | undefined {
-  return lock.barred?.until ?? timeToRob(lock);
+  return lock.barred?.until ?? stealDeadline(lock);
 }
 
 type Due = readonly [until: number, name: NameKey];

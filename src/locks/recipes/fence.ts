@@ -7,7 +7,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import { shownValue } from "../../protocol/option-checks.ts";
 import { quoted } from "../client/errors.ts";
 import { withJson } from "../client/inspect.ts";
-import type { LockMode } from "../machine/words.ts";
+import type { LockMode } from "../machine/messages.ts";
 
 /** The token and mode of a writer. A held lock can be passed directly. */
 export interface FenceHolder {

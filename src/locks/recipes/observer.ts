@@ -11,7 +11,7 @@ import { checkNumber, MAX_TIMEOUT_MS, refuseUnknown } from "../../protocol/optio
 import { isDenied } from "../client/errors.ts";
 import { withJson } from "../client/inspect.ts";
 import { readSignal } from "../client/options.ts";
-import { type ExclusiveHolder, pageSchema } from "../machine/words.ts";
+import { type ExclusiveHolder, pageSchema } from "../machine/messages.ts";
 import { Changes } from "./changes.ts";
 
 /** Options of `observe`. Times are milliseconds. */

@@ -9,7 +9,7 @@ import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { checkNumber, refuseUnknown } from "../../protocol/option-checks.ts";
 import { quoted } from "../client/errors.ts";
 import { checkKey, readCallback } from "../client/options.ts";
-import { MAX_ONCE_TTL_MS, type OnceClaim } from "../machine/words.ts";
+import { MAX_ONCE_TTL_MS, type OnceClaim } from "../machine/messages.ts";
 
 /** Options of `runOnce`. Times are milliseconds. */
 export interface RunOnceOptions {

@@ -20,7 +20,7 @@ import { robbedOf } from "../client/held-locks.ts";
 import { showFacts } from "../client/inspect.ts";
 import type { AcquiredLocks } from "../client/types.ts";
 import { ClusterLocks, environmentOf } from "../cluster-locks.ts";
-import { MAX_GROUP } from "../machine/words.ts";
+import { MAX_GROUP } from "../machine/messages.ts";
 
 /** Redlock's settings. Times are in milliseconds. */
 export interface RedlockSettings {

@@ -11,7 +11,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../../protocol/option-checks.ts";
 import { closedError, quoted } from "../client/errors.ts";
 import { checkKey, readCallback, readSignal } from "../client/options.ts";
-import { MAX_ONCE_TTL_MS } from "../machine/words.ts";
+import { MAX_ONCE_TTL_MS } from "../machine/messages.ts";
 import { FlightClient, type FlightOutcome, type FlightRun, type FlightTerms, flightFailed } from "./flight-client.ts";
 
 /** Options of `singleFlight`. Times are milliseconds. */

@@ -2,12 +2,13 @@
  * The machines of one replica or witness, with states that can be looked at.
  * @module
  */
+
+import { withSystem } from "../../gateway/system.ts";
 import { chainOf } from "../../machine/chain.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { MachineFault, Parts } from "../../machine/parts.ts";
 import { replicated } from "../../machine/replicated.ts";
 import { restorationOf } from "../../machine/state.ts";
-import { withSystem } from "../../machine/system.ts";
 import type { ReplicatedMachine } from "../../protocol/machine.ts";
 
 export class Instance {

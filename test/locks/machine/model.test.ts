@@ -2,7 +2,7 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { AcquireReply, ListPage, TokenBlock } from "../../../src/locks/machine/words.ts";
+import type { AcquireReply, ListPage, TokenBlock } from "../../../src/locks/machine/messages.ts";
 import { LockLog } from "../lock-log.ts";
 
 const names = ["", "a", "\ud800"];

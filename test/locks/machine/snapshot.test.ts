@@ -1,17 +1,17 @@
 // The lock table in slices, and back.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { acquire, acquireAll } from "../../../src/locks/machine/grants.ts";
+import { MAX_NAME_LENGTH } from "../../../src/locks/machine/messages.ts";
+import { acquire, acquireAll } from "../../../src/locks/machine/requests.ts";
 import { restoreTable, sliceTable } from "../../../src/locks/machine/snapshot.ts";
-import type { At } from "../../../src/locks/machine/state.ts";
+import type { LockStep } from "../../../src/locks/machine/state.ts";
 import { LockTable } from "../../../src/locks/machine/state.ts";
-import { MAX_NAME_LENGTH } from "../../../src/locks/machine/words.ts";
 import { encodeValue } from "../../../src/protocol/codec/values.ts";
 import { throwsCode } from "./support.ts";
 
 const WANTED = { xid: 1, mode: "exclusive", owner: "", how: "wait", keep: false, ageMs: 0 } as const;
 
-function at(seqno: number): At {
+function at(seqno: number): LockStep {
   return { now: 0, seqno, notify: () => {} };
 }
 

@@ -3,7 +3,7 @@
  * @module
  */
 import * as assert from "uvu/assert";
-import type { AcquireReply, ListPage, LockNotice } from "../../../src/locks/machine/words.ts";
+import type { AcquireReply, ListPage, LockNotice } from "../../../src/locks/machine/messages.ts";
 import type { LockLog } from "../lock-log.ts";
 
 type How = "wait" | "ifAvailable" | "steal";

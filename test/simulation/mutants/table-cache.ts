@@ -4,8 +4,8 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const LINE = "src/locks/machine/line.ts";
-const KEEPING = "src/locks/machine/keeping.ts";
+const LINE = "src/locks/machine/granting.ts";
+const KEEPING = "src/locks/machine/cached-grants.ts";
 const CLAIMS = "src/locks/client/claims.ts";
 const CACHE = "src/locks/client/cache/cache.ts";
 
@@ -15,7 +15,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [14],
     patches: [
       {
-        file: "src/locks/machine/asking.ts",
+        file: "src/locks/machine/revocation.ts",
         find: `at.notify(session, { type: "revoke", name, xid, token, answer: asked, isWanted: !watched });`,
         replace: "",
       },
@@ -119,7 +119,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/locks/machine/state.ts",
-        find: `(isUse(first) && mode === "shared"`,
+        find: `(isUncached(first) && mode === "shared"`,
         replace: `(mode === "shared"`,
       },
     ],
@@ -130,7 +130,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [14],
     patches: [
       {
-        file: "src/locks/machine/asking.ts",
+        file: "src/locks/machine/revocation.ts",
         find: `at.notify(session, { type: "waiting", name: other, xid });`,
         replace: "void [session, xid, at];",
       },
@@ -141,8 +141,8 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [14],
     patches: [
       {
-        file: "src/locks/machine/asking.ts",
-        find: "setInquiry(table, other, waiter, true);\n  askFor(table, names, at);",
+        file: "src/locks/machine/revocation.ts",
+        find: "setInquiry(table, other, waiter, true);\n  requestUsage(table, names, at);",
         replace: "setInquiry(table, other, waiter, true);",
       },
     ],
@@ -152,8 +152,8 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [12],
     patches: [
       {
-        file: "src/locks/machine/asking.ts",
-        find: "if (isKept(lock, thief)) return true;",
+        file: "src/locks/machine/revocation.ts",
+        find: "if (isCachedByOther(lock, steal)) return true;",
         replace: "",
       },
     ],
@@ -165,8 +165,8 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: LINE,
-        find: "(mayBeUnused(table, name, thief, outlook) && timeToRob(lock)! > at.now)",
-        replace: "mayBeUnused(table, name, thief, outlook)",
+        find: "(mayBeUnused(table, name, steal, search) && stealDeadline(lock)! > at.now)",
+        replace: "mayBeUnused(table, name, steal, search)",
       },
     ],
     why: "a client that stands still is robbed when its session is over, not after a second",

@@ -70,14 +70,14 @@ export const FOUND_MUTANTS: readonly Mutant[] = [
     why: "the tokens of an entry were shared out among those of one step, and a probe that ended between two steps made two of them",
     patches: [
       {
-        file: "src/locks/machine/line.ts",
+        file: "src/locks/machine/granting.ts",
         find: ".map((waiter) => ({ ...waiter, keeps: waiter.keeps && isAlone }));",
         replace: ".map((waiter, index) => ({ ...waiter, keeps: waiter.keeps && isAlone, share: [index, count] }));",
       },
       {
-        file: "src/locks/machine/line.ts",
-        find: "tenureOf(waiter, at, true, index, entered.length)",
-        replace: "tenureOf(waiter, at, true, ...(waiter as unknown as { share: [number, number] }).share)",
+        file: "src/locks/machine/granting.ts",
+        find: "grantOf(waiter, at, true, index, granted.length)",
+        replace: "grantOf(waiter, at, true, ...(waiter as unknown as { share: [number, number] }).share)",
       },
     ],
   },

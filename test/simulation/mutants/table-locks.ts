@@ -4,8 +4,8 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const GRANTS = "src/locks/machine/grants.ts";
-const LINE = "src/locks/machine/line.ts";
+const GRANTS = "src/locks/machine/requests.ts";
+const LINE = "src/locks/machine/granting.ts";
 const MACHINE = "src/locks/machine/machine.ts";
 const STATE = "src/locks/machine/state.ts";
 const CLAIMS = "src/locks/client/claims.ts";
@@ -17,7 +17,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: STATE,
-        find: `(isUse(first) && mode === "shared" && first.mode === "shared");`,
+        find: `(isUncached(first) && mode === "shared" && first.mode === "shared");`,
         replace: `mode === "shared";`,
       },
     ],
@@ -40,8 +40,8 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: GRANTS,
-        find: "one.session === session && one.xid === tenure.xid && one.token === tenure.token;",
-        replace: "one.session === session || one.xid === tenure.xid;",
+        find: "one.session === session && one.xid === grant.xid && one.token === grant.token;",
+        replace: "one.session === session || one.xid === grant.xid;",
       },
     ],
   },
@@ -51,8 +51,8 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: GRANTS,
-        find: "const place = placeInTurn(table, name, waiter);",
-        replace: "const place = lock.queue.length;",
+        find: "const index = queuePosition(table, name, waiter);",
+        replace: "const index = lock.queue.length;",
       },
     ],
     why: "one client's tasks come before whoever asks after them",
@@ -75,9 +75,9 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: GRANTS,
-        find: "const rest = without(lock, isIts);",
-        replace: `const queue = lock.queue.without((one) => isIts(one) && one.group > 0);
-    const rest = { ...lock, queue, holders: but(lock.holders, isIts), stolen: but(lock.stolen, isIts) };`,
+        find: "const rest = without(lock, isOwn);",
+        replace: `const queue = lock.queue.without((one) => isOwn(one) && one.group > 0);
+    const rest = { ...lock, queue, holders: except(lock.holders, isOwn), stolen: except(lock.stolen, isOwn) };`,
       },
     ],
     why: "those who wait for several locks leave, or the line would be walked for ever: their group is forgotten",
@@ -88,7 +88,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: GRANTS,
-        find: "  letIn(table, names, at);\n",
+        find: "  grantWaiters(table, names, at);\n",
         replace: "",
       },
     ],
@@ -99,7 +99,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: GRANTS,
-        find: "  table.put(name, rest);\n  letIn(table, [name], at);\n",
+        find: "  table.put(name, rest);\n  grantWaiters(table, [name], at);\n",
         replace: "  table.put(name, rest);\n",
       },
     ],
@@ -110,10 +110,10 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: GRANTS,
-        find: "  table.put(name, rest);\n  letIn(table, [name], at);\n",
+        find: "  table.put(name, rest);\n  grantWaiters(table, [name], at);\n",
         replace: `  const held = table.get(name).holders.length;
   table.put(name, rest);
-  if (rest.holders.length < held) letIn(table, [name], at);
+  if (rest.holders.length < held) grantWaiters(table, [name], at);
 `,
       },
     ],
@@ -148,7 +148,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     rules: [14, 15],
     patches: [
       {
-        file: "src/locks/machine/keeping.ts",
+        file: "src/locks/machine/cached-grants.ts",
         find: "if (waited) yield",
         replace: "if (waited && token < 0n) yield",
       },
@@ -187,20 +187,20 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
       { file: MACHINE, find: "wanted, at(ctx))", replace: "wanted, at(ctx, table))" },
       {
         file: MACHINE,
-        find: "release(table, ctx.session, tenure, at(ctx))",
-        replace: "release(table, ctx.session, tenure, at(ctx, table))",
+        find: "release(table, ctx.session, grant, at(ctx))",
+        replace: "release(table, ctx.session, grant, at(ctx, table))",
       },
       {
         file: MACHINE,
-        find: "settle(table, ctx.session, tenure, at(ctx))",
-        replace: "settle(table, ctx.session, tenure, at(ctx, table))",
+        find: "settle(table, ctx.session, grant, at(ctx))",
+        replace: "settle(table, ctx.session, grant, at(ctx, table))",
       },
       {
         file: MACHINE,
-        find: "refill(table, ctx.session, tenure, at(ctx))",
-        replace: "refill(table, ctx.session, tenure, at(ctx, table))",
+        find: "refill(table, ctx.session, grant, at(ctx))",
+        replace: "refill(table, ctx.session, grant, at(ctx, table))",
       },
-      { file: MACHINE, find: "tenures, at(ctx))", replace: "tenures, at(ctx, table))" },
+      { file: MACHINE, find: "grants, at(ctx))", replace: "grants, at(ctx, table))" },
       {
         file: MACHINE,
         find: "cancel(table, ctx.session, request, at(ctx))",
@@ -213,11 +213,11 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
       },
       { file: MACHINE, find: "all, at(ctx))", replace: "all, at(ctx, table))" },
       { file: MACHINE, find: "isLost, at(ctx))", replace: "isLost, at(ctx, table))" },
-      { file: MACHINE, find: "timeIsUp(table, at(ctx))", replace: "timeIsUp(table, at(ctx, table))" },
+      { file: MACHINE, find: "expireDue(table, at(ctx))", replace: "expireDue(table, at(ctx, table))" },
       {
         file: MACHINE,
-        find: "function at(ctx: StepContext): At {",
-        replace: "function at(ctx: StepContext, table: LockTable): At {",
+        find: "function at(ctx: StepContext): LockStep {",
+        replace: "function at(ctx: StepContext, table: LockTable): LockStep {",
       },
       { file: MACHINE, find: "seqno: ctx.viewstamp.seqno,", replace: "seqno: ++table.issued," },
     ],
@@ -257,8 +257,8 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: LINE,
-        find: "tenures = entered.map((waiter",
-        replace: "tenures = [...new Set(entered)].sort(() => Math.random() - 0.5).map((waiter",
+        find: "grants = granted.map((waiter",
+        replace: "grants = [...new Set(granted)].sort(() => Math.random() - 0.5).map((waiter",
       },
     ],
     why: "those let in together get their tokens in the order of an unordered set, another one on each replica",

@@ -21,7 +21,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [12],
     patches: [
       {
-        file: "src/locks/machine/grants.ts",
+        file: "src/locks/machine/requests.ts",
         find: "  for (const group of table.groups.of(session)) table.groups.delete(session, group);\n",
         replace: "",
       },
@@ -32,7 +32,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [12],
     patches: [
       {
-        file: "src/locks/machine/line.ts",
+        file: "src/locks/machine/granting.ts",
         find: 'queue.findIndex((waiter) => waiter.mode === "exclusive" || waiter.group > 0);',
         replace: 'queue.findIndex((waiter) => waiter.mode === "exclusive");',
       },
@@ -43,8 +43,8 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [14],
     patches: [
       {
-        file: "src/locks/machine/keeping.ts",
-        find: "  letIn(table, [name], at);\n  return true;",
+        file: "src/locks/machine/cached-grants.ts",
+        find: "  grantWaiters(table, [name], at);\n  return true;",
         replace: "  return true;",
       },
     ],
@@ -54,7 +54,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [14],
     patches: [
       {
-        file: "src/locks/machine/keeping.ts",
+        file: "src/locks/machine/cached-grants.ts",
         find: "if (robbed === session) notices.push",
         replace: "if (robbed === session && xid < 0) notices.push",
       },
@@ -67,9 +67,9 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [7],
     patches: [
       {
-        file: "src/locks/machine/line.ts",
-        find: 'for (const { session, xid, token } of robbed) at.notify(session, { type: "stolen", name, xid, token });',
-        replace: "void [name, robbed, at];",
+        file: "src/locks/machine/granting.ts",
+        find: 'for (const { session, xid, token } of preempted) at.notify(session, { type: "stolen", name, xid, token });',
+        replace: "void [name, preempted, at];",
       },
     ],
     why: "they are told when their client comes back, of something that no entry said",
@@ -112,9 +112,9 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     rules: [13],
     patches: [
       {
-        file: "src/locks/machine/keeping.ts",
+        file: "src/locks/machine/cached-grants.ts",
         find: "=== undefined ? null : wholeBlock(at);",
-        replace: "=== undefined ? null : { ...wholeBlock(at), token: tenure.token };",
+        replace: "=== undefined ? null : { ...wholeBlock(at), token: grant.token };",
       },
     ],
   },

@@ -214,7 +214,9 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
   {
     name: "a machine's time is the wall clock",
     rules: [10],
-    patches: [{ file: "src/machine/step.ts", find: "this.now = context.now;", replace: "this.now = Date.now();" }],
+    patches: [
+      { file: "src/machine/step-context.ts", find: "this.now = context.now;", replace: "this.now = Date.now();" },
+    ],
     why: "no reply of the machines here depends on it: only the states differ",
   },
   {

@@ -5,8 +5,8 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const GRANTS = "src/locks/machine/grants.ts";
-const LINE = "src/locks/machine/line.ts";
+const GRANTS = "src/locks/machine/requests.ts";
+const LINE = "src/locks/machine/granting.ts";
 const STATE = "src/locks/machine/state.ts";
 const CLAIM = "src/locks/client/claim.ts";
 const CLAIMS = "src/locks/client/claims.ts";
@@ -20,8 +20,8 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: LINE,
-        find: "const canEnter = names.every(",
-        replace: "const canEnter = names.some(",
+        find: "const isGrantable = names.every(",
+        replace: "const isGrantable = names.some(",
       },
     ],
   },
@@ -131,7 +131,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   {
     name: "lockDelayMs: those who wait are not let in when it is over",
     rules: [14],
-    patches: [{ file: GRANTS, find: "  letIn(table, due, at);\n", replace: "" }],
+    patches: [{ file: GRANTS, find: "  grantWaiters(table, due, at);\n", replace: "" }],
   },
   {
     name: "lockDelayMs: missing from the snapshot",
@@ -139,8 +139,8 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SNAPSHOT,
-        find: "barred: barRow === null ? barred : barFromRow(barRow),",
-        replace: "barred: barRow === null || barRow.length > 0 ? barred : barFromRow(barRow),",
+        find: "barred: barRow === null ? barred : delayFromRow(barRow),",
+        replace: "barred: barRow === null || barRow.length > 0 ? barred : delayFromRow(barRow),",
       },
     ],
     why: "a node has to restore in the moment in which a lock is kept free",

@@ -25,9 +25,9 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     rules: [8, 10],
     patches: [
       {
-        file: "src/machine/replicated.ts",
-        find: "for (const runner of this.#runners) if (runner.name === name) return runner;",
-        replace: "if (this.#all.has(name)) return this.#all.get(name);",
+        file: "src/machine/router.ts",
+        find: "for (const runner of this.#running) if (runner.name === name) return runner;",
+        replace: "if (this.all.has(name)) return this.all.get(name);",
       },
     ],
   },

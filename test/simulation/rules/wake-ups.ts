@@ -4,11 +4,11 @@
  * @module
  */
 
-import { isUndecided } from "../../../src/locks/machine/asking.ts";
+import { isUndecided } from "../../../src/locks/machine/revocation.ts";
 import {
+  isCachedByOther,
   isCompatible,
-  isKept,
-  isThief,
+  isSteal,
   isUsedAgainst,
   type Lock,
   type LockTable,
@@ -118,8 +118,8 @@ export function faultOfQueue(table: LockTable, name: string, lock: Lock): string
     return `${name} could be granted to ${nameOf(first)}, which heads the queue, and is not`;
   const isInUse = first.probes && locks.some((one) => isFirst(one) && isUsedAgainst(one, first));
   if (isInUse) return `${nameOf(first)} is not told that ${name} is in use`;
-  const steal = lock.queue.find(isThief);
-  return steal === undefined || isKept(lock, steal) || isUndecided(table, name)
+  const steal = lock.queue.find(isSteal);
+  return steal === undefined || isCachedByOther(lock, steal) || isUndecided(table, name)
     ? undefined
     : `${nameOf(steal)} could steal ${name}, and does not`;
 }

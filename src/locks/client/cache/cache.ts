@@ -5,9 +5,9 @@
  */
 
 import type { Environment, Timer } from "../../../protocol/environment.ts";
+import type { LockMode } from "../../machine/messages.ts";
+import { MAX_REQUESTS_PER_SESSION } from "../../machine/messages.ts";
 import { NameMap } from "../../machine/name-map.ts";
-import type { LockMode } from "../../machine/words.ts";
-import { MAX_REQUESTS_PER_SESSION } from "../../machine/words.ts";
 import type { Claim, Keeping, LocalWaiter, Use } from "../claim.ts";
 import type { Claims } from "../claims.ts";
 import { crowdedError } from "../errors.ts";

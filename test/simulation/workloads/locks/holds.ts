@@ -6,7 +6,7 @@
 
 import { Use } from "../../../../src/locks/client/claim.ts";
 import type { Lock } from "../../../../src/locks/client/types.ts";
-import type { LockNotice } from "../../../../src/locks/machine/words.ts";
+import type { LockNotice } from "../../../../src/locks/machine/messages.ts";
 import type { Violated } from "../../../../src/simulator/workload/contract.ts";
 import type { Inside } from "../../rules/client-beliefs.ts";
 import type { LockWitness } from "../../rules/lock-witness.ts";

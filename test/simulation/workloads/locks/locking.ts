@@ -6,7 +6,7 @@
 
 import type { LockMode } from "../../../../src/locks/client/types.ts";
 import { ClusterLocks } from "../../../../src/locks/cluster-locks.ts";
-import type { LockNotice } from "../../../../src/locks/machine/words.ts";
+import type { LockNotice } from "../../../../src/locks/machine/messages.ts";
 import type { ClientProcess, Violated } from "../../../../src/simulator/workload/contract.ts";
 import type { Random } from "../../../../src/simulator/world/random.ts";
 import type { Inside } from "../../rules/client-beliefs.ts";

@@ -5,65 +5,65 @@
  */
 import { MachineError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import { askFor, isOpen, isUndecided, mayBeUnused, Outlook, revoke } from "./asking.ts";
-import { letIn, tellRobbed, tenureOf } from "./line.ts";
-import type { Queue } from "./queue.ts";
-import {
-  type At,
-  type Bar,
-  conflicts,
-  isCompatible,
-  isThief,
-  isUse,
-  isUsedAgainst,
-  type Lock,
-  type LockTable,
-  type Named,
-  NOBODY,
-  partsIn,
-  permitsOf,
-  type Tenure,
-  type Waiter,
-} from "./state.ts";
-import { placeInTurn } from "./turns.ts";
+import { grantOf, grantWaiters, notifyStolen } from "./granting.ts";
 import type {
   AcquireAllReply,
   AcquireReply,
   Acquisition,
   CancelReply,
+  GrantId,
   GroupAcquisition,
   ReleaseReply,
   Request,
-  TenureName,
-} from "./words.ts";
-import { MAX_REQUESTS_PER_SESSION } from "./words.ts";
+} from "./messages.ts";
+import { MAX_REQUESTS_PER_SESSION } from "./messages.ts";
+import type { Queue } from "./queue.ts";
+import { DependencySearch, isOpen, isUndecided, mayBeUnused, requestUsage, revoke } from "./revocation.ts";
+import { queuePosition } from "./round-robin.ts";
+import {
+  conflicts,
+  type Grant,
+  isCompatible,
+  isSteal,
+  isUncached,
+  isUsedAgainst,
+  type Lock,
+  type LockDelay,
+  type LockStep,
+  type LockTable,
+  type Named,
+  NONE,
+  permitsOf,
+  recordCount,
+  type Waiter,
+} from "./state.ts";
 
 /**
  * For so long, in milliseconds of replicated time, a steal waits for the answer of those who may have the lock unused: many
  * round trips, and little for somebody who would free a lock whose holder hangs.
  */
-const ANSWER_MS = 1000;
+const STEAL_TIMEOUT_MS = 1000;
 
 /** Those that steal a lock and wait for the answer of whoever may have it unused. */
-const MAX_THIEVES = 64;
+const MAX_QUEUED_STEALS = 64;
 
 /** Locks at which one tick does something; the others are the next one's. */
-const DUE_AT_ONCE = 256;
+const MAX_DUE_PER_TICK = 256;
 
-export function acquire(table: LockTable, session: SessionId, wanted: Acquisition, at: At): AcquireReply {
+export function acquire(table: LockTable, session: SessionId, wanted: Acquisition, at: LockStep): AcquireReply {
   const { name, how } = wanted;
   const lock = table.get(name);
-  const standing = table.mayHave(session, name, wanted.xid) ? standingOf(lock, session, wanted.xid) : undefined;
-  if (standing !== undefined) return standing;
+  const known = table.mayHave(session, name, wanted.xid) ? statusOf(lock, session, wanted.xid) : undefined;
+  if (known !== undefined) return known;
   const waiter = waiterOf(session, wanted, at);
   checkRoom(table, session, 1);
   checkPermits(name, lock, waiter);
-  if (how === "steal") return stealFor(table, name, waiter, at);
+  if (how === "steal") return stealLock(table, name, waiter, at);
   if (lock.queue.length === 0 && isCompatible(lock, waiter)) return grantNow(table, name, waiter, at);
-  if (how === "ifAvailable" && !mayBeAvailable(table, name, waiter, new Outlook(table)))
+  if (how === "ifAvailable" && !mayBeAvailable(table, name, waiter, new DependencySearch(table)))
     return { status: "unavailable" };
-  standInLine(table, name, waiter, at);
-  if (waiter.probes) askFor(table, [name], at);
+  enqueue(table, name, waiter, at);
+  if (waiter.probes) requestUsage(table, [name], at);
   return { status: "queued", isOpen: isOpen(table, name, waiter) };
 }
 
@@ -75,16 +75,21 @@ export function willQueue(table: LockTable, input: unknown): boolean {
   const { name, how } = (input ?? {}) as Partial<Record<keyof Acquisition, unknown>>;
   if (how !== "wait" || typeof name !== "string") return false;
   const holder = table.get(name).holders[0];
-  return holder?.mode === "exclusive" && isUse(holder);
+  return holder?.mode === "exclusive" && isUncached(holder);
 }
 
 /** The same for several locks in one step: all of them, or none yet. */
-export function acquireAll(table: LockTable, session: SessionId, wanted: GroupAcquisition, at: At): AcquireAllReply {
+export function acquireAll(
+  table: LockTable,
+  session: SessionId,
+  wanted: GroupAcquisition,
+  at: LockStep,
+): AcquireAllReply {
   const { names, xid, how } = wanted;
-  const standing = names.map((name, index) =>
-    table.mayHave(session, name, xid + index) ? standingOf(table.get(name), session, xid + index) : undefined,
+  const known = names.map((name, index) =>
+    table.mayHave(session, name, xid + index) ? statusOf(table.get(name), session, xid + index) : undefined,
   );
-  if (standing.some((one) => one !== undefined)) return standingOfGroup(standing);
+  if (known.some((one) => one !== undefined)) return groupStatus(known);
   // Two groups of one number would lose each other's names.
   if (table.groups.names(session, xid).length > 0) throw new MachineError("NumberInUse", { xid });
   checkRoom(table, session, names.length);
@@ -96,14 +101,14 @@ export function acquireAll(table: LockTable, session: SessionId, wanted: GroupAc
   if (asked.every(({ lock, waiter }) => lock.queue.length === 0 && isCompatible(lock, waiter))) {
     return { status: "granted", blocks: asked.map(({ name, waiter }) => blockOf(grantNow(table, name, waiter, at))) };
   }
-  const outlook = new Outlook(table);
-  if (how === "ifAvailable" && !asked.every(({ name, waiter }) => mayBeAvailable(table, name, waiter, outlook))) {
+  const search = new DependencySearch(table);
+  if (how === "ifAvailable" && !asked.every(({ name, waiter }) => mayBeAvailable(table, name, waiter, search))) {
     return { status: "unavailable" };
   }
   if (names.length > 1) table.groups.put(session, xid, names);
-  for (const { name, waiter } of asked) standInLine(table, name, waiter, at);
-  if (how === "ifAvailable") askFor(table, names, at);
-  return { status: "queued", isOpen: new Outlook(table).isOpen(names[0]!, waiters[0]!) };
+  for (const { name, waiter } of asked) enqueue(table, name, waiter, at);
+  if (how === "ifAvailable") requestUsage(table, names, at);
+  return { status: "queued", isOpen: new DependencySearch(table).isOpen(names[0]!, waiters[0]!) };
 }
 
 /** @throws {MachineError} `TooManyRequests` */
@@ -118,98 +123,99 @@ function checkPermits(name: string, lock: Lock, { permits }: Waiter): void {
   if (actual !== undefined && actual !== permits) throw new MachineError("OtherPermits", { name, permits: actual });
 }
 
-function waiterOf(session: SessionId, wanted: Acquisition | GroupAcquisition, at: At): Waiter {
+function waiterOf(session: SessionId, wanted: Acquisition | GroupAcquisition, at: LockStep): Waiter {
   const { xid, mode, owner, how, keep, ageMs, delayMs = 0 } = wanted;
   const permits = "permits" in wanted ? (wanted.permits ?? 0) : 0;
   const since = at.now - ageMs;
   const probes = how === "ifAvailable";
-  const robsAt = how === "steal" ? at.now + ANSWER_MS : 0;
+  const robsAt = how === "steal" ? at.now + STEAL_TIMEOUT_MS : 0;
   return { session, xid, mode, since, owner, permits, delayMs, group: 0, keeps: keep, probes, robsAt, inquires: false };
 }
 
-function grantNow(table: LockTable, name: string, waiter: Waiter, at: At): AcquireReply {
+function grantNow(table: LockTable, name: string, waiter: Waiter, at: LockStep): AcquireReply {
   const lock = table.get(name);
-  const tenure = tenureOf(waiter.keeps && lock.holders.length > 0 ? { ...waiter, keeps: false } : waiter, at, false);
+  const grant = grantOf(waiter.keeps && lock.holders.length > 0 ? { ...waiter, keeps: false } : waiter, at, false);
   table.waits.add(at.now - waiter.since);
   table.enter(waiter, name);
-  table.put(name, { ...lock, holders: lock.holders.length === 0 ? [tenure] : [...lock.holders, tenure] });
-  return granted(tenure);
+  table.put(name, { ...lock, holders: lock.holders.length === 0 ? [grant] : [...lock.holders, grant] });
+  return granted(grant);
 }
 
-function standInLine(table: LockTable, name: string, waiter: Waiter, at: At): void {
+function enqueue(table: LockTable, name: string, waiter: Waiter, at: LockStep): void {
   const lock = table.get(name);
-  const place = placeInTurn(table, name, waiter);
+  const index = queuePosition(table, name, waiter);
   table.enter(waiter, name);
   // Those that come later find the holders told; those that do not wait have them asked.
-  const isFirst = lock.queue.length === 0 && !waiter.probes && !isThief(waiter);
+  const isFirst = lock.queue.length === 0 && !waiter.probes && !isSteal(waiter);
   const holders = isFirst ? revoke(name, lock.holders, "to wait", at) : lock.holders;
-  const queue = isThief(waiter) ? withThief(table, name, waiter) : lock.queue.plusAt(place, waiter);
+  const queue = isSteal(waiter) ? withSteal(table, name, waiter) : lock.queue.plusAt(index, waiter);
   table.put(name, { ...lock, queue, holders });
   // Those behind may have to wait for another now.
-  if (place < lock.queue.length) letIn(table, [name], at);
+  if (index < lock.queue.length) grantWaiters(table, [name], at);
 }
 
 /** Those who have to wait in any case wait for the thief, too, but not other thieves: they go in the order in which they came. */
-function withThief(table: LockTable, name: string, thief: Waiter): Queue {
+function withSteal(table: LockTable, name: string, steal: Waiter): Queue {
   const { queue } = table.get(name);
-  let thieves = 0;
+  let steals = 0;
   const isBehind = (one: Waiter): boolean => {
-    if (isThief(one)) thieves++;
-    return !isThief(one) && thieves === queue.thieves;
+    if (isSteal(one)) steals++;
+    return !isSteal(one) && steals === queue.thieves;
   };
-  const place = isUndecided(table, name) ? -1 : queue.findIndex(isBehind);
-  return place === -1 ? queue.plus(thief) : queue.plusAt(place, thief);
+  const index = isUndecided(table, name) ? -1 : queue.findIndex(isBehind);
+  return index === -1 ? queue.plus(steal) : queue.plusAt(index, steal);
 }
 
 /** Whether all that is in the way may be tenures that nobody uses, and those in line who could have the lock beside it. */
-function mayBeAvailable(table: LockTable, name: string, waiter: Waiter, outlook: Outlook): boolean {
+function mayBeAvailable(table: LockTable, name: string, waiter: Waiter, search: DependencySearch): boolean {
   const lock = table.get(name);
   if (isUsedAgainst(lock, waiter)) return false;
   const { queue } = lock;
   if (queue.length === 0) return true;
   const isExcluded = queue.length > queue.probes && queue.some((one) => !one.probes && conflicts(one, waiter));
-  return !isExcluded && outlook.isUndecided(name);
+  return !isExcluded && search.isUndecided(name);
 }
 
 /**
  * Takes the lock from whoever uses it, and from nobody if it is barred; those in line stay in line. Where somebody may have
  * it unused that is asked first: who came before has the lock then, and is robbed; and nobody of what he does not use.
  */
-function stealFor(table: LockTable, name: string, waiter: Waiter, at: At): AcquireReply {
+function stealLock(table: LockTable, name: string, waiter: Waiter, at: LockStep): AcquireReply {
   const lock = table.get(name);
-  if (lock.queue.thieves > 0 || mayBeUnused(table, name, waiter, new Outlook(table))) {
+  if (lock.queue.thieves > 0 || mayBeUnused(table, name, waiter, new DependencySearch(table))) {
     // One step may have each of them rob the one before.
-    if (lock.queue.thieves >= MAX_THIEVES) throw new MachineError("TooManyRequests", { limit: MAX_THIEVES });
-    standInLine(table, name, waiter, at);
-    askFor(table, [name], at);
+    if (lock.queue.thieves >= MAX_QUEUED_STEALS)
+      throw new MachineError("TooManyRequests", { limit: MAX_QUEUED_STEALS });
+    enqueue(table, name, waiter, at);
+    requestUsage(table, [name], at);
     return { status: "queued", isOpen: true };
   }
-  const tenure = tenureOf({ ...waiter, keeps: waiter.keeps && lock.queue.length === 0 }, at, false);
+  const grant = grantOf({ ...waiter, keeps: waiter.keeps && lock.queue.length === 0 }, at, false);
   table.enter(waiter, name);
   table.waits.add(at.now - waiter.since);
   const stolen = [...lock.stolen, ...lock.holders];
-  table.put(name, { ...lock, holders: [tenure], stolen, barred: undefined });
-  letIn(table, [name], at);
-  tellRobbed(name, lock.holders, at);
-  return granted(tenure);
+  table.put(name, { ...lock, holders: [grant], stolen, barred: undefined });
+  grantWaiters(table, [name], at);
+  notifyStolen(name, lock.holders, at);
+  return granted(grant);
 }
 
 /** Gives a tenure back. A release of any other tenure changes nothing. */
-export function release(table: LockTable, session: SessionId, tenure: TenureName, at: At): ReleaseReply {
-  if (!table.mayHave(session, tenure.name, tenure.xid)) return "none";
-  const lock = table.get(tenure.name);
-  const isIt = (one: Tenure): boolean =>
-    one.session === session && one.xid === tenure.xid && one.token === tenure.token;
-  const holders = but(lock.holders, isIt);
-  const stolen = but(lock.stolen, isIt);
+export function release(table: LockTable, session: SessionId, grant: GrantId, at: LockStep): ReleaseReply {
+  if (!table.mayHave(session, grant.name, grant.xid)) return "none";
+  const lock = table.get(grant.name);
+  const matches = (one: Grant): boolean =>
+    one.session === session && one.xid === grant.xid && one.token === grant.token;
+  const holders = except(lock.holders, matches);
+  const stolen = except(lock.stolen, matches);
   if (holders === lock.holders && stolen === lock.stolen) return "none";
-  recordHold(table, lock.holders.find(isIt), at);
-  letGo(table, tenure.name, session, { ...lock, holders, stolen }, at);
+  recordHold(table, lock.holders.find(matches), at);
+  removeRequest(table, grant.name, session, { ...lock, holders, stolen }, at);
   return stolen === lock.stolen ? "held" : "stolen";
 }
 
 /** The cluster cannot tell how long a cached lock was in use. */
-function recordHold(table: LockTable, ended: Tenure | undefined, at: At): void {
+function recordHold(table: LockTable, ended: Grant | undefined, at: LockStep): void {
   if (ended?.keep === 0) table.holds.add(at.now - ended.since);
 }
 
@@ -217,21 +223,21 @@ function recordHold(table: LockTable, ended: Tenure | undefined, at: At): void {
  * Gives a request up, whatever has become of it: a grant that crossed the cancellation is given back. One of a group that
  * waits takes all of them along.
  */
-export function cancel(table: LockTable, session: SessionId, { name, xid }: Request, at: At): CancelReply {
+export function cancel(table: LockTable, session: SessionId, { name, xid }: Request, at: LockStep): CancelReply {
   if (!table.mayHave(session, name, xid)) return "none";
   const lock = table.get(name);
-  const isIt = (one: Named): boolean => one.session === session && one.xid === xid;
-  const place = lock.queue.findIndex(isIt);
-  const waiter = lock.queue.at(place);
+  const matches = (one: Named): boolean => one.session === session && one.xid === xid;
+  const index = lock.queue.findIndex(matches);
+  const waiter = lock.queue.at(index);
   if (waiter !== undefined && waiter.group > 0) {
-    letIn(table, leaveGroup(table, session, waiter.group), at);
+    grantWaiters(table, leaveGroup(table, session, waiter.group), at);
     return "waiting";
   }
-  const rest = waiter === undefined ? without(lock, isIt) : { ...lock, queue: lock.queue.withoutAt(place) };
+  const rest = waiter === undefined ? without(lock, matches) : { ...lock, queue: lock.queue.withoutAt(index) };
   if (rest === undefined) return "none";
-  letGo(table, name, session, rest, at);
+  removeRequest(table, name, session, rest, at);
   if (waiter !== undefined) return "waiting";
-  return lock.holders.some(isIt) ? "held" : "none";
+  return lock.holders.some(matches) ? "held" : "none";
 }
 
 /** Takes a group out of every line in which it stands; gives the locks. */
@@ -241,71 +247,71 @@ function leaveGroup(table: LockTable, session: SessionId, group: number): readon
   for (const name of names) {
     const lock = table.get(name);
     // It stands there once.
-    const place = lock.queue.findIndex((one) => one.session === session && one.group === group);
-    if (place === -1) continue;
+    const index = lock.queue.findIndex((one) => one.session === session && one.group === group);
+    if (index === -1) continue;
     table.leave(session, name);
-    table.put(name, { ...lock, queue: lock.queue.withoutAt(place) });
+    table.put(name, { ...lock, queue: lock.queue.withoutAt(index) });
   }
   return names;
 }
 
 /** Leaves the rest of a lock that one request is gone from, and lets in whoever is next. */
-function letGo(table: LockTable, name: string, session: SessionId, rest: Lock, at: At): void {
+function removeRequest(table: LockTable, name: string, session: SessionId, rest: Lock, at: LockStep): void {
   table.leave(session, name);
   table.put(name, rest);
-  letIn(table, [name], at);
+  grantWaiters(table, [name], at);
 }
 
 /** The session is over: what it holds is free (after a while, if it was lost and asked for that); it waits no more. */
-export function endSession(table: LockTable, session: SessionId, isLost: boolean, at: At): void {
-  const isIts = (one: Named): boolean => one.session === session;
+export function endSession(table: LockTable, session: SessionId, isLost: boolean, at: LockStep): void {
+  const isOwn = (one: Named): boolean => one.session === session;
   // Only locks with waiters can be granted to anyone.
   const names: string[] = [];
   for (const name of table.eachNameOf(session)) {
     const lock = table.get(name);
-    const rest = without(lock, isIts);
+    const rest = without(lock, isOwn);
     if ((rest ?? lock).queue.length > 0) names.push(name);
-    for (const holder of lock.holders) if (isIts(holder)) recordHold(table, holder, at);
-    const barred = isLost ? barAfter(lock.holders.find(isIts), at) : undefined;
+    for (const holder of lock.holders) if (isOwn(holder)) recordHold(table, holder, at);
+    const barred = isLost ? delayAfter(lock.holders.find(isOwn), at) : undefined;
     if (rest !== undefined) table.put(name, { ...rest, barred: barred ?? rest.barred });
   }
   for (const group of table.groups.of(session)) table.groups.delete(session, group);
   table.leaveAll(session);
   // Only now: nobody is let in who is on the way out at another lock.
-  letIn(table, names, at);
+  grantWaiters(table, names, at);
 }
 
-function barAfter(lost: Tenure | undefined, at: At): Bar | undefined {
+function delayAfter(lost: Grant | undefined, at: LockStep): LockDelay | undefined {
   if (lost === undefined || lost.mode !== "exclusive" || lost.delayMs === 0) return undefined;
   const { session, owner, since, token, delayMs } = lost;
   return { session, owner, since, token, until: at.now + delayMs };
 }
 
 /** Time has come for locks that were barred, and for steals that got no answer. */
-export function timeIsUp(table: LockTable, at: At): void {
-  const due = table.dueBy(at.now, DUE_AT_ONCE);
+export function expireDue(table: LockTable, at: LockStep): void {
+  const due = table.dueBy(at.now, MAX_DUE_PER_TICK);
   for (const name of due) table.put(name, { ...table.get(name), barred: undefined });
-  letIn(table, due, at);
+  grantWaiters(table, due, at);
 }
 
-function granted({ token, keep }: Tenure): AcquireReply {
+function granted({ token, keep }: Grant): AcquireReply {
   return { status: "granted", token, keep };
 }
 
 /** What a request that is asked again has come to: asking twice is asking once. */
-export function standingOf(lock: Lock, session: SessionId, xid: number): AcquireReply | undefined {
-  const isIt = (one: Named): boolean => one.session === session && one.xid === xid;
-  const tenure = lock.holders.find(isIt) ?? lock.stolen.find(isIt);
-  if (tenure !== undefined) return granted(tenure);
-  if (lock.declined.some(isIt)) return { status: "unavailable" };
+export function statusOf(lock: Lock, session: SessionId, xid: number): AcquireReply | undefined {
+  const matches = (one: Named): boolean => one.session === session && one.xid === xid;
+  const grant = lock.holders.find(matches) ?? lock.stolen.find(matches);
+  if (grant !== undefined) return granted(grant);
+  if (lock.declined.some(matches)) return { status: "unavailable" };
   // Whoever needs to know more than that inquires.
-  return lock.queue.some(isIt) ? { status: "queued", isOpen: true } : undefined;
+  return lock.queue.some(matches) ? { status: "queued", isOpen: true } : undefined;
 }
 
 /** They were granted or declined together; what was given back since then is of no interest to whoever did that. */
-function standingOfGroup(standing: readonly (AcquireReply | undefined)[]): AcquireAllReply {
-  for (const one of standing) if (one !== undefined && one.status !== "granted") return one;
-  return { status: "granted", blocks: standing.map(blockOf) };
+function groupStatus(known: readonly (AcquireReply | undefined)[]): AcquireAllReply {
+  for (const one of known) if (one !== undefined && one.status !== "granted") return one;
+  return { status: "granted", blocks: known.map(blockOf) };
 }
 
 function blockOf(reply: AcquireReply | undefined): { readonly token: bigint; readonly keep: number } | null {
@@ -313,22 +319,22 @@ function blockOf(reply: AcquireReply | undefined): { readonly token: bigint; rea
 }
 
 /** The lock without these requests, or `undefined` if there were none. */
-function without(lock: Lock, isIt: (one: Named) => boolean): Lock | undefined {
+function without(lock: Lock, matches: (one: Named) => boolean): Lock | undefined {
   const rest: Lock = {
-    holders: but(lock.holders, isIt),
-    queue: lock.queue.without(isIt),
-    stolen: but(lock.stolen, isIt),
-    declined: but(lock.declined, isIt),
+    holders: except(lock.holders, matches),
+    queue: lock.queue.without(matches),
+    stolen: except(lock.stolen, matches),
+    declined: except(lock.declined, matches),
     barred: lock.barred,
   };
-  return partsIn(rest) === partsIn(lock) ? undefined : rest;
+  return recordCount(rest) === recordCount(lock) ? undefined : rest;
 }
 
 /** All others; the same list if there is none to leave out, as in most of a lock's lists. */
-function but<One>(all: readonly One[], isOut: (one: One) => boolean): readonly One[] {
-  const first = all.findIndex(isOut);
+function except<One>(all: readonly One[], matches: (one: One) => boolean): readonly One[] {
+  const first = all.findIndex(matches);
   if (first === -1) return all;
-  if (all.length === 1) return NOBODY;
+  if (all.length === 1) return NONE;
   const rest = all.slice(first + 1);
-  return [...all.slice(0, first), ...(rest.some(isOut) ? rest.filter((one) => !isOut(one)) : rest)];
+  return [...all.slice(0, first), ...(rest.some(matches) ? rest.filter((one) => !matches(one)) : rest)];
 }

@@ -1,8 +1,8 @@
 // An input that skips its schema must be one that the schema accepts, or replicas of two releases would disagree.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { isPlainAcquisition, isTenureName } from "../../../src/locks/machine/plain-inputs.ts";
-import { acquisitionSchema, tenureSchema } from "../../../src/locks/machine/words.ts";
+import { isGrantId, isPlainAcquisition } from "../../../src/locks/machine/fast-validation.ts";
+import { acquisitionSchema, grantIdSchema } from "../../../src/locks/machine/messages.ts";
 import { parseInFull } from "../../../src/machine/input.ts";
 
 const VALUES: readonly unknown[] = [
@@ -27,7 +27,7 @@ const acquisition = { name: "x", xid: 1, mode: "shared", owner: "", how: "wait",
 
 for (const [command, isPlain, schema, usual] of [
   ["acquire", isPlainAcquisition, acquisitionSchema, acquisition],
-  ["release", isTenureName, tenureSchema, { name: "x", xid: 1, token: 5n }],
+  ["release", isGrantId, grantIdSchema, { name: "x", xid: 1, token: 5n }],
 ] as const) {
   test(`the shortcut of ${command} accepts the usual input, and nothing that the schema refuses or changes`, () => {
     assert.ok(isPlain(usual));

@@ -3,9 +3,10 @@
  * and never changed, because a snapshot may be reading them.
  * @module
  */
-import type { SessionId } from "../../protocol/session.ts";
-import { VersionedMap } from "../../util/versioned-map.ts";
-import type { StateRestoration } from "../definition.ts";
+
+import type { StateRestoration } from "../machine/definition.ts";
+import type { SessionId } from "../protocol/session.ts";
+import { VersionedMap } from "../util/versioned-map.ts";
 import type { Origin } from "./calls.ts";
 
 /** An HTTP request that waits for a lease, and the session of the node that serves it. */

@@ -2,11 +2,11 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { NEWEST_FEATURE_LEVEL, withSystem } from "../../src/gateway/system.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
 import type { MachineFault } from "../../src/machine/parts.ts";
 import { replicated } from "../../src/machine/replicated.ts";
-import { NEWEST_FEATURE_LEVEL, withSystem } from "../../src/machine/system.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { decodeUpgrade, encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
 import type { ReplicatedMachine } from "../../src/protocol/machine.ts";

@@ -11,7 +11,7 @@ import type { CommandContext, SessionEndContext } from "./definition.ts";
 
 const NO_NOTICES: readonly Notice[] = [];
 
-export class Step implements CommandContext, SessionEndContext {
+export class ReusableContext implements CommandContext, SessionEndContext {
   now = 0;
   viewstamp: Viewstamp = ORIGIN;
   session: SessionId = "";
@@ -19,7 +19,7 @@ export class Step implements CommandContext, SessionEndContext {
   /** Bound, so that a handler may take it out of its context. */
   readonly random: () => number;
   readonly notify: (session: SessionId, value: unknown) => void;
-  #under = false;
+  #isActive = false;
   #notices: Notice[] | undefined;
   #random: Sfc32 | undefined;
 
@@ -45,14 +45,14 @@ export class Step implements CommandContext, SessionEndContext {
     this.viewstamp = context.viewstamp;
     this.session = session;
     this.isLost = isLost;
-    this.#under = true;
+    this.#isActive = true;
     return this;
   }
 
   /** Gives what was notified; from now on the context is dead. */
   end(): readonly Notice[] {
     const notices = this.#notices ?? NO_NOTICES;
-    this.#under = false;
+    this.#isActive = false;
     this.#notices = undefined;
     this.#random = undefined;
     return notices;
@@ -60,7 +60,7 @@ export class Step implements CommandContext, SessionEndContext {
 
   /** Whatever outlives its handler runs at another moment on every replica. */
   #check(): void {
-    if (!this.#under) throw new ViewstampError("MachineFailed", "a context was used after its handler had returned");
+    if (!this.#isActive) throw new ViewstampError("MachineFailed", "a context was used after its handler had returned");
   }
 }
 

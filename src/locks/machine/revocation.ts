@@ -4,48 +4,48 @@
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
+import type { Request } from "./messages.ts";
 import { NameMap, NameSet } from "./name-map.ts";
 import { Queue } from "./queue.ts";
 import {
-  type At,
-  isKept,
-  isThief,
-  isUse,
+  type Grant,
+  isCachedByOther,
+  isSteal,
+  isUncached,
   isUsedAgainst,
   type LockMode,
+  type LockStep,
   type LockTable,
-  type Tenure,
   type Waiter,
 } from "./state.ts";
-import type { Request } from "./words.ts";
 
 /** Whether the first in line may have its turn as soon as those who keep locks say that they do not use them. */
 export function isUndecided(table: LockTable, name: string): boolean {
-  return new Outlook(table).isUndecided(name);
+  return new DependencySearch(table).isUndecided(name);
 }
 
 /** `Outlook.isOpen` for one request. A plain request behind a lock that is in use needs no search. */
 export function isOpen(table: LockTable, name: string, waiter: Waiter): boolean {
   const lock = table.get(name);
-  const isPlain = !waiter.probes && !isThief(waiter) && waiter.group === 0;
+  const isPlain = !waiter.probes && !isSteal(waiter) && waiter.group === 0;
   if (isPlain && isUsedAgainst(lock, lock.queue.first ?? waiter)) return false;
-  return new Outlook(table).isOpen(name, waiter);
+  return new DependencySearch(table).isOpen(name, waiter);
 }
 
 /**
  * Whether a thief has to wait for the answer of those who may have the lock unused. What its own client has it uses, or it
  * would have given it back before: whoever that excludes waits for certain, or goes, if he does not wait.
  */
-export function mayBeUnused(table: LockTable, name: string, thief: Waiter, outlook: Outlook): boolean {
+export function mayBeUnused(table: LockTable, name: string, steal: Waiter, search: DependencySearch): boolean {
   const lock = table.get(name);
-  if (isKept(lock, thief)) return true;
-  const isExcluded = (one: Waiter): boolean => isUsedAgainst(lock, { ...one, session: thief.session });
+  if (isCachedByOther(lock, steal)) return true;
+  const isExcluded = (one: Waiter): boolean => isUsedAgainst(lock, { ...one, session: steal.session });
   const next = lock.queue.find((one) => !one.probes || !isExcluded(one));
-  return next !== undefined && !isExcluded(next) && outlook.isUndecided(name);
+  return next !== undefined && !isExcluded(next) && search.isUndecided(name);
 }
 
 /** What has been found out of many locks, as long as nobody comes, goes or says what he uses: groups have them depend on each other. */
-export class Outlook {
+export class DependencySearch {
   readonly #table: LockTable;
   /** By lock: whether it is undecided. */
   readonly #verdicts: NameMap<boolean> = new NameMap();
@@ -68,7 +68,7 @@ export class Outlook {
 
   /** Whether a request in line here may be granted as soon as it is known that nobody uses what it waits for. */
   isOpen(name: string, waiter: Waiter): boolean {
-    if (waiter.probes || isThief(waiter)) return true;
+    if (waiter.probes || isSteal(waiter)) return true;
     if (waiter.group === 0) return this.#isOpenAt(name, waiter);
     const key = keyOf(waiter);
     let isOpen = this.#groups.get(key);
@@ -84,7 +84,7 @@ export class Outlook {
     if (!this.isUndecided(name)) return false;
     const { queue } = this.#table.get(name);
     const until = openUntil(queue)[waiter.mode];
-    for (let place = 0; place <= until; place++) if (isSame(queue.at(place), waiter)) return true;
+    for (let index = 0; index <= until; index++) if (isSame(queue.at(index), waiter)) return true;
     return false;
   }
 }
@@ -109,39 +109,39 @@ export function countOpen(table: LockTable, name: string): number {
 /** The last place in line, by mode, whose request could have the lock together with all before it that wait. */
 function openUntil(queue: Queue): Readonly<Record<LockMode, number>> {
   const first = queue.findIndex(({ probes }) => !probes);
-  const alone = queue.findIndex(({ probes, mode }) => !probes && mode === "exclusive");
+  const firstExclusive = queue.findIndex(({ probes, mode }) => !probes && mode === "exclusive");
   const last = queue.length - 1;
-  return { exclusive: first === -1 ? last : first, shared: alone === -1 ? last : alone };
+  return { exclusive: first === -1 ? last : first, shared: firstExclusive === -1 ? last : firstExclusive };
 }
 
 /**
  * Has those who keep locks say whether they use what this request waits for; whether its client will hear of that. If not,
  * it waits for a use for certain, or does not wait.
  */
-export function inquire(table: LockTable, session: SessionId, { name, xid }: Request, at: At): boolean {
+export function inquire(table: LockTable, session: SessionId, { name, xid }: Request, at: LockStep): boolean {
   if (!table.mayHave(session, name, xid)) return false;
   const waiter = table.get(name).queue.find((one) => one.session === session && one.xid === xid);
-  if (waiter === undefined || !new Outlook(table).isOpen(name, waiter)) return false;
+  if (waiter === undefined || !new DependencySearch(table).isOpen(name, waiter)) return false;
   // One of a group inquires for all.
   if (waiter.inquires) return true;
   const names = locksOf(table, name, waiter);
   for (const other of names) setInquiry(table, other, waiter, true);
-  askFor(table, names, at);
+  requestUsage(table, names, at);
   return true;
 }
 
 /** Tells those in line here who have inquired and wait for a use. Thousands may, so one by one they are looked at, and not looked for. */
-export function answerInquiries(table: LockTable, name: string, outlook: Outlook, at: At): void {
+export function answerInquiries(table: LockTable, name: string, search: DependencySearch, at: LockStep): void {
   const { queue } = table.get(name);
   if (queue.inquiries === 0) return;
-  const until = outlook.isUndecided(name) ? openUntil(queue) : { exclusive: -1, shared: -1 };
-  const answered = queue.slice().filter((one, place) => {
-    if (!one.inquires || one.probes || isThief(one)) return false;
-    return place > until[one.mode] || (one.group > 0 && !outlook.isOpen(name, one));
+  const until = search.isUndecided(name) ? openUntil(queue) : { exclusive: -1, shared: -1 };
+  const answered = queue.slice().filter((one, index) => {
+    if (!one.inquires || one.probes || isSteal(one)) return false;
+    return index > until[one.mode] || (one.group > 0 && !search.isOpen(name, one));
   });
   if (answered.length === 0) return;
-  const told = new Set(answered);
-  const rest = queue.slice().map((one) => (told.has(one) ? { ...one, inquires: false } : one));
+  const notified = new Set(answered);
+  const rest = queue.slice().map((one) => (notified.has(one) ? { ...one, inquires: false } : one));
   table.put(name, { ...table.get(name), queue: Queue.of(rest) });
   for (const waiter of answered) {
     for (const other of locksOf(table, name, waiter)) {
@@ -154,9 +154,9 @@ export function answerInquiries(table: LockTable, name: string, outlook: Outlook
 /** Gives the one in line at this lock. */
 function setInquiry(table: LockTable, name: string, waiter: Waiter, inquires: boolean): Waiter {
   const lock = table.get(name);
-  const place = lock.queue.findIndex((one) => isSame(one, waiter));
-  const changed = { ...lock.queue.at(place)!, inquires };
-  table.put(name, { ...lock, queue: lock.queue.with(place, changed) });
+  const index = lock.queue.findIndex((one) => isSame(one, waiter));
+  const changed = { ...lock.queue.at(index)!, inquires };
+  table.put(name, { ...lock, queue: lock.queue.with(index, changed) });
   return changed;
 }
 
@@ -169,15 +169,20 @@ export function isSame(one: Waiter | undefined, { session, xid, group }: Waiter)
  * Has those who keep these locks say what they use them for: somebody does not wait for the end of that. `asked`: where that has
  * been done since anybody last came or went.
  */
-export function askFor(table: LockTable, names: readonly string[], at: At, asked: NameSet = new NameSet()): void {
+export function requestUsage(
+  table: LockTable,
+  names: readonly string[],
+  at: LockStep,
+  asked: NameSet = new NameSet(),
+): void {
   for (const name of names) {
     if (asked.has(name)) continue;
     const { from, waitsAt } = explore(table, name);
     for (const other of waitsAt === undefined ? from.keys() : [name]) {
       asked.add(other);
       const lock = table.get(other);
-      if (lock.holders.some((one) => !isUse(one) && !one.asked))
-        table.put(other, { ...lock, holders: ask(other, lock.holders, at) });
+      if (lock.holders.some((one) => !isUncached(one) && !one.asked))
+        table.put(other, { ...lock, holders: revokeUnasked(other, lock.holders, at) });
     }
   }
 }
@@ -236,21 +241,21 @@ export function locksOf(table: LockTable, name: string, { session, group }: Wait
 }
 
 /** Somebody waits for the end of its uses, does not wait for that, or only looks on: but for the first its clients say at once what it is used for. */
-type Wish = "to wait" | "not to wait" | "to look";
+type RevokeReason = "to wait" | "not to wait" | "to look";
 
 /** Has those who keep the lock give it back; gives the holders. */
-export function revoke(name: string, holders: readonly Tenure[], wish: Wish, at: At): readonly Tenure[] {
+export function revoke(name: string, holders: readonly Grant[], reason: RevokeReason, at: LockStep): readonly Grant[] {
   return holders.map((holder) => {
-    if (isUse(holder)) return holder;
+    if (isUncached(holder)) return holder;
     const { session, xid, token } = holder;
-    const asked = holder.asked || wish !== "to wait";
-    const watched = holder.asked ? holder.watched : wish === "to look";
+    const asked = holder.asked || reason !== "to wait";
+    const watched = holder.asked ? holder.watched : reason === "to look";
     at.notify(session, { type: "revoke", name, xid, token, answer: asked, isWanted: !watched });
     return { ...holder, asked, watched };
   });
 }
 
 /** Has those of them say what they use it for that have not been asked yet; gives the holders. */
-function ask(name: string, holders: readonly Tenure[], at: At): readonly Tenure[] {
+function revokeUnasked(name: string, holders: readonly Grant[], at: LockStep): readonly Grant[] {
   return holders.flatMap((holder) => (holder.asked ? [holder] : revoke(name, [holder], "not to wait", at)));
 }

@@ -5,46 +5,46 @@
  */
 import { MachineError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import { revoke } from "./asking.ts";
-import { letIn, wholeBlock } from "./line.ts";
-import type { At, Lock, LockTable, Tenure } from "./state.ts";
-import type { KeptTenure, LockNotice, Settlement, TenureName, TokenBlock } from "./words.ts";
+import { grantWaiters, wholeBlock } from "./granting.ts";
+import type { CachedGrantId, GrantId, LockNotice, Settlement, TokenBlock } from "./messages.ts";
+import { revoke } from "./revocation.ts";
+import type { Grant, Lock, LockStep, LockTable } from "./state.ts";
 
 /** Replaces a kept tenure by its uses, and lets in whoever has waited for no more than that. */
-export function settle(table: LockTable, session: SessionId, settlement: Settlement, at: At): boolean {
+export function settle(table: LockTable, session: SessionId, settlement: Settlement, at: LockStep): boolean {
   const { name, uses } = settlement;
   const lock = table.get(name);
-  const kept = keptOf(lock, session, settlement);
+  const cached = cachedGrant(lock, session, settlement);
   // Asked again it says what came of it: no use is given back before its client has the answer.
-  if (kept === undefined) {
-    const standing = numbersIn(lock, session);
-    return uses.every(({ xid }) => standing.has(xid));
+  if (cached === undefined) {
+    const taken = numbersIn(lock, session);
+    return uses.every(({ xid }) => taken.has(xid));
   }
-  checkUses(lock, kept, settlement, at);
-  const tenures = uses.map(
-    ({ xid, token, mode, ageMs }): Tenure => ({
-      ...kept,
+  checkUses(lock, cached, settlement, at);
+  const grants = uses.map(
+    ({ xid, token, mode, ageMs }): Grant => ({
+      ...cached,
       ...{ xid, token, mode, since: at.now - ageMs, waited: false, keep: 0, asked: false, watched: false },
     }),
   );
-  for (const tenure of tenures) table.enter(tenure, name);
+  for (const grant of grants) table.enter(grant, name);
   table.leave(session, name);
-  const holders = lock.holders.flatMap((holder) => (holder === kept ? tenures : [holder]));
+  const holders = lock.holders.flatMap((holder) => (holder === cached ? grants : [holder]));
   table.put(name, { ...lock, holders });
-  letIn(table, [name], at);
+  grantWaiters(table, [name], at);
   return true;
 }
 
 /** A client that says what cannot be would break the lock for others. @throws {MachineError} */
-function checkUses(lock: Lock, kept: Tenure, { name, xid, uses }: Settlement, at: At): void {
+function checkUses(lock: Lock, cached: Grant, { name, xid, uses }: Settlement, at: LockStep): void {
   const end = wholeBlock(at).token;
-  const standing = numbersIn(lock, kept.session);
+  const taken = numbersIn(lock, cached.session);
   const isWrong = uses.some(
     (use) =>
-      use.token < kept.token ||
+      use.token < cached.token ||
       use.token >= end ||
-      (use.mode === "exclusive" && kept.mode === "shared") ||
-      standing.has(use.xid),
+      (use.mode === "exclusive" && cached.mode === "shared") ||
+      taken.has(use.xid),
   );
   if (isWrong) throw new MachineError("InvalidSettlement", { name, xid });
 }
@@ -58,18 +58,18 @@ function numbersIn({ holders, queue, stolen, declined }: Lock, session: SessionI
 }
 
 /** The tokens of a refill are greater than all that were given out before, and nobody else gets any by this entry. */
-export function refill(table: LockTable, session: SessionId, tenure: TenureName, at: At): TokenBlock | null {
-  return keptOf(table.get(tenure.name), session, tenure) === undefined ? null : wholeBlock(at);
+export function refill(table: LockTable, session: SessionId, grant: GrantId, at: LockStep): TokenBlock | null {
+  return cachedGrant(table.get(grant.name), session, grant) === undefined ? null : wholeBlock(at);
 }
 
 /** Asks the clients of kept tenures for what they use; those that are being asked already are not asked again. */
-export function survey(table: LockTable, tenures: readonly KeptTenure[], at: At): number {
+export function survey(table: LockTable, grants: readonly CachedGrantId[], at: LockStep): number {
   let asked = 0;
-  for (const { name, session, xid } of tenures) {
+  for (const { name, session, xid } of grants) {
     const lock = table.get(name);
-    const kept = lock.holders.find((one) => one.session === session && one.xid === xid && one.keep > 0 && !one.asked);
-    if (kept === undefined) continue;
-    const holders = lock.holders.flatMap((one) => (one === kept ? revoke(name, [kept], "to look", at) : [one]));
+    const cached = lock.holders.find((one) => one.session === session && one.xid === xid && one.keep > 0 && !one.asked);
+    if (cached === undefined) continue;
+    const holders = lock.holders.flatMap((one) => (one === cached ? revoke(name, [cached], "to look", at) : [one]));
     table.put(name, { ...lock, holders });
     asked++;
   }
@@ -81,8 +81,8 @@ export function outstandingNotices(table: LockTable, session: SessionId): LockNo
   const notices: LockNotice[] = [];
   for (const name of table.eachNameOf(session)) {
     const lock = table.get(name);
-    for (const tenure of lock.holders) {
-      if (tenure.session === session) notices.push(...noticesAbout(name, tenure, lock));
+    for (const grant of lock.holders) {
+      if (grant.session === session) notices.push(...noticesAbout(name, grant, lock));
     }
     for (const { session: robbed, xid, token } of lock.stolen) {
       if (robbed === session) notices.push({ type: "stolen", name, xid, token });
@@ -94,13 +94,13 @@ export function outstandingNotices(table: LockTable, session: SessionId): LockNo
   return notices;
 }
 
-function* noticesAbout(name: string, tenure: Tenure, { queue }: Lock): Generator<LockNotice> {
-  const { xid, token, keep, waited, asked, watched } = tenure;
+function* noticesAbout(name: string, grant: Grant, { queue }: Lock): Generator<LockNotice> {
+  const { xid, token, keep, waited, asked, watched } = grant;
   if (waited) yield { type: "granted", name, xid, token, keep };
   if (keep === 0 || !(asked || queue.length > 0)) return;
   yield { type: "revoke", name, xid, token, answer: asked, isWanted: !watched };
 }
 
-function keptOf({ holders }: Lock, session: SessionId, { xid, token }: TenureName): Tenure | undefined {
+function cachedGrant({ holders }: Lock, session: SessionId, { xid, token }: GrantId): Grant | undefined {
   return holders.find((one) => one.session === session && one.xid === xid && one.token === token && one.keep > 0);
 }

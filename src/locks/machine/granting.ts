@@ -3,22 +3,31 @@
  * a request that has waited is made here.
  * @module
  */
-import { answerInquiries, askFor, dependentOn, isSame, locksOf, mayBeUnused, Outlook } from "./asking.ts";
+
+import type { TokenBlock } from "./messages.ts";
 import { NameMap, NameSet } from "./name-map.ts";
 import {
-  type At,
-  firstThief,
+  answerInquiries,
+  DependencySearch,
+  dependentOn,
+  isSame,
+  locksOf,
+  mayBeUnused,
+  requestUsage,
+} from "./revocation.ts";
+import {
+  firstSteal,
+  type Grant,
   isCompatible,
-  isThief,
+  isSteal,
   isUsedAgainst,
   type Lock,
+  type LockStep,
   type LockTable,
   type Named,
-  type Tenure,
-  timeToRob,
+  stealDeadline,
   type Waiter,
 } from "./state.ts";
-import type { TokenBlock } from "./words.ts";
 
 /**
  * Tokens from one entry to the next. The tenures that one entry grants on a lock share its block in equal parts, so
@@ -27,10 +36,10 @@ import type { TokenBlock } from "./words.ts";
 const TOKENS_PER_ENTRY = 1 << 24;
 
 /** Who was let in by this entry. */
-interface Entered {
+interface Granted {
   readonly byLock: NameMap<Waiter[]>;
   /** How many at which lock, one after the other. */
-  readonly turns: (readonly [name: string, count: number])[];
+  readonly batches: (readonly [name: string, count: number])[];
 }
 
 /**
@@ -39,21 +48,21 @@ interface Entered {
  * who do not wait, and so on. The tokens of this entry are shared out when it is known among how many; then those who have
  * inquired hear that they wait.
  */
-export function letIn(table: LockTable, changed: readonly string[], at: At): void {
+export function grantWaiters(table: LockTable, changed: readonly string[], at: LockStep): void {
   // The usual release: nobody waits.
   if (!table.isHeldUp && changed.every((name) => table.get(name).queue.length === 0)) return;
   const names = [...changed];
-  const entered: Entered = { byLock: new NameMap(), turns: [] };
+  const granted: Granted = { byLock: new NameMap(), batches: [] };
   for (let next = 0; next < names.length; next++) {
     // One by one: the arguments of a call are too many for an engine long before the members of a line are.
-    for (const other of advance(table, names[next]!, entered, at)) names.push(other);
+    for (const other of advance(table, names[next]!, granted, at)) names.push(other);
     if (next < names.length - 1 || onlyWait(table, names)) continue;
-    for (const other of hurry(table, names, entered, at)) names.push(other);
+    for (const other of resolveUrgent(table, names, granted, at)) names.push(other);
   }
-  if (entered.turns.length > 0) tell(table, entered, at);
+  if (granted.batches.length > 0) notifyAll(table, granted, at);
   if (onlyWait(table, names)) return;
-  const outlook = new Outlook(table);
-  for (const name of withHeldUp(table, names)) answerInquiries(table, name, outlook, at);
+  const search = new DependencySearch(table);
+  for (const name of withHeldUp(table, names)) answerInquiries(table, name, search, at);
 }
 
 /** Whether no `ifAvailable`, `steal` or `inquire` is queued at these locks, or could depend on them. */
@@ -71,7 +80,7 @@ function withHeldUp(table: LockTable, names: readonly string[]): NameSet {
 }
 
 /** Moves one line on as far as it goes; gives the locks where that makes room. */
-function advance(table: LockTable, name: string, entered: Entered, at: At): readonly string[] {
+function advance(table: LockTable, name: string, granted: Granted, at: LockStep): readonly string[] {
   const others: string[] = [];
   for (;;) {
     const lock = table.get(name);
@@ -79,139 +88,149 @@ function advance(table: LockTable, name: string, entered: Entered, at: At): read
     if (head === undefined) return others;
     const names = locksOf(table, name, head);
     const isMoved =
-      head.group > 0 ? advanceGroup(table, names, head, entered, at) : advanceOne(table, name, lock, entered, at);
+      head.group > 0 ? advanceGroup(table, names, head, granted, at) : advanceOne(table, name, lock, granted, at);
     if (!isMoved) return others;
     if (head.group > 0) for (const other of names) others.push(other);
   }
 }
 
 /** Those who do not wait, at these locks and where they stand behind a group; gives the locks where that changes something. */
-function hurry(table: LockTable, names: readonly string[], entered: Entered, at: At): string[] {
-  let outlook = new Outlook(table);
+function resolveUrgent(table: LockTable, names: readonly string[], granted: Granted, at: LockStep): string[] {
+  let search = new DependencySearch(table);
   let asked = new NameSet();
   return [...withHeldUp(table, names)].flatMap((name) => {
     const { queue } = table.get(name);
     if (queue.probes + queue.thieves === 0) return [];
-    const isOpen = outlook.isUndecided(name);
-    if (isOpen) askFor(table, [name], at, asked);
-    const isLate = !isOpen && queue.probes > 0;
-    const changed = isLate ? declineLate(table, name, at) : rob(table, name, outlook, entered, at) ? [name] : [];
+    const isOpen = search.isUndecided(name);
+    if (isOpen) requestUsage(table, [name], at, asked);
+    const isBlocked = !isOpen && queue.probes > 0;
+    const changed = isBlocked
+      ? declineBlocked(table, name, at)
+      : preempt(table, name, search, granted, at)
+        ? [name]
+        : [];
     if (changed.length === 0) return changed;
-    outlook = new Outlook(table);
+    search = new DependencySearch(table);
     asked = new NameSet();
     return changed;
   });
 }
 
 /** The first that steals robs whoever holds the lock, unless somebody may not use what stands in its way, and can still say so. */
-function rob(table: LockTable, name: string, outlook: Outlook, entered: Entered, at: At): boolean {
+function preempt(table: LockTable, name: string, search: DependencySearch, granted: Granted, at: LockStep): boolean {
   const lock = table.get(name);
-  const thief = firstThief(lock);
-  if (thief === undefined || (mayBeUnused(table, name, thief, outlook) && timeToRob(lock)! > at.now)) return false;
-  const justIn = entered.byLock.get(name) ?? [];
-  const known = lock.holders.slice(0, lock.holders.length - justIn.length + robbedOf(justIn));
-  tellRobbed(name, known, at);
-  const queue = lock.queue.without((one) => one === thief).plusAt(0, thief);
+  const steal = firstSteal(lock);
+  if (steal === undefined || (mayBeUnused(table, name, steal, search) && stealDeadline(lock)! > at.now)) return false;
+  const justGranted = granted.byLock.get(name) ?? [];
+  const known = lock.holders.slice(0, lock.holders.length - justGranted.length + countPreempted(justGranted));
+  notifyStolen(name, known, at);
+  const queue = lock.queue.without((one) => one === steal).plusAt(0, steal);
   const stolen = [...lock.stolen, ...lock.holders];
   table.put(name, { ...lock, holders: [], queue, stolen, barred: undefined });
-  enter(table, name, 1, entered, at);
+  grantHead(table, name, 1, granted, at);
   return true;
 }
 
 /** Of those that this entry lets in, how many are robbed by it: all before the last that steals. */
-function robbedOf(entered: readonly Waiter[]): number {
-  return Math.max(0, entered.findLastIndex(isThief));
+function countPreempted(granted: readonly Waiter[]): number {
+  return Math.max(0, granted.findLastIndex(isSteal));
 }
 
-function advanceOne(table: LockTable, name: string, lock: Lock, entered: Entered, at: At): boolean {
+function advanceOne(table: LockTable, name: string, lock: Lock, granted: Granted, at: LockStep): boolean {
   const count = grantable(lock);
   const declined = count > 0 ? 0 : declinable(lock);
-  if (count > 0) enter(table, name, count, entered, at);
+  if (count > 0) grantHead(table, name, count, granted, at);
   else if (declined > 0) decline(table, name, lock.queue.slice(0, declined), at);
   return count + declined > 0;
 }
 
 /** All of the group have their locks now, or none has. */
-function advanceGroup(table: LockTable, names: readonly string[], head: Waiter, entered: Entered, at: At): boolean {
+function advanceGroup(
+  table: LockTable,
+  names: readonly string[],
+  head: Waiter,
+  granted: Granted,
+  at: LockStep,
+): boolean {
   const isFirst = ({ queue }: Lock): boolean => isSame(queue.first, head);
   if (head.probes && names.map((name) => table.get(name)).some((lock) => isFirst(lock) && isUsedAgainst(lock, head))) {
     declineGroup(table, names, head, at);
     return true;
   }
   // Looked up one by one: most groups that cannot enter have a lock among their first that is in the way.
-  const canEnter = names.every((name) => {
+  const isGrantable = names.every((name) => {
     const lock = table.get(name);
     return isFirst(lock) && isCompatible(lock, head);
   });
-  if (!canEnter || names.length === 0) return false;
-  for (const name of names) enter(table, name, 1, entered, at);
+  if (!isGrantable || names.length === 0) return false;
+  for (const name of names) grantHead(table, name, 1, granted, at);
   table.groups.delete(head.session, head.group);
   return true;
 }
 
 /** Makes holders of the first in line; their tokens are not shared out yet. */
-function enter(table: LockTable, name: string, count: number, entered: Entered, at: At): void {
+function grantHead(table: LockTable, name: string, count: number, granted: Granted, at: LockStep): void {
   const lock = table.get(name);
   const queue = lock.queue.after(count);
   // Whoever leaves others in line has nothing to keep, nor who shares.
   const isAlone = lock.holders.length === 0 && count === 1 && queue.length === 0;
-  const entering = lock.queue.slice(0, count).map((waiter) => ({ ...waiter, keeps: waiter.keeps && isAlone }));
-  for (const { since } of entering) table.waits.add(at.now - since);
-  entered.turns.push([name, count]);
-  const before = entered.byLock.get(name);
-  if (before === undefined) entered.byLock.set(name, entering);
-  else for (const waiter of entering) before.push(waiter);
-  const tenures = entering.map((waiter) => tenureOf(waiter, at, true));
-  table.put(name, { ...lock, holders: [...lock.holders, ...tenures], queue });
+  const waiters = lock.queue.slice(0, count).map((waiter) => ({ ...waiter, keeps: waiter.keeps && isAlone }));
+  for (const { since } of waiters) table.waits.add(at.now - since);
+  granted.batches.push([name, count]);
+  const before = granted.byLock.get(name);
+  if (before === undefined) granted.byLock.set(name, waiters);
+  else for (const waiter of waiters) before.push(waiter);
+  const grants = waiters.map((waiter) => grantOf(waiter, at, true));
+  table.put(name, { ...lock, holders: [...lock.holders, ...grants], queue });
 }
 
 /** In the order in which they were let in, so that a client has all of a group before what came later; then the robbed. */
-function tell(table: LockTable, { byLock, turns }: Entered, at: At): void {
-  if (turns.length === 1) {
+function notifyAll(table: LockTable, { byLock, batches }: Granted, at: LockStep): void {
+  if (batches.length === 1) {
     // The usual hand-over: one turn at one lock, in which nobody can have been robbed.
-    const name = turns[0]![0];
-    tellGranted(name, shareTokens(table, name, byLock.get(name)!, at), at);
+    const name = batches[0]![0];
+    notifyGranted(name, shareTokens(table, name, byLock.get(name)!, at), at);
     return;
   }
-  const granted = new NameMap<readonly Tenure[]>();
-  for (const [name, waiters] of byLock) granted.set(name, shareTokens(table, name, waiters, at));
-  const told = new NameMap<number>();
-  for (const [name, count] of turns) {
-    const from = told.get(name) ?? 0;
-    told.set(name, from + count);
-    tellGranted(name, granted.get(name)!.slice(from, from + count), at);
+  const grants = new NameMap<readonly Grant[]>();
+  for (const [name, waiters] of byLock) grants.set(name, shareTokens(table, name, waiters, at));
+  const notified = new NameMap<number>();
+  for (const [name, count] of batches) {
+    const from = notified.get(name) ?? 0;
+    notified.set(name, from + count);
+    notifyGranted(name, grants.get(name)!.slice(from, from + count), at);
   }
-  for (const [name, waiters] of byLock) tellRobbed(name, granted.get(name)!.slice(0, robbedOf(waiters)), at);
+  for (const [name, waiters] of byLock) notifyStolen(name, grants.get(name)!.slice(0, countPreempted(waiters)), at);
 }
 
 /** The last of the holders are those who were let in, the last of the robbed those who were let in and robbed at once. */
-function shareTokens(table: LockTable, name: string, entered: readonly Waiter[], at: At): readonly Tenure[] {
+function shareTokens(table: LockTable, name: string, granted: readonly Waiter[], at: LockStep): readonly Grant[] {
   const lock = table.get(name);
   // It has the whole block already, as it came in.
-  if (entered.length === 1) return lock.holders.slice(-1);
-  const tenures = entered.map((waiter, index) => tenureOf(waiter, at, true, index, entered.length));
-  const robbed = robbedOf(entered);
-  const holders = [...lock.holders.slice(0, robbed - entered.length), ...tenures.slice(robbed)];
-  const stolen = [...lock.stolen.slice(0, lock.stolen.length - robbed), ...tenures.slice(0, robbed)];
+  if (granted.length === 1) return lock.holders.slice(-1);
+  const grants = granted.map((waiter, index) => grantOf(waiter, at, true, index, granted.length));
+  const preempted = countPreempted(granted);
+  const holders = [...lock.holders.slice(0, preempted - granted.length), ...grants.slice(preempted)];
+  const stolen = [...lock.stolen.slice(0, lock.stolen.length - preempted), ...grants.slice(0, preempted)];
   table.put(name, { ...lock, holders, stolen });
-  return tenures;
+  return grants;
 }
 
-function tellGranted(name: string, granted: readonly Tenure[], at: At): void {
-  for (const { session, xid, token, keep } of granted) at.notify(session, { type: "granted", name, xid, token, keep });
+function notifyGranted(name: string, grants: readonly Grant[], at: LockStep): void {
+  for (const { session, xid, token, keep } of grants) at.notify(session, { type: "granted", name, xid, token, keep });
 }
 
-export function tellRobbed(name: string, robbed: readonly Tenure[], at: At): void {
-  for (const { session, xid, token } of robbed) at.notify(session, { type: "stolen", name, xid, token });
+export function notifyStolen(name: string, preempted: readonly Grant[], at: LockStep): void {
+  for (const { session, xid, token } of preempted) at.notify(session, { type: "stolen", name, xid, token });
 }
 
 /**
  * The first in line has to wait. If it does not want to it goes, and others may have their turn; if it does, nobody behind it
  * who does not wait finds the lock available. Gives the locks of all that go.
  */
-function declineLate(table: LockTable, name: string, at: At): readonly string[] {
-  const line = table.get(name).queue;
-  const probing = line.first?.probes ? [line.first] : line.slice().filter(({ probes }) => probes);
+function declineBlocked(table: LockTable, name: string, at: LockStep): readonly string[] {
+  const queue = table.get(name).queue;
+  const probing = queue.first?.probes ? [queue.first] : queue.slice().filter(({ probes }) => probes);
   const changed = [name];
   for (const one of probing) {
     if (one.group === 0) continue;
@@ -224,7 +243,7 @@ function declineLate(table: LockTable, name: string, at: At): readonly string[] 
   return changed;
 }
 
-function declineGroup(table: LockTable, names: readonly string[], member: Waiter, at: At): void {
+function declineGroup(table: LockTable, names: readonly string[], member: Waiter, at: LockStep): void {
   for (const name of names) {
     const own = table.get(name).queue.find((one) => isSame(one, member));
     if (own !== undefined) decline(table, name, [own], at);
@@ -232,7 +251,7 @@ function declineGroup(table: LockTable, names: readonly string[], member: Waiter
   table.groups.delete(member.session, member.group);
 }
 
-function decline(table: LockTable, name: string, probing: readonly Waiter[], at: At): void {
+function decline(table: LockTable, name: string, probing: readonly Waiter[], at: LockStep): void {
   const lock = table.get(name);
   const gone = new Set(probing);
   for (const { session, xid } of probing) at.notify(session, { type: "declined", name, xid });
@@ -263,7 +282,7 @@ function declinable(lock: Lock): number {
   return end === -1 ? queue.length : end;
 }
 
-export function tenureOf(waiter: Waiter, at: At, waited: boolean, index = 0, count = 1): Tenure {
+export function grantOf(waiter: Waiter, at: LockStep, waited: boolean, index = 0, count = 1): Grant {
   const { session, xid, mode, owner, permits, delayMs, keeps } = waiter;
   const part = Math.floor(TOKENS_PER_ENTRY / count);
   const token = index === 0 ? firstToken(at) : firstToken(at) + BigInt(index * part);
@@ -285,11 +304,11 @@ export function tenureOf(waiter: Waiter, at: At, waited: boolean, index = 0, cou
 }
 
 /** The first of the tokens that this entry gives out. */
-function firstToken(at: At): bigint {
+function firstToken(at: LockStep): bigint {
   return BigInt(at.seqno) * BigInt(TOKENS_PER_ENTRY);
 }
 
 /** All tokens of this entry: for a tenure that it does not grant. */
-export function wholeBlock(at: At): TokenBlock {
+export function wholeBlock(at: LockStep): TokenBlock {
   return { token: firstToken(at), keep: TOKENS_PER_ENTRY };
 }

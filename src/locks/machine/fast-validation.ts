@@ -3,7 +3,7 @@
  * only what the schema accepts.
  * @module
  */
-import { type Acquisition, MAX_NAME_LENGTH, MAX_OWNER_LENGTH, type TenureName } from "./words.ts";
+import { type Acquisition, type GrantId, MAX_NAME_LENGTH, MAX_OWNER_LENGTH } from "./messages.ts";
 
 type Unchecked<Input> = Readonly<Record<keyof Input, unknown>>;
 
@@ -23,9 +23,9 @@ export function isPlainAcquisition(given: unknown): boolean {
 }
 
 /** Whether this is a valid `release`. */
-export function isTenureName(given: unknown): boolean {
+export function isGrantId(given: unknown): boolean {
   if (!hasFields(given, 3)) return false;
-  const { name, xid, token } = given as Unchecked<TenureName>;
+  const { name, xid, token } = given as Unchecked<GrantId>;
   return isRequest(name, xid) && typeof token === "bigint" && token >= 0n;
 }
 

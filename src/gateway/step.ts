@@ -2,17 +2,23 @@
  * What one log entry does to leases and idempotency keys (docs/internals/http-gateway.md).
  * @module
  */
-import { decodeNotice, decodeReply, encodeCall, encodeNotice, encodeReply } from "../../protocol/calls.ts";
-import type { Applied, EntryContext, Exception, Notice, ReplicatedMachine } from "../../protocol/machine.ts";
-import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
-import { type SessionId, sessionIdOf } from "../../protocol/session.ts";
-import type { GatewayCommand, GatewayRefusal, LeaseReply, LeaseRequest, Origin } from "./calls.ts";
+
+import { type AcquireReply, LOCK_MACHINE, type LockNotice } from "../locks/machine/messages.ts";
+import { type Executor, tryDecodeCall } from "../machine/interceptor.ts";
+import { decodeNotice, decodeReply, encodeNotice, encodeReply } from "../protocol/calls.ts";
+import type { Applied, EntryContext, Exception, Notice } from "../protocol/machine.ts";
+import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { type SessionId, sessionIdOf } from "../protocol/session.ts";
+import {
+  acquireCall,
+  type GatewayCommand,
+  type GatewayRefusal,
+  type LeaseReply,
+  type LeaseRequest,
+  type Origin,
+} from "./calls.ts";
 import { answerId, type GatewayState, type Lease, type Waiter } from "./state.ts";
 
-/** The other machines, without the gateway in front of them. */
-export type Machines = Pick<ReplicatedMachine, "apply" | "endSession">;
-
-const LOCKS = "locks";
 /** Attempts under one key that may wait at once. A further one displaces the oldest. */
 const MAX_WAITERS = 16;
 const MAX_EXPIRIES_PER_TICK = 1024;
@@ -23,11 +29,11 @@ export class GatewayStep {
   /** For sessions of the session table. */
   readonly notices: Notice[] = [];
   readonly #state: GatewayState;
-  readonly #machines: Machines;
+  readonly #machines: Executor;
   readonly #context: EntryContext;
   #thrown: Exception | undefined;
 
-  constructor(state: GatewayState, machines: Machines, context: EntryContext) {
+  constructor(state: GatewayState, machines: Executor, context: EntryContext) {
     this.#state = state;
     this.#machines = machines;
     this.#context = context;
@@ -89,7 +95,7 @@ export class GatewayStep {
   /** The id of this entry is the id of no other session, so callers share nothing through the node's session. */
   #call(origin: Origin, body: Uint8Array): Uint8Array {
     const session = sessionIdOf(this.#context.viewstamp);
-    const { reply, notices, thrown } = this.#machines.apply(body, session, this.#context);
+    const { reply, notices, thrown } = this.#machines.apply(tryDecodeCall(body), session, this.#context);
     this.#thrown = thrown;
     this.route(notices);
     this.route(this.#machines.endSession(session, false, this.#context));
@@ -121,15 +127,17 @@ export class GatewayStep {
   }
 
   /** Asks the lock machine, and creates the lease unless the lock is unavailable. Returns the reply if the call failed. */
-  #enqueue(id: string, { subject, name, mode, how, owner, ttlMs, maxLeases }: LeaseRequest): Uint8Array | undefined {
+  #enqueue(id: string, request: LeaseRequest): Uint8Array | undefined {
+    const { subject, how, ttlMs, maxLeases } = request;
     if (this.#state.leases.size >= maxLeases) return refused("~TooManyLeases");
     const session = sessionIdOf(this.#context.viewstamp);
-    const body = encodeCall(LOCKS, "acquire", { name, xid: 1, mode, owner, how, keep: false, ageMs: 0 });
-    const { reply, notices } = this.#machines.apply(body, session, this.#context);
+    const { reply, notices } = this.#machines.apply(acquireCall(request), session, this.#context);
     const outcome = decodeReply(reply);
-    const { status, token } = Object(outcome.type === "ok" && outcome.value) as { status?: unknown; token?: bigint };
-    if (status === "granted" || status === "queued")
+    const acquired = outcome.type === "ok" ? (outcome.value as AcquireReply | undefined) : undefined;
+    if (acquired?.status === "granted" || acquired?.status === "queued") {
+      const token = acquired.status === "granted" ? acquired.token : undefined;
       this.#state.putLease({ id, session, subject, ttlMs, waits: how === "wait", token, waiters: [] });
+    }
     this.route(notices);
     return outcome.type === "ok" ? undefined : reply;
   }
@@ -164,11 +172,11 @@ export class GatewayStep {
 
   #noticed(lease: Lease, { body }: Notice): void {
     const { machine, value } = decodeNotice(body);
-    const { type, token } = Object(machine === LOCKS && value) as { type?: unknown; token?: bigint };
-    if (type === "stolen" || type === "declined") this.#lose(lease.id, false);
-    if (type !== "granted" || lease.hasFailed === true) return;
+    const notice = machine === LOCK_MACHINE.name ? (value as LockNotice | undefined) : undefined;
+    if (notice?.type === "stolen" || notice?.type === "declined") this.#lose(lease.id, false);
+    if (notice?.type !== "granted" || lease.hasFailed === true) return;
     // The waiter's node may be paused or dead, and must not block the lock for longer than the TTL.
-    this.#state.putLease({ ...lease, token, expiresAt: this.#context.now + lease.ttlMs });
+    this.#state.putLease({ ...lease, token: notice.token, expiresAt: this.#context.now + lease.ttlMs });
     this.#wake(lease);
   }
 

@@ -32,7 +32,7 @@ export function hasAsyncPart(schema: unknown): boolean {
 }
 
 /** Whether a pattern begins where its last match ended, so that each replica would have another verdict. */
-export function hasMemory(schema: unknown): boolean {
+export function hasStatefulPattern(schema: unknown): boolean {
   return hasPart(schema, ({ requirement }) => requirement instanceof RegExp && /[gy]/.test(requirement.flags));
 }
 

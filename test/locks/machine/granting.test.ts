@@ -1,8 +1,8 @@
 // The lock machine, command by command.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import type { ListPage } from "../../../src/locks/machine/messages.ts";
 import { LockTable } from "../../../src/locks/machine/state.ts";
-import type { ListPage } from "../../../src/locks/machine/words.ts";
 import { drain, LockLog } from "../lock-log.ts";
 import { acquire, block, list, release, throwsCode, tokenIn, tokenOf } from "./support.ts";
 

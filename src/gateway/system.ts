@@ -3,11 +3,14 @@
  * runs a version only after every member has durably promised to. See docs/internals/machine-upgrades.md.
  * @module
  */
+
+import { defineMachine } from "../machine/define.ts";
+import type { AnyMachine } from "../machine/definition.ts";
+import type { InterceptingMachine, Running } from "../machine/interceptor.ts";
+import { checkMachines } from "../machine/replicated.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
-import { defineMachine } from "./define.ts";
-import type { AnyMachine } from "./definition.ts";
-import { GatewayState, restoration, slicesOf } from "./gateway/state.ts";
-import { checkMachines } from "./replicated.ts";
+import { Gateway } from "./gateway.ts";
+import { GatewayState, restoration, slicesOf } from "./state.ts";
 
 /** The newest feature level that this build supports. */
 export const NEWEST_FEATURE_LEVEL = 2;
@@ -17,7 +20,11 @@ export function withSystem(
   machines: AnyMachine | readonly AnyMachine[],
   level: number = NEWEST_FEATURE_LEVEL,
 ): readonly AnyMachine[] {
-  return [...checkMachines(machines), renamed(systemAt(level))];
+  const system: InterceptingMachine = Object.freeze({
+    ...renamed(systemAt(level)),
+    intercept: (inner, own) => new Gateway(inner, own as () => Running<GatewayState> | undefined),
+  } satisfies InterceptingMachine);
+  return [...checkMachines(machines), system];
 }
 
 /** Every version has the same state and snapshot format. A later version only adds to what the state may hold. */

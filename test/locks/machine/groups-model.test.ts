@@ -2,7 +2,7 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { AcquireAllReply, AcquireReply, ListPage } from "../../../src/locks/machine/words.ts";
+import type { AcquireAllReply, AcquireReply, ListPage } from "../../../src/locks/machine/messages.ts";
 import { LockLog } from "../lock-log.ts";
 
 const locks = ["a", "b", "c"];

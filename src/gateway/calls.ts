@@ -4,7 +4,9 @@
  * @module
  */
 import * as v from "valibot";
-import type { NamePattern } from "../../protocol/access.ts";
+import { type Acquisition, LOCK_MACHINE } from "../locks/machine/messages.ts";
+import type { NamePattern } from "../protocol/access.ts";
+import type { Call } from "../protocol/calls.ts";
 
 /** An `Idempotency-Key`. */
 export interface RetryKey {
@@ -27,8 +29,8 @@ export interface LeaseRequest extends Origin {
   /** Identifies this HTTP request. It becomes the lease's id, unless a request with the same key already waits. */
   readonly ticket: string;
   readonly name: string;
-  readonly mode: "exclusive" | "shared";
-  readonly how: "wait" | "ifAvailable" | "steal";
+  readonly mode: Acquisition["mode"];
+  readonly how: Acquisition["how"];
   readonly owner: string;
   readonly ttlMs: number;
   /** The node's `maxSessions`. It travels in the command, because nodes may differ in it. */
@@ -54,6 +56,12 @@ export interface GatewayQuery {
 
 /** The reply to `acquire`. After `waiting`, the node's session gets the ticket as a notice when there is news. */
 export type LeaseReply = { readonly lease: string; readonly token: bigint } | "waiting" | "unavailable";
+
+/** The lock machine's call for a lease. The lease has a session of its own, so this is always its first request. */
+export function acquireCall({ name, mode, how, owner }: Pick<LeaseRequest, "name" | "mode" | "how" | "owner">): Call {
+  const input: Acquisition = { name, xid: 1, mode, owner, how, keep: false, ageMs: 0 };
+  return { machine: LOCK_MACHINE.name, name: "acquire", input, version: 1 };
+}
 
 /** The name of the one command and of the one query. */
 export const GATEWAY_CALL = "gateway";

@@ -1,7 +1,7 @@
 // What the lock machine does about locks that clients keep after use.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { ListPage } from "../../../src/locks/machine/words.ts";
+import type { ListPage } from "../../../src/locks/machine/messages.ts";
 import { LockLog } from "../lock-log.ts";
 import { acquire, block, kept, list, release, settle, throwsCode, tokenOf, toldIn } from "./support.ts";
 

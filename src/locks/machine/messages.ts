@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import type { ClientParts } from "../../machine/definition.ts";
-import { knownSynchronous } from "../../machine/valibot-parts.ts";
+import { knownSynchronous } from "../../machine/valibot-inspection.ts";
 import type { SessionId } from "../../protocol/session.ts";
 
 const ADDED_IN_VERSION_2: readonly string[] = [
@@ -35,7 +35,7 @@ export interface Request {
 }
 
 /** Identifies a grant by its request and token. */
-export interface TenureName extends Request {
+export interface GrantId extends Request {
   /** The fencing token. */
   readonly token: bigint;
 }
@@ -115,13 +115,13 @@ export interface Use {
 }
 
 /** The input of `settle`: a cached grant and its current uses. */
-export interface Settlement extends TenureName {
+export interface Settlement extends GrantId {
   /** At least one use. An idle cached grant is released instead. */
   readonly uses: readonly Use[];
 }
 
 /** Identifies a cached grant of any session. */
-export interface KeptTenure extends Request {
+export interface CachedGrantId extends Request {
   /** The session that made the request. */
   readonly session: SessionId;
 }
@@ -132,14 +132,14 @@ export interface KeptTenure extends Request {
  */
 export type LockNotice =
   /** A queued request was granted. */
-  | ({ readonly type: "granted" } & TenureName & TokenBlock)
+  | ({ readonly type: "granted" } & GrantId & TokenBlock)
   /** A steal ended this grant. */
-  | ({ readonly type: "stolen" } & TenureName)
+  | ({ readonly type: "stolen" } & GrantId)
   /**
    * The client must return a cached lock after its current uses. With `answer` it must report those uses at once, by
    * `release` or `settle`. `isWanted` is false if only a query caused the revocation.
    */
-  | ({ readonly type: "revoke"; readonly answer: boolean; readonly isWanted: boolean } & TenureName)
+  | ({ readonly type: "revoke"; readonly answer: boolean; readonly isWanted: boolean } & GrantId)
   /** An `ifAvailable` request failed, because the caching client reported that it is using the lock. */
   | ({ readonly type: "declined" } & Request)
   /** The answer to `inquire`: the lock is in use. It is sent once and affects only the order of the client's grants. */
@@ -229,13 +229,13 @@ const indexSchema = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const ownerSchema = v.pipe(v.string(), v.maxLength(MAX_OWNER_LENGTH));
 const ageSchema = v.pipe(v.number(), v.finite(), v.minValue(0));
 const requestEntries = { name: nameSchema, xid: xidSchema };
-const tenureEntries = { ...requestEntries, token: tokenSchema };
+const grantEntries = { ...requestEntries, token: tokenSchema };
 const blockEntries = { token: tokenSchema, keep: indexSchema };
 
 export const requestSchema: v.GenericSchema<Request> = v.strictObject(requestEntries);
-export const tenureSchema: v.GenericSchema<TenureName> = v.strictObject(tenureEntries);
+export const grantIdSchema: v.GenericSchema<GrantId> = v.strictObject(grantEntries);
 
-const wishEntries = {
+const optionEntries = {
   xid: xidSchema,
   mode: modeSchema,
   owner: ownerSchema,
@@ -249,7 +249,7 @@ export const acquisitionSchema: v.GenericSchema<Acquisition> = knownSynchronous(
   v.pipe(
     v.strictObject({
       name: nameSchema,
-      ...wishEntries,
+      ...optionEntries,
       how: v.picklist(["wait", "ifAvailable", "steal"]),
       permits: v.optional(permitsSchema),
     }),
@@ -264,7 +264,7 @@ export const acquisitionSchema: v.GenericSchema<Acquisition> = knownSynchronous(
 export const groupAcquisitionSchema: v.GenericSchema<GroupAcquisition> = v.pipe(
   v.strictObject({
     names: v.pipe(v.array(nameSchema), v.minLength(1), v.maxLength(MAX_GROUP)),
-    ...wishEntries,
+    ...optionEntries,
     how: v.picklist(["wait", "ifAvailable"]),
   }),
   v.check(({ names }) => new Set(names).size === names.length, "each lock is asked for once"),
@@ -272,7 +272,7 @@ export const groupAcquisitionSchema: v.GenericSchema<GroupAcquisition> = v.pipe(
 );
 
 export const settlementSchema: v.GenericSchema<Settlement> = v.strictObject({
-  ...tenureEntries,
+  ...grantEntries,
   uses: v.pipe(
     v.array(v.strictObject({ xid: xidSchema, token: tokenSchema, mode: modeSchema, ageMs: ageSchema })),
     v.minLength(1),
@@ -288,11 +288,11 @@ export const MAX_SURVEYED = 1024;
 export const BYTES_PER_USE = 64;
 
 /** On the wire, at most: a tenure of this lock, without its uses. */
-export function bytesOfTenure(name: string): number {
+export function bytesOfGrant(name: string): number {
   return 3 * name.length + 200;
 }
 
-export const surveySchema: v.GenericSchema<readonly KeptTenure[]> = v.pipe(
+export const surveySchema: v.GenericSchema<readonly CachedGrantId[]> = v.pipe(
   v.array(v.strictObject({ ...requestEntries, session: v.string() })),
   v.maxLength(MAX_SURVEYED),
 );
@@ -312,9 +312,9 @@ export const acquireAllReplySchema: v.GenericSchema<AcquireAllReply> = v.variant
 ]);
 
 export const noticeSchema: v.GenericSchema<LockNotice> = v.variant("type", [
-  v.strictObject({ type: v.literal("granted"), ...tenureEntries, keep: indexSchema }),
-  v.strictObject({ type: v.literal("stolen"), ...tenureEntries }),
-  v.strictObject({ type: v.literal("revoke"), ...tenureEntries, answer: v.boolean(), isWanted: v.boolean() }),
+  v.strictObject({ type: v.literal("granted"), ...grantEntries, keep: indexSchema }),
+  v.strictObject({ type: v.literal("stolen"), ...grantEntries }),
+  v.strictObject({ type: v.literal("revoke"), ...grantEntries, answer: v.boolean(), isWanted: v.boolean() }),
   v.strictObject({ type: v.literal("declined"), ...requestEntries }),
   v.strictObject({ type: v.literal("waiting"), ...requestEntries }),
 ]);

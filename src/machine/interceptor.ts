@@ -1,0 +1,53 @@
+/**
+ * Lets one built-in machine stand in front of all machines, so that it can call them and see their notices.
+ * @module
+ */
+import type { CallAccess, ReadScope } from "../protocol/access.ts";
+import { type Call, decodeCall } from "../protocol/calls.ts";
+import type { Applied, EntryContext, Exception, Notice } from "../protocol/machine.ts";
+import type { SessionId } from "../protocol/session.ts";
+import type { CallKind } from "./access.ts";
+import type { AnyMachine } from "./definition.ts";
+
+/** The arguments of `ReplicatedMachine.query`, apart from the call. */
+export interface QueryRequest {
+  readonly now: number;
+  readonly scope: ReadScope | undefined;
+  readonly onThrown: ((thrown: Exception) => void) | undefined;
+  readonly onTimeRead: (() => void) | undefined;
+}
+
+/** The methods of `ReplicatedMachine` that reach handlers. A call is `undefined` if its bytes could not be decoded. */
+export interface Executor {
+  apply(call: Call | undefined, session: SessionId, context: EntryContext): Applied;
+  query(call: Call | undefined, request: QueryRequest): Uint8Array;
+  access(kind: CallKind, call: Call | undefined): CallAccess;
+  refusal(call: Call | undefined): string | undefined;
+  endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
+  tick(context: EntryContext): readonly Notice[];
+  outstanding(session: SessionId): readonly Uint8Array[];
+}
+
+/** The state and version of a running machine. */
+export interface Running<State = object> {
+  readonly state: State;
+  readonly version: number;
+}
+
+/** A machine with an interceptor. `replicated` accepts at most one. */
+export interface InterceptingMachine extends AnyMachine {
+  /** Wraps the executor of all machines. `own` returns `undefined` until the cluster runs this machine. */
+  readonly intercept: (inner: Executor, own: () => Running | undefined) => Executor;
+}
+
+export function isIntercepting(machine: AnyMachine): machine is InterceptingMachine {
+  return "intercept" in machine;
+}
+
+export function tryDecodeCall(bytes: Uint8Array): Call | undefined {
+  try {
+    return decodeCall(bytes);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * Routes each call to the machine that it names, and each tick and session end to all running machines.
+ * @module
+ */
+import type { CallAccess } from "../protocol/access.ts";
+import { type Call, encodeReply } from "../protocol/calls.ts";
+import type { Applied, EntryContext, MachineVersion, Notice } from "../protocol/machine.ts";
+import { versionOf } from "../protocol/machine-versions.ts";
+import type { SessionId } from "../protocol/session.ts";
+import { accessOf, type CallKind } from "./access.ts";
+import { asynchronousIssue, issueText } from "./input.ts";
+import type { Executor, QueryRequest } from "./interceptor.ts";
+import type { Parts } from "./parts.ts";
+import type { MachineRunner } from "./runner.ts";
+
+const NO_CALL = encodeReply({ type: "failed", code: "InvalidInput", text: "the bytes are no call of a machine" });
+
+export class Router implements Executor {
+  /** Every machine of this build by name, including those that the cluster has not added yet. */
+  readonly all: ReadonlyMap<string, MachineRunner>;
+  #running: readonly MachineRunner[];
+
+  /** `runners` must be sorted by name, so that every replica runs them in the same order. */
+  constructor(runners: readonly MachineRunner[]) {
+    this.all = new Map(runners.map((runner) => [runner.name, runner]));
+    this.#running = runners;
+  }
+
+  /** The machines that the cluster runs. The others affect no reply or snapshot, as on a node that lacks them. */
+  get running(): readonly MachineRunner[] {
+    return this.#running;
+  }
+
+  runOnly(versions: readonly MachineVersion[]): void {
+    this.#running = [...this.all.values()].filter(({ name }) => versionOf(versions, name) > 0);
+  }
+
+  /** The running machine of this name. */
+  find(name: string): MachineRunner | undefined {
+    for (const runner of this.#running) if (runner.name === name) return runner;
+    return undefined;
+  }
+
+  apply(call: Call | undefined, session: SessionId, context: EntryContext): Applied {
+    if (call === undefined) return { reply: NO_CALL, notices: [] };
+    const runner = this.find(call.machine);
+    if (runner === undefined) return { reply: unknownMachine(call.machine), notices: [] };
+    return runner.execute(call, session, context);
+  }
+
+  query(call: Call | undefined, { now, scope, onThrown, onTimeRead }: QueryRequest): Uint8Array {
+    if (call === undefined) return NO_CALL;
+    const runner = this.find(call.machine);
+    if (runner === undefined) return unknownMachine(call.machine);
+    return runner.ask(call, now, scope?.(call.machine), onThrown, onTimeRead);
+  }
+
+  access(kind: CallKind, call: Call | undefined): CallAccess {
+    if (call === undefined) return { needs: ["admin"], grows: kind === "command" };
+    return accessOf(kind, call, this.#versionsFor(call));
+  }
+
+  refusal(call: Call | undefined): string | undefined {
+    if (call === undefined) return undefined;
+    for (const { commands } of this.#versionsFor(call)) {
+      const handler = Object.hasOwn(commands, call.name) ? commands[call.name] : undefined;
+      const issue = handler && asynchronousIssue(handler.schema, call.input);
+      if (issue !== undefined) return issueText(`${call.machine}.${call.name}`, issue);
+    }
+    return undefined;
+  }
+
+  endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
+    return this.#running.flatMap((runner) => runner.endSession(session, isLost, context));
+  }
+
+  tick(context: EntryContext): readonly Notice[] {
+    return this.#running.flatMap((runner) => runner.tick(context));
+  }
+
+  outstanding(session: SessionId): readonly Uint8Array[] {
+    return this.#running.flatMap((runner) => runner.outstanding(session));
+  }
+
+  /** The versions that could execute a call that is appended now, because an upgrade may be executed before it. */
+  #versionsFor({ machine }: Call): readonly Parts[] {
+    const oldest = this.find(machine)?.version ?? 0;
+    return this.all.get(machine)?.chain.filter(({ version }) => version >= oldest) ?? [];
+  }
+}
+
+/** The reply is hashed, so it must not depend on whether this build has the machine. */
+function unknownMachine(name: string): Uint8Array {
+  const text = `the cluster runs no machine ${JSON.stringify(name.slice(0, 80))}`;
+  return encodeReply({ type: "failed", code: "UnknownCommand", text });
+}
