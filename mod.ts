@@ -62,7 +62,7 @@ export type { NodeStatus } from "./src/protocol/client-messages.ts";
 export type { Entry, EntryKind } from "./src/protocol/entry.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "./src/protocol/errors.ts";
 export type { MachineVersion } from "./src/protocol/machine.ts";
-export type { CoreOptions } from "./src/protocol/options.ts";
+export type { TuningOptions as CoreOptions } from "./src/protocol/options.ts";
 export type { Divergence, RecordedResult, ServedResult } from "./src/protocol/results.ts";
 export type { SessionId } from "./src/protocol/session.ts";
 export type {

@@ -4,6 +4,7 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
+import { VERSION } from "../protocol/release.ts";
 import { nearest } from "../util/spelling.ts";
 import { parseArguments } from "./arguments.ts";
 import { type Command, definitions, helpOf, usageOf } from "./command.ts";
@@ -11,7 +12,6 @@ import { exitCode, exitCodeOf, exitCodeTable, UsageError } from "./exit-codes.ts
 import { Interrupted } from "./interruption.ts";
 import type { Variables } from "./option-spec.ts";
 import type { Terminal } from "./output/terminal.ts";
-import { VERSION } from "./version.ts";
 
 /** Runs the CLI and resolves to its exit code. Never rejects. */
 export async function runProgram(

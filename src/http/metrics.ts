@@ -21,12 +21,14 @@ export function metricsOf({ status, metrics, obstacle }: Inspection): Family[] {
 const ROLES: readonly NodeStatus["role"][] = ["primary", "backup", "learner", "none"];
 
 function statusFamilies(status: NodeStatus): Family[] {
-  const { id, clusterId, runtime, lag = [], anonymous = [] } = status;
+  const { id, clusterId, runtime, release = "", lag = [], anonymous = [] } = status;
   const roles = ROLES.map((role) => ({ labels: { role }, value: Number(role === status.role) }));
   const lags = lag.map((one) => ({ labels: { backup: one.id }, value: one.entries }));
   const versions = status.machines.map(({ name, version }) => ({ labels: { machine: name }, value: version }));
   return [
-    gauge("node_info", "The identity of this node.", [{ labels: { id, cluster_id: clusterId, runtime }, value: 1 }]),
+    gauge("node_info", "The identity of this node.", [
+      { labels: { id, cluster_id: clusterId, runtime, release }, value: 1 },
+    ]),
     gauge("role", "1 for the role that this node has in the newest view it knows.", roles),
     gauge("view", "The number of the newest view that this node knows.", status.vid),
     gauge("members", "The replicas in that view.", status.members.length),

@@ -305,6 +305,8 @@ export interface NoticeMessage {
   readonly body: Uint8Array;
 }
 
+export type SlowNode = NonNullable<NodeStatus["slow"]>[number];
+
 /** One node's report on itself; every field is plain data. */
 export interface NodeStatus {
   /** The node's name. */
@@ -351,6 +353,13 @@ export interface NodeStatus {
   readonly machines: readonly { readonly name: string; readonly version: number; readonly able: readonly number[] }[];
   /** Usage figures and their limits. Nodes of wire protocol 1 do not report this or the fields below. */
   readonly gauges?: readonly Gauge[] | undefined;
+  /** The release of viewstamp that the node runs, such as `"0.3.0"`. Absent before that release. */
+  readonly release?: string | undefined;
+  /**
+   * On a primary: the nodes that are too slow to be members; absent if there are none. `ackMs` is how long the node takes to
+   * make a write durable, and `majorityMs` how long the fastest majority takes.
+   */
+  readonly slow?: readonly { readonly id: NodeId; readonly ackMs: number; readonly majorityMs: number }[] | undefined;
   /** The machines of its build that the cluster does not run yet. Absent if there are none. */
   readonly pendingMachines?: readonly string[] | undefined;
   /** The peers and clients that are connected without proof, while a node with a secret allows that. */

@@ -139,8 +139,8 @@ export type ReplicaEvent =
    * a warning says why. `pauseMs` is an upper bound on how long the migration blocked this node.
    */
   | (Extract<Happening, { readonly event: "upgraded" }> & { readonly pauseMs: number })
-  /** The node listens at `url`. */
-  | { readonly event: "listening"; readonly url: string }
+  /** The node listens at `url`, and runs this `release` of viewstamp. */
+  | { readonly event: "listening"; readonly url: string; readonly release?: string }
   /** A handshake was refused; `by` says by which side. The dialer retries with a long back-off. */
   | {
       readonly event: "rejected";

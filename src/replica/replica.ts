@@ -6,6 +6,7 @@
 import { webAccessOf } from "../auth/web-access.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import { ViewstampError } from "../protocol/errors.ts";
+import { VERSION } from "../protocol/release.ts";
 import type { ListenOptions } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import { notifyObserver, type ReplicaEvent, type ReplicaSetup } from "./contract.ts";
@@ -90,7 +91,7 @@ export class Replica implements RunOwner {
 
   listening(url: string): void {
     this.#url = url;
-    this.emit({ event: "listening", url });
+    this.emit({ event: "listening", url, release: VERSION });
     this.#start(undefined);
   }
 

@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import { encodeUpgrade } from "../../src/protocol/codec/upgrade-body.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
+import { VERSION } from "../../src/protocol/release.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import type { ReplicaEvent } from "../../src/replica/contract.ts";
 import { Replica } from "../../src/replica/replica.ts";
@@ -32,7 +33,7 @@ test("new data gets an incarnation, durable before the core wakes", async () => 
   assert.is(stage.core.start?.self.incarnation, "id0");
   assert.equal(stage.core.start?.durable.identity, { incarnation: "id0", clusterId: undefined });
   assert.is(stage.core.start?.mayFound, true);
-  assert.equal(stage.of("listening"), [{ event: "listening", url: "fake://a" }]);
+  assert.equal(stage.of("listening"), [{ event: "listening", url: "fake://a", release: VERSION }]);
 });
 
 test("a node whose data was set aside is never fresh, and keeps its cluster id", async () => {
@@ -366,7 +367,11 @@ test("status asks the core", async () => {
     event.type === "client" && event.message.type === "askStatus"
       ? [{ type: "answer", client: event.client, message: status(event.message.xid), after: 0 }]
       : [];
-  assert.equal(await replica.status(), { ...status(1).status, gauges: [{ name: "clients", value: 0, limit: 10_000 }] });
+  assert.equal(await replica.status(), {
+    ...status(1).status,
+    gauges: [{ name: "clients", value: 0, limit: 10_000 }],
+    release: VERSION,
+  });
 });
 
 for (const wanted of ["setAside", "rejected"]) {

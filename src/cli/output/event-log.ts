@@ -47,7 +47,7 @@ export function eventJson(id: NodeId, event: ReplicaEvent): EventJson {
 export function eventText(event: ReplicaEvent, style: Style): string | undefined {
   switch (event.event) {
     case "listening":
-      return `listening at ${event.url}`;
+      return `viewstamp ${event.release} listening at ${event.url}`;
     case "view":
       return `view ${event.view.vid}: members ${idsOf(event.view.members).join(" ")}, primary ${event.view.primary}`;
     case "active":

@@ -204,6 +204,8 @@ const status: Schema<NodeStatus> = v.object({
   trouble: text,
   machines: v.array(v.strictObject({ name, version: positive, able: v.array(positive) })),
   gauges: v.optional(v.array(v.object({ name: text, value: quantity, limit: v.optional(quantity) }))),
+  release: v.optional(text),
+  slow: v.optional(v.array(v.object({ id, ackMs: quantity, majorityMs: quantity }))),
   pendingMachines: v.optional(v.array(name)),
   anonymous: v.optional(v.array(text)),
   lag: v.optional(v.array(v.object({ id, entries: count }))),

@@ -18,6 +18,7 @@ import { decodeClientFrame, encodeServerFrames } from "../../protocol/codec/wire
 import { ViewstampError } from "../../protocol/errors.ts";
 import { type Hello, PROTOCOL_NEWEST, type Rejection } from "../../protocol/hello.ts";
 import type { Gauge } from "../../protocol/machine.ts";
+import { VERSION } from "../../protocol/release.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
 import { ClientGuard, type GuardOptions, type Refusal } from "./client-guard.ts";
@@ -143,13 +144,13 @@ export class Clients {
     this.#options.accept({ type: "clientGone", client: client.number });
   }
 
-  /** Adds to a status what the core does not know: the connections. */
+  /** Adds to a status what the core does not know: the connections and the release. */
   completed(message: ServerMessage): ServerMessage {
     if (message.type !== "status") return message;
     const { maxClients, guard } = this.#options;
     const clients = { name: "clients", value: this.#load, limit: maxClients };
     const gauges = [...(message.status.gauges ?? []), clients, ...(this.#options.gauges?.() ?? [])];
-    const status: NodeStatus = { ...message.status, gauges };
+    const status: NodeStatus = { ...message.status, gauges, release: VERSION };
     return { ...message, status: guard === undefined ? status : { ...status, anonymous: this.#anonymous() } };
   }
 

@@ -1,0 +1,5 @@
+/**
+ * This release's version, for `viewstamp --version` and a node's status. A test compares it with package.json.
+ * @module
+ */
+export const VERSION = "0.3.0";
