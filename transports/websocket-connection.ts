@@ -5,6 +5,7 @@
  */
 import type WebSocket from "ws";
 import { type Closed, type Connection, type ConnectionHandler, MAX_FRAME_BYTES } from "../src/protocol/transport.ts";
+import { dialFailureOf } from "./websocket-dial-failure.ts";
 
 export interface Limits {
   /** A dial that has not opened by then has failed. */
@@ -50,7 +51,7 @@ export class WebSocketConnection implements Connection {
   #phase: "opening" | "open" | "closing" | "ended" = "opening";
   #dialing: string | undefined;
   #reason = "";
-  #refused = false;
+  #dialFailure: Omit<Closed, "reason"> = { refused: false };
   /** Of the dial, the next probe, or the close. */
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** Pings since the peer last sent anything. */
@@ -187,8 +188,12 @@ export class WebSocketConnection implements Connection {
   /** The socket closes itself after an error; if it opened once, it first tells the peer why. */
   #fail(error: unknown, message: string | undefined): void {
     const text = message || "connection failed";
-    this.#reason ||= this.#phase === "opening" ? explained(error, text) : text;
-    if (this.#phase === "opening") this.#refused = isRefusal(error);
+    if (this.#phase === "opening") {
+      const { reason, ...failure } = dialFailureOf(error, text);
+      this.#reason ||= reason;
+      this.#dialFailure = failure;
+    }
+    this.#reason ||= text;
     if (this.#phase === "open") this.#wait();
   }
 
@@ -209,7 +214,7 @@ export class WebSocketConnection implements Connection {
 
   #abort(reason: string): void {
     const socket = this.#socket;
-    this.#refused = false;
+    this.#dialFailure = { refused: false };
     this.#end(reason);
     if (socket !== undefined) discard(socket);
   }
@@ -218,7 +223,7 @@ export class WebSocketConnection implements Connection {
     if (this.#phase === "ended") return;
     this.#phase = "ended";
     clearTimeout(this.#timer);
-    const closed: Closed = { refused: this.#refused, reason };
+    const closed: Closed = { ...this.#dialFailure, reason };
     // Some runtimes close a socket from inside the call that asked for it. Fake timers replace `queueMicrotask`, but not promises.
     void Promise.resolve().then(() => {
       this.#acceptance?.ended();
@@ -235,32 +240,6 @@ export class WebSocketConnection implements Connection {
 function discard(socket: WebSocket): void {
   if ("terminate" in socket) socket.terminate();
   else (socket as WebSocket).close();
-}
-
-/** Adds advice to the TLS errors whose own text does not say what to do. */
-function explained(error: unknown, message: string): string {
-  const code = String((error as { code?: unknown } | undefined)?.code);
-  if (/SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY)/.test(code))
-    return `the TLS certificate is not trusted (${message}); pass its authority as tls.ca or --tls-ca, and check that it has not expired`;
-  if (/WRONG_VERSION_NUMBER|EPROTO/.test(code)) return "the TLS handshake failed; if the node has no TLS, use ws://";
-  return code === "ECONNRESET" || code.startsWith("HPE_")
-    ? `${message} (check that both ends agree on ws:// or wss://)`
-    : message;
-}
-
-const untried = ["ENETUNREACH", "EADDRNOTAVAIL", "EAFNOSUPPORT"];
-
-/**
- * Node, Bun and Deno say `ECONNREFUSED`, for a name with several addresses once per address. A browser does not tell:
- * there no dial is ever known to be refused.
- */
-function isRefusal(error: unknown): boolean {
-  if (typeof error !== "object" || error === null) return false;
-  if (!("errors" in error && Array.isArray(error.errors) && error.errors.length > 0))
-    return "code" in error && error.code === "ECONNREFUSED";
-  // It may be there if one of its addresses did not answer in time. One that cannot be tried from here says nothing.
-  const tried = error.errors.filter((one: unknown) => !untried.includes((one as { code?: string } | null)?.code ?? ""));
-  return tried.length > 0 && tried.every(isRefusal);
 }
 
 /** A close frame has room for this much of the reason, in whole characters. */

@@ -8,6 +8,8 @@
 export interface Closed {
   /** Whether the dial failed because nothing listens at the address. Nodes use this to detect a killed process quickly. */
   readonly refused: boolean;
+  /** Whether the dial failed because the listener's certificate was rejected. Dialing again cannot help until it changes. */
+  readonly untrusted?: boolean | undefined;
   /** A description for logs and error messages. */
   readonly reason: string;
 }
