@@ -39,9 +39,9 @@ export interface MemoryNetwork {
  * ```
  */
 export function memoryNetwork(): MemoryNetwork {
-  const turns = new Turns();
+  const queue = new TaskQueue();
   const listeners = new Map<string, MemoryListener>();
-  return { transport: () => new MemoryTransport(turns, listeners) };
+  return { transport: () => new MemoryTransport(queue, listeners) };
 }
 
 /**
@@ -62,10 +62,10 @@ const immediate: ((task: () => void) => unknown) | undefined =
   globalThis.process?.getBuiltinModule?.("node:timers")?.setImmediate ?? globalThis.setImmediate;
 
 /** Microtasks would starve timers and I/O under a steady load. */
-const nextTurn = (task: () => void): unknown => (immediate === undefined ? setTimeout(task, 0) : immediate(task));
+const nextIteration = (task: () => void): unknown => (immediate === undefined ? setTimeout(task, 0) : immediate(task));
 
 /** What happens on a network, in one order: all that was asked for in one turn happens in the next. */
-class Turns {
+class TaskQueue {
   #tasks: (() => void)[] = [];
   #scheduled = false;
 
@@ -77,7 +77,7 @@ class Turns {
   #schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    nextTurn(() => this.#run());
+    nextIteration(() => this.#run());
   }
 
   #run(): void {
@@ -98,7 +98,7 @@ class Turns {
 }
 
 class End implements Connection {
-  readonly #turns: Turns;
+  readonly #queue: TaskQueue;
   readonly #handler: ConnectionHandler;
   readonly #ended: () => void;
   #peer: End | undefined;
@@ -106,8 +106,12 @@ class End implements Connection {
   #phase: "opening" | "open" | "closing" | "ended" = "opening";
   #queuedBytes = 0;
 
-  constructor(turns: Turns, handlerOf: (connection: Connection) => ConnectionHandler, ended: () => void = () => {}) {
-    this.#turns = turns;
+  constructor(
+    queue: TaskQueue,
+    handlerOf: (connection: Connection) => ConnectionHandler,
+    ended: () => void = () => {},
+  ) {
+    this.#queue = queue;
     this.#ended = ended;
     this.#handler = handlerOf(this);
   }
@@ -134,7 +138,7 @@ class End implements Connection {
   end(reason: string, refused = false): void {
     if (this.#phase === "ended") return;
     this.#phase = "ended";
-    this.#tell({ refused, reason });
+    this.#notifyClosed({ refused, reason });
   }
 
   send(frame: Uint8Array): void {
@@ -145,7 +149,7 @@ class End implements Connection {
     }
     const copy = new Uint8Array(frame);
     this.#queuedBytes += copy.byteLength;
-    this.#turns.next(() => {
+    this.#queue.next(() => {
       this.#queuedBytes -= copy.byteLength;
       if (this.#phase !== "ended") this.#peer?.receive(copy);
     });
@@ -158,7 +162,7 @@ class End implements Connection {
       return;
     }
     this.#phase = "closing";
-    this.#turns.next(() => {
+    this.#queue.next(() => {
       this.#peer?.end(reason);
       this.end(reason);
     });
@@ -166,13 +170,13 @@ class End implements Connection {
 
   #cut(reason: string): void {
     this.#phase = "ended";
-    this.#turns.next(() => {
-      this.#tell({ refused: false, reason });
+    this.#queue.next(() => {
+      this.#notifyClosed({ refused: false, reason });
       this.#peer?.end(lost);
     });
   }
 
-  #tell(closed: Closed): void {
+  #notifyClosed(closed: Closed): void {
     this.#ended();
     this.#handler.closed(closed);
   }
@@ -180,26 +184,26 @@ class End implements Connection {
 
 class MemoryListener implements Listener {
   readonly url: string;
-  readonly #turns: Turns;
+  readonly #queue: TaskQueue;
   readonly #listeners: Map<string, MemoryListener>;
   readonly #accept: (connection: Connection) => ConnectionHandler;
   readonly #ends = new Set<End>();
 
   constructor(
     url: string,
-    turns: Turns,
+    queue: TaskQueue,
     listeners: Map<string, MemoryListener>,
     accept: (connection: Connection) => ConnectionHandler,
   ) {
     this.url = url;
-    this.#turns = turns;
+    this.#queue = queue;
     this.#listeners = listeners;
     this.#accept = accept;
     listeners.set(url, this);
   }
 
   take(client: End): void {
-    const server = new End(this.#turns, this.#accept, () => this.#ends.delete(server));
+    const server = new End(this.#queue, this.#accept, () => this.#ends.delete(server));
     this.#ends.add(server);
     server.join(client);
     server.open();
@@ -209,22 +213,22 @@ class MemoryListener implements Listener {
   close(): Promise<void> {
     if (this.#listeners.get(this.url) === this) this.#listeners.delete(this.url);
     for (const end of this.#ends) end.close("the listener was closed", true);
-    return new Promise((resolve) => this.#turns.next(resolve));
+    return new Promise((resolve) => this.#queue.next(resolve));
   }
 }
 
 class MemoryTransport implements Transport {
-  readonly #turns: Turns;
+  readonly #queue: TaskQueue;
   readonly #listeners: Map<string, MemoryListener>;
 
-  constructor(turns: Turns, listeners: Map<string, MemoryListener>) {
-    this.#turns = turns;
+  constructor(queue: TaskQueue, listeners: Map<string, MemoryListener>) {
+    this.#queue = queue;
     this.#listeners = listeners;
   }
 
   dial(url: string, handler: ConnectionHandler): Connection {
-    const end = new End(this.#turns, () => handler);
-    this.#turns.next(() => {
+    const end = new End(this.#queue, () => handler);
+    this.#queue.next(() => {
       const listener = this.#listeners.get(url);
       if (listener !== undefined) listener.take(end);
       else end.end(this.refusal(url) ?? `nothing listens at ${url}`, addressShape.test(url));
@@ -245,6 +249,6 @@ class MemoryTransport implements Transport {
         data: { url },
       });
     }
-    return new MemoryListener(url, this.#turns, this.#listeners, accept);
+    return new MemoryListener(url, this.#queue, this.#listeners, accept);
   }
 }

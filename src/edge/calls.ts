@@ -3,10 +3,10 @@
  * @module
  */
 import type { CallOptions } from "../client/contract.ts";
+import { toJson } from "../client/http/json.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { check, checkOptions } from "./checks.ts";
-import { toJson } from "./json.ts";
 import { newKey, type Settings, send } from "./send.ts";
 import type { EdgeKv, EdgeMachineOptions } from "./types.ts";
 
@@ -41,7 +41,7 @@ function methodOf(settings: Settings, machine: string, call: string, about: Edge
   const query = about.version === undefined ? "" : `?version=${about.version}`;
   return async (input, options = {}) => {
     checkOptions(options, ["signal", "timeoutMs"], "a call");
-    const body = input === undefined ? "" : JSON.stringify(toJson(input));
+    const body = input === undefined ? "" : JSON.stringify(toJson(input, "input"));
     const answer = await send(settings, {
       what: `${machine}.${call}`,
       method: "POST",

@@ -5,9 +5,9 @@
 import { ViewstampError } from "../protocol/errors.ts";
 import { check, checkOptions } from "./checks.ts";
 import { hold, type Lease, sendLease, trustedMs } from "./lease.ts";
+import { enterLocalQueue } from "./local-queue.ts";
 import { type Answer, newKey, type Settings, send } from "./send.ts";
 import { startStopwatch } from "./stopwatch.ts";
-import { takeTurn } from "./turn.ts";
 import type { EdgeLock, EdgeLockOptions } from "./types.ts";
 
 export type LockCallback = (lock: EdgeLock | null) => unknown;
@@ -55,12 +55,13 @@ export async function requestLock(
   };
 
   do {
-    const endTurn = ifAvailable || steal ? undefined : await takeTurn(settings, name, timeoutMs - elapsed(), signal);
+    const leaveLocalQueue =
+      ifAvailable || steal ? undefined : await enterLocalQueue(settings, name, timeoutMs - elapsed(), signal);
     // A request that never leaves has nothing to withdraw. Repeating a steal that was lost would take the lock from its holder.
     const canWithdraw = !steal && !signal?.aborted;
     const key = newKey(settings);
     try {
-      let answer = await ask(key, waitMs, limitMs(), signal).finally(endTurn);
+      let answer = await ask(key, waitMs, limitMs(), signal).finally(leaveLocalQueue);
       if (answer.refusal !== undefined) {
         if (ifAvailable) return Promise.resolve(null).then(callback);
         break;

@@ -5,6 +5,8 @@
  * next address, and the earlier attempts go on. All attempts carry the same idempotency key, so they take effect once.
  * @module
  */
+
+import { fromJson } from "../client/http/json.ts";
 import type { ClientCredential } from "../client/options.ts";
 import { withJson } from "../locks/client/inspect.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
@@ -12,7 +14,6 @@ import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors
 import { backoffMs } from "../util/backoff.ts";
 import { MAX_CALL_MS } from "./checks.ts";
 import { authorizationOf } from "./credential.ts";
-import { fromJson } from "./json.ts";
 import { type Stopwatch, startStopwatch } from "./stopwatch.ts";
 
 /** What a client knows. It never changes, so requests of a Worker can share it. */

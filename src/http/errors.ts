@@ -2,8 +2,9 @@
  * Errors as HTTP responses: JSON `{ code, message }` with the status that fits the code (docs/reference/http-api.md).
  * @module
  */
+
+import { toJson } from "../client/http/json.ts";
 import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
-import { toJson } from "./json.ts";
 
 /** Conditions that are errors only in HTTP. */
 type HttpCode =

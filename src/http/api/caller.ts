@@ -6,6 +6,7 @@
 import { expiredText, type Principal } from "../../auth/credentials.ts";
 import { forbiddenText, missingRight, quoted, readScope } from "../../auth/rights.ts";
 import type { ClientCore } from "../../client/contract.ts";
+import { toBase64 } from "../../client/http/json.ts";
 import { GATEWAY_CALL, type GatewayCommand, type GatewayRefusal, type Origin } from "../../gateway/calls.ts";
 import type { CallKind } from "../../machine/access.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
@@ -16,7 +17,6 @@ import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { HttpError, invalidInput } from "../errors.ts";
-import { toBase64 } from "../json.ts";
 import { bytesOf, wholeNumber } from "./request.ts";
 import type { Upstream } from "./upstream.ts";
 
@@ -25,7 +25,7 @@ const MAX_KEY_LENGTH = 255;
 /** The wall clock can jump, and timers overflow after 24 days. */
 const MAX_EXPIRY_TIMER_MS = 3_600_000;
 
-export class Caller {
+export class ApiCaller {
   readonly node: HttpNode;
   readonly upstream: Upstream;
   readonly request: Request;

@@ -3,15 +3,15 @@
  * @module
  */
 import { quoted } from "../../auth/rights.ts";
+import { toJson } from "../../client/http/json.ts";
 import type { CallKind } from "../../machine/access.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { invalidInput } from "../errors.ts";
-import { toJson } from "../json.ts";
-import type { Caller } from "./caller.ts";
+import type { ApiCaller } from "./caller.ts";
 import { inputOf, parametersOf, percentDecoded, wholeNumber } from "./request.ts";
 
-export async function callMachine(caller: Caller, rest: string): Promise<Response> {
+export async function callMachine(caller: ApiCaller, rest: string): Promise<Response> {
   const [machine = "", name = ""] = rest.split("/").map(percentDecoded);
   const { version: named } = parametersOf(caller.request, ["version"]);
   const version = wholeNumber("version", named, 1, Number.MAX_SAFE_INTEGER) ?? 1;

@@ -3,18 +3,18 @@
  * @module
  */
 import { quoted } from "../../auth/rights.ts";
+import { toJson } from "../../client/http/json.ts";
 import type { KvCompared } from "../../kv/calls.ts";
 import { MAX_PAGE_ENTRIES } from "../../kv/pages.ts";
 import { type KvValue, type KvVersioned, MAX_KEY_LENGTH, MAX_TTL_MS, MAX_VALUE_BYTES } from "../../kv/values.ts";
 import type { Call } from "../../protocol/calls.ts";
 import { HttpError, invalidInput } from "../errors.ts";
-import { toJson } from "../json.ts";
-import type { Caller } from "./caller.ts";
+import type { ApiCaller } from "./caller.ts";
 import { nameOf, type Parameters, parametersOf, textOf, wholeNumber } from "./request.ts";
 
 const BYTES = "application/octet-stream";
 
-export async function getKey(caller: Caller, rest: string): Promise<Response> {
+export async function getKey(caller: ApiCaller, rest: string): Promise<Response> {
   const key = keyOf(rest, parametersOf(caller.request, ["key"]));
   const found = (await caller.ask(kvCall("get", key))) as KvVersioned | undefined;
   if (found === undefined) throw new HttpError("NotFound", `there is no key ${quoted(key)}`);
@@ -23,13 +23,13 @@ export async function getKey(caller: Caller, rest: string): Promise<Response> {
   return new Response(value as string | Uint8Array<ArrayBuffer>, { headers });
 }
 
-export async function listKeys(caller: Caller): Promise<Response> {
+export async function listKeys(caller: ApiCaller): Promise<Response> {
   const { prefix, after, limit } = parametersOf(caller.request, ["prefix", "after", "limit"]);
   const input = { prefix, after, limit: wholeNumber("limit", limit, 1, MAX_PAGE_ENTRIES) };
   return Response.json(toJson(await caller.ask(kvCall("list", input))));
 }
 
-export async function putKey(caller: Caller, rest: string): Promise<Response> {
+export async function putKey(caller: ApiCaller, rest: string): Promise<Response> {
   const parameters = parametersOf(caller.request, ["key", "ttlMs", "fence"]);
   const key = keyOf(rest, parameters);
   const ttlMs = wholeNumber("ttlMs", parameters["ttlMs"], 1, MAX_TTL_MS);
@@ -46,7 +46,7 @@ export async function putKey(caller: Caller, rest: string): Promise<Response> {
   return Response.json({ version: result.version }, { headers: etag(result.version) });
 }
 
-export async function deleteKey(caller: Caller, rest: string): Promise<Response> {
+export async function deleteKey(caller: ApiCaller, rest: string): Promise<Response> {
   const key = keyOf(rest, parametersOf(caller.request, ["key"]));
   const version = expectedVersion(caller.request);
   if (version === undefined) return Response.json({ deleted: await caller.execute(kvCall("delete", key), true) });
@@ -68,7 +68,7 @@ function keyOf(rest: string, parameters: Parameters): string {
   return checkKeyLength("key", nameOf(rest, parameters, "key"));
 }
 
-async function valueIn(caller: Caller): Promise<KvValue> {
+async function valueIn(caller: ApiCaller): Promise<KvValue> {
   const bytes = await caller.body();
   const isBytes = caller.request.headers.get("Content-Type")?.split(";")[0]?.trim().toLowerCase() === BYTES;
   const value = isBytes ? bytes : textOf(bytes, `send bytes with Content-Type: ${BYTES}`);

@@ -10,7 +10,7 @@ import { MAX_NAME_LENGTH, MAX_OWNER_LENGTH } from "../../locks/machine/messages.
 import { ViewstampError } from "../../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import { HttpError, invalidInput } from "../errors.ts";
-import { type Caller, cancelledError } from "./caller.ts";
+import { type ApiCaller, cancelledError } from "./caller.ts";
 import { inputOf, nameOf, parametersOf } from "./request.ts";
 
 const DEFAULT_TTL_MS = 10_000;
@@ -34,7 +34,7 @@ const optionsSchema = v.strictObject(
   "is not valid: the body is a JSON object with ttlMs, waitMs, mode, owner or steal",
 );
 
-export async function acquireLock(caller: Caller, rest: string): Promise<Response> {
+export async function acquireLock(caller: ApiCaller, rest: string): Promise<Response> {
   const name = nameOf(rest, parametersOf(caller.request, ["name"]), "name");
   if (name.startsWith("-")) throw invalidInput('lock names that begin with "-" are reserved: choose another name');
   if (name.length > MAX_NAME_LENGTH) throw invalidInput(`a lock name may have at most ${MAX_NAME_LENGTH} characters`);
@@ -62,21 +62,21 @@ export async function acquireLock(caller: Caller, rest: string): Promise<Respons
   return response;
 }
 
-export async function renewLease(caller: Caller, lease: string): Promise<Response> {
+export async function renewLease(caller: ApiCaller, lease: string): Promise<Response> {
   await checkLease(caller, lease);
   const reply = await caller.send({ ...ACQUIRE, name: "renew" }, { type: "renew", subject: caller.subject, lease });
   const { token, ttlMs } = reply as { token: bigint; ttlMs: number };
   return leaseResponse(caller, { token: `${token}`, ttlMs });
 }
 
-export async function releaseLease(caller: Caller, lease: string): Promise<Response> {
+export async function releaseLease(caller: ApiCaller, lease: string): Promise<Response> {
   await checkLease(caller, lease);
   const origin = await caller.origin(["release", lease]);
   await caller.send({ ...ACQUIRE, name: "release" }, { type: "release", ...origin, lease });
   return Response.json({ released: true });
 }
 
-async function checkLease(caller: Caller, lease: string): Promise<void> {
+async function checkLease(caller: ApiCaller, lease: string): Promise<void> {
   parametersOf(caller.request, []);
   // If a longer `ttlMs` were ignored, its sender would trust the lease after it has expired.
   if (Object.keys(inputOf(await caller.body()) ?? {}).length > 0)
@@ -86,7 +86,7 @@ async function checkLease(caller: Caller, lease: string): Promise<void> {
     throw new ViewstampError("LockLost", "there is no such lease: a lease id has 32 hexadecimal digits");
 }
 
-function optionsOf(caller: Caller, body: unknown = {}): v.InferOutput<typeof optionsSchema> & { ttlMs: number } {
+function optionsOf(caller: ApiCaller, body: unknown = {}): v.InferOutput<typeof optionsSchema> & { ttlMs: number } {
   const parsed = v.safeParse(optionsSchema, Array.isArray(body) ? null : body);
   if (!parsed.success) {
     const [issue] = parsed.issues;
@@ -101,7 +101,7 @@ function optionsOf(caller: Caller, body: unknown = {}): v.InferOutput<typeof opt
 
 /** Sends the request, and sends it again after each notice and when the time is up. */
 async function waitForLease(
-  caller: Caller,
+  caller: ApiCaller,
   request: LeaseRequest,
   waitMs: number,
 ): Promise<{ readonly reply: Exclude<LeaseReply, "waiting">; readonly hasWaited: boolean }> {
@@ -122,7 +122,7 @@ async function waitForLease(
       wake();
     }),
   ];
-  const stopListening = caller.upstream.onNews(request.ticket, () => wake());
+  const stopListening = caller.upstream.onNotification(request.ticket, () => wake());
   signal.addEventListener("abort", gone);
   if (signal.aborted) gone();
   /** Whether the cluster may have a waiter or a grant for this request. */
@@ -161,7 +161,7 @@ async function waitForLease(
 }
 
 /** It must not be given up while the node's session lives, because nothing else would remove the waiter. */
-async function leave(caller: Caller, { subject, key, ticket }: LeaseRequest): Promise<void> {
+async function leave(caller: ApiCaller, { subject, key, ticket }: LeaseRequest): Promise<void> {
   for (;;) {
     try {
       const command = { type: "leave", subject, key, ticket };
@@ -174,6 +174,6 @@ async function leave(caller: Caller, { subject, key, ticket }: LeaseRequest): Pr
   }
 }
 
-function leaseResponse({ node }: Caller, body: object): Response {
+function leaseResponse({ node }: ApiCaller, body: object): Response {
   return Response.json(body, { headers: { "Viewstamp-Drift-Percent": `${node.options.driftPercent}` } });
 }

@@ -3,8 +3,8 @@
  * @module
  */
 import { quoted } from "../../auth/rights.ts";
+import { fromJson } from "../../client/http/json.ts";
 import { HttpError, invalidInput } from "../errors.ts";
-import { fromJson } from "../json.ts";
 
 export type Parameters = Readonly<Record<string, string | undefined>>;
 
@@ -44,12 +44,12 @@ export function nameOf(rest: string, parameters: Parameters, parameter: string):
 export function wholeNumber(
   what: string,
   text: string | null | undefined,
-  least: number,
-  most: number,
+  min: number,
+  max: number,
 ): number | undefined {
   if (text === undefined || text === null) return undefined;
-  if (/^\d{1,16}$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text);
-  throw invalidInput(`${what} must be a whole number from ${least} to ${most}, not ${quoted(text)}`);
+  if (/^\d{1,16}$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
+  throw invalidInput(`${what} must be a whole number from ${min} to ${max}, not ${quoted(text)}`);
 }
 
 /** Stops reading at the limit, whatever `Content-Length` claims. */

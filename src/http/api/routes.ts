@@ -5,7 +5,7 @@
 import type { HttpNode } from "../../replica/monitor.ts";
 import { authenticate } from "../authentication.ts";
 import { HttpError } from "../errors.ts";
-import { Caller } from "./caller.ts";
+import { ApiCaller } from "./caller.ts";
 import { callMachine } from "./calls.ts";
 import { deleteKey, getKey, listKeys, putKey } from "./keys.ts";
 import { acquireLock, releaseLease, renewLease } from "./leases.ts";
@@ -14,7 +14,7 @@ import { Upstream } from "./upstream.ts";
 import { watchKeys } from "./watch.ts";
 
 /** `rest` is what the route's pattern has captured, still percent-encoded. */
-type Handler = (caller: Caller, rest: string) => Promise<Response>;
+type Handler = (caller: ApiCaller, rest: string) => Promise<Response>;
 
 /** hono's router is not used here, because a key must be decoded exactly once and may be any text. */
 const ROUTES: readonly (readonly [RegExp, Readonly<Record<string, Handler>>])[] = [
@@ -40,7 +40,7 @@ export function apiHandler(node: HttpNode): (request: Request, path: string) => 
       const allowed = Object.keys(handlers).join(", ");
       throw new HttpError("MethodNotAllowed", `this route takes ${allowed}`, { Allow: allowed });
     }
-    const caller = new Caller(node, upstream, request, await authenticate(node, request));
+    const caller = new ApiCaller(node, upstream, request, await authenticate(node, request));
     const release = caller.hold();
     try {
       return await handler(caller, pattern?.exec(path)?.[1] ?? "");

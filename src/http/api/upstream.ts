@@ -42,7 +42,7 @@ export class Upstream {
   }
 
   /** Calls `wake` whenever there may be news for a lock request, until the returned function is called. */
-  onNews(ticket: string, wake: () => void): () => void {
+  onNotification(ticket: string, wake: () => void): () => void {
     this.#waiting.set(ticket, wake);
     return () => void this.#waiting.delete(ticket);
   }

@@ -3,10 +3,10 @@
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
+import { toJson } from "../../client/http/json.ts";
 import { type KvWatchBatch, watch } from "../../kv/watch.ts";
 import { errorBody } from "../errors.ts";
-import { toJson } from "../json.ts";
-import type { Caller } from "./caller.ts";
+import type { ApiCaller } from "./caller.ts";
 import { checkKeyLength, kvCall } from "./keys.ts";
 import { parametersOf, wholeNumber } from "./request.ts";
 import { stoppingError, TIMEOUT_MS } from "./upstream.ts";
@@ -18,7 +18,7 @@ const PIECE_LENGTH = 32 * 1024;
 /** A snapshot with more pages than this, of about 64 KiB each, is a large one. */
 const SMALL_SNAPSHOT_PAGES = 4;
 
-export async function watchKeys(caller: Caller): Promise<Response> {
+export async function watchKeys(caller: ApiCaller): Promise<Response> {
   const { request } = caller;
   const parameters = parametersOf(request, ["prefix", "after"]);
   const prefix = checkKeyLength("prefix", parameters["prefix"] ?? "");
@@ -33,7 +33,7 @@ export async function watchKeys(caller: Caller): Promise<Response> {
 }
 
 /** Nothing is read from the cluster until the client has taken the previous event. */
-function eventStream(caller: Caller, prefix: string, after: number | undefined): ReadableStream<Uint8Array> {
+function eventStream(caller: ApiCaller, prefix: string, after: number | undefined): ReadableStream<Uint8Array> {
   const { environment } = caller.node;
   const ending = new AbortController();
   /** A position that has advanced without a change. It is sent too, so that the client's last id does not age. */

@@ -15,7 +15,7 @@ interface Browser {
 }
 
 /** Resolves to the function that ends the turn, or to `undefined` if there is no queue or the wait for it has ended. */
-export function takeTurn(
+export function enterLocalQueue(
   { urls, environment }: Settings,
   name: string,
   timeoutMs: number,

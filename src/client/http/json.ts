@@ -1,40 +1,43 @@
 /**
- * Converts between the values of machines and JSON (docs/reference/http-api.md). Clients may import it: it needs nothing of a node.
+ * Converts between the values of machines and JSON, for the HTTP API and the edge client (docs/reference/http-api.md).
  * @module
  */
-import { ViewstampError } from "../protocol/errors.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
 
 const TAG = /^\$(?:bytes|bigint|undefined|number|date|map|set|object)$/;
-/** Twice that of the value codec, which then gives the better message. It only guards the stack. */
-const MAX_DEPTH = 128;
+/** Protects the stack. The value codec has a lower limit and a better message. */
+const MAX_DEPTH = 200;
+const DATE = /^[+-]?\d+-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/;
 
 /**
- * A value that `JSON.stringify` can write without loss.
+ * Returns a value that `JSON.stringify` can write without loss. Results omit properties that are `undefined`, as readers
+ * in other languages expect. Inputs keep them, so that a machine gets the same value from every client.
  * @throws {ViewstampError} `InvalidInput` for a value that no machine can take
  */
-export function toJson(value: unknown, depth: number = 0): unknown {
-  const inner = (one: unknown): unknown => toJson(one, depth + 1);
-  if (depth > MAX_DEPTH) throw invalid("the value is nested too deeply, or contains itself");
+export function toJson(value: unknown, use: "input" | "result" = "result", depth: number = 0): unknown {
+  if (depth > MAX_DEPTH) throw invalid("the input cannot be encoded: it contains itself, or too many levels");
+  const inner = (one: unknown): unknown => toJson(one, use, depth + 1);
   if (value === null || typeof value === "string" || typeof value === "boolean") return value;
   if (value === undefined) return { $undefined: true };
   if (typeof value === "bigint") return { $bigint: `${value}` };
   if (Object.is(value, -0)) return { $number: "-0" };
   if (typeof value === "number") return Number.isFinite(value) ? value : { $number: `${value}` };
-  if (Array.isArray(value)) return Array.from(value, inner);
-  if (value instanceof Uint8Array) return { $bytes: toBase64(value) };
-  if (value instanceof Date) return { $date: value.toJSON() };
-  if (value instanceof Map) return { $map: Array.from(value, (pair) => pair.map(inner)) };
-  if (value instanceof Set) return { $set: Array.from(value, inner) };
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (typeof value !== "object" || (prototype !== null && Object.getPrototypeOf(prototype) !== null))
-    throw invalid("a function, symbol or class instance cannot be sent: use plain data");
-  const entries = Object.entries(value).filter(([, one]) => one !== undefined);
+  // Unlike `instanceof`, this also recognises values from another realm.
+  const type = Object.prototype.toString.call(value).slice(8, -1);
+  if (type === "Array") return Array.from(value as unknown[], inner);
+  if (type === "Uint8Array") return { $bytes: toBase64(value as Uint8Array) };
+  if (type === "Date") return { $date: (value as Date).toJSON() };
+  if (type === "Map") return { $map: Array.from(value as Map<unknown, unknown>, (pair) => pair.map(inner)) };
+  if (type === "Set") return { $set: Array.from(value as Set<unknown>, inner) };
+  if (type !== "Object" || Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) !== null)
+    throw invalid(`the input cannot be encoded: it contains an instance of ${value.constructor?.name}`);
+  const entries = Object.entries(value).filter(([, one]) => one !== undefined || use === "input");
   const object = Object.fromEntries(entries.map(([name, one]) => [name, inner(one)]));
   return tagOf(object) === undefined ? object : { $object: object };
 }
 
 /**
- * The value that parsed JSON stands for.
+ * Returns the value that parsed JSON stands for.
  * @throws {ViewstampError} `InvalidInput`
  */
 export function fromJson(json: unknown, depth: number = 0): unknown {
@@ -50,15 +53,10 @@ export function fromJson(json: unknown, depth: number = 0): unknown {
   if (typeof content === "string") {
     if (tag === "$bytes" && /^[A-Za-z\d+/]*={0,2}$/.test(content) && content.length % 4 === 0)
       return Uint8Array.from(atob(content), (char) => char.charCodeAt(0));
-    // The bound is above the codec's. Parsing a bigint takes quadratic time on some engines.
+    // Parsing a bigint takes quadratic time on some engines. The value codec allows fewer digits than this.
     if (tag === "$bigint" && /^-?\d{1,20000}$/.test(content)) return BigInt(content);
     if (tag === "$number" && /^(?:NaN|-?Infinity|-0)$/.test(content)) return Number(content);
-    if (
-      tag === "$date" &&
-      /^[+-]?\d+-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/.test(content) &&
-      Date.parse(content) > -Infinity
-    )
-      return new Date(content);
+    if (tag === "$date" && DATE.test(content) && !Number.isNaN(Date.parse(content))) return new Date(content);
   } else if (Array.isArray(content)) {
     if (tag === "$set") return new Set(content.map(inner));
     if (tag === "$map" && content.every((pair) => Array.isArray(pair) && pair.length === 2))
