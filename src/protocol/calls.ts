@@ -1,13 +1,13 @@
 /**
- * The bodies of commands, queries, replies and notices: what a client and a machine say to each other through the
- * cluster, which passes the bytes on untouched.
+ * The bodies of commands, queries, replies and notifications. Only clients and machines decode them; the replication
+ * layer treats them as bytes.
  * @module
  */
 import { badMessage } from "./codec/bytes.ts";
 import { decodeFirstItems, decodeValue, encodeShortLived, encodeValue } from "./codec/values.ts";
 import { ViewstampError } from "./errors.ts";
 
-/** A command or query: which machine, what, with which input. */
+/** A command or a query. */
 export interface Call {
   readonly machine: string;
   readonly name: string;
@@ -16,7 +16,7 @@ export interface Call {
   readonly version: number;
 }
 
-/** Why a call was not done, other than by the machine's own refusal. */
+/** Why a call failed, other than by the machine's own refusal. */
 export type CallFailure = "MachineFailed" | "UnknownCommand" | "InvalidInput" | "WrongMachine";
 
 /** What a machine answers. */
@@ -51,7 +51,7 @@ export function encodeCall(machine: string, name: string, input: unknown, versio
   }
 }
 
-/** The codec says where in the whole body; the caller gave only the input. */
+/** The codec's path is relative to the whole body, so it is rewritten to be relative to the caller's input. */
 function inputRefused(what: string, { code, message, data }: ViewstampError): ViewstampError {
   const own = (text: string): string => text.replace("value[2]", "value");
   return new ViewstampError(code, `input of ${what}: ${own(message)}`, { data: { path: own(`${data["path"]}`) } });

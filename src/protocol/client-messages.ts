@@ -11,23 +11,23 @@ import type { NodeId, Viewstamp } from "./view.ts";
 export interface Request {
   readonly type: "request";
   readonly session: Viewstamp;
-  /** Consecutive from 1 in its session: they are done in this order. */
+  /** Consecutive from 1 within the session. Requests execute in this order. */
   readonly number: number;
   /** The client has every reply through this number; the cluster may forget them. */
   readonly acknowledgedThrough: number;
-  /** `true`: the client has given this number up; if it was never stamped it becomes a no-op. */
+  /** The client has abandoned this request. If the request is not in the log yet, a no-op takes its number. */
   readonly skip: boolean;
   readonly body: Uint8Array;
 }
 
-/** Opens a session; answered by `opened`. Retried, it may leave an empty orphan, which expires. */
+/** Opens a session; answered by `opened`. A retry may leave an unused session behind, which expires. */
 export interface Open {
   readonly type: "open";
   readonly xid: number;
   readonly ttlMs: number;
 }
 
-/** Ends a session in good order; answered by `ended`. */
+/** Closes a session; answered by `ended`. */
 export interface End {
   readonly type: "end";
   readonly xid: number;
@@ -70,14 +70,17 @@ export interface Ping {
   readonly xid: number;
 }
 
-/** Keeps a session alive, and attaches this connection to it: notices go here, outstanding ones at once. */
+/**
+ * Extends a session and attaches it to this connection. The session's notifications then go here, starting with the
+ * outstanding ones.
+ */
 export interface KeepAlive {
   readonly type: "keepAlive";
   readonly xid: number;
   readonly session: Viewstamp;
 }
 
-/** Asks any node for what it knows; answered by `status` at once. */
+/** Asks any node for its status; answered by `status` at once. */
 export interface AskStatus {
   readonly type: "askStatus";
   readonly xid: number;
@@ -94,9 +97,8 @@ export interface Change {
 }
 
 /**
- * An operator's copy of the whole state, chunk by chunk. `next` 0 asks the primary to begin one: of the state after
- * everything that was acknowledged before this message came, confirmed like a linearizable query. Then `next` is the
- * chunk wanted of the copy that was begun on this connection. Answered by `copied`.
+ * Requests one chunk of a backup; answered by `copied`. `next` 0 starts a backup on the primary, which is confirmed
+ * like a linearizable query. Any other `next` is the index of a chunk of this connection's backup.
  */
 export interface Copy {
   readonly type: "copy";
@@ -133,7 +135,7 @@ export interface Digest {
   readonly type: "digest";
   readonly xid: number;
   readonly seqno: number;
-  /** Of the sessions, the replicated time and the running hash. */
+  /** A digest of the sessions, the replicated time and the running hash. */
   readonly sessions: number;
   readonly machines: readonly { readonly name: string; readonly digest: number }[];
 }
@@ -182,17 +184,17 @@ export interface Reply {
   readonly body: Uint8Array;
 }
 
-/** Why a node does not do what it was asked; the client's reaction is in the comment. */
+/** Why a node refuses a request. Each comment also says what the client does. */
 export type RefusalCode =
-  /** A view change, an admission, a gap in numbers or a lack of copies: wait for `news`, then ask again. */
+  /** A view change, an admission, a gap in the request numbers or too few replicas. Wait for `news`, then retry. */
   | "BUSY"
-  /** Ask the primary named beside it. */
+  /** Retry at the primary that `news` names. */
   | "NOTPRIMARY"
   /** The session is unknown or over: never retried under this session. */
   | "SESSION_EXPIRED"
-  /** A bound is reached: ask again later. */
+  /** A limit has been reached. Retry later. */
   | "OVERLOADED"
-  /** What was asked is not valid; the text says why. Never retried. */
+  /** The request is invalid; the text says why. Never retried. */
   | "INVALID"
   /** Protocol 2. The credential is missing, invalid or expired. Never retried. */
   | "UNAUTHORIZED"
@@ -201,7 +203,7 @@ export type RefusalCode =
   /** Protocol 2. The state has reached its quota. Never retried. */
   | "QUOTA_EXCEEDED";
 
-/** A request (`session` and `number`) was refused. `outcomeUnknown`: it was stamped and may still be done. */
+/** Refuses a command. With `outcomeUnknown`, the command is already in the log and may still execute. */
 export interface RequestRefused {
   readonly type: "requestRefused";
   readonly session: Viewstamp;
@@ -211,7 +213,7 @@ export interface RequestRefused {
   readonly text: string;
 }
 
-/** A question numbered `xid` (open, end, query, keep-alive, change) was refused. */
+/** Refuses a message that has an `xid`, such as an open, a query or a keep-alive. */
 export interface Declined {
   readonly type: "declined";
   readonly xid: number;
@@ -255,7 +257,10 @@ export interface Pong {
   readonly type: "pong";
   readonly xid: number;
   readonly at: number;
-  /** The least time until the next `ping`, in whole milliseconds. It bounds what many idle subscribers cost the primary. */
+  /**
+   * The minimum time until the next `ping`, in whole milliseconds. It bounds what many idle subscribers cost the
+   * primary.
+   */
   readonly intervalMs?: number;
   readonly unchanged: readonly number[];
 }
@@ -272,7 +277,7 @@ export interface Changed {
   readonly vid: number;
 }
 
-/** One chunk of a copy of the state at `at`. The last one is followed by an empty one with `isEnd`. */
+/** One chunk of a backup of the state at `at`. An empty chunk with `isEnd` follows the last one. */
 export interface Copied {
   readonly type: "copied";
   readonly xid: number;
@@ -283,22 +288,26 @@ export interface Copied {
 }
 
 /**
- * What a node knows of the cluster: sent in answer to the hello, and pushed whenever it changes. `active`: the
- * node's primary takes requests, as far as the node knows (only the primary itself knows for sure).
+ * What a node knows of the cluster. It is sent after the hello and whenever it changes. `active` says that the primary
+ * takes requests; only the primary knows that for certain.
  */
 export interface News {
   readonly type: "news";
   readonly vid: number;
-  /** Empty while no view is known, as the primary's id: who was welcomed before there was a cluster learns here which it is. */
+  /**
+   * Empty, like `primary`, until the node knows a view. A client that connected before bootstrap learns the id here.
+   */
   readonly clusterId: string;
   readonly primary: NodeId;
   readonly primaryUrl: string;
   readonly active: boolean;
-  /** The addresses of all nodes of the view, so that a client knows more than it was told. */
+  /** The addresses of all nodes of the view, so that a client can find nodes that it was not configured with. */
   readonly urls: readonly string[];
 }
 
-/** From the machine to a session. Idempotent: it may come again after a fail-over or a new connection. */
+/**
+ * A notification from a machine to a session. It must be idempotent, because a failover or a reconnect may repeat it.
+ */
 export interface NoticeMessage {
   readonly type: "notice";
   readonly session: Viewstamp;

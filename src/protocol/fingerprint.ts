@@ -1,5 +1,5 @@
 /**
- * The short form in which a subscriber says which result it has.
+ * A short digest by which a subscriber tells the primary which result it has.
  * @module
  */
 

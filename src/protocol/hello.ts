@@ -27,8 +27,8 @@ export interface Hello {
   /** Peers only. */
   readonly node: (Identity & { readonly url: string }) | undefined;
   /**
-   * For peers the same names, and a version of each that both can run. For clients those they call, each in the one version
-   * they know: the node must have that machine, and each call says of which version it is.
+   * For a peer: both nodes must have a version of their machines in common. For a client: the machines that it calls,
+   * each in the one version that it knows. The node must have those machines, and each call states its version.
    */
   readonly machines: readonly MachineAbility[];
   /** Peers only. */
@@ -49,7 +49,7 @@ export interface Welcome {
   readonly node: Identity;
   /** The largest command or query body that the node accepts, in bytes. */
   readonly maxBodyBytes: number;
-  /** How much clocks may run apart, in percent; clients shorten their own deadlines by it. */
+  /** How much clock rates may differ, in percent. Clients shorten their own deadlines by it. */
   readonly driftPercent: number;
   /** The listener's proof of the secret, if it sent a challenge. */
   readonly authentication: Uint8Array | undefined;

@@ -1,12 +1,15 @@
 /**
- * Which versions of their machines programs can run, and what several programs have in common.
+ * Compares the machine versions that builds support and that clusters run.
  * @module
  */
 import { ViewstampError } from "./errors.ts";
 import type { MachineAbility, MachineVersion } from "./machine.ts";
 import { compareIds } from "./view.ts";
 
-/** The name of the machine that every replica has. It is no identifier, so no user's machine has it, and it sorts last. */
+/**
+ * The machine that every replica has. Its name is not an identifier, so no user's machine can have it, and it sorts
+ * last.
+ */
 export const SYSTEM_MACHINE = "~system";
 
 /** The cluster's feature level when it runs these versions; 0 while it may have members of the first release. */
@@ -36,12 +39,14 @@ export function withoutSystem<Named extends { readonly name: string }>(machines:
   return machines.filter(({ name }) => name !== SYSTEM_MACHINE);
 }
 
-/** Whether a program has every one of these machines in its version. It may have further machines, which then do not run. */
+/**
+ * Whether a build supports each of these machines in its version. It may have further machines, which then do not run.
+ */
 export function canRun(able: readonly MachineAbility[], versions: readonly MachineVersion[]): boolean {
   return versions.length > 0 && versions.every(({ name, version }) => versionsOf(able, name).includes(version));
 }
 
-/** The versions of one machine that a program can run; empty if it lacks the machine. */
+/** The versions of one machine that a build supports; empty if it lacks the machine. */
 export function versionsOf(able: readonly MachineAbility[], name: string): readonly number[] {
   return able.find((one) => one.name === name)?.versions ?? [];
 }
@@ -52,7 +57,7 @@ export function versionOf(versions: readonly MachineVersion[], name: string): nu
 }
 
 /**
- * The machines that all programs have, each in the newest version that all can run. `undefined` if the programs share none
+ * The machines that all builds have, each in the newest version that all support. `undefined` if the builds share none
  * of the user's machines, or no version of a machine that they share.
  */
 export function newestCommon(programs: readonly (readonly MachineAbility[])[]): MachineVersion[] | undefined {
@@ -74,7 +79,7 @@ export function newestOfBoth(a: readonly MachineVersion[], b: readonly MachineVe
   return names.map((name) => ({ name, version: Math.max(versionOf(a, name), versionOf(b, name)) }));
 }
 
-/** The oldest versions that a program can run. The oldest clusters have no system machine. */
+/** The oldest versions that a build supports. The oldest clusters have no system machine. */
 export function oldestOf(able: readonly MachineAbility[]): MachineVersion[] {
   return withoutSystem(able).map(({ name, versions }) => ({ name, version: versions[0] as number }));
 }
@@ -90,7 +95,7 @@ export function isOlder(a: readonly MachineVersion[], b: readonly MachineVersion
   return b.some(({ name, version }) => versionOf(a, name) < version);
 }
 
-/** For people: `"kv" version 1 and "stock" version 2`. */
+/** For messages: `"kv" version 1 and "stock" version 2`. */
 export function versionsText(versions: readonly MachineVersion[]): string {
   if (versions.length === 0) return "no machine";
   return withoutSystem(versions)
@@ -98,7 +103,7 @@ export function versionsText(versions: readonly MachineVersion[]): string {
     .join(" and ");
 }
 
-/** For people: `"kv" version 1 and "stock" version 1 or 2`. */
+/** For messages: `"kv" version 1 and "stock" version 1 or 2`. */
 export function abilitiesText(able: readonly MachineAbility[]): string {
   if (able.length === 0) return "no machine";
   return withoutSystem(able)
@@ -106,7 +111,7 @@ export function abilitiesText(able: readonly MachineAbility[]): string {
     .join(" and ");
 }
 
-/** What a program that is too old, or too new, must be told. */
+/** The error for a build that is too old or too new for these versions. */
 export function cannotRun(
   able: readonly MachineAbility[],
   versions: readonly MachineVersion[],

@@ -21,7 +21,7 @@ export interface Notice {
   readonly body: Uint8Array;
 }
 
-/** What executing a command gave. */
+/** The result of a command. */
 export interface Applied {
   /** The encoded reply: a value, or an error as a value. */
   readonly reply: Uint8Array;
@@ -44,7 +44,7 @@ export interface MachineVersion {
   readonly version: number;
 }
 
-/** The versions of one machine that a program can run, oldest first. */
+/** The versions of one machine that a build supports, oldest first. */
 export interface MachineAbility {
   readonly name: string;
   readonly versions: readonly number[];
@@ -65,40 +65,44 @@ export const MAX_CHUNK_BYTES: number = 64 * 1024;
 
 /** Rebuilds the state from a snapshot's chunks. Nothing changes until `finish`. */
 export interface Restoration {
-  /** @throws if the bytes are no chunk of this machine's snapshot */
+  /** @throws if the bytes are not a chunk of this machine's snapshot */
   chunk(bytes: Uint8Array): void;
   /** Replaces the state. @throws if chunks are missing */
   finish(): void;
 }
 
-/** Says whether there is a state before it takes the place of another. */
+/** A restoration that can validate the new state before it replaces the old one. */
 export interface CheckedRestoration extends Restoration {
-  /** Changes nothing. @throws if chunks are missing, or make no state */
+  /**
+   * Changes nothing.
+   * @throws if chunks are missing or do not form a valid state
+   */
   check(): void;
 }
 
 /** Turns the chunks of a snapshot into one digest for each machine. */
 export interface MachineDigester {
-  /** @throws if the bytes are no chunk of a snapshot */
+  /** @throws if the bytes are not a chunk of a snapshot */
   chunk(bytes: Uint8Array): void;
   finish(): readonly { readonly name: string; readonly digest: number }[];
 }
 
 export interface ReplicatedMachine {
-  /** What it runs now, in the order of the names. */
+  /** The machine versions that run now, sorted by name. */
   readonly versions: readonly MachineVersion[];
-  /** What it can run, in the same order. A snapshot, `begin` and `upgrade` choose the machines and their versions from it. */
+  /** The versions that this build supports, sorted by name. A snapshot, `begin` and `upgrade` choose among them. */
   readonly able: readonly MachineAbility[];
-  /** The empty state of these versions, where a log begins. The caller has asked `canRun`. */
+  /** Resets to the empty state of these versions, where a log begins. The caller has checked `canRun`. */
   begin(versions: readonly MachineVersion[]): void;
   /**
-   * Migrates machines to newer versions and starts added ones, all or none: `false` if one failed, and then nothing has changed.
-   * Never throws. The caller has asked `canRun`.
+   * Migrates machines to newer versions and starts added ones. If any fails, nothing changes and the result is `false`.
+   * Never throws. The caller has checked `canRun`.
    */
   upgrade(to: readonly MachineVersion[]): boolean;
   /**
-   * Whether the newest versions that it can run can be made of the state: tried on a copy, in steps that each tell how many
-   * bytes they took. Entries may be executed meanwhile, but an upgrade, or another state, ends it. Never throws.
+   * Tries to migrate a copy of the state to the newest supported versions, and returns whether that worked. Each step
+   * yields the bytes that it processed. Entries may be executed between steps, but an upgrade or a restore ends the dry
+   * run. Never throws.
    */
   rehearse(): Iterator<number, boolean>;
   /** Never throws: a refusal or failure is an encoded reply. */
@@ -132,17 +136,20 @@ export interface ReplicatedMachine {
    * Without it the state counts as empty.
    */
   measure?(): Iterator<Measured>;
-  /** The session is over, `isLost`: by its silence; what it held is let go. */
+  /** Releases what the session held. `isLost` means that it expired instead of being closed. */
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
   /** Replicated time has reached the machine's next deadline. */
   tick(context: EntryContext): readonly Notice[];
-  /** The replicated time at which it wants a tick, or `undefined`. */
+  /** The replicated time at which the machine wants a tick, or `undefined`. */
   nextDeadline(): number | undefined;
-  /** The notices that are outstanding for a session now: a view of the state, so they may be sent again. */
+  /**
+   * The session's outstanding notifications. They are derived from the state, so they can be sent again after a
+   * failover.
+   */
   outstanding(session: SessionId): readonly Uint8Array[];
   /**
-   * The state as chunks of at most 64 KiB or so. The iterator stays consistent with the moment of the call while the state changes;
-   * drained or returned, it costs nothing more.
+   * The state as chunks of about 64 KiB at most. The iterator yields the state as of this call, even while the state
+   * changes. It holds no resources once it is drained or returned.
    */
   snapshot(): Iterator<Uint8Array>;
   restore(): CheckedRestoration;

@@ -1,8 +1,6 @@
 /**
- * What nodes say to each other: a closed union. A message belongs to the connection it came over, and the hello
- * of that connection says who sent it (id and incarnation), so no message repeats it.
- *
- * Unless a message says otherwise, it leaves only after the view it speaks of is durable at its sender.
+ * The messages between nodes. The connection's hello identifies the sender, so no message repeats its id or
+ * incarnation. Unless stated otherwise, a node sends a message only after the view that it names is durable.
  * @module
  */
 import type { AcceptedValue, Ballot } from "./ballot.ts";
@@ -12,8 +10,8 @@ import type { ServedResult } from "./results.ts";
 import type { ClusterId, View, Viewstamp } from "./view.ts";
 
 /**
- * Proposer -> acceptors of `view`, to start a ballot for instance `view.vid + 1`; also the roll call.
- * Durable first: the proposer's own promise. The receiver learns `view` (decided) from it.
+ * Proposer -> acceptors of `view`: starts a ballot for instance `view.vid + 1`. The answers also show which nodes are
+ * up. Durable first: the proposer's own promise. The receiver learns that `view` is decided.
  */
 export interface Prepare {
   readonly type: "prepare";
@@ -22,8 +20,8 @@ export interface Prepare {
 }
 
 /**
- * Acceptor -> proposer. Durable first: the promise. It will accept nothing below `ballot`; `accepted` is the
- * highest it has accepted in this instance.
+ * Acceptor -> proposer. Durable first: the promise. The acceptor will accept nothing below `ballot`. `accepted` is the
+ * value with the highest ballot that it has accepted in this instance.
  */
 export interface Promised {
   readonly type: "promise";
@@ -32,7 +30,7 @@ export interface Promised {
   readonly accepted: AcceptedValue | undefined;
 }
 
-/** Proposer -> acceptors, once a majority has promised. One ballot, one value. */
+/** Proposer -> acceptors, once a majority has promised. A ballot never has two values. */
 export interface Accept {
   readonly type: "accept";
   readonly instance: number;
@@ -48,8 +46,8 @@ export interface Accepted {
 }
 
 /**
- * Acceptor -> proposer: a prepare or accept of `ballot` is refused, because of a higher promise, or (`sticky`)
- * because the acceptor still hears its primary. `round` is the highest it has promised: propose above it.
+ * Acceptor -> proposer: refuses a prepare or accept of `ballot`. Either the acceptor has a higher promise, or
+ * (`sticky`) it still receives its primary's heartbeats. `round` is the highest round that it has promised.
  */
 export interface Refused {
   readonly type: "refused";
@@ -72,8 +70,8 @@ export interface Fetch {
 }
 
 /**
- * Fresh node -> node with the smallest id in `cluster`: this incarnation has no data and may found a cluster, and its
- * program can run these machines.
+ * Node without data -> node with the smallest id in `cluster`: the sender may take part in a bootstrap, and its build
+ * supports these machines.
  */
 export interface Fresh {
   readonly type: "fresh";
@@ -81,9 +79,9 @@ export interface Fresh {
 }
 
 /**
- * Any node with a view -> node without one: the cluster exists, and this is its newest view. A fresh node takes view 1
- * only under the conditions of genesis. `origin`: the machine versions in which the cluster's log begins. Durable first: all
- * fields.
+ * Node with a view -> node without one: the cluster exists, and this is its newest view. A node without data adopts
+ * view 1 only under the conditions of bootstrap. `origin` has the machine versions that the log starts with. Durable
+ * first: all fields.
  */
 export interface Genesis {
   readonly type: "genesis";
@@ -92,7 +90,7 @@ export interface Genesis {
   readonly view: View;
 }
 
-/** Node that is no member -> primary of view `vid`: catch me up and admit me. `url` is its advertised address. */
+/** Non-member -> primary of `vid`: asks to be caught up and admitted. `url` is the sender's advertised address. */
 export interface Join {
   readonly type: "join";
   readonly vid: number;
@@ -100,8 +98,8 @@ export interface Join {
 }
 
 /**
- * Primary -> joiner: it will not be admitted, and why; it may ask again later with back-off. `version`: its program cannot
- * run what the cluster runs, which is `running` (empty for other reasons).
+ * Primary -> joining node: refuses a join, which may be retried with back-off. For the reason `version`, `running` has
+ * the versions that the node's build lacks support for; otherwise it is empty.
  */
 export interface JoinRefused {
   readonly type: "joinRefused";
@@ -110,29 +108,29 @@ export interface JoinRefused {
   readonly running: readonly MachineVersion[];
 }
 
-/** Backup that stops gracefully -> primary: go on without me. */
+/** Backup -> primary: the backup is stopping, so the next view should leave it out. */
 export interface Leaving {
   readonly type: "leaving";
   readonly vid: number;
 }
 
-/** Primary of `vid` -> member or learner: say where your log is. Sent when a view starts and at each new connection. */
+/** Primary of `vid` -> member or learner: asks for a `located`. Sent when a view starts and on each new connection. */
 export interface Locate {
   readonly type: "locate";
   readonly vid: number;
 }
 
-/** Entries `(through previous run, lastSeqno]` of a log were stamped in view `vid`. */
+/** The entries after the previous run, through `lastSeqno`, were appended in view `vid`. */
 export interface Run {
   readonly vid: number;
   readonly lastSeqno: number;
 }
 
 /**
- * Member or learner -> primary of `vid`: the shape of its log. As `vid` never falls along a log, `runs` gives every
- * viewstamp after `base`, and the primary finds the last common one at once. Nothing need be durable: only
- * `invoked` promises. `snapshot` is the place and next chunk of a snapshot being received; `able` what its program can
- * run, for as long as this connection lasts.
+ * Member or learner -> primary of `vid`: describes the sender's log. Views never decrease along a log, so `runs`
+ * determines every viewstamp after `base`, and the primary finds the last common entry in one round trip. Nothing needs
+ * to be durable, because only `invoked` is a promise. `snapshot` describes a snapshot that is being received. `able`
+ * has the versions that the sender's build supports, and holds for this connection.
  */
 export interface Located {
   readonly type: "located";
@@ -144,8 +142,8 @@ export interface Located {
 }
 
 /**
- * Primary of `vid` -> member or learner: `entries` follow `previous` in its log; everything through `commit` is
- * committed; `start` is where its log ended when the view began: entries of older views beyond it are void.
+ * Primary of `vid` -> member or learner: `entries` follow `previous` in the primary's log, which is committed through
+ * `commit`. That log ended at `start` when the view began, so entries of older views beyond `start` are void.
  */
 export interface Invoke {
   readonly type: "invoke";
@@ -157,8 +155,8 @@ export interface Invoke {
 }
 
 /**
- * Member or learner -> primary of `vid`. Durable first: the log through `seqno`, compared equal with this
- * primary's. Never just the log's end.
+ * Member or learner -> primary of `vid`. Durable first: the log through `seqno`, which is known to equal the primary's.
+ * The sender's log may be longer.
  */
 export interface Invoked {
   readonly type: "invoked";
@@ -167,9 +165,11 @@ export interface Invoked {
 }
 
 /**
- * Primary of `vid` -> members, acceptors and learners, each `heartbeatMs`. `active`: the view is. `impaired`: it has not heard a majority
- * of the acceptors, or waits for its own disk, for `suspectMs`; then this is no life sign. `hash` is the running
- * hash at `applied`; both are 0 until the view is active. `time` is the replicated time.
+ * Primary of `vid` -> members, acceptors and learners, every `heartbeatMs`.
+ * - `impaired`: for `suspectMs` the primary has had no majority of acceptors, or has waited for its own disk. Such a
+ * heartbeat does not count as a sign of health.
+ * - `hash` is the running hash at `applied`. Both are 0 until the view is `active`.
+ * - `time` is the replicated time.
  */
 export interface Heartbeat {
   readonly type: "heartbeat";
@@ -204,7 +204,10 @@ export interface Confirmed {
   readonly accepted: boolean;
 }
 
-/** Primary of `vid` (no longer stamping) -> learner: do you durably hold my log through `through`? */
+/**
+ * Primary of `vid`, which has stopped appending -> learner: asks whether the learner durably holds its log through
+ * `through`.
+ */
 export interface Level {
   readonly type: "level";
   readonly vid: number;
@@ -212,8 +215,9 @@ export interface Level {
 }
 
 /**
- * Learner -> primary of `vid`. Durable first: the log through `through` and this promise. Until it knows a decided
- * view above `vid` it drops nothing of that log, takes no snapshot that ends below it, follows no older view.
+ * Learner -> primary of `vid`. Durable first: the log through `through`, and this promise. Until the learner knows a
+ * decided view above `vid`, it drops none of that log, installs no snapshot that ends earlier, and follows no older
+ * view.
  */
 export interface Leveled {
   readonly type: "leveled";
@@ -221,7 +225,10 @@ export interface Leveled {
   readonly through: Viewstamp;
 }
 
-/** Primary of `vid` -> member: promise to be able to run these versions. Sent once every member has said that it can. */
+/**
+ * Primary of `vid` -> member: asks for a promise to support these versions. Sent once every member has reported that it
+ * does.
+ */
 export interface Ready {
   readonly type: "ready";
   readonly vid: number;
@@ -229,8 +236,8 @@ export interface Ready {
 }
 
 /**
- * Member -> primary of `vid`. Durable first: that no program that cannot run these versions ever starts on this data. When
- * all members have said so the primary may stamp the `upgrade` entry.
+ * Member -> primary of `vid`. Durable first: the promise that only builds with these versions will start on this data.
+ * When all members have promised, the primary may append the `upgrade` entry.
  */
 export interface Readied {
   readonly type: "readied";
@@ -238,7 +245,10 @@ export interface Readied {
   readonly versions: readonly MachineVersion[];
 }
 
-/** Primary of `vid` -> learner whose place is no longer in the log: a snapshot of the state at `at` in `chunks` chunks. */
+/**
+ * Primary of `vid` -> learner that needs entries which the log has dropped: offers the snapshot at `at`, in `chunks`
+ * chunks.
+ */
 export interface SnapshotOffer {
   readonly type: "snapshotOffer";
   readonly vid: number;
@@ -246,7 +256,10 @@ export interface SnapshotOffer {
   readonly chunks: number;
 }
 
-/** Learner -> primary of `vid`: it has stored the chunks of the snapshot at `at` before `next`; send the next few. */
+/**
+ * Learner -> primary of `vid`: the chunks before `next` of the snapshot at `at` are stored, so the next few may be
+ * sent.
+ */
 export interface SnapshotWant {
   readonly type: "snapshotWant";
   readonly vid: number;
@@ -264,8 +277,8 @@ export interface SnapshotChunk {
 }
 
 /**
- * Only after the switch to this release's features. Primary of `vid` <-> member or located learner. Each side
- * sends it once per connection, and with each heartbeat while the view is inactive or the follower differs.
+ * Primary of `vid` <-> member or located learner, only with the feature `resultChecks`. Each side sends it once per
+ * connection, and with each heartbeat while the view is inactive or the follower differs.
  */
 export interface Results {
   readonly type: "results";

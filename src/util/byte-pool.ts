@@ -1,25 +1,25 @@
 /**
- * Short byte arrays as views of shared buffers. A buffer of its own costs an engine an allocation outside of its heap, and work
- * for its collector: more than to encode a message.
+ * Allocates short byte arrays as views of shared buffers. A separate buffer needs an allocation outside the heap and
+ * work from the garbage collector, which costs more than encoding a message.
  * @module
  */
 
-/** What takes more of a buffer has one of its own, so that at most this much of a shared one stays unused. */
+/** A larger array gets its own buffer, so that at most this share of a pooled buffer stays unused. */
 const LARGEST_SHARE = 1 / 8;
 
-/** No byte is given out twice. */
+/** The pool never reuses memory. A buffer is freed when all its views are garbage. */
 export class BytePool {
   readonly #bufferBytes: number;
   #buffer: ArrayBuffer = new ArrayBuffer(0);
-  /** Of `#buffer`. Reading `byteLength` is a call into the engine. */
+  /** The free bytes of `#buffer`. Reading `byteLength` instead would be a call into the engine. */
   #left = 0;
 
-  /** A view keeps its whole buffer alive: large buffers are for things that live about equally long. */
+  /** A view keeps its whole buffer alive, so use large buffers only for arrays with similar lifetimes. */
   constructor(bufferBytes = 8192) {
     this.#bufferBytes = bufferBytes;
   }
 
-  /** So many zeros. */
+  /** Returns `length` zero bytes. */
   take(length: number): Uint8Array<ArrayBuffer> {
     if (length > LARGEST_SHARE * this.#bufferBytes) return new Uint8Array(length);
     if (length >= this.#left) {

@@ -1,15 +1,16 @@
 /**
- * CRC-32 (IEEE 802.3, as in zlib), several bytes at a time ("slicing": Kounavis and Berry, 2005): not every runtime has it built in.
+ * CRC-32 (IEEE 802.3, as in zlib), which not every runtime has built in. It processes several bytes at a time
+ * ("slicing": Kounavis and Berry, 2005).
  * @module
  */
 
 const POLYNOMIAL = 0xedb88320;
 const tables = makeTables();
 
-/** From so many bytes on it pays to make a DataView: it reads them in half the time. */
+/** From this length on, a DataView is worth creating: it reads the bytes twice as fast. */
 const MANY_BYTES = 512;
 
-/** Table 0 is the classic one; table n advances a byte by n further places. */
+/** Table 0 is the classic table. Table n gives the effect of a byte that n further bytes follow. */
 function makeTables(): Int32Array {
   const made = new Int32Array(8 * 256);
   for (let byte = 0; byte < 256; byte++) {
@@ -24,7 +25,7 @@ function makeTables(): Int32Array {
   return made;
 }
 
-/** The checksum of `bytes` from `start` to `end`; of what stands before them as well, if `before` is that one's. */
+/** The checksum of `bytes` from `start` to `end`. To continue an earlier checksum, pass it as `before`. */
 export function crc32(bytes: Uint8Array, start = 0, end: number = bytes.length, before = 0): number {
   let crc = ~before;
   let at = start;
@@ -46,7 +47,7 @@ function byEights(view: DataView, before: number): number {
   return crc;
 }
 
-/** What four bytes, the first the lowest, come to when so many others have followed them. */
+/** The contribution of a little-endian word to the checksum when `following` bytes come after it. */
 function advanced(word: number, following: number): number {
   const from = 256 * following;
   return (

@@ -1,15 +1,15 @@
 /**
- * A list that grows at its end and shrinks at both, in pages: an array of a million items is copied as a whole when it grows or
- * loses its beginning, which stops the process for tens of milliseconds.
+ * A paged list that grows at its end and shrinks at both ends. An array of a million items is copied whole when it
+ * grows or loses its first items, which blocks the event loop for tens of milliseconds.
  * @module
  */
 
 const PAGE_ITEMS = 4096;
 
 export class PagedList<Item> {
-  /** All but the last are full, and that is not empty. */
+  /** Every page but the last is full, and the last is not empty. */
   readonly #pages: (Item | undefined)[][] = [];
-  /** So many places at the beginning of the first page are no part of the list any more. */
+  /** How many slots at the start of the first page have been dropped. */
   #dropped = 0;
   #length: number;
 
@@ -22,7 +22,7 @@ export class PagedList<Item> {
     return this.#length;
   }
 
-  /** `undefined` before the first and after the last. */
+  /** `undefined` if the index is out of range. */
   get(index: number): Item | undefined {
     if (index < 0 || index >= this.#length) return undefined;
     const place = this.#dropped + index;
@@ -40,7 +40,7 @@ export class PagedList<Item> {
     else this.#pages[this.#pages.length - 1]!.push(item);
   }
 
-  /** Keeps the first so many, or all if there are fewer. */
+  /** Truncates the list to at most `count` items. */
   keepFirst(count: number): void {
     if (count >= this.#length) return;
     this.#length = count;
@@ -49,7 +49,7 @@ export class PagedList<Item> {
     if (end % PAGE_ITEMS > 0) this.#pages[this.#pages.length - 1]!.length = end % PAGE_ITEMS;
   }
 
-  /** There must be so many. */
+  /** The list must have at least `count` items. */
   dropFirst(count: number): void {
     const start = this.#dropped + count;
     this.#length -= count;

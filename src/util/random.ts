@@ -1,5 +1,5 @@
 /**
- * Seeded randomness for jitter: the core has no other.
+ * Seeded randomness for jitter. The core has no other source of randomness.
  * @module
  */
 

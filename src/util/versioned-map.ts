@@ -1,11 +1,10 @@
 /**
- * A sorted map with snapshots that cost nothing when they are taken and stay as they were while the map changes: the
- * state of machines that must not stop the world.
+ * A sorted map with constant-time snapshots, for machines whose state is too large to copy in one step.
  *
- * It is a B+ tree with copy-on-write by epochs (as in Rodeh, "B-trees, Shadowing, and Clones", 2008; Go's
- * `google/btree` does the same): a snapshot keeps the root and begins a new epoch; a node of an earlier epoch is copied
- * before it is changed. So a write copies at most the few nodes of its path, each once per snapshot, and a
- * snapshot that is abandoned is only garbage.
+ * It is a B+ tree with copy-on-write by epochs (Rodeh, "B-trees, Shadowing, and Clones", 2008; also Go's
+ * `google/btree`). A snapshot keeps the root and begins a new epoch. A node of an earlier epoch is copied before it is
+ * changed. So a write copies only the nodes on its path, each once per snapshot, and an abandoned snapshot needs no
+ * clean-up.
  * @module
  */
 import { brand } from "./brand.ts";
@@ -37,10 +36,9 @@ type Node<Key, Value> = Leaf<Key, Value> | Branch<Key, Value>;
 export type Compare<Key> = (a: Key, b: Key) => number;
 
 /**
- * Strings by UTF-16 code units, numbers and bigints by size: the same on every engine.
- * @throws {TypeError} for what is neither before nor after another key, nor the same: `undefined` would be found in the place of
- * whichever key it is compared with, on each replica another one. And for keys of two types: "10" is before "9", that before
- * 9.5, and that before "10"
+ * Orders strings by UTF-16 code units, and numbers and bigints by value, which is the same on every engine.
+ * @throws {TypeError} for keys without a total order, because lookups would then depend on the tree's shape and differ
+ * between replicas. Examples are `undefined`, and mixed types: "10" < "9" < 9.5 < "10".
  */
 function byValue<Key>(a: Key, b: Key): number {
   if (typeof a === typeof b) {
@@ -125,7 +123,7 @@ export class VersionedMap<Key, Value> {
   /** Nodes of this epoch are in no snapshot. */
   #epoch = 0;
   #size = 0;
-  /** Counts changes, so that an iteration can see that it has been overtaken. */
+  /** Counts changes, so that an iterator can detect a concurrent change. */
   #changes = 0;
 
   /** An empty map. By default keys are all strings, by UTF-16 code units, or all numbers or all bigints, by size. */
@@ -133,19 +131,19 @@ export class VersionedMap<Key, Value> {
     this.#compare = compare;
   }
 
-  /** How many keys there are. */
+  /** The number of keys. */
   get size(): number {
     return this.#size;
   }
 
-  /** The value of a key, `undefined` if it is not there. */
+  /** The value of a key, or `undefined` if the map lacks it. */
   get(key: Key): Value | undefined {
     const leaf = this.#leafOf(key);
     const index = this.#rank(leaf.keys, key) - 1;
     return this.#isAt(leaf, index, key) ? leaf.values[index] : undefined;
   }
 
-  /** Whether a key is there. */
+  /** Whether the map has the key. */
   has(key: Key): boolean {
     const leaf = this.#leafOf(key);
     return this.#isAt(leaf, this.#rank(leaf.keys, key) - 1, key);
@@ -153,7 +151,7 @@ export class VersionedMap<Key, Value> {
 
   /** Sets the value of a key. */
   set(key: Key, value: Value): this {
-    // With others it is compared in any case.
+    // Validates the first key. Later keys are validated when they are compared with others.
     if (this.#size === 0) this.#compare(key, key);
     this.#changes++;
     const root = this.#owned(this.#root);
@@ -162,10 +160,10 @@ export class VersionedMap<Key, Value> {
     return this;
   }
 
-  /** Whether there was something to delete. */
+  /** Deletes a key, and returns whether the map had it. */
   delete(key: Key): boolean {
     if (!this.has(key)) return false;
-    // Nothing is left of its keys, not even a bound: the next may be of another type.
+    // Clearing also drops the branches' bounds, so the next key may have another type.
     if (this.#size === 1) {
       this.clear();
       return true;
@@ -187,15 +185,15 @@ export class VersionedMap<Key, Value> {
   }
 
   /**
-   * Iterates in order, from the first key that is not before `from` (by default from the start).
-   * @throws {Error} from `next` if the map was changed at another entry than the last: take a `snapshot` for that
+   * Iterates in order, starting at the first key that is not before `from`.
+   * @throws {Error} from `next` if the map changes before the last entry is reached; iterate over a `snapshot` instead
    */
   *entries(from?: Key): IterableIterator<[Key, Value]> {
     const changes = this.#changes;
     const walk = this.#walk(this.#root, from);
     for (let next = walk.next(); next.done !== true; ) {
       const entry = next.value;
-      // Looked up before anybody changes the map: what a change does to the walk depends on who has taken a snapshot.
+      // Read ahead before the caller can change the map. A walk after a change would depend on which snapshots exist.
       next = walk.next();
       yield entry;
       if (this.#changes === changes) continue;
@@ -204,12 +202,12 @@ export class VersionedMap<Key, Value> {
     }
   }
 
-  /** All entries, as `entries` gives them. */
+  /** Iterates over all entries, like `entries()`. */
   [Symbol.iterator](): IterableIterator<[Key, Value]> {
     return this.entries();
   }
 
-  /** Iterates, in order, over what is in the map now, whatever happens to the map. Any number may be under way. */
+  /** Iterates in order over the current entries, unaffected by later changes. Any number of snapshots may be open. */
   snapshot(): IterableIterator<[Key, Value]> {
     this.#epoch++;
     return this.#walk(this.#root, undefined);
@@ -258,7 +256,7 @@ export class VersionedMap<Key, Value> {
     return { kind: "branch", epoch: this.#epoch, bounds, children };
   }
 
-  /** The node itself if no snapshot can have it, else a copy to be put in its place. */
+  /** Returns the node if no snapshot shares it, otherwise a copy that must replace it. */
   #owned(node: Node<Key, Value>): Node<Key, Value> {
     if (node.epoch === this.#epoch) return node;
     if (node.kind === "leaf") return this.#leaf(node.keys.slice(), node.values.slice());
@@ -270,7 +268,7 @@ export class VersionedMap<Key, Value> {
     return child.epoch === this.#epoch ? child : (branch.children[index] = this.#owned(child));
   }
 
-  /** Into an owned node; gives what was split off to the right of it. */
+  /** Inserts into an owned node. If the node splits, returns the new right sibling. */
   #insert(node: Node<Key, Value>, key: Key, value: Value): { bound: Key; node: Node<Key, Value> } | undefined {
     if (node.kind === "leaf") {
       const index = this.#rank(node.keys, key);
@@ -291,11 +289,11 @@ export class VersionedMap<Key, Value> {
     return node.children.length > FULL ? this.#splitBranch(node) : undefined;
   }
 
-  /** Keys that come in ascending order (a restore) leave full leaves behind, not half-full ones. */
+  /** Ascending inserts, as in a restore, leave full leaves behind instead of half-full ones. */
   #splitLeaf(leaf: Leaf<Key, Value>, inserted: number): { bound: Key; node: Node<Key, Value> } {
     const at = inserted === leaf.keys.length - 1 ? inserted : leaf.keys.length >>> 1;
     const right = this.#leaf(leaf.keys.slice(at), leaf.values.slice(at));
-    // Copies have no spare capacity, and many a left half is never written again.
+    // Copying drops the spare capacity, and the left half is often never written again.
     leaf.keys = leaf.keys.slice(0, at);
     leaf.values = leaf.values.slice(0, at);
     return { bound: right.keys[0]!, node: right };
@@ -307,7 +305,7 @@ export class VersionedMap<Key, Value> {
     return { bound: branch.bounds.pop()!, node: right };
   }
 
-  /** Out of an owned node that has the key. */
+  /** The node must be owned and contain the key. */
   #remove(node: Node<Key, Value>, key: Key): void {
     if (node.kind === "leaf") {
       const index = this.#rank(node.keys, key) - 1;

@@ -9,30 +9,30 @@ import { assert, ViewstampError } from "../errors.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Below this the engines' text coders cost more than a loop. */
+/** Up to this length, a loop is faster than `TextEncoder` and `TextDecoder`. */
 const SHORT_TEXT = 24;
 
 /**
- * From this length on V8 does not copy what is joined: a text made unit by unit would be a chain of one object for each, kept as
- * long as the text.
+ * From this length on, V8 concatenates strings lazily. A string built character by character would retain one object
+ * per character.
  */
 const CHAINED_TEXT = 13;
 
-/** A loop copies so many sooner than a view is made. */
+/** Up to this length, a copy loop is faster than creating a subarray. */
 const FEW_BYTES = 64;
 
-/** Small buffers: of many replies one may be kept for as long as its session lives. */
+/** The buffers are small because one retained reply keeps its whole buffer alive for as long as its session lives. */
 const copies = new BytePool(512);
 
-/** Code units made into a text at once: they are arguments, of which an engine takes so many. */
+/** Engines limit the number of arguments, so `String.fromCharCode` gets at most this many code units. */
 const UNITS_AT_ONCE = 4096;
 
-/** A DataView for every frame would cost more than the bytes are worth: eight of them take all. */
+/** One shared scratch view is cheaper than a DataView for each frame. */
 const eight = new DataView(new ArrayBuffer(8));
 
 const NOTHING = new Uint8Array(0);
 
-/** Names that were read before, each where its bytes lead: making a string and its hash anew costs more than a look. */
+/** The size of a hash table of recently read names. A lookup is cheaper than creating and hashing a new string. */
 const KNOWN_NAMES = 4096;
 const knownNames: string[] = new Array(KNOWN_NAMES).fill("");
 
@@ -58,7 +58,7 @@ export function utf8Length(text: string): number {
   return bytes;
 }
 
-/** Writes a big-endian number of four bytes; there must be room. */
+/** Writes four bytes, big-endian. The caller ensures that they fit. */
 export function putU32(target: Uint8Array, at: number, value: number): void {
   target[at] = value >>> 24;
   target[at + 1] = value >>> 16;
@@ -70,7 +70,7 @@ export function u32At(source: Uint8Array, at: number): number {
   return ((source[at]! << 24) | (source[at + 1]! << 16) | (source[at + 2]! << 8) | source[at + 3]!) >>> 0;
 }
 
-/** Writes a number of eight bytes; there must be room. */
+/** Writes eight bytes, big-endian. The caller ensures that they fit. */
 export function putF64(target: Uint8Array, at: number, value: number): void {
   if (Number.isNaN(value)) {
     // Engines differ in the bits of NaN.
@@ -87,7 +87,7 @@ export function f64At(source: Uint8Array, at: number): number {
   return eight.getFloat64(0);
 }
 
-/** A growing buffer. `finish` gives a copy of exactly what was written. */
+/** A growing buffer. `finish` returns a copy of exactly what was written. */
 export class Writer {
   length = 0;
   #buffer: Uint8Array<ArrayBuffer>;
@@ -104,21 +104,21 @@ export class Writer {
     return this.#buffer.length;
   }
 
-  /** A copy of what was written from `start` to `end`; a short one shares its buffer with others. */
+  /** Copies the bytes from `start` to `end`. A short copy shares its buffer with other copies. */
   copy(start = 0, end: number = this.length, pool: BytePool = copies): Uint8Array<ArrayBuffer> {
     const copy = pool.take(end - start);
     this.copyTo(copy, start, end);
     return copy;
   }
 
-  /** Puts what was written from `start` to `end` at the beginning of `target`. */
+  /** Copies the bytes from `start` to `end` to the beginning of `target`. */
   copyTo(target: Uint8Array, start = 0, end: number = this.length): void {
     const buffer = this.#buffer;
     if (end - start > FEW_BYTES) target.set(buffer.subarray(start, end));
     else for (let index = start; index < end; index++) target[index - start] = buffer[index]!;
   }
 
-  /** What was written, not copied: valid until the next call of any method. */
+  /** A view of the written bytes. It is valid only until the next method call. */
   peek(start = 0, end: number = this.length): Uint8Array<ArrayBuffer> {
     return this.#buffer.subarray(start, end);
   }
@@ -170,7 +170,7 @@ export class Writer {
     this.length += bytes.length;
   }
 
-  /** Bytes with their length before them. */
+  /** Writes the length, then the bytes. */
   block(bytes: Uint8Array): void {
     this.varuint(bytes.length);
     this.bytes(bytes);
@@ -187,7 +187,7 @@ export class Writer {
     this.#units(text);
   }
 
-  /** A short text as one byte, `tag` plus its length, and its units; false, and nothing is written, if it is not ASCII. */
+  /** Writes the byte `tag + length`, then the text. Writes nothing and returns false if the text is not ASCII. */
   taggedAscii(tag: number, text: string): boolean {
     const before = this.length;
     this.#reserve(1 + text.length);
@@ -206,7 +206,7 @@ export class Writer {
     }
   }
 
-  /** Any JavaScript string, with its length: UTF-8 where that can carry it, else its UTF-16 code units. */
+  /** Writes any string with its length: as UTF-8 if it is well-formed, otherwise as UTF-16 code units. */
   text(text: string): void {
     if (text.length > SHORT_TEXT && this.#ascii(text)) return;
     const byteLength = utf8Length(text);
@@ -219,7 +219,10 @@ export class Writer {
     }
   }
 
-  /** A long text is most often ASCII, which an engine tells much sooner than a loop: it alone has as many bytes as units. */
+  /**
+   * The fast path for long text, which is usually ASCII. Only ASCII fits into one byte per code unit, so `encodeInto`
+   * detects it.
+   */
   #ascii(text: string): boolean {
     const before = this.length;
     this.varuint(text.length * 2);
@@ -230,7 +233,7 @@ export class Writer {
     return isWhole;
   }
 
-  /** One byte for each unit, for which there must be room; whether all were ASCII. */
+  /** Writes one byte per code unit into reserved space. Returns whether all were ASCII. */
   #units(text: string): boolean {
     const buffer = this.#buffer;
     const at = this.length;
@@ -307,7 +310,7 @@ export class Reader {
     throw badMessage("a number beyond 2^53 - 1");
   }
 
-  /** A count of things that take at least `least` bytes each, checked against what is left. */
+  /** Reads a count of items, and checks that the remaining bytes can hold that many items of `minItemBytes` each. */
   count(least = 1): number {
     const count = this.varuint();
     if (count * least > this.left) throw badMessage(`${count} items announced, ${this.left} bytes left`);
@@ -320,7 +323,7 @@ export class Reader {
     return byte === 1;
   }
 
-  /** Not copied: a view of the source. */
+  /** Returns a view of the source, not a copy. */
   bytes(length: number): Uint8Array {
     const at = this.#take(length);
     return length === 0 ? NOTHING : this.#source.subarray(at, at + length);
@@ -336,7 +339,7 @@ export class Reader {
     return new Reader(this.#source, at, at + length);
   }
 
-  /** What was read from `start` up to here, not copied. */
+  /** A view of the bytes from `start` to the current offset. */
   since(start: number): Uint8Array {
     return this.#source.subarray(start, this.offset);
   }
@@ -354,7 +357,7 @@ export class Reader {
     }
   }
 
-  /** Like `utf8`, for texts of which few are read again and again. */
+  /** Like `utf8`, but cached, for the few strings that recur, such as keys of objects. */
   name(byteLength: number): string {
     if (byteLength > SHORT_TEXT || byteLength > this.left) return this.utf8(byteLength);
     const source = this.#source;
@@ -392,7 +395,7 @@ export class Reader {
     return this.utf16((header - 1) / 4);
   }
 
-  /** Skips so many bytes, and returns whether they are all ASCII. */
+  /** Skips `byteLength` bytes, and returns whether they are all ASCII. */
   skipText(byteLength: number): boolean {
     const source = this.#source;
     let bits = 0;
@@ -416,7 +419,7 @@ export class Reader {
     return badMessage(`cut short: ${count} bytes wanted, ${this.left} left`);
   }
 
-  /** Whether the next bytes are this text, of one byte each. */
+  /** Whether the next bytes equal this ASCII text. */
   #shows(text: string): boolean {
     for (let index = 0; index < text.length; index++)
       if (this.#source[this.offset + index] !== text.charCodeAt(index)) return false;

@@ -1,8 +1,7 @@
 /**
- * The one encoding of a log entry, made by the primary that stamps it and shared by wire and disk:
- *
- * `kind u8, vid, seqno, time f64, session vid, session seqno, number, acknowledgedThrough, body length, body` with
- * varuints where no width is named.
+ * The encoding of a log entry. The primary encodes an entry once, and the wire and the disk use the same bytes:
+ * `kind u8, vid, seqno, time f64, session vid, session seqno, number, acknowledgedThrough, body length, body`
+ * Fields without a stated width are varuints.
  * @module
  */
 import { BytePool } from "../../util/byte-pool.ts";
@@ -14,17 +13,17 @@ import { decodeUpgrade } from "./upgrade-body.ts";
 const KINDS: readonly EntryKind[] = ["open", "command", "skip", "end", "tick", "upgrade"];
 const CODES = new Map(KINDS.map((kind, index) => [kind, index + 1]));
 
-/** The least that an entry takes: every varuint one byte, no body. */
+/** The size of an entry with one-byte varuints and no body. */
 export const MIN_ENTRY_BYTES = 16;
 
 /** An entry before it is encoded. */
 export type EntryFields = Omit<Entry, "bytes">;
 
 const scratch = new Writer(4096);
-/** Entries leave a log in the order in which they came. */
+/** Entries leave the log in order, so those that share a buffer are freed together. */
 const pool = new BytePool();
 
-/** Encodes an entry. Its body becomes part of `bytes`: the client's frame is not held any longer. */
+/** Encodes an entry. The body is copied into `bytes`, so the entry does not keep the client's frame alive. */
 export function makeEntry(fields: EntryFields): Entry {
   const { kind, vid, seqno, time, session, number, acknowledgedThrough } = fields;
   const fault = faultOf(fields);

@@ -1,6 +1,5 @@
 /**
- * Pieces of a log in bytes, the same on wire and disk: viewstamps, entries that follow each other, and the shape of a
- * log as runs.
+ * Encodings of parts of a log, shared by the wire and the disk: viewstamps, consecutive entries, and runs.
  * @module
  */
 
@@ -19,13 +18,13 @@ export function readViewstamp(reader: Reader): Viewstamp {
   return { vid: reader.varuint(), seqno: reader.varuint() };
 }
 
-/** Entries as they are on wire and disk: a count and their own bytes, untouched. */
+/** Writes the count, then each entry's own bytes. */
 export function writeEntries(writer: Writer, entries: readonly Entry[]): void {
   writer.varuint(entries.length);
   for (const entry of entries) writer.bytes(entry.bytes);
 }
 
-/** Entries that follow each other: consecutive places, views and times that never fall. */
+/** Reads entries, and checks that their indexes are consecutive and that their views and times never decrease. */
 export function readEntries(reader: Reader): Entry[] {
   const entries: Entry[] = [];
   for (let left = reader.count(MIN_ENTRY_BYTES); left > 0; left--) {
@@ -37,7 +36,7 @@ export function readEntries(reader: Reader): Entry[] {
   return entries;
 }
 
-/** @throws {ViewstampError} `BadMessage` unless the entry can stand right after `before` */
+/** @throws {ViewstampError} `BadMessage` unless the entry can directly follow `before` */
 export function mustFollow(before: Viewstamp & { readonly time?: number }, entry: Entry): void {
   const { vid, seqno, time } = entry;
   if (seqno !== before.seqno + 1) throw badMessage(`entry ${seqno} after ${before.seqno}`);
@@ -45,7 +44,7 @@ export function mustFollow(before: Viewstamp & { readonly time?: number }, entry
   if (time < (before.time ?? 0)) throw badMessage(`entry ${seqno} is earlier than the one before it`);
 }
 
-/** As differences: a log of many short views stays far below the size of a frame. */
+/** Runs are delta-encoded, so that a log of many short views stays far below the size of a frame. */
 export function writeRuns(writer: Writer, base: Viewstamp, runs: readonly Run[]): void {
   writer.varuint(runs.length);
   let before: Run = { vid: base.vid, lastSeqno: base.seqno };
@@ -56,7 +55,7 @@ export function writeRuns(writer: Writer, base: Viewstamp, runs: readonly Run[])
   }
 }
 
-/** Runs ascend: each of a newer view than the one before it, and none empty. */
+/** Checks that no run is empty and that the views increase. */
 export function readRuns(reader: Reader, base: Viewstamp): Run[] {
   const runs: Run[] = [];
   let before: Run = { vid: base.vid, lastSeqno: base.seqno };

@@ -1,9 +1,9 @@
 /**
- * The value codec: commands, replies, snapshots and cold messages as compact, self-describing bytes. The same value
- * gives the same bytes on every engine, so replicas may compare them.
+ * The value codec: compact, self-describing bytes for commands, replies, snapshots and infrequent messages. A value has
+ * the same bytes on every engine, so replicas can compare them.
  *
  * It carries null, undefined, booleans, numbers, bigints, any JavaScript string, Uint8Array, Date, arrays, plain
- * objects, Map and Set, from any realm; keys and members keep their order.
+ * objects, Map and Set, from any realm. Keys and members keep their order.
  * @module
  */
 
@@ -11,26 +11,26 @@ import { BytePool } from "../../util/byte-pool.ts";
 import { ViewstampError } from "../errors.ts";
 import { badMessage, Reader, utf8Length, Writer } from "./bytes.ts";
 
-/** Containers within containers; also what stops a value that contains itself. */
+/** The deepest nesting of containers. It also stops a value that contains itself. */
 const MAX_DEPTH = 64;
 
-/** Of the state of a machine, which has put what it was given somewhere. */
+/** A machine's state may nest deeper, because it holds inputs inside its own containers. */
 export const STATE_DEPTH: number = 2 * MAX_DEPTH;
 
-/** JavaScriptCore ends at a million bits; a bound that every engine keeps makes replicas agree. */
+/** JavaScriptCore's bigints end at a million bits. A limit that every engine supports keeps replicas equal. */
 const MAX_BIGINT_BYTES = 8192;
 
 /** Fencing tokens fit in 64 bits. Such bigints go through `word`, which is several times faster than hexadecimal text. */
 const MAX_WORD = 0xffff_ffff_ffff_ffffn;
 const word = new DataView(new ArrayBuffer(8));
 
-/** An array is as long as its greatest index says, which may be billions where a client has chosen it. */
+/** A sparse array is as long as its greatest index, which a client may set to billions. */
 const MAX_HOLES = 65_536;
 
 /** The largest time of a Date. */
 const MAX_TIME = 8.64e15;
 
-/** Scratch memory beyond this is given back after use. */
+/** A scratch writer that has grown beyond this is not reused. */
 const KEPT_BYTES = 1 << 20;
 
 // The first byte of a value. 0x00-0x7f and 0xe0-0xff are the integers 0 to 127 and -32 to -1.
@@ -59,11 +59,7 @@ const shortLived: BytePool = /* @__PURE__ */ new BytePool();
 
 let idleWriter: Writer | undefined = new Writer(4096);
 
-/**
- * Encodes a value.
- * @throws {ViewstampError} `InvalidInput` naming the place, for functions, symbols, class instances, values that
- * contain themselves
- */
+/** @throws {ViewstampError} `InvalidInput` with the path of a function, a symbol, a class instance or a cycle */
 export function encodeValue(value: unknown, levels: number = MAX_DEPTH): Uint8Array<ArrayBuffer> {
   return encode(value, levels, undefined);
 }
@@ -74,7 +70,7 @@ export function encodeShortLived(value: unknown): Uint8Array<ArrayBuffer> {
 }
 
 function encode(value: unknown, levels: number, pool: BytePool | undefined): Uint8Array<ArrayBuffer> {
-  // A getter may encode in turn, so the scratch writer is taken away while it is used.
+  // A getter may call `encode` again, so the scratch writer is unavailable while it is in use.
   const writer = idleWriter ?? new Writer();
   idleWriter = undefined;
   try {
@@ -87,8 +83,8 @@ function encode(value: unknown, levels: number, pool: BytePool | undefined): Uin
 }
 
 /**
- * Decodes what `encodeValue` gave. Byte arrays in it are copies.
- * @throws {ViewstampError} `BadMessage` for anything else
+ * Byte arrays in the result are copies.
+ * @throws {ViewstampError} `BadMessage` if the bytes are not exactly one encoded value
  */
 export function decodeValue(bytes: Uint8Array, levels: number = MAX_DEPTH): unknown {
   const reader = new Reader(bytes);
@@ -117,7 +113,7 @@ export interface Census {
   objects: number;
   /** Maps, sets and byte arrays. */
   largeObjects: number;
-  /** At least the memory of the contents of strings, bigints and byte arrays. */
+  /** An upper bound on the memory that the contents of strings, bigints and byte arrays take. */
   contentBytes: number;
 }
 
@@ -164,7 +160,7 @@ export function readValue(reader: Reader): unknown {
 class Encoder {
   readonly #writer: Writer;
   readonly #levels: number;
-  /** Where the value being written stands, outermost first. Its initial room saves growing it for most values. */
+  /** The path to the current value, outermost first. The initial capacity suffices for most values. */
   readonly #path: unknown[] = ["", "", "", ""];
   #depth = 0;
 
@@ -471,7 +467,10 @@ function readKey(reader: Reader): string {
   return reader.text();
 }
 
-/** Whether engines may keep room for all places up to this one: a few bytes would take kilobytes of memory. */
+/**
+ * Whether the key is an index so large that an engine may allocate every slot below it. A few bytes would then take
+ * kilobytes.
+ */
 function isFarIndex(key: string, count: number): boolean {
   const first = key.charCodeAt(0);
   return first >= 0x31 && first <= 0x39 && Number(key) > 4 * count + 16;
@@ -479,7 +478,7 @@ function isFarIndex(key: string, count: number): boolean {
 
 const LAST_INDEX = 2 ** 32 - 2;
 
-/** With a place so far away an engine keeps only those that there are, also once it is gone. */
+/** Setting the largest index switches the object to sparse storage, and it stays sparse after the delete. */
 function makeSparse(object: Record<string, unknown>): void {
   object[LAST_INDEX] = 0;
   delete object[LAST_INDEX];

@@ -1,5 +1,5 @@
 /**
- * The layout of what clients ask and nodes answer.
+ * The wire layout of the messages between clients and nodes.
  * @module
  */
 import * as v from "valibot";

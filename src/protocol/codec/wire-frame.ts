@@ -1,6 +1,6 @@
 /**
- * Frames: a version byte, then messages, each as type byte, length (u32) and content. What the content of a type is,
- * a table says.
+ * A frame is a version byte followed by messages. Each message is a type byte, a length (u32) and its content. A table
+ * of codecs defines the content of each type.
  * @module
  */
 import { BytePool } from "../../util/byte-pool.ts";
@@ -12,7 +12,7 @@ import { parse, type Schema } from "./wire-schemas.ts";
 
 const FRAME_VERSION = 1;
 
-/** How one type of message is written after its head, and read back; `read` throws `BadMessage`. */
+/** Writes and reads the content of one message type. `read` throws `BadMessage`. */
 export interface MessageCodec<M> {
   readonly code: number;
   write(writer: Writer, message: M): void;
@@ -24,7 +24,10 @@ export type CodecTable<M extends { readonly type: string }> = {
   readonly [T in M["type"]]: MessageCodec<Extract<M, { readonly type: T }>>;
 };
 
-/** A type without a layout of its own: a value of its fields, checked by a schema when read. */
+/**
+ * The codec of a message without a binary layout. Its fields are encoded as one value, and checked by a schema when
+ * read.
+ */
 export function checked<M extends { readonly type: string }>(
   code: number,
   type: M["type"],
@@ -33,14 +36,17 @@ export function checked<M extends { readonly type: string }>(
   return {
     code,
     write: (writer, { type: _, ...fields }) => writeValue(writer, fields),
-    // The schema is of exactly M without its type, which is put back.
+    // The schema describes exactly `M` without `type`, so the cast is safe.
     read: (reader) => ({ type, ...parse(schema, readValue(reader), type) }) as unknown as M,
   };
 }
 
 export interface FrameCodec<M> {
   encode(messages: readonly M[]): Uint8Array<ArrayBuffer>;
-  /** As few frames as hold the messages in order, none above `maxBytes`, and none of several messages above `aimBytes`. */
+  /**
+   * Packs the messages into frames, in order. No frame exceeds `maxBytes`, and only a single message may exceed
+   * `targetBytes`.
+   */
   encodeMany(messages: readonly M[], maxBytes?: number, aimBytes?: number): Uint8Array<ArrayBuffer>[];
   decode(frame: Uint8Array): M[];
 }

@@ -1,5 +1,5 @@
 /**
- * The layout of what nodes say to each other.
+ * The wire layout of the messages between nodes.
  * @module
  */
 import * as v from "valibot";

@@ -1,5 +1,5 @@
 /**
- * Schemas of everything that is not hand-laid, for wire and disk: what passes them may reach the core.
+ * Schemas for wire and disk data that has no binary layout. The core trusts whatever passes them.
  * @module
  */
 import * as v from "valibot";
@@ -10,13 +10,13 @@ import { badMessage } from "./bytes.ts";
 
 export const MAX_ID_LENGTH = 64;
 export const MAX_URL_LENGTH = 2048;
-/** Longer texts for people are cut where they are sent. */
+/** The sender truncates human-readable text to this length. */
 export const MAX_TEXT_LENGTH = 2048;
 const MAX_NAME_LENGTH = 256;
 
 export type Schema<T> = v.GenericSchema<unknown, T>;
 
-/** @throws {ViewstampError} `BadMessage` with the first thing that is wrong and its place */
+/** @throws {ViewstampError} `BadMessage` with the first issue and its path */
 export function parse<T>(schema: Schema<T>, value: unknown, what: string): T {
   const result = v.safeParse(schema, value, { abortEarly: true });
   if (result.success) return result.output;

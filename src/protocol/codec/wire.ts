@@ -1,8 +1,6 @@
 /**
- * The wire codec: messages to frames and back. What it gives has been checked as far as one message can be; bytes that
- * are no message are `BadMessage`, whatever they are.
- *
- * Bodies, entries and chunks that were read are views of the frame, not copies.
+ * Converts messages to frames and back. Decoding validates each message as far as possible without context, and throws
+ * `BadMessage` for any other bytes. Decoded bodies, entries and chunks are views of the frame.
  * @module
  */
 import type { ClientMessage, ConnectionMessage, ServerMessage } from "../client-messages.ts";
@@ -13,8 +11,8 @@ import { type FrameCodec, frameCodec } from "./wire-frame.ts";
 import { peerCodecs } from "./wire-peer.ts";
 
 /**
- * Messages share a frame up to this: over a slow connection the other side must hear something now and then, and it hears whole
- * frames only. A single long message has one of its own.
+ * Messages share a frame up to this size. A receiver sees only whole frames, so large ones would make a slow connection
+ * look dead. A longer message gets a frame of its own.
  */
 const SHARED_FRAME_BYTES = 64 * 1024;
 
@@ -24,12 +22,12 @@ const peer: FrameCodec<PeerMessage> = frameCodec(peerCodecs);
 const client: FrameCodec<ClientFrameMessage> = frameCodec(clientCodecs);
 const server: FrameCodec<ServerMessage> = frameCodec(serverCodecs);
 
-/** One frame, however large; `encodePeerFrames` keeps the bound. */
+/** Returns one frame of any size. `encodePeerFrames` respects the limit. */
 export function encodePeerFrame(messages: readonly PeerMessage[]): Uint8Array<ArrayBuffer> {
   return peer.encode(messages);
 }
 
-/** Few frames that hold the messages in order; a single message beyond `maxBytes` is a broken invariant. */
+/** Packs the messages into frames, in order. A single message above `maxBytes` fails an assertion. */
 export function encodePeerFrames(messages: readonly PeerMessage[], maxBytes?: number): Uint8Array<ArrayBuffer>[] {
   return peer.encodeMany(messages, maxBytes, aimOf(maxBytes));
 }
