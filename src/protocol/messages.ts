@@ -98,8 +98,7 @@ export interface Join {
 }
 
 /**
- * Primary -> joining node: refuses a join, which may be retried with back-off. For the reason `version`, `running` has
- * the versions that the node's build lacks support for; otherwise it is empty.
+ * Primary -> joining node: refuses a join, which may be retried with back-off. For the reason `version`, `running` has the versions that the cluster runs; otherwise it is empty.
  */
 export interface JoinRefused {
   readonly type: "joinRefused";

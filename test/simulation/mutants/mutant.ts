@@ -2,11 +2,13 @@
  * What a mutant is: a bug that a tired programmer could plant, as a change of the sources.
  * @module
  */
+
 import type { CampaignOverrides } from "../plan.ts";
+import { allRules } from "../rules/all.ts";
 import type { Patch } from "./patch.ts";
 
-/** The number of rules in docs/internals/invariants.md. */
-export const RULES = 23;
+/** The numbers of the rules in docs/internals/invariants.md. */
+export const RULE_NUMBERS: readonly number[] = allRules().map(({ number }) => number);
 
 export interface Mutant {
   /** A phrase that says what is wrong in the mutated code. */

@@ -4,7 +4,7 @@
 import { transform } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { RULES } from "./mutant.ts";
+import { RULE_NUMBERS } from "./mutant.ts";
 import { patchedFiles } from "./patch.ts";
 import { MUTANTS } from "./table.ts";
 
@@ -31,7 +31,7 @@ test("no two mutants have one name", () => {
 test("every rule has a mutant", () => {
   const covered = new Set(MUTANTS.flatMap(({ rules }) => rules));
   assert.equal(
-    Array.from({ length: RULES }, (_, i) => i + 1).filter((rule) => !covered.has(rule)),
+    RULE_NUMBERS.filter((rule) => !covered.has(rule)),
     [],
   );
 });

@@ -7,7 +7,7 @@
 import type { RuntimeName } from "../../runtimes.ts";
 import type { Failure } from "../campaign.ts";
 import { runsFrom, WorkerHangs, WorkerProgram } from "../workers.ts";
-import { type Mutant, RULES } from "./mutant.ts";
+import { type Mutant, RULE_NUMBERS } from "./mutant.ts";
 import { MUTANTS } from "./table.ts";
 
 export interface MutantsOptions {
@@ -161,7 +161,7 @@ function summaryOf({ trials, survivors, byAnother, broken }: MutantsResult): str
   const caught = trials.length - survivors.length - broken.length;
   const others = byAnother.length === 0 ? "" : `, ${byAnother.length} of them by another rule than expected`;
   const rules = new Set(trials.map(({ verdict }) => (verdict.kind === "caught" ? verdict.failure.rule : 0)));
-  const silent = Array.from({ length: RULES }, (_, index) => index + 1).filter((rule) => !rules.has(rule));
+  const silent = RULE_NUMBERS.filter((rule) => !rules.has(rule));
   const idle = trials.length < MUTANTS.length || silent.length === 0 ? "" : `; nothing by rule ${silent.join(", ")}`;
   return `${caught} of ${trials.length} mutants caught${others}; ${survivors.length} survived, ${broken.length} broke${idle}`;
 }
