@@ -32,7 +32,7 @@ export class Handlers<Arguments extends unknown[]> {
       try {
         handler(...values);
       } catch (error) {
-        this.#environment.endOfTurn(() => {
+        this.#environment.afterIteration(() => {
           throw error;
         });
       }

@@ -23,7 +23,7 @@ export interface Settings {
   readonly timeoutMs: number;
   readonly silenceMs: number;
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
-  readonly environment: Omit<Environment, "endOfTurn">;
+  readonly environment: Omit<Environment, "afterIteration">;
 }
 
 export interface Call {

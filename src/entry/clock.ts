@@ -40,7 +40,7 @@ function randomId(): string {
 }
 
 /** All that the edge client needs of the environment. */
-export const systemClock: Omit<Environment, "endOfTurn"> = {
+export const systemClock: Omit<Environment, "afterIteration"> = {
   now: () => monotonicClock.now(),
   wallNow: () => wallClock.now(),
   setTimer,

@@ -41,7 +41,7 @@ function overChannel(): Scheduler {
   };
 }
 
-function endOfTurn(callback: () => void): void {
+function afterIteration(callback: () => void): void {
   scheduler ??= chooseScheduler();
   scheduler(callback);
 }
@@ -55,4 +55,4 @@ function endOfTurn(callback: () => void): void {
  * timer.cancel();
  * ```
  */
-export const systemEnvironment: Environment = { ...systemClock, endOfTurn };
+export const systemEnvironment: Environment = { ...systemClock, afterIteration };

@@ -19,7 +19,7 @@ export interface Environment {
   /** Calls back once after `ms` milliseconds. A `background` timer does not keep the process alive. */
   setTimer(ms: number, callback: () => void, background?: boolean): Timer;
   /** Calls back at the end of this event-loop iteration, after the I/O that is ready has been handled. */
-  endOfTurn(callback: () => void): void;
+  afterIteration(callback: () => void): void;
   /** A random number in [0, 1). */
   random(): number;
   /** A random id of 16 lower-case hex digits. The real environment makes it unguessable. */

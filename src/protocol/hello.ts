@@ -8,7 +8,7 @@ import type { MachineAbility } from "./machine.ts";
 import type { ClusterId, Identity, NodeId } from "./view.ts";
 
 /** The protocol versions this code speaks. Version 2 adds client messages; peer messages are the same in both. */
-export const PROTOCOL_LEAST = 1;
+export const PROTOCOL_OLDEST = 1;
 export const PROTOCOL_NEWEST = 2;
 
 /** Options that must be the same on all nodes of a cluster. */

@@ -42,13 +42,13 @@ export function withoutSystem<Named extends { readonly name: string }>(machines:
 /**
  * Whether a build supports each of these machines in its version. It may have further machines, which then do not run.
  */
-export function canRun(able: readonly MachineAbility[], versions: readonly MachineVersion[]): boolean {
-  return versions.length > 0 && versions.every(({ name, version }) => versionsOf(able, name).includes(version));
+export function canRun(supported: readonly MachineAbility[], versions: readonly MachineVersion[]): boolean {
+  return versions.length > 0 && versions.every(({ name, version }) => versionsOf(supported, name).includes(version));
 }
 
 /** The versions of one machine that a build supports; empty if it lacks the machine. */
-export function versionsOf(able: readonly MachineAbility[], name: string): readonly number[] {
-  return able.find((one) => one.name === name)?.versions ?? [];
+export function versionsOf(supported: readonly MachineAbility[], name: string): readonly number[] {
+  return supported.find((one) => one.name === name)?.versions ?? [];
 }
 
 /** The version of one machine in a list; 0 if the machine is not in it. */
@@ -60,11 +60,11 @@ export function versionOf(versions: readonly MachineVersion[], name: string): nu
  * The machines that all builds have, each in the newest version that all support. `undefined` if the builds share none
  * of the user's machines, or no version of a machine that they share.
  */
-export function newestCommon(programs: readonly (readonly MachineAbility[])[]): MachineVersion[] | undefined {
-  const [first = [], ...others] = programs;
+export function newestCommon(builds: readonly (readonly MachineAbility[])[]): MachineVersion[] | undefined {
+  const [first = [], ...others] = builds;
   const common: MachineVersion[] = [];
   for (const { name, versions } of first) {
-    const theirs = others.map((able) => versionsOf(able, name));
+    const theirs = others.map((supported) => versionsOf(supported, name));
     if (theirs.some(({ length }) => length === 0)) continue;
     const newest = versions.findLast((version) => theirs.every((each) => each.includes(version)));
     if (newest === undefined) return undefined;
@@ -80,8 +80,8 @@ export function newestOfBoth(a: readonly MachineVersion[], b: readonly MachineVe
 }
 
 /** The oldest versions that a build supports. The oldest clusters have no system machine. */
-export function oldestOf(able: readonly MachineAbility[]): MachineVersion[] {
-  return withoutSystem(able).map(({ name, versions }) => ({ name, version: versions[0] as number }));
+export function oldestOf(supported: readonly MachineAbility[]): MachineVersion[] {
+  return withoutSystem(supported).map(({ name, versions }) => ({ name, version: versions[0] as number }));
 }
 
 export function sameVersions(a: readonly MachineVersion[], b: readonly MachineVersion[]): boolean {
@@ -104,28 +104,28 @@ export function versionsText(versions: readonly MachineVersion[]): string {
 }
 
 /** For messages: `"kv" version 1 and "stock" version 1 or 2`. */
-export function abilitiesText(able: readonly MachineAbility[]): string {
-  if (able.length === 0) return "no machine";
-  return withoutSystem(able)
+export function abilitiesText(supported: readonly MachineAbility[]): string {
+  if (supported.length === 0) return "no machine";
+  return withoutSystem(supported)
     .map(({ name, versions }) => `"${name}" version ${versions.join(" or ")}`)
     .join(" and ");
 }
 
 /** The error for a build that is too old or too new for these versions. */
 export function cannotRun(
-  able: readonly MachineAbility[],
+  supported: readonly MachineAbility[],
   versions: readonly MachineVersion[],
   what: string,
 ): ViewstampError {
-  const text = `${what} ${versionsText(versions)}, but this build can run ${abilitiesText(able)}`;
-  return new ViewstampError("WrongMachine", `${text}: ${remedy(able, versions)}`);
+  const text = `${what} ${versionsText(versions)}, but this build can run ${abilitiesText(supported)}`;
+  return new ViewstampError("WrongMachine", `${text}: ${remedy(supported, versions)}`);
 }
 
-function remedy(able: readonly MachineAbility[], versions: readonly MachineVersion[]): string {
+function remedy(supported: readonly MachineAbility[], versions: readonly MachineVersion[]): string {
   const own = withoutSystem(versions);
-  if (canRun(able, own))
+  if (canRun(supported, own))
     return `the cluster is at feature level ${featureLevel(versions)}, so start this node with the release of viewstamp that the others have`;
-  const missing = own.filter(({ name }) => versionsOf(able, name).length === 0).map(({ name }) => `"${name}"`);
+  const missing = own.filter(({ name }) => versionsOf(supported, name).length === 0).map(({ name }) => `"${name}"`);
   return missing.length > 0
     ? `a machine cannot be removed from a cluster, so start this node with ${missing.join(" and ")} too`
     : "start this node with a build that has that version, either as the machine or as its `previous`";

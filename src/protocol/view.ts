@@ -86,8 +86,8 @@ export function findById<T extends { readonly id: NodeId }>(list: readonly T[], 
 }
 
 /** Whether exactly this incarnation is in the list. */
-export function includesIdentity(list: readonly Identity[], who: Identity): boolean {
-  return list.some((item) => sameIdentity(item, who));
+export function includesIdentity(list: readonly Identity[], identity: Identity): boolean {
+  return list.some((item) => sameIdentity(item, identity));
 }
 
 /** The number of acceptors needed to choose the next view. */

@@ -81,7 +81,7 @@ function findUpgrades(
       const entry = entries[index] as Entry;
       if (entry.kind === "upgrade") found.push(entry);
     }
-    if (end < entries.length) environment.endOfTurn(() => scan(end));
+    if (end < entries.length) environment.afterIteration(() => scan(end));
     else done(found);
   };
   scan(0);
@@ -139,7 +139,7 @@ function restore(
   const next = (index: number): void => {
     if (environment.now() - sliceBegan < sliceMs) return take(index);
     // In-memory storage returns each chunk synchronously, so yield to the event loop.
-    environment.endOfTurn(() => {
+    environment.afterIteration(() => {
       sliceBegan = environment.now();
       take(index);
     });

@@ -131,7 +131,7 @@ class Saving {
   #watchTurn(): void {
     if (this.#turnWatched) return;
     this.#turnWatched = true;
-    this.#options.environment.endOfTurn(() => {
+    this.#options.environment.afterIteration(() => {
       this.#turnWatched = false;
       this.#turnMs = 0;
       if (!this.#waitsForTurn) return;

@@ -78,7 +78,7 @@ export class Stepper {
     if (this.#turnPlanned || this.#over) return;
     this.#turnPlanned = true;
     this.#stopWaiting();
-    this.#options.environment.endOfTurn(this.#endTurn);
+    this.#options.environment.afterIteration(this.#endTurn);
   }
 
   /**
@@ -113,7 +113,7 @@ export class Stepper {
     this.#turnBegan = undefined;
     if (!this.#continuesLater) return;
     this.#continuesLater = false;
-    this.#options.environment.endOfTurn(() => this.accept(CONTINUE));
+    this.#options.environment.afterIteration(() => this.accept(CONTINUE));
   };
 
   /** Steps `first` and the events that it causes. Returns whether a flush is needed. */

@@ -66,7 +66,7 @@ export class Components {
       backlog: () => core.backlog ?? 0,
       accept,
       planTurn: () => this.#stepper.plan(),
-      nextTurn: (callback) => environment.endOfTurn(callback),
+      nextTurn: (callback) => environment.afterIteration(callback),
     });
     this.#durability = new WriteBatcher({
       storage,

@@ -6,14 +6,14 @@
 
 /** Makes `instanceof type` true for instances of the class of this name from any copy. Subclasses keep the usual check. */
 export function brand(type: { readonly prototype: object }, name: string): void {
-  const mark = Symbol.for(`viewstamp.${name}`);
-  Object.defineProperty(type.prototype, mark, { value: true });
+  const tag = Symbol.for(`viewstamp.${name}`);
+  Object.defineProperty(type.prototype, tag, { value: true });
   // Bundlers rename classes, and stack traces show the class name.
   Object.defineProperty(type, "name", { value: name });
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
       if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
-      return typeof value === "object" && value !== null && value !== type.prototype && mark in value;
+      return typeof value === "object" && value !== null && value !== type.prototype && tag in value;
     },
   });
 }

@@ -25,14 +25,14 @@ export class PagedList<Item> {
   /** `undefined` if the index is out of range. */
   get(index: number): Item | undefined {
     if (index < 0 || index >= this.#length) return undefined;
-    const place = this.#dropped + index;
-    return this.#pages[Math.floor(place / PAGE_ITEMS)]![place % PAGE_ITEMS];
+    const slot = this.#dropped + index;
+    return this.#pages[Math.floor(slot / PAGE_ITEMS)]![slot % PAGE_ITEMS];
   }
 
   /** The index must be in the list. */
   set(index: number, item: Item): void {
-    const place = this.#dropped + index;
-    this.#pages[Math.floor(place / PAGE_ITEMS)]![place % PAGE_ITEMS] = item;
+    const slot = this.#dropped + index;
+    this.#pages[Math.floor(slot / PAGE_ITEMS)]![slot % PAGE_ITEMS] = item;
   }
 
   push(item: Item): void {

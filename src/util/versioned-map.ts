@@ -44,14 +44,14 @@ function byValue<Key>(a: Key, b: Key): number {
   if (typeof a === typeof b) {
     if (a < b) return -1;
     if (a > b) return 1;
-    if (a === b && PLACED.has(typeof a)) return 0;
+    if (a === b && KEY_TYPES.has(typeof a)) return 0;
   }
   throw new TypeError(
     `${String(a)} and ${String(b)} cannot both be keys: all are strings, or all numbers, or all bigints`,
   );
 }
 
-const PLACED: ReadonlySet<string> = new Set(["string", "number", "bigint"]);
+const KEY_TYPES: ReadonlySet<string> = new Set(["string", "number", "bigint"]);
 
 /**
  * How many keys are at or before `key`. Strings and numbers each have a copy of this search, because an engine compiles a

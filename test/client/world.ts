@@ -33,7 +33,7 @@ export class World {
     now: () => this.time,
     wallNow: () => 1_000_000 + this.time + this.wallAhead,
     setTimer: (ms, callback) => this.#setTimer(ms, callback),
-    endOfTurn: (callback) => {
+    afterIteration: (callback) => {
       this.#ends.push(callback);
     },
     random: () => this.dice.shift() ?? 0.5,

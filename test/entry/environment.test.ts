@@ -15,7 +15,7 @@ test("a turn ends after the promises of this turn, and before a timer", async ()
       order.push("timer");
       resolve();
     });
-    systemEnvironment.endOfTurn(() => order.push("turn"));
+    systemEnvironment.afterIteration(() => order.push("turn"));
     void Promise.resolve().then(() => order.push("promise"));
     order.push("now");
   });
@@ -46,7 +46,7 @@ test("the clock does not go back, and ids are 16 hex digits that differ", () => 
 function printedBy(setUp: string, use: string): string[] {
   const url = new URL("../../src/entry/environment.ts", import.meta.url);
   const file = join(mkdtempSync(join(tmpdir(), "viewstamp-turn-")), "turn.mts");
-  const load = `const { systemEnvironment: { endOfTurn, setTimer } } = await import(${JSON.stringify(url.href)});`;
+  const load = `const { systemEnvironment: { afterIteration, setTimer } } = await import(${JSON.stringify(url.href)});`;
   writeFileSync(file, [setUp, load, use].join("\n"));
   const { command } = thisRuntime();
   const { stdout, status } = spawnSync(command[0]!, [...command.slice(1), file], { encoding: "utf8", timeout: 60_000 });
@@ -63,17 +63,17 @@ for (const [situation, setUp] of Object.entries({
   test(`where ${situation}, callbacks run separately, and one that throws stops no other`, () => {
     const use = `
     process.on("uncaughtException", (error) => console.log(error.message));
-    endOfTurn(() => { throw new Error("thrown"); });
-    endOfTurn(() => { console.log("second"); Promise.resolve().then(() => console.log("what follows")); });
-    endOfTurn(() => console.log("third"));
-    setTimeout(() => endOfTurn(() => console.log("later")), 20);`;
+    afterIteration(() => { throw new Error("thrown"); });
+    afterIteration(() => { console.log("second"); Promise.resolve().then(() => console.log("what follows")); });
+    afterIteration(() => console.log("third"));
+    setTimeout(() => afterIteration(() => console.log("later")), 20);`;
     assert.equal(printedBy(setUp, use), ["thrown", "second", "what follows", "third", "later"]);
   });
 }
 
 test("fake timers that are installed after the import have no effect", () => {
   const use = `globalThis.setTimeout = globalThis.setImmediate = () => {};
-    setTimer(1, () => endOfTurn(() => console.log("called")));`;
+    setTimer(1, () => afterIteration(() => console.log("called")));`;
   assert.equal(printedBy("", use), ["called"]);
 });
 

@@ -58,7 +58,7 @@ export class ManualClock implements Environment {
     };
   }
 
-  endOfTurn(callback: () => void): void {
+  afterIteration(callback: () => void): void {
     this.setTimer(0, callback);
   }
 

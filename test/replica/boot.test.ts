@@ -36,7 +36,7 @@ test("a long log is looked through for changes of machine versions in slices, an
     entries: Array.from({ length: COUNT }, (_, index) => entryAt(index)),
   };
   const turns: (() => void)[] = [];
-  const environment = { now: () => 0, endOfTurn: (callback: () => void) => turns.push(callback) };
+  const environment = { now: () => 0, afterIteration: (callback: () => void) => turns.push(callback) };
   let booted: Booted | undefined;
   const storage = { open: (done: (error: undefined, state: DurableState) => void) => done(undefined, durable) };
   boot(

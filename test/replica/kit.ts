@@ -67,7 +67,7 @@ export class World {
       now: () => this.now,
       wallNow: () => this.now,
       setTimer: (ms, callback) => this.plan(ms, callback),
-      endOfTurn: (callback) => void this.plan(0, callback),
+      afterIteration: (callback) => void this.plan(0, callback),
       random: () => {
         this.#random = (this.#random * 48271) % 2147483647;
         return this.#random / 2147483647;

@@ -81,7 +81,7 @@ export class Hold {
     this.#held = true;
     const wait = this.#backoff.delay();
     this.#backoff.tried();
-    if (wait === 0) this.#environment.endOfTurn(() => this.#end());
+    if (wait === 0) this.#environment.afterIteration(() => this.#end());
     else this.#timer = this.#environment.setTimer(wait, () => this.#end());
   }
 

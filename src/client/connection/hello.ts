@@ -2,7 +2,7 @@
  * The first frame that a client sends.
  * @module
  */
-import { type Hello, PROTOCOL_LEAST, PROTOCOL_NEWEST } from "../../protocol/hello.ts";
+import { type Hello, PROTOCOL_NEWEST, PROTOCOL_OLDEST } from "../../protocol/hello.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
 import type { ClusterId } from "../../protocol/view.ts";
 
@@ -17,7 +17,7 @@ export interface Greeting {
 
 export function clientHello({ credential, machines = [], clusterId, relay = false }: Greeting): Hello {
   return {
-    protocol: { least: PROTOCOL_LEAST, newest: PROTOCOL_NEWEST },
+    protocol: { least: PROTOCOL_OLDEST, newest: PROTOCOL_NEWEST },
     role: "client",
     clusterId,
     node: undefined,

@@ -117,7 +117,7 @@ export class Link implements ConnectionHandler {
     this.#outbox.push(message);
     if (this.#flushing) return;
     this.#flushing = true;
-    this.#environment.endOfTurn(() => this.#flush());
+    this.#environment.afterIteration(() => this.#flush());
   }
 
   /** Ends it without a word to the owner. */

@@ -21,7 +21,7 @@ export interface Holding {
   letGo(): Promise<void> | undefined;
 }
 
-type Turns = Pick<Environment, "endOfTurn">;
+type Turns = Pick<Environment, "afterIteration">;
 
 /** As it was here first: a program may put a library's promises in its place. */
 const HostPromise = Promise;
@@ -89,7 +89,7 @@ function callWithNone<T>(callback: LockCallback<T, null>, { resolve, reject }: E
 
 /** In the standard whoever steals a lock is called back before the robbed one's promise rejects. */
 function afterTheft(environment: Turns, say: () => void): void {
-  environment.endOfTurn(() => environment.endOfTurn(say));
+  environment.afterIteration(() => environment.afterIteration(say));
 }
 
 /** And hears what came of his callback only after that. */

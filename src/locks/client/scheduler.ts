@@ -169,7 +169,7 @@ export class Line {
       return;
     }
     this.#late++;
-    this.#core.environment.endOfTurn(() => {
+    this.#core.environment.afterIteration(() => {
       this.#late--;
       look();
     });
@@ -212,7 +212,7 @@ export class Line {
 
   #holdForTurn(request: QueuedRequest): void {
     request.isFresh = true;
-    this.#core.environment.endOfTurn(() => {
+    this.#core.environment.afterIteration(() => {
       request.isFresh = false;
       this.answered();
     });

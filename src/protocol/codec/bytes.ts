@@ -10,13 +10,13 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Up to this length, a loop is faster than `TextEncoder` and `TextDecoder`. */
-const SHORT_TEXT = 24;
+const SHORT_TEXT_LENGTH = 24;
 
 /**
  * From this length on, V8 concatenates strings lazily. A string built character by character would retain one object
  * per character.
  */
-const CHAINED_TEXT = 13;
+const ROPE_LENGTH = 13;
 
 /** Up to this length, a copy loop is faster than creating a subarray. */
 const FEW_BYTES = 64;
@@ -25,16 +25,16 @@ const FEW_BYTES = 64;
 const copies = new BytePool(512);
 
 /** Engines limit the number of arguments, so `String.fromCharCode` gets at most this many code units. */
-const UNITS_AT_ONCE = 4096;
+const MAX_UNITS_PER_CALL = 4096;
 
 /** One shared scratch view is cheaper than a DataView for each frame. */
-const eight = new DataView(new ArrayBuffer(8));
+const scratchView = new DataView(new ArrayBuffer(8));
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 /** The size of a hash table of recently read names. A lookup is cheaper than creating and hashing a new string. */
-const KNOWN_NAMES = 4096;
-const knownNames: string[] = new Array(KNOWN_NAMES).fill("");
+const NAME_CACHE_SLOTS = 4096;
+const nameCache: string[] = new Array(NAME_CACHE_SLOTS).fill("");
 
 export function badMessage(text: string): ViewstampError {
   return new ViewstampError("BadMessage", `bad bytes: ${text}`);
@@ -74,17 +74,17 @@ export function u32At(source: Uint8Array, at: number): number {
 export function putF64(target: Uint8Array, at: number, value: number): void {
   if (Number.isNaN(value)) {
     // Engines differ in the bits of NaN.
-    eight.setUint32(0, 0x7ff80000);
-    eight.setUint32(4, 0);
+    scratchView.setUint32(0, 0x7ff80000);
+    scratchView.setUint32(4, 0);
   } else {
-    eight.setFloat64(0, value);
+    scratchView.setFloat64(0, value);
   }
-  for (let index = 0; index < 8; index++) target[at + index] = eight.getUint8(index);
+  for (let index = 0; index < 8; index++) target[at + index] = scratchView.getUint8(index);
 }
 
 export function f64At(source: Uint8Array, at: number): number {
-  for (let index = 0; index < 8; index++) eight.setUint8(index, source[at + index]!);
-  return eight.getFloat64(0);
+  for (let index = 0; index < 8; index++) scratchView.setUint8(index, source[at + index]!);
+  return scratchView.getFloat64(0);
 }
 
 /** A growing buffer. `finish` returns a copy of exactly what was written. */
@@ -179,7 +179,7 @@ export class Writer {
   /** Well-formed text as UTF-8; `byteLength` is its `utf8Length`. */
   utf8(text: string, byteLength: number): void {
     this.#reserve(byteLength);
-    if (byteLength !== text.length || byteLength > SHORT_TEXT) {
+    if (byteLength !== text.length || byteLength > SHORT_TEXT_LENGTH) {
       encoder.encodeInto(text, this.#buffer.subarray(this.length));
       this.length += byteLength;
       return;
@@ -208,7 +208,7 @@ export class Writer {
 
   /** Writes any string with its length: as UTF-8 if it is well-formed, otherwise as UTF-16 code units. */
   text(text: string): void {
-    if (text.length > SHORT_TEXT && this.#ascii(text)) return;
+    if (text.length > SHORT_TEXT_LENGTH && this.#ascii(text)) return;
     const byteLength = utf8Length(text);
     if (byteLength >= 0) {
       this.varuint(byteLength * 2);
@@ -228,9 +228,9 @@ export class Writer {
     this.varuint(text.length * 2);
     this.#reserve(text.length);
     const room = this.#buffer.subarray(this.length, this.length + text.length);
-    const isWhole = encoder.encodeInto(text, room).read === text.length;
-    this.length = isWhole ? this.length + text.length : before;
-    return isWhole;
+    const isAscii = encoder.encodeInto(text, room).read === text.length;
+    this.length = isAscii ? this.length + text.length : before;
+    return isAscii;
   }
 
   /** Writes one byte per code unit into reserved space. Returns whether all were ASCII. */
@@ -288,7 +288,7 @@ export class Reader {
 
   varuint(): number {
     const at = this.offset;
-    if (at >= this.end) throw this.#cutShort(1);
+    if (at >= this.end) throw this.#truncated(1);
     const first = this.#source[at]!;
     this.offset = at + 1;
     return first < 0x80 ? first : this.#longVaruint(first);
@@ -311,9 +311,9 @@ export class Reader {
   }
 
   /** Reads a count of items, and checks that the remaining bytes can hold that many items of `minItemBytes` each. */
-  count(least = 1): number {
+  count(minItemBytes = 1): number {
     const count = this.varuint();
-    if (count * least > this.left) throw badMessage(`${count} items announced, ${this.left} bytes left`);
+    if (count * minItemBytes > this.left) throw badMessage(`${count} items announced, ${this.left} bytes left`);
     return count;
   }
 
@@ -326,7 +326,7 @@ export class Reader {
   /** Returns a view of the source, not a copy. */
   bytes(length: number): Uint8Array {
     const at = this.#take(length);
-    return length === 0 ? NOTHING : this.#source.subarray(at, at + length);
+    return length === 0 ? EMPTY : this.#source.subarray(at, at + length);
   }
 
   block(): Uint8Array {
@@ -346,7 +346,7 @@ export class Reader {
 
   utf8(byteLength: number): string {
     const at = this.#take(byteLength);
-    if (byteLength <= SHORT_TEXT) {
+    if (byteLength <= SHORT_TEXT_LENGTH) {
       const ascii = this.#ascii(at, byteLength);
       if (ascii !== undefined) return ascii;
     }
@@ -359,28 +359,28 @@ export class Reader {
 
   /** Like `utf8`, but cached, for the few strings that recur, such as keys of objects. */
   name(byteLength: number): string {
-    if (byteLength > SHORT_TEXT || byteLength > this.left) return this.utf8(byteLength);
+    if (byteLength > SHORT_TEXT_LENGTH || byteLength > this.left) return this.utf8(byteLength);
     const source = this.#source;
     const start = this.offset;
-    let place = byteLength;
-    for (let index = start; index < start + byteLength; index++) place = (Math.imul(place, 31) + source[index]!) | 0;
-    place &= KNOWN_NAMES - 1;
-    const known = knownNames[place]!;
-    if (known.length === byteLength && this.#shows(known)) {
+    let slot = byteLength;
+    for (let index = start; index < start + byteLength; index++) slot = (Math.imul(slot, 31) + source[index]!) | 0;
+    slot &= NAME_CACHE_SLOTS - 1;
+    const known = nameCache[slot]!;
+    if (known.length === byteLength && this.#matches(known)) {
       this.offset = start + byteLength;
       return known;
     }
     const text = this.utf8(byteLength);
-    if (text.length === byteLength) knownNames[place] = text;
+    if (text.length === byteLength) nameCache[slot] = text;
     return text;
   }
 
   utf16(units: number): string {
     const at = this.#take(units * 2);
     let text = "";
-    for (let start = at; start < this.offset; start += 2 * UNITS_AT_ONCE) {
+    for (let start = at; start < this.offset; start += 2 * MAX_UNITS_PER_CALL) {
       const some: number[] = [];
-      const end = Math.min(start + 2 * UNITS_AT_ONCE, this.offset);
+      const end = Math.min(start + 2 * MAX_UNITS_PER_CALL, this.offset);
       for (let index = start; index < end; index += 2)
         some.push((this.#source[index]! << 8) | this.#source[index + 1]!);
       text += String.fromCharCode(...some);
@@ -409,25 +409,25 @@ export class Reader {
   }
 
   #take(count: number): number {
-    if (count > this.end - this.offset) throw this.#cutShort(count);
+    if (count > this.end - this.offset) throw this.#truncated(count);
     const at = this.offset;
     this.offset = at + count;
     return at;
   }
 
-  #cutShort(count: number): ViewstampError {
+  #truncated(count: number): ViewstampError {
     return badMessage(`cut short: ${count} bytes wanted, ${this.left} left`);
   }
 
   /** Whether the next bytes equal this ASCII text. */
-  #shows(text: string): boolean {
+  #matches(text: string): boolean {
     for (let index = 0; index < text.length; index++)
       if (this.#source[this.offset + index] !== text.charCodeAt(index)) return false;
     return true;
   }
 
   #ascii(at: number, length: number): string | undefined {
-    if (length >= CHAINED_TEXT) return this.#longerAscii(at, length);
+    if (length >= ROPE_LENGTH) return this.#longerAscii(at, length);
     let text = "";
     for (let index = at; index < at + length; index++) {
       const byte = this.#source[index]!;

@@ -23,7 +23,7 @@ import {
   url,
 } from "./wire-schemas.ts";
 
-const MARK = 0x7673;
+const MAGIC = 0x7673;
 const HELLO = 1;
 const REPLY = 2;
 const CHALLENGE = 3;
@@ -113,7 +113,7 @@ export function encodeChallenge(nonce: Uint8Array): Uint8Array<ArrayBuffer> {
  * @throws {ViewstampError} `BadMessage`
  */
 export function decodeChallenge(frame: Uint8Array): Uint8Array | undefined {
-  if (new Reader(frame).u32() !== MARK * 0x10000 + CHALLENGE) return undefined;
+  if (new Reader(frame).u32() !== MAGIC * 0x10000 + CHALLENGE) return undefined;
   return parse(authentication, decode(CHALLENGE, frame), "challenge").authentication;
 }
 
@@ -131,7 +131,7 @@ const scratch = new Writer();
 
 function encode(kind: number, value: unknown): Uint8Array<ArrayBuffer> {
   scratch.reset();
-  scratch.u32(MARK * 0x10000 + kind);
+  scratch.u32(MAGIC * 0x10000 + kind);
   writeValue(scratch, value);
   return scratch.finish();
 }
@@ -140,7 +140,7 @@ function decode(kind: number, frame: Uint8Array): unknown {
   // The sender is not authenticated yet, and decoding takes time.
   if (frame.length > MAX_HELLO_BYTES) throw badMessage(`a hello of ${frame.length} bytes`);
   const reader = new Reader(frame);
-  if (reader.u32() !== MARK * 0x10000 + kind)
+  if (reader.u32() !== MAGIC * 0x10000 + kind)
     throw badMessage("the frame is not the expected step of a viewstamp handshake");
   const value = readValue(reader);
   reader.finish();

@@ -31,7 +31,7 @@ const MAX_HOLES = 65_536;
 const MAX_TIME = 8.64e15;
 
 /** A scratch writer that has grown beyond this is not reused. */
-const KEPT_BYTES = 1 << 20;
+const MAX_SCRATCH_BYTES = 1 << 20;
 
 // The first byte of a value. 0x00-0x7f and 0xe0-0xff are the integers 0 to 127 and -32 to -1.
 const SHORT_STRING = 0x80;
@@ -78,7 +78,7 @@ function encode(value: unknown, levels: number, pool: BytePool | undefined): Uin
     writeValue(writer, value, levels);
     return writer.finish(pool);
   } finally {
-    if (writer.capacity <= KEPT_BYTES) idleWriter = writer;
+    if (writer.capacity <= MAX_SCRATCH_BYTES) idleWriter = writer;
   }
 }
 
@@ -97,11 +97,11 @@ export function decodeValue(bytes: Uint8Array, levels: number = MAX_DEPTH): unkn
  * Decodes the first items of an encoded array, and does not look at the rest.
  * @throws {ViewstampError} `BadMessage`
  */
-export function decodeFirstItems(bytes: Uint8Array, most: number): unknown[] {
+export function decodeFirstItems(bytes: Uint8Array, maxItems: number): unknown[] {
   const reader = new Reader(bytes);
   const tag = reader.u8();
   if (tag !== ARRAY && (tag & 0xf0) !== SHORT_ARRAY) throw badMessage("no array");
-  return readArray(reader, Math.min(most, tag === ARRAY ? reader.count() : tag & 0x0f), MAX_DEPTH);
+  return readArray(reader, Math.min(maxItems, tag === ARRAY ? reader.count() : tag & 0x0f), MAX_DEPTH);
 }
 
 /** What an encoded value consists of. Keys count as values. */
@@ -338,8 +338,8 @@ class Encoder {
 
   #refusal(what: string): ViewstampError {
     const steps = this.#path.slice(0, Math.min(this.#depth, 8)).map(stepName).join("");
-    const place = `value${steps}${this.#depth > 8 ? "…" : ""}`;
-    return new ViewstampError("InvalidInput", `${place} cannot be encoded: ${what}`, { data: { path: place } });
+    const path = `value${steps}${this.#depth > 8 ? "…" : ""}`;
+    return new ViewstampError("InvalidInput", `${path} cannot be encoded: ${what}`, { data: { path: path } });
   }
 }
 

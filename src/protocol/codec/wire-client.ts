@@ -168,9 +168,9 @@ const requestRefused: MessageCodec<RequestRefused> = {
     const number = reader.varuint();
     const code = readOneOf(reader, REFUSAL_CODES, "refusal");
     const outcomeUnknown = reader.flag();
-    const said = reader.text();
-    if (said.length > MAX_TEXT_LENGTH) throw badMessage(`a refusal's text of ${said.length} characters`);
-    return { type: "requestRefused", session, number, code, outcomeUnknown, text: said };
+    const reason = reader.text();
+    if (reason.length > MAX_TEXT_LENGTH) throw badMessage(`a refusal's text of ${reason.length} characters`);
+    return { type: "requestRefused", session, number, code, outcomeUnknown, text: reason };
   },
 };
 
@@ -212,7 +212,7 @@ const status: Schema<NodeStatus> = v.object({
   divergence: v.optional(v.object({ seqno: count, runtime: text, expectedRuntime: text, repaired: flag, count })),
 });
 
-const toldStatus: MessageCodec<Extract<ServerMessage, { type: "status" }>> = checked(
+const statusCodec: MessageCodec<Extract<ServerMessage, { type: "status" }>> = checked(
   149,
   "status",
   v.strictObject({ xid: count, status }),
@@ -321,10 +321,10 @@ export const serverCodecs: CodecTable<ServerMessage> = {
     }),
   ),
   status: {
-    ...toldStatus,
+    ...statusCodec,
     write(writer, { status: found, ...message }) {
       const trouble = found.trouble.slice(0, MAX_TEXT_LENGTH);
-      toldStatus.write(writer, { ...message, status: { ...found, trouble } });
+      statusCodec.write(writer, { ...message, status: { ...found, trouble } });
     },
   },
 };

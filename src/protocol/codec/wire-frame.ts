@@ -47,7 +47,7 @@ export interface FrameCodec<M> {
    * Packs the messages into frames, in order. No frame exceeds `maxBytes`, and only a single message may exceed
    * `targetBytes`.
    */
-  encodeMany(messages: readonly M[], maxBytes?: number, aimBytes?: number): Uint8Array<ArrayBuffer>[];
+  encodeMany(messages: readonly M[], maxBytes?: number, targetBytes?: number): Uint8Array<ArrayBuffer>[];
   decode(frame: Uint8Array): M[];
 }
 
@@ -66,7 +66,7 @@ export function frameCodec<M extends { readonly type: string }>(table: CodecTabl
   function encodeMany(
     messages: readonly M[],
     maxBytes: number = MAX_FRAME_BYTES,
-    aimBytes: number = maxBytes,
+    targetBytes: number = maxBytes,
   ): Uint8Array<ArrayBuffer>[] {
     const frames: Uint8Array<ArrayBuffer>[] = [];
     begin(scratch);
@@ -76,7 +76,7 @@ export function frameCodec<M extends { readonly type: string }>(table: CodecTabl
       append(scratch, message);
       const bytes = empty + scratch.length - before;
       if (bytes > maxBytes) assert(false, `a ${message.type} of ${bytes} bytes, ${maxBytes} fit in a frame`);
-      if (scratch.length <= aimBytes || before === empty) continue;
+      if (scratch.length <= targetBytes || before === empty) continue;
       const overflowing = scratch.copy(before);
       frames.push(frameTo(before));
       begin(scratch);

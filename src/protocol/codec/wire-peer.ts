@@ -115,7 +115,7 @@ const genesis: Schema<Omit<Extract<PeerMessage, { type: "genesis" }>, "type">> =
 
 const vidOnly = v.strictObject({ vid: count });
 const versioned = v.strictObject({ vid: count, versions });
-const placed = v.strictObject({ vid: count, through: viewstamp });
+const vidAndThrough = v.strictObject({ vid: count, through: viewstamp });
 
 export const peerCodecs: CodecTable<PeerMessage> = {
   invoke,
@@ -197,8 +197,8 @@ export const peerCodecs: CodecTable<PeerMessage> = {
   ),
   leaving: checked(43, "leaving", vidOnly),
   locate: checked(44, "locate", vidOnly),
-  level: checked(45, "level", placed),
-  leveled: checked(46, "leveled", placed),
+  level: checked(45, "level", vidAndThrough),
+  leveled: checked(46, "leveled", vidAndThrough),
   snapshotOffer: checked(47, "snapshotOffer", v.strictObject({ vid: count, at: viewstamp, chunks: count })),
   snapshotWant: checked(48, "snapshotWant", v.strictObject({ vid: count, at: viewstamp, next: count })),
   ready: checked(49, "ready", versioned),

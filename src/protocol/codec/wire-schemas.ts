@@ -21,8 +21,8 @@ export function parse<T>(schema: Schema<T>, value: unknown, what: string): T {
   const result = v.safeParse(schema, value, { abortEarly: true });
   if (result.success) return result.output;
   const issue = result.issues[0];
-  const place = v.getDotPath(issue);
-  throw badMessage(`${what}${place === null ? "" : `, ${place}`}: ${issue.message.slice(0, MAX_TEXT_LENGTH)}`);
+  const path = v.getDotPath(issue);
+  throw badMessage(`${what}${path === null ? "" : `, ${path}`}: ${issue.message.slice(0, MAX_TEXT_LENGTH)}`);
 }
 
 export const count: Schema<number> = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
@@ -65,12 +65,12 @@ function sortedByName<T extends { readonly name: string }>(item: Schema<T>): Sch
 }
 
 const version: Schema<MachineVersion> = v.strictObject({ name, version: positive });
-const ability: Schema<MachineAbility> = v.strictObject({
+const supported: Schema<MachineAbility> = v.strictObject({
   name,
   versions: v.pipe(v.array(positive), v.minLength(1)),
 });
 export const versions: Schema<MachineVersion[]> = sortedByName(version);
-export const able: Schema<MachineAbility[]> = sortedByName(ability);
+export const able: Schema<MachineAbility[]> = sortedByName(supported);
 
 export const view: Schema<View> = v.pipe(
   v.strictObject({

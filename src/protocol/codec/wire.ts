@@ -29,7 +29,7 @@ export function encodePeerFrame(messages: readonly PeerMessage[]): Uint8Array<Ar
 
 /** Packs the messages into frames, in order. A single message above `maxBytes` fails an assertion. */
 export function encodePeerFrames(messages: readonly PeerMessage[], maxBytes?: number): Uint8Array<ArrayBuffer>[] {
-  return peer.encodeMany(messages, maxBytes, aimOf(maxBytes));
+  return peer.encodeMany(messages, maxBytes, targetBytesOf(maxBytes));
 }
 
 /** @throws {ViewstampError} `BadMessage` */
@@ -45,7 +45,7 @@ export function encodeClientFrames(
   messages: readonly ClientFrameMessage[],
   maxBytes?: number,
 ): Uint8Array<ArrayBuffer>[] {
-  return client.encodeMany(messages, maxBytes, aimOf(maxBytes));
+  return client.encodeMany(messages, maxBytes, targetBytesOf(maxBytes));
 }
 
 /** @throws {ViewstampError} `BadMessage` */
@@ -58,7 +58,7 @@ export function encodeServerFrame(messages: readonly ServerMessage[]): Uint8Arra
 }
 
 export function encodeServerFrames(messages: readonly ServerMessage[], maxBytes?: number): Uint8Array<ArrayBuffer>[] {
-  return server.encodeMany(messages, maxBytes, aimOf(maxBytes));
+  return server.encodeMany(messages, maxBytes, targetBytesOf(maxBytes));
 }
 
 /** @throws {ViewstampError} `BadMessage` */
@@ -66,6 +66,6 @@ export function decodeServerFrame(frame: Uint8Array): ServerMessage[] {
   return server.decode(frame);
 }
 
-function aimOf(maxBytes = MAX_FRAME_BYTES): number {
+function targetBytesOf(maxBytes = MAX_FRAME_BYTES): number {
   return Math.min(maxBytes, SHARED_FRAME_BYTES);
 }

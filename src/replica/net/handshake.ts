@@ -8,8 +8,8 @@ import type { ErrorCode } from "../../protocol/errors.ts";
 import {
   type AgreedOptions,
   type Hello,
-  PROTOCOL_LEAST,
   PROTOCOL_NEWEST,
+  PROTOCOL_OLDEST,
   type Rejection,
   type Welcome,
 } from "../../protocol/hello.ts";
@@ -47,7 +47,7 @@ export function machinesToList(
 
 export function peerHello(own: LocalNode, machines: readonly MachineAbility[]): Hello {
   return {
-    protocol: { least: PROTOCOL_LEAST, newest: PROTOCOL_NEWEST },
+    protocol: { least: PROTOCOL_OLDEST, newest: PROTOCOL_NEWEST },
     role: "peer",
     clusterId: own.clusterId(true),
     node: own.self,
@@ -96,14 +96,14 @@ export function refuseWelcome(own: LocalNode, expected: NodeId, reply: Welcome):
       "InvalidOptions",
       `node ${quoted(reply.node.id)} answers at the address given for "${expected}": correct the cluster list`,
     );
-  if (reply.protocol < PROTOCOL_LEAST || reply.protocol > PROTOCOL_NEWEST)
+  if (reply.protocol < PROTOCOL_OLDEST || reply.protocol > PROTOCOL_NEWEST)
     return rejection("WrongProtocol", `the other side chose protocol ${reply.protocol}, but ${ours()}`);
   return refuseCluster(own, reply.clusterId);
 }
 
 function refuseProtocol({ protocol: { least, newest } }: Hello): Rejection | undefined {
-  if (least <= PROTOCOL_NEWEST && newest >= PROTOCOL_LEAST) return undefined;
-  const older = newest < PROTOCOL_LEAST ? "the other side" : "this node";
+  if (least <= PROTOCOL_NEWEST && newest >= PROTOCOL_OLDEST) return undefined;
+  const older = newest < PROTOCOL_OLDEST ? "the other side" : "this node";
   return rejection(
     "WrongProtocol",
     `the other side speaks protocol ${least} to ${newest}, ${ours()}: upgrade ${older}`,
@@ -111,7 +111,7 @@ function refuseProtocol({ protocol: { least, newest } }: Hello): Rejection | und
 }
 
 function ours(): string {
-  return `this node speaks ${PROTOCOL_LEAST} to ${PROTOCOL_NEWEST}`;
+  return `this node speaks ${PROTOCOL_OLDEST} to ${PROTOCOL_NEWEST}`;
 }
 
 function refuseOwnName(own: LocalNode, id: NodeId): Rejection | undefined {

@@ -258,7 +258,7 @@ export class SimProcess implements Environment {
     this.#timers += by;
   }
 
-  endOfTurn(callback: () => void): void {
+  afterIteration(callback: () => void): void {
     if (!this.#alive) return;
     if (this.#iterationCallbacks !== undefined) return void this.#iterationCallbacks.push(callback);
     this.#iterationCallbacks = [callback];

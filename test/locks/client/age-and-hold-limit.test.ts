@@ -156,9 +156,9 @@ eitherWay("a callback that is done after its process has slept for too long has 
 
 /** The machine sleeps whenever a turn of its process ends. */
 function sleepy({ clock }: World): void {
-  const endOfTurn = clock.endOfTurn.bind(clock);
-  clock.endOfTurn = (callback) =>
-    endOfTurn(() => {
+  const afterIteration = clock.afterIteration.bind(clock);
+  clock.afterIteration = (callback) =>
+    afterIteration(() => {
       clock.jump(150);
       callback();
     });

@@ -8,7 +8,7 @@ import { RULE_NUMBERS } from "./mutant.ts";
 import { patchedFiles } from "./patch.ts";
 import { MUTANTS } from "./table.ts";
 
-const LEAST = 45;
+const MIN_MUTANTS = 45;
 
 test("every patch fits its file exactly once, changes it, and leaves a program", async () => {
   const misfits: string[] = [];
@@ -36,8 +36,8 @@ test("every rule has a mutant", () => {
   );
 });
 
-test(`there are at least ${LEAST} mutants, each with a rule that is to catch it`, () => {
-  assert.ok(MUTANTS.length >= LEAST, `${MUTANTS.length}`);
+test(`there are at least ${MIN_MUTANTS} mutants, each with a rule that is to catch it`, () => {
+  assert.ok(MUTANTS.length >= MIN_MUTANTS, `${MUTANTS.length}`);
   assert.ok(MUTANTS.every(({ rules }) => rules.length > 0));
 });
 

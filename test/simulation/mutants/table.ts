@@ -3,27 +3,27 @@
  * @module
  */
 
+import { BACKUP_MUTANTS } from "./backup-mutants.ts";
+import { CLIENT_MUTANTS } from "./client-mutants.ts";
+import { CONFIG_MUTANTS } from "./config-mutants.ts";
 import { DIVERGENCE_MUTANTS } from "./divergence-mutants.ts";
+import { DRIVER_MUTANTS } from "./driver-mutants.ts";
 import { FLIGHT_MUTANTS } from "./flight-mutants.ts";
 import { KV_MUTANTS } from "./kv-mutants.ts";
+import { CACHE_MUTANTS } from "./lock-cache-mutants.ts";
+import { LOCK_MUTANTS } from "./lock-mutants.ts";
+import { REQUEST_MUTANTS } from "./lock-request-mutants.ts";
+import { MACHINE_MUTANTS } from "./machine-mutants.ts";
 import type { Mutant } from "./mutant.ts";
+import { PAXOS_MUTANTS } from "./paxos-mutants.ts";
+import { RECIPE_MUTANTS } from "./recipe-mutants.ts";
+import { REGRESSION_MUTANTS } from "./regression-mutants.ts";
+import { RSM_MUTANTS } from "./rsm-mutants.ts";
+import { SERVING_MUTANTS } from "./serving-mutants.ts";
+import { STORAGE_MUTANTS } from "./storage-mutants.ts";
 import { SUBSCRIPTION_MUTANTS } from "./subscription-mutants.ts";
-import { CACHE_MUTANTS } from "./table-cache.ts";
-import { CLIENT_MUTANTS } from "./table-client.ts";
-import { CONFIG_MUTANTS } from "./table-config.ts";
-import { COPY_MUTANTS } from "./table-copies.ts";
-import { FOUND_MUTANTS } from "./table-found.ts";
-import { HAND_MUTANTS } from "./table-hands.ts";
-import { LOCK_MUTANTS } from "./table-locks.ts";
-import { MACHINE_MUTANTS } from "./table-machines.ts";
-import { PAXOS_MUTANTS } from "./table-paxos.ts";
-import { REQUEST_MUTANTS } from "./table-requests.ts";
-import { RSM_MUTANTS } from "./table-rsm.ts";
-import { SERVING_MUTANTS } from "./table-serving.ts";
-import { STORAGE_MUTANTS } from "./table-storage.ts";
-import { TOGETHER_MUTANTS } from "./table-together.ts";
-import { UPGRADE_MUTANTS } from "./table-upgrade.ts";
-import { VIEW_MUTANTS } from "./table-views.ts";
+import { UPGRADE_MUTANTS } from "./upgrade-mutants.ts";
+import { VIEW_MUTANTS } from "./view-mutants.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...PAXOS_MUTANTS,
@@ -36,11 +36,11 @@ export const MUTANTS: readonly Mutant[] = [
   ...REQUEST_MUTANTS,
   ...UPGRADE_MUTANTS,
   ...CACHE_MUTANTS,
-  ...TOGETHER_MUTANTS,
-  ...COPY_MUTANTS,
-  ...FOUND_MUTANTS,
+  ...RECIPE_MUTANTS,
+  ...BACKUP_MUTANTS,
+  ...REGRESSION_MUTANTS,
   ...VIEW_MUTANTS,
-  ...HAND_MUTANTS,
+  ...DRIVER_MUTANTS,
   ...FLIGHT_MUTANTS,
   ...MACHINE_MUTANTS,
   ...KV_MUTANTS,

@@ -3,12 +3,12 @@ import * as assert from "uvu/assert";
 import type { ServerMessage } from "../../../src/protocol/client-messages.ts";
 import { encodeHello } from "../../../src/protocol/codec/hello-codec.ts";
 import { decodeServerFrame, encodeClientFrame } from "../../../src/protocol/codec/wire.ts";
-import { PROTOCOL_LEAST, PROTOCOL_NEWEST } from "../../../src/protocol/hello.ts";
+import { PROTOCOL_NEWEST, PROTOCOL_OLDEST } from "../../../src/protocol/hello.ts";
 import { Host, type SimProcess } from "../../../src/simulator/world/process.ts";
 import type { Stage } from "./stage.ts";
 
 const hello = encodeHello({
-  protocol: { least: PROTOCOL_LEAST, newest: PROTOCOL_NEWEST },
+  protocol: { least: PROTOCOL_OLDEST, newest: PROTOCOL_NEWEST },
   role: "client",
   clusterId: undefined,
   node: undefined,

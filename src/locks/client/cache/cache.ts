@@ -265,7 +265,7 @@ export class Cache {
     this.#isLongTurn = this.#isInTurn;
     if (this.#isInTurn) return false;
     this.#isInTurn = true;
-    this.#environment.endOfTurn(() => {
+    this.#environment.afterIteration(() => {
       this.#isInTurn = false;
       this.#isLongTurn = false;
       // Whatever comes next may come after a sleep of the whole machine.

@@ -1,4 +1,4 @@
-// What users can import is a promise: every name of every entry point is pinned in front-door.txt.
+// What users can import is a promise: every name of every entry point is pinned in public-api.txt.
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { suite } from "uvu";
@@ -8,7 +8,7 @@ import { exportedNames } from "./exports.ts";
 import { readFile, readSource, source } from "./source.ts";
 
 const exported: Record<string, string> = JSON.parse(readFile("deno.json")).exports;
-const list = join(root, "test/house/front-door.txt");
+const list = join(root, "test/house/public-api.txt");
 const door = suite("the front door");
 
 function frontDoor(): string {

@@ -4,7 +4,7 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-export const FOUND_MUTANTS: readonly Mutant[] = [
+export const REGRESSION_MUTANTS: readonly Mutant[] = [
   {
     name: "found: nobody listens to data whose place other data had taken and that was found again",
     rules: [15],

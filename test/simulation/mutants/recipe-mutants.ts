@@ -13,7 +13,7 @@ const CLAIMS = "src/locks/client/claims.ts";
 const ELECTION = "src/locks/recipes/election.ts";
 const SNAPSHOT = "src/locks/machine/snapshot.ts";
 
-export const TOGETHER_MUTANTS: readonly Mutant[] = [
+export const RECIPE_MUTANTS: readonly Mutant[] = [
   {
     name: "group: granted where one of its locks is free",
     rules: [12, 14],

@@ -4,7 +4,7 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-export const HAND_MUTANTS: readonly Mutant[] = [
+export const DRIVER_MUTANTS: readonly Mutant[] = [
   {
     name: "a timer is left behind at every tick",
     rules: [15],

@@ -1,7 +1,7 @@
 // The import law and the purity of the core. Each rule is shown a planted violation first.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { brokenImports, deadFiles } from "./import-law.ts";
+import { brokenImports, deadFiles } from "./import-rules.ts";
 import { impurities, runtimeNamesIn } from "./purity.ts";
 import { published, readFile, type Source, source } from "./source.ts";
 
@@ -37,7 +37,7 @@ law("keeps the edges apart", () => {
   assert.not(breaks("src/simulator/world/world.ts", "../replica/replica.ts"));
   assert.ok(breaks("src/simulator/world/world.ts", "../../transports/websocket.ts"));
   assert.ok(breaks("src/locks/client/client.ts", "../../mod.ts"));
-  assert.ok(breaks("src/locks/client/client.ts", "../../test/runtimes.ts"));
+  assert.ok(breaks("src/locks/client/client.ts", "../runtimes.ts"));
   assert.ok(breaks("src/cellar/wine.ts", "../protocol/view.ts"));
 });
 

@@ -4,7 +4,7 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-export const COPY_MUTANTS: readonly Mutant[] = [
+export const BACKUP_MUTANTS: readonly Mutant[] = [
   {
     name: "a copy begins without asking whether this is still the primary",
     rules: [8],
