@@ -66,6 +66,8 @@ export interface Tap {
 export interface DriverLimits {
   /** A connection with more unsent bytes than this is closed. */
   readonly maxQueuedBytes: number;
+  /** The most unsent bytes on all client connections together. */
+  readonly maxUnreadBytes: number;
   /** The most client connections. Further clients are refused with `Overloaded`. */
   readonly maxClients: number;
   /** The process's limit on open files, if that is what set `maxClients`. */
@@ -90,6 +92,7 @@ export interface DriverLimits {
 
 export const DRIVER_LIMITS: DriverLimits = {
   maxQueuedBytes: 16 * 1024 * 1024,
+  maxUnreadBytes: 512 * 1024 * 1024,
   maxClients: 10_000,
   maxPendingHandshakes: 10_000,
   helloMs: 2_000,

@@ -9,10 +9,11 @@ import { decodeHelloReply, encodeHello, encodeHelloReply } from "../protocol/cod
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { Hello, HelloReply } from "../protocol/hello.ts";
-import { type Connection, type ConnectionHandler, MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
+import type { Connection, ConnectionHandler, Transport } from "../protocol/transport.ts";
 import { findById, type NodeId } from "../protocol/view.ts";
 import type { Address } from "./contract.ts";
 import type { ConnectionControl, Endpoint } from "./net/inbound.ts";
+import type { Reader, UnreadBudget } from "./net/unread-budget.ts";
 
 export interface RelayOptions {
   readonly environment: Environment;
@@ -22,6 +23,7 @@ export interface RelayOptions {
   readonly listed: readonly Address[];
   /** The most bytes that one direction of one connection may queue. */
   readonly maxQueuedBytes: number;
+  readonly unread: UnreadBudget;
   /** What the node knows of the cluster now. */
   readonly news: () => News;
 }
@@ -30,8 +32,6 @@ export interface RelayOptions {
 const HELLO_MS = 3000;
 /** After a failed dial, clients are not relayed for this long, so that thousands of them do not each dial a dead primary. */
 const PAUSE_MS = 200;
-/** What all relayed connections may queue together, in equal parts. Each may queue at least one frame. */
-const SHARED_BYTES = 256 * 1024 * 1024;
 
 export class Relay {
   readonly options: RelayOptions;
@@ -48,11 +48,6 @@ export class Relay {
   /** The number of relayed clients. Each takes two connections. */
   get count(): number {
     return this.#tunnels.size;
-  }
-
-  /** The most bytes that one direction of one connection may queue now. */
-  get maxQueuedBytes(): number {
-    return Math.max(MAX_FRAME_BYTES, Math.min(this.options.maxQueuedBytes, SHARED_BYTES / this.count));
   }
 
   /**
@@ -80,6 +75,7 @@ export class Relay {
 
   forget(tunnel: Tunnel): void {
     this.#tunnels.delete(tunnel);
+    this.options.unread.closed(tunnel);
   }
 
   dialFailed(): void {
@@ -109,7 +105,7 @@ interface Downstream {
 }
 
 /** One relayed client, and its connection to the primary. */
-class Tunnel implements Endpoint {
+class Tunnel implements Endpoint, Reader {
   readonly name: string = "a relayed client";
   readonly #relay: Relay;
   readonly #target: Target;
@@ -135,6 +131,15 @@ class Tunnel implements Endpoint {
   received(frame: Uint8Array): void {
     if (this.#state === "dialing") throw new ViewstampError("BadMessage", "the client sent a frame before its welcome");
     if (this.#state === "open") this.#forward(frame, this.#upstream, "the primary");
+  }
+
+  get queuedBytes(): number {
+    return this.#upstream.queuedBytes + this.#client.connection.queuedBytes;
+  }
+
+  cutOff(reason: string): void {
+    this.#close(reason, true);
+    this.#client.control.cutOff(reason);
   }
 
   left(): void {
@@ -180,14 +185,11 @@ class Tunnel implements Endpoint {
   }
 
   #forward(frame: Uint8Array, to: Connection, receiver: string): void {
-    const { maxQueuedBytes } = this.#relay;
-    if (to.queuedBytes + frame.length <= maxQueuedBytes) {
-      to.send(frame);
-      return;
-    }
-    const reason = `${receiver} has left more than ${Math.floor(maxQueuedBytes)} relayed bytes unread`;
-    this.#close(reason, true);
-    this.#client.control.cutOff(reason);
+    const { maxQueuedBytes, unread } = this.#relay.options;
+    if (to.queuedBytes + frame.length > maxQueuedBytes)
+      return this.cutOff(`${receiver} has left more than ${maxQueuedBytes} relayed bytes unread`);
+    to.send(frame);
+    if (this.#state === "open") unread.grew(this);
   }
 
   #close(reason: string, abrupt: boolean): void {

@@ -11,12 +11,13 @@ import type { CoreEvent } from "../rsm/events.ts";
 import type { CoreLike, ReplicaEvent, ReplicaSetup, Tap } from "./contract.ts";
 import { brokenInvariant, storageFailure } from "./failures.ts";
 import type { Monitor } from "./monitor.ts";
-import { Clients } from "./net/clients.ts";
+import { Clients, type ClientsOptions } from "./net/clients.ts";
 import type { LocalNode } from "./net/handshake.ts";
 import { InboundListener } from "./net/inbound.ts";
 import { Intake } from "./net/intake.ts";
 import { Mesh } from "./net/mesh.ts";
 import { Outgoing, type Sink } from "./net/outbox.ts";
+import { UnreadBudget } from "./net/unread-budget.ts";
 import { type LastEffect, performWith } from "./performer.ts";
 import { Relay } from "./relay.ts";
 import { resultRecorder } from "./result-recorder.ts";
@@ -78,16 +79,15 @@ export class Components {
     const { sliceMs } = limits;
     this.#snapshots = new Snapshots({ storage, environment, sliceMs, accept, failed: diskFailed });
     this.mesh = makeMesh(setup, credentials, this.#outgoing, accept, emit);
-    this.#relay = makeRelay(setup, core);
+    const unread = new UnreadBudget(limits.maxUnreadBytes, environment);
+    this.#relay = makeRelay(setup, core, unread);
     const clients = makeClients(
       setup,
       core,
       machine,
       this.mesh,
       this.#relay,
-      this.#outgoing,
-      this.#intake,
-      accept,
+      { outgoing: this.#outgoing, intake: this.#intake, unread, accept },
       owner,
     );
     this.clients = clients;
@@ -194,9 +194,21 @@ function tapped(tap: Tap): (messages: readonly PeerMessage[]) => readonly Uint8A
   };
 }
 
-function makeRelay({ environment, transport, id, cluster, limits }: ReplicaSetup, core: CoreLike): Relay {
+function makeRelay(
+  { environment, transport, id, cluster, limits }: ReplicaSetup,
+  core: CoreLike,
+  unread: UnreadBudget,
+): Relay {
   const { maxQueuedBytes } = limits;
-  return new Relay({ environment, transport, self: id, listed: cluster, maxQueuedBytes, news: () => core.news() });
+  return new Relay({
+    environment,
+    transport,
+    self: id,
+    listed: cluster,
+    maxQueuedBytes,
+    unread,
+    news: () => core.news(),
+  });
 }
 
 function makeClients(
@@ -205,9 +217,7 @@ function makeClients(
   machine: ReplicatedMachine,
   mesh: Mesh,
   relay: Relay,
-  outgoing: Outgoing,
-  intake: Intake,
-  accept: Accept,
+  paths: Pick<ClientsOptions, "outgoing" | "intake" | "unread" | "accept">,
   { own, monitor }: ComponentsOwner,
 ): Clients {
   const { maxClients, maxOpenFiles, maxFrameMessages, maxQueuedBytes } = limits;
@@ -217,8 +227,7 @@ function makeClients(
   const anonymousPeers = (): string[] => mesh.anonymous();
   return new Clients(
     {
-      outgoing,
-      intake,
+      ...paths,
       ...bounds,
       guard,
       anonymousPeers,
@@ -227,7 +236,6 @@ function makeClients(
       httpRequests: () => monitor.httpRequests,
       news: core.news(),
       refused: monitor.metrics.refused,
-      accept,
     },
     own,
   );

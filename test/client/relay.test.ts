@@ -9,6 +9,7 @@ import { systemEnvironment as environment } from "../../src/entry/environment.ts
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks } from "../../src/entry/locks.ts";
 import { decodeHelloReply } from "../../src/protocol/codec/hello-codec.ts";
+import { UnreadBudget } from "../../src/replica/net/unread-budget.ts";
 import { Relay } from "../../src/replica/relay.ts";
 import { memory } from "../../transports/memory.ts";
 import { cluster, obey, onlySessions, World, watch } from "./world.ts";
@@ -181,6 +182,7 @@ async function tunnel(prepare = () => {}, hello = clientHello({ credential: "min
     self: "b",
     listed: [],
     maxQueuedBytes: 2 ** 20,
+    unread: new UnreadBudget(2 ** 24, environment),
     news: () => seen.news,
   });
   const connection = { queuedBytes: 0, send: (frame) => seen.frames.push(frame) };

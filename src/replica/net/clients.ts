@@ -26,11 +26,13 @@ import { ClientSubscriptions } from "./client-subscriptions.ts";
 import { messageFor } from "./downgrade.ts";
 import type { ConnectionControl, Endpoint } from "./inbound.ts";
 import type { Intake } from "./intake.ts";
-import { Outbox, type Outgoing, type Sink } from "./outbox.ts";
+import { Outbox, type Outgoing, SHORT_BYTES, type Sink } from "./outbox.ts";
+import type { UnreadBudget } from "./unread-budget.ts";
 
 export interface ClientsOptions {
   readonly outgoing: Outgoing;
   readonly intake: Intake;
+  readonly unread: UnreadBudget;
   readonly maxClients: number;
   /** The process's limit on open files, if that is what set `maxClients`. */
   readonly maxOpenFiles?: number | undefined;
@@ -54,17 +56,8 @@ export interface ClientsOptions {
   readonly refused?: ((code: RefusalCode) => void) | undefined;
 }
 
-/**
- * Answers up to this size are never refused for lack of room, because the limits on outstanding calls bound their
- * number.
- */
-const SHORT_BYTES = 4 * 1024;
-
 /** Every status is counted at this size, which covers long lists of nodes. */
 const STATUS_BYTES = 64 * 1024;
-
-/** What all clients together may leave unread, in equal shares. A client with nothing unread always gets its answer. */
-const SHARED_BYTES = 512 * 1024 * 1024;
 
 /** Connections beyond `maxClients` that are reserved for operators, so that `status` and `members` still work. */
 const OPERATOR_CONNECTIONS = 16;
@@ -208,6 +201,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
       outgoing: options.outgoing,
       encode: encodeServerFrames,
       cutOff: (reason) => control.cutOff(reason),
+      budget: options.unread,
     });
     const send = (message: ServerMessage): void => this.send(message);
     this.#subscriptions = new ClientSubscriptions({
@@ -310,11 +304,15 @@ class Client implements Endpoint, Sink<ServerMessage> {
       : undefined;
   }
 
-  /** Half of `maxQueuedBytes` is reserved for messages that cannot be refused. */
+  /**
+   * Half of each limit is reserved for messages that cannot be refused. Clients get equal shares of the other half of the
+   * budget, but a client with nothing unread may exceed its share by one answer.
+   */
   #hasRoom(bytes: number): boolean {
+    const { maxQueuedBytes, unread } = this.#options;
     const { queuedBytes } = this.#outbox;
-    const maxBytes = Math.min(this.#options.maxQueuedBytes / 2, SHARED_BYTES / this.#clients.count);
-    return queuedBytes === 0 || queuedBytes + bytes <= maxBytes;
+    const share = Math.min(maxQueuedBytes, unread.maxBytes / this.#clients.count) / 2;
+    return (queuedBytes === 0 || queuedBytes + bytes <= share) && (bytes === 0 || unread.hasRoom());
   }
 
   #refuse(of: ClientMessage | Reply | Answer | Published, refusal: Refusal): void {

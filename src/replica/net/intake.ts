@@ -56,7 +56,12 @@ export class Intake {
     }
     if (this.#waiting.size > 0 && this.#bytes + bytesOf(command) > this.#options.maxBytes) return false;
     this.#bytes += bytesOf(command);
-    this.#waiting.push(command);
+    // A body is a view into its frame, and would keep the whole frame in memory.
+    this.#waiting.push(
+      message.type === "request"
+        ? { ...command, message: { ...message, body: new Uint8Array(message.body) } }
+        : command,
+    );
     this.#options.planTurn();
     return true;
   }

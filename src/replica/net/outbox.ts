@@ -4,6 +4,10 @@
  * @module
  */
 import type { Connection } from "../../protocol/transport.ts";
+import type { UnreadBudget } from "./unread-budget.ts";
+
+/** Answers up to this size are never refused for lack of room, and count against the budget only when they are sent. */
+export const SHORT_BYTES: number = 4 * 1024;
 
 /** Takes messages of one kind. */
 export interface Sink<M> {
@@ -44,6 +48,8 @@ export interface OutboxOptions<M> {
   readonly encode: (messages: readonly M[]) => readonly Uint8Array[];
   /** Ends the connection and logs the reason. */
   readonly cutOff: (reason: string) => void;
+  /** Absent for peers, whose traffic has its own window. */
+  readonly budget?: UnreadBudget;
 }
 
 /** One connection's outbox. Once it is closed it drops all messages, so none carries over to a later connection. */
@@ -76,6 +82,7 @@ export class Outbox<M> implements Sink<M> {
     if (this.#messages.length === 0) this.#options.outgoing.add(this);
     this.#messages.push(message);
     this.#bytes += bytes;
+    if (bytes > SHORT_BYTES) this.#options.budget?.grew(this);
   }
 
   flush(maxQueuedBytes: number): void {
@@ -87,10 +94,12 @@ export class Outbox<M> implements Sink<M> {
     for (const frame of encode(messages)) connection.send(frame);
     if (connection.queuedBytes > maxQueuedBytes)
       cutOff(`it reads too slowly: ${connection.queuedBytes} bytes are waiting to be sent to it`);
+    else if (!this.#closed) this.#options.budget?.grew(this);
   }
 
   close(): void {
     this.#closed = true;
+    this.#options.budget?.closed(this);
     this.#messages = [];
   }
 }
