@@ -10,17 +10,10 @@ import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";
 import { checkMachines, replicated } from "../machine/replicated.ts";
 import { withoutSystem } from "../protocol/machine-versions.ts";
-import {
-  checkNumber,
-  checkOption,
-  checkWhole,
-  invalidOption,
-  refuseUnknown,
-  shownValue,
-} from "../protocol/option-checks.ts";
-import { CORE_DEFAULTS, CORE_OPTIONS, type CoreOptions, type TuningOptions } from "../protocol/options.ts";
+import { checkOption, checkWhole, invalidOption, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
+import type { TuningOptions } from "../protocol/options.ts";
 import type { Storage } from "../protocol/storage.ts";
-import { MAX_FRAME_BYTES, type Transport } from "../protocol/transport.ts";
+import type { Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import {
   type Address,
@@ -31,9 +24,8 @@ import {
 } from "../replica/contract.ts";
 import { realCoreFactory } from "../replica/core-factory.ts";
 import { withinOpenFiles } from "../replica/net/connection-limits.ts";
-import { memoryDefaults } from "../rsm/memory-defaults.ts";
+import { CORE_NAMES, coreOptionsOf } from "./core-options.ts";
 import { systemEnvironment } from "./environment.ts";
-import { heapLimitBytes } from "./heap-limit.ts";
 import type { Host } from "./host.ts";
 import { runtimeName } from "./runtime.ts";
 
@@ -89,10 +81,6 @@ type Named = Omit<ReplicaOptions, "cluster"> & { readonly cluster: Readonly<Reco
 
 const MAX_ID_LENGTH = 64;
 const MAX_URL_LENGTH = 2048;
-/** Room in a frame for the headers around a body, an entry or a message. */
-const FRAME_OVERHEAD_BYTES = 16 * 1024;
-
-const CORE_NAMES = Object.keys(CORE_OPTIONS) as (keyof TuningOptions)[];
 const NODE_NAMES: readonly Exclude<keyof ReplicaOptions, keyof TuningOptions>[] = [
   "id",
   "cluster",
@@ -217,10 +205,6 @@ function checkShape(options: Named): void {
     checkOption(typeof allowAnonymous === "boolean", "allowAnonymous", "true or false", allowAnonymous);
   if (observer !== undefined) checkOption(typeof observer === "function", "observer", "a function", observer);
   if (signal !== undefined) checkOption(hasMethods(signal, "addEventListener"), "signal", "an AbortSignal", signal);
-  for (const name of CORE_NAMES) {
-    const { range, allowsFractions } = CORE_OPTIONS[name];
-    if (options[name] !== undefined) (allowsFractions ? checkNumber : checkWhole)(name, options[name], ...range);
-  }
 }
 
 function checkId(option: string, label: string, id: unknown): void {
@@ -283,44 +267,6 @@ function checkDialed({ cluster, advertise }: Named, transport: Transport): void 
     const refusal = new URL(url).port === "0" ? undefined : transport.refusal?.(url);
     if (refusal !== undefined) throw invalidOption(url === advertise ? "advertise" : "cluster", refusal);
   }
-}
-
-function coreOptionsOf(given: ReplicaOptions, nodes: number): CoreOptions {
-  const chosen = Object.fromEntries(
-    CORE_NAMES.flatMap((name) => (given[name] === undefined ? [] : [[name, given[name]]])),
-  );
-  const options: CoreOptions = {
-    ...CORE_DEFAULTS,
-    ...memoryDefaults(heapLimitBytes()),
-    minCopies: Math.min(CORE_DEFAULTS.minCopies, nodes),
-    keepsMajority: given.minCopies === undefined,
-    minSuspectMs: given.suspectMs ?? CORE_DEFAULTS.minSuspectMs,
-    ...chosen,
-  };
-  checkRelations(options, nodes);
-  return options;
-}
-
-function checkRelations(options: CoreOptions, nodes: number): void {
-  const { heartbeatMs, suspectMs, minCopies, forgetAfterMs, minSessionTtlMs, maxSessionTtlMs } = options;
-  const { maxBodyBytes, maxInvokeBytes, maxInFlightBytes, maxPendingBytes } = options;
-  if (suspectMs <= 2 * heartbeatMs)
-    throw invalidOption("suspectMs", `suspectMs (${suspectMs}) must exceed twice heartbeatMs (${heartbeatMs})`);
-  if (minCopies > nodes)
-    throw invalidOption("minCopies", `minCopies (${minCopies}) must not exceed the ${nodes} nodes of the cluster`);
-  if (forgetAfterMs !== undefined && forgetAfterMs <= 2 * suspectMs)
-    throw invalidOption("forgetAfterMs", `forgetAfterMs (${forgetAfterMs}) must exceed twice suspectMs (${suspectMs})`);
-  if (minSessionTtlMs > maxSessionTtlMs)
-    throw invalidOption("minSessionTtlMs", `minSessionTtlMs (${minSessionTtlMs}) must not exceed maxSessionTtlMs`);
-  if (maxInvokeBytes + maxBodyBytes > MAX_FRAME_BYTES - FRAME_OVERHEAD_BYTES)
-    throw invalidOption(
-      "maxBodyBytes",
-      `maxBodyBytes and maxInvokeBytes must fit into one frame of ${MAX_FRAME_BYTES}`,
-    );
-  if (maxInFlightBytes < maxInvokeBytes || maxInFlightBytes < maxBodyBytes)
-    throw invalidOption("maxInFlightBytes", "maxInFlightBytes must be at least maxInvokeBytes and maxBodyBytes");
-  if (maxPendingBytes < maxBodyBytes)
-    throw invalidOption("maxPendingBytes", "maxPendingBytes must be at least maxBodyBytes");
 }
 
 function hasMethods(value: unknown, ...names: readonly string[]): boolean {

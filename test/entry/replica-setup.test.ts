@@ -126,7 +126,7 @@ for (const [what, changes, option, says] of [
   ["machine and machines", { machines: [kv] }, "machine", "exactly one of the options machine and machines"],
   ["no storage", { storage: undefined }, "storage", "must be a storage: fileStorage(dir)"],
   ["a transport not called", { transport: memory }, "transport", "must be a transport: webSocket(), not a function"],
-  ["a number as text", { heartbeatMs: "100" }, "heartbeatMs", 'must be a whole number from 5 to 60000, not "100"'],
+  ["a number as text", { heartbeatMs: "100" }, "heartbeatMs", 'must be a whole number from 5 to 249, not "100"'],
   ["a fraction", { maxSessions: 1.5 }, "maxSessions", "must be a whole number"],
   ["NaN", { suspectMs: Number.NaN }, "suspectMs", "must be a"],
   ["too short a suspicion", { heartbeatMs: 250 }, "suspectMs", "suspectMs (500) must exceed twice heartbeatMs (250)"],
@@ -134,7 +134,7 @@ for (const [what, changes, option, says] of [
   ["forgetting too soon", { forgetAfterMs: 1000, suspectMs: 600 }, "forgetAfterMs", "must exceed twice suspectMs"],
   ["crossed session limits", { minSessionTtlMs: 900, maxSessionTtlMs: 800 }, "minSessionTtlMs", "must not exceed"],
   ["bodies beyond a frame", { maxBodyBytes: 2 ** 19, maxInvokeBytes: 2 ** 19 }, "maxBodyBytes", "fit into one frame"],
-  ["too large a window", { maxInFlightBytes: 5_000_000 }, "maxInFlightBytes", "from 1024 to 4194304"],
+  ["too large a window", { maxInFlightBytes: 5_000_000 }, "maxInFlightBytes", "from 262144 to 4194304"],
   ["too small a window", { maxInFlightBytes: 4096 }, "maxInFlightBytes", "at least maxInvokeBytes"],
   ["an observer that is none", { observer: "console" }, "observer", "must be a function"],
 ] as const) {
