@@ -31,24 +31,49 @@ export interface BackupInfo {
 const infoSchema: Schema<BackupInfo> = v.strictObject({ clusterId, at: viewstamp, savedAt: count, machines: versions });
 const endSchema = v.strictObject({ info: infoSchema, chunks: count });
 
+/** Produces the bytes of a backup file in order: the head, each chunk, and the end. */
+export class BackupEncoder {
+  readonly #id: FileId;
+  #offset = HEAD_BYTES;
+  #chunks = 0;
+
+  constructor(randomId: string) {
+    this.#id = fileIdOf(randomId);
+  }
+
+  head(): Uint8Array {
+    return headOf("backup", this.#id);
+  }
+
+  chunk(chunk: Uint8Array): Uint8Array {
+    const block = blockOf(chunk, this.#id, this.#offset, 0);
+    this.#offset += block.length;
+    this.#chunks++;
+    return block;
+  }
+
+  end(info: BackupInfo): Uint8Array {
+    return blockOf(encodeValue({ info, chunks: this.#chunks }), this.#id, this.#offset, 0);
+  }
+}
+
 /** Written under a temporary name; `finish` makes it durable and gives it its own. */
 export class BackupWriter {
   readonly #disk: Disk;
   readonly #name: string;
   readonly #temporary: string;
-  readonly #id: FileId;
+  readonly #encoder: BackupEncoder;
   #file: DiskFile | undefined;
   /** The temporary file is there. */
   #isMade = false;
   #bytes = 0;
   #synced = 0;
-  #chunks = 0;
 
   constructor(disk: Disk, name: string, randomId: string) {
     this.#disk = disk;
     this.#name = name;
     this.#temporary = temporaryName(`${name}-${randomId}`);
-    this.#id = fileIdOf(randomId);
+    this.#encoder = new BackupEncoder(randomId);
   }
 
   begin(done: Done): void {
@@ -57,14 +82,13 @@ export class BackupWriter {
       then(done, (file) => {
         this.#file = file;
         this.#isMade = true;
-        this.#append(headOf("backup", this.#id), done);
+        this.#append(this.#encoder.head(), done);
       }),
     );
   }
 
   chunk(chunk: Uint8Array, done: Done): void {
-    this.#chunks++;
-    const block = blockOf(chunk, this.#id, this.#bytes, 0);
+    const block = this.#encoder.chunk(chunk);
     inTurn([(next) => this.#append(block, next), (next) => this.#syncSome(next)], done);
   }
 
@@ -76,11 +100,10 @@ export class BackupWriter {
   }
 
   finish(info: BackupInfo, done: Done): void {
-    const end = encodeValue({ info, chunks: this.#chunks });
     const file = this.#file!;
     inTurn(
       [
-        (next) => this.#append(blockOf(end, this.#id, this.#bytes, 0), next),
+        (next) => this.#append(this.#encoder.end(info), next),
         (next) => file.sync(next),
         (next) => this.#close(next),
         (next) => this.#disk.rename(this.#temporary, this.#name, next),
