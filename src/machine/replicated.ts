@@ -71,6 +71,8 @@ class Combination implements ReplicatedMachine {
   /** The interceptor if there is one, and otherwise the router. */
   readonly #front: Executor;
   readonly #interceptorName: string | undefined;
+  /** The size of each machine's state at its last measurement. It is only reported, and never affects execution. */
+  readonly #measuredBytes: Map<string, number> = new Map();
 
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
     const router = new Router(machines.map((machine) => new MachineRunner(machine, hooks)));
@@ -158,13 +160,19 @@ class Combination implements ReplicatedMachine {
   }
 
   gauges(): readonly Gauge[] {
-    return this.#router.running.flatMap((runner) => runner.gauges());
+    const sizes = [...this.#measuredBytes].map(([name, value]) => ({ name: `${name}.state_bytes`, value }));
+    return [...sizes, ...this.#router.running.flatMap((runner) => runner.gauges())];
   }
 
   *measure(): Generator<Measured, undefined, undefined> {
     for (const runner of this.#router.running) {
       try {
-        yield* runner.measure();
+        let bytes = 0;
+        for (const step of runner.measure()) {
+          bytes += step.bytes;
+          yield step;
+        }
+        if (runner.name !== this.#interceptorName) this.#measuredBytes.set(runner.name, bytes);
       } catch {
         // A state that cannot be measured cannot be saved either, and the failed snapshot is reported.
       }
