@@ -23,6 +23,7 @@ import type { Link } from "./connection/link.ts";
 import { OutageWatch } from "./connection/outage-watch.ts";
 import { PrimaryFinder, type PrimaryFinderOwner } from "./connection/primary-finder.ts";
 import { ReplyWindow } from "./connection/reply-window.ts";
+import { SilenceLimit } from "./connection/silence-limit.ts";
 import type { CallOptions, LiveSession, SessionChange } from "./contract.ts";
 import {
   causeOf,
@@ -58,9 +59,6 @@ interface Ending {
   /** The `end` under way on this connection. */
   xid: number | undefined;
 }
-
-/** Nobody is given more time to answer, however far away. */
-const MAX_SILENCE_MS = 8000;
 
 /** A body and what is around it fit into one frame. */
 const MAX_BODY_BYTES = MAX_FRAME_BYTES - 1024;
@@ -98,13 +96,13 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#environment = environment;
     this.#settings = settings;
     this.#observer = observer;
-    this.#addresses = new Addresses(addresses, environment.random());
+    this.#addresses = new Addresses(addresses);
     let xid = 0;
     this.#nextXid = () => ++xid;
     const authentication = new Authentication(options.credential, environment, this.#nextXid, this);
     this.#authentication = authentication;
-    const follow = { transport, environment, addresses: this.#addresses, authentication, machines, silenceMs };
-    this.#finder = new PrimaryFinder({ ...follow, mostSilenceMs: Math.min(MAX_SILENCE_MS, ttlMs / 3) }, this);
+    const follow = { transport, environment, addresses: this.#addresses, authentication, machines };
+    this.#finder = new PrimaryFinder({ ...follow, silence: new SilenceLimit(silenceMs, ttlMs) }, this);
     this.#keeper = new SessionKeeper({
       environment,
       ttlMs,
@@ -126,7 +124,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
       this.#deadlines.expire();
     });
     this.#hold = new Hold(environment, () => this.#tryAgain());
-    this.#send = (message) => this.#finder.home?.send(message);
+    this.#send = (message) => this.#finder.link?.send(message);
     this.#outages = options.onTrouble && new OutageWatch(environment, () => this.trouble, options.onTrouble);
   }
 
@@ -166,7 +164,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
 
   /** Answered once a node has accepted this client. */
   connect(call: Call): void {
-    if (this.#finder.home === undefined) this.#connecting.add(call);
+    if (this.#finder.link === undefined) this.#connecting.add(call);
     else call.answered(undefined);
   }
 
@@ -314,9 +312,9 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     if (this.#authentication.received(message)) return;
     if (message.type === "reply" || message.type === "answer" || message.type === "published")
       this.#window.received(message.body.length);
-    if (message.type === "sessionTicket") this.#ticketedLink = this.#finder.home;
+    if (message.type === "sessionTicket") this.#ticketedLink = this.#finder.link;
     const ending = this.#ending;
-    if (ending === undefined) this.#answers.received(message, this.#finder.home?.welcome);
+    if (ending === undefined) this.#answers.received(message, this.#finder.link?.welcome);
     else if (message.type === "ended" && message.xid === ending.xid) this.#finish();
     else if (message.type === "declined" && message.xid === ending.xid) this.#endDeclined(ending, message);
   }
@@ -338,28 +336,28 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#refusal = {
       code,
       text,
-      url: this.#finder.home?.url ?? "",
+      url: this.#finder.link?.url ?? "",
       since: this.#refusal?.since ?? this.#environment.now(),
     };
     this.#hold.start();
-    if (code === "BUSY") this.#finder.doubt();
-    if (code === "NOTPRIMARY") this.#finder.disown();
+    if (code === "BUSY") this.#finder.busy();
+    if (code === "NOTPRIMARY") this.#finder.deposed();
   }
 
   get #situation(): Situation {
-    const { home, isAtPrimary } = this.#finder;
+    const { link, isAtPrimary } = this.#finder;
     const refusal = this.#refusal;
     return {
       now: this.#environment.now(),
-      connection: home === undefined ? "none" : isAtPrimary ? "primary" : "other",
+      connection: link === undefined ? "none" : isAtPrimary ? "primary" : "other",
       missing: this.#finder.missing(),
-      url: home?.url,
-      quietMs: home?.quietMs ?? 0,
+      url: link?.url,
+      quietMs: link?.quietMs ?? 0,
       isPrimaryActive: this.#finder.isPrimaryActive,
       lacksLocalCluster: !this.#finder.hasConnected && this.#addresses.isLoopback,
       credentialProblem: this.#authentication.problem,
       // What another node has said may have been true long ago.
-      refusal: refusal?.url === home?.url ? refusal : undefined,
+      refusal: refusal?.url === link?.url ? refusal : undefined,
     };
   }
 
@@ -374,7 +372,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   }
 
   #sizeError(what: string, body: Uint8Array): ViewstampError | undefined {
-    const most = Math.min(MAX_BODY_BYTES, this.#finder.home?.welcome?.maxBodyBytes ?? MAX_BODY_BYTES);
+    const most = Math.min(MAX_BODY_BYTES, this.#finder.link?.welcome?.maxBodyBytes ?? MAX_BODY_BYTES);
     if (body.length <= most) return undefined;
     const message = `${what} is ${body.length} bytes when encoded, and the limit is ${most}; send less, or raise maxBodyBytes on all nodes`;
     return new ViewstampError("InvalidInput", message, { data: { bytes: body.length, most } });
@@ -382,31 +380,31 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
 
   /** Sends what can be sent. It leaves at the end of this turn, in one frame. */
   #pump(): void {
-    const { home } = this.#finder;
-    if (home === undefined || this.#finder.isMoving || !this.#authentication.prepareSend()) return;
+    const { link } = this.#finder;
+    if (link === undefined || this.#finder.isMoving || !this.#authentication.prepareSend()) return;
     const isServed = !this.#hold.isHeld && this.#finder.isAtPrimary;
-    if (isServed && home !== this.#ticketedLink) this.#presentTicket(home);
-    const maxInFlight = home.welcome?.relayedBy === undefined ? Number.POSITIVE_INFINITY : this.#window.size;
+    if (isServed && link !== this.#ticketedLink) this.#presentTicket(link);
+    const maxInFlight = link.welcome?.relayedBy === undefined ? Number.POSITIVE_INFINITY : this.#window.size;
     this.#questions.sendToAny(this.#send, maxInFlight);
     if (!isServed) return;
     const message = this.#keeper.ask();
-    if (message !== undefined) home.send(message);
+    if (message !== undefined) link.send(message);
     const session = this.#keeper.current;
     if (session?.at !== undefined) session.requests.sendUnsent(session.at, this.#send, maxInFlight);
     this.#questions.sendToPrimary(this.#send, maxInFlight);
-    this.#subscriptions.send(home, maxInFlight);
+    this.#subscriptions.send(link, maxInFlight);
     const ending = this.#ending;
     if (ending === undefined || ending.xid !== undefined) return;
     ending.xid = this.#nextXid();
-    home.send({ type: "end", xid: ending.xid, session: ending.session });
+    link.send({ type: "end", xid: ending.xid, session: ending.session });
   }
 
   /** A ticket gets no answer. It leaves together with the first keep-alive, so the connection does not look silent. */
-  #presentTicket(home: Link): void {
-    this.#ticketedLink = home;
+  #presentTicket(link: Link): void {
+    this.#ticketedLink = link;
     const session = this.#ending?.session ?? this.#keeper.current?.at;
     const ticket = session === undefined ? undefined : this.#keeper.ticketFor(session);
-    if (ticket !== undefined && home.speaks(2)) home.send(ticket);
+    if (ticket !== undefined && link.speaks(2)) link.send(ticket);
   }
 
   #tryAgain(): void {

@@ -25,37 +25,28 @@ export class Addresses {
   readonly #given: ReadonlySet<string>;
   /** The address under which each id was met, or was given. It wins over what news say: a proxy may be in between. */
   readonly #byId = new Map<NodeId, string>();
-  #next: number;
-  #nextGiven = 0;
 
-  /** `start` in [0, 1) chooses the address that is tried first. */
-  constructor(given: readonly GivenAddress[], start: number) {
+  constructor(given: readonly GivenAddress[]) {
     for (const { url, id } of given) {
       const name = canonicalUrl(url) ?? url;
       this.#known.set(name, { url, failure: undefined, rejection: undefined });
       if (id !== undefined) this.#byId.set(id, name);
     }
     this.#given = new Set(this.#known.keys());
-    this.#next = Math.floor(start * given.length);
   }
 
-  get size(): number {
-    return this.#known.size;
+  /** All addresses, the given ones first. */
+  get known(): string[] {
+    return [...this.#known.values()].map(({ url }) => url);
   }
 
-  get givenCount(): number {
-    return this.#given.size;
+  get given(): string[] {
+    return this.known.slice(0, this.#given.size);
   }
 
   /** Whether every given address is on this machine. */
   get isLoopback(): boolean {
     return [...this.#given].every((url) => /^wss?:\/\/(localhost|127(\.\d+){3}|\[::1\])[:/]/.test(url));
-  }
-
-  /** The next of the addresses that the user gave. */
-  nextGiven(): string {
-    const name = [...this.#given][this.#nextGiven++ % this.#given.size] as string;
-    return (this.#known.get(name) as Known).url;
   }
 
   /** The addresses at which the primary may be reachable: where it was given or met, and the one that it advertises. */
@@ -64,20 +55,10 @@ export class Addresses {
     return [...names].flatMap((name) => this.#known.get(name ?? "")?.url ?? []);
   }
 
-  /** The next address in turn that is not out. */
-  next(isOut: (url: string) => boolean): string | undefined {
-    const all = [...this.#known.values()];
-    for (let tried = 0; tried < all.length; tried++) {
-      const candidate = all[this.#next++ % all.length] as Known;
-      if (!isOut(candidate.url)) return candidate.url;
-    }
-    return undefined;
-  }
-
   /** Every address in turn, with those that failed last at the end. It does not advance the turn. */
-  byPreference(): string[] {
+  byPreference(start: number): string[] {
     const all = [...this.#known.values()];
-    const inTurn = [...all.splice(this.#next % all.length), ...all];
+    const inTurn = [...all.splice(start % all.length), ...all];
     return inTurn
       .sort((a, b) => Number(a.failure !== undefined) - Number(b.failure !== undefined))
       .map(({ url }) => url);

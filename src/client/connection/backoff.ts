@@ -6,7 +6,7 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
 
 const FIRST_MS = 5;
-const MAX_MS = 200;
+export const MAX_BACKOFF_MS = 200;
 
 export class Backoff {
   readonly #environment: Environment;
@@ -23,7 +23,7 @@ export class Backoff {
 
   /** Whether the next try waits as long as any. */
   get isLong(): boolean {
-    return this.#tries > 0 && backoffMs(FIRST_MS, this.#tries - 1) >= MAX_MS;
+    return this.#tries > 0 && backoffMs(FIRST_MS, this.#tries - 1) >= MAX_BACKOFF_MS;
   }
 
   tried(): void {
@@ -33,28 +33,8 @@ export class Backoff {
   /** How many milliseconds the next try waits, 0 for the first. Each call rolls the dice again. */
   delay(): number {
     if (this.#tries === 0) return 0;
-    return backoffMs(FIRST_MS, this.#tries - 1, { maxMs: MAX_MS, jitter: this.#environment.random() });
+    return backoffMs(FIRST_MS, this.#tries - 1, { maxMs: MAX_BACKOFF_MS, jitter: this.#environment.random() });
   }
-}
-
-/** The first failed dials are repeated at the pace of `Backoff`. A fail-over needs no more of them in a row. */
-const QUICK_DIALS = 6;
-/** A short outage is over within this many further dials. */
-const SHORT_OUTAGE_DIALS = 10;
-const SHORT_OUTAGE_MAX_MS = 1000;
-const OUTAGE_MAX_MS = 3000;
-
-/**
- * The least wait before the next dial after `failures` dials in a row did not reach a node. Chromium delays each new
- * WebSocket exponentially in the page's ratio of failed to successful dials, by 1 to 5 s once the ratio is 16. A client with
- * an open session passes `sessionTtlMs`, and dials often enough to reconnect before the session expires.
- */
-export function redialMs(failures: number, sessionTtlMs: number | undefined, environment: Environment): number {
-  const doublings = failures - QUICK_DIALS;
-  if (doublings < 0) return 0;
-  const idleMaxMs = doublings < SHORT_OUTAGE_DIALS ? SHORT_OUTAGE_MAX_MS : OUTAGE_MAX_MS;
-  const maxMs = sessionTtlMs === undefined ? idleMaxMs : Math.min(OUTAGE_MAX_MS, Math.max(MAX_MS, sessionTtlMs / 10));
-  return backoffMs(MAX_MS, doublings, { maxMs, jitter: environment.random() });
 }
 
 /** Holds everything back after a refusal, for as long as the back-off says. */

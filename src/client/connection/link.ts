@@ -54,7 +54,7 @@ export class Link implements ConnectionHandler {
   credential: string | undefined;
   credentialExpiresAt: number = Number.POSITIVE_INFINITY;
   readonly #environment: Environment;
-  #owner: LinkOwner;
+  readonly #owner: LinkOwner;
   readonly #options: LinkOptions;
   readonly #connection: Connection;
   #outbox: (ClientMessage | ConnectionMessage)[] = [];
@@ -99,10 +99,6 @@ export class Link implements ConnectionHandler {
     this.credential = credential;
     this.credentialExpiresAt =
       WakefulClock.of(this.#environment).earliest() + (expiresInMs ?? Number.POSITIVE_INFINITY);
-  }
-
-  handOver(owner: LinkOwner): void {
-    this.#owner = owner;
   }
 
   /** The first exchange is complete; from now on only unanswered questions make silence suspicious. */

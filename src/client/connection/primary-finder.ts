@@ -1,8 +1,7 @@
 /**
- * Finds the primary and stays connected to it. `home` is the connection in use. While it does not lead to a primary that
- * serves, a `scout` connection probes another address. A slow scout is kept, the next address is dialed beside it, and the
- * first to answer counts. A client that cannot reach the primary asks another node to relay its connection.
- * While the primary is slow to answer, a `Lookout` listens for its replacement.
+ * Finds the primary and stays connected to it. The client talks over one current connection. While that does not lead to a
+ * serving primary, probes ask other nodes, and the client moves to a node that is the primary or knows a newer view.
+ * `Candidates` holds the other connections, `nextDial` chooses the addresses, and `DialTimer` paces the dials.
  * @module
  */
 import type { News, ServerMessage } from "../../protocol/client-messages.ts";
@@ -11,30 +10,31 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { Welcome } from "../../protocol/hello.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
 import type { Transport } from "../../protocol/transport.ts";
-import type { ClusterId } from "../../protocol/view.ts";
+import { type ClusterId, sameIdentity } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import type { Addresses } from "./addresses.ts";
 import type { Authentication } from "./authentication.ts";
-import { Backoff, redialMs } from "./backoff.ts";
+import { Candidates } from "./candidates.ts";
 import { canonicalUrl } from "./cluster-list.ts";
-import { DirectRoute } from "./direct-route.ts";
-import { Lookout } from "./failover-watch.ts";
+import { DialTimer } from "./dial-timer.ts";
 import { patientTimer } from "./io-timer.ts";
 import { Link, type LinkEnd, type LinkOwner } from "./link.ts";
+import { type DialHistory, type DialState, nextDial, REDIAL_MS, type Route, wayToPrimary } from "./next-dial.ts";
+import type { SilenceLimit } from "./silence-limit.ts";
 
 export interface PrimaryFinderOwner {
-  /** There is a new home: nothing has been sent on it yet. */
+  /** There is a new current connection. Nothing has been sent on it yet. */
   arrived(): void;
-  /** Home is gone: what was sent and not answered is to be sent again. */
+  /** The current connection is gone, so unanswered messages must be sent again. */
   left(): void;
-  /** Home is the primary, and it is worth a try even if it refused a moment ago. */
+  /** The current node is the primary and worth another try, even if it refused a moment ago. */
   woken(): void;
-  /** From home only; news are not among it. */
+  /** Receives the messages of the current connection, except cluster info. */
   received(message: ServerMessage): void;
   frameDone(): void;
-  /** Every known address refuses this client for good. */
+  /** Every known address refuses this client permanently. */
   refusedEverywhere(error: ViewstampError): void;
-  /** Whether something sent to home has no answer yet. */
+  /** Whether a message on the current connection has no answer yet. */
   isWaiting(): boolean;
   /** The TTL of the open session, if there is one. */
   readonly sessionTtlMs: number | undefined;
@@ -46,188 +46,354 @@ export interface PrimaryFinderOptions {
   readonly addresses: Addresses;
   readonly authentication: Authentication;
   readonly machines: readonly MachineVersion[];
-  readonly silenceMs: number;
-  /** What was learned of slow answers must not have the session end before a dead home is noticed. */
-  readonly mostSilenceMs: number;
+  readonly silence: SilenceLimit;
 }
 
-/** From the dial to the first news, over TLS from far away. */
+/** The limit from the dial to the first cluster info. It allows for TLS over a long distance. */
 const HELLO_MS = 4000;
-/** After this long another address is tried beside it. */
-const PATIENCE_MS = 500;
-/** After this long more the same address is dialed once more: its way may have been broken only then. */
-const AGAIN_MS = 1000;
-/** A primary that answers BUSY for this long may be cut off from the others: ask them. */
-const DOUBT_MS = 200;
-/** So often in a row, then ever more rarely: thousands of clients would keep the others from getting it to work again. */
-const DOUBTS_IN_A_ROW = 5;
-const MAX_DOUBLINGS = 4;
-/** Every address refuses this client: how long until all are asked anew. */
+/** If a probe has no answer after this long, another address is dialed as well. */
+const SLOW_PROBE_MS = 500;
+/** The wait before the next dial after every address has refused this client. */
 const REFUSED_PAUSE_MS = 1000;
+/** The pause between `failover` candidates. It doubles, so that the clients of an overloaded primary do not flood the backups. */
+const FAILOVER_PAUSE_MS = 10_000;
+/** The pause between `direct` candidates. Most relayed clients never reach the primary, and browsers throttle failing dials. */
+const DIRECT_PAUSE_MS = 5000;
+const MAX_PAUSE_MS = 300_000;
+const NEVER: number = Number.NEGATIVE_INFINITY;
 
-/** How long a client waits that a full node has sent away; doubled each time, up to the second. */
-const FULL_PAUSE_MS = 1000;
-const MAX_FULL_PAUSE_MS = 16_000;
-
-/** The least time between two requests for a relay to the same primary. */
-const RELAY_AGAIN_MS = 250;
-/** The most dials to one address that the transport has not completed, as during a slow DNS look-up. */
-const MAX_DIALING = 2;
-
-/** The pause between lookouts for one primary. It doubles, so that the clients of an overloaded primary do not flood the backups. */
-const LOOKOUT_PAUSE_MS = 10_000;
-const MAX_LOOKOUT_PAUSE_MS = 300_000;
-
-/**
- * How the client last reached a primary. `direct`: at the address that the primary advertises. `relayed`: through another
- * node. `unknown`: neither so far, so the given addresses may be those of a load balancer.
- */
-type Route = "unknown" | "direct" | "relayed";
+/** The connection in use, and everything that ends with it. */
+interface Current {
+  readonly link: Link;
+  readonly welcome: Welcome;
+  /** The newest cluster info that this node has sent, and when. */
+  info: News;
+  infoAt: number;
+  /** `busy` and `deposed`: the newest view names this node as the primary, but it has answered BUSY or NOTPRIMARY. */
+  standing: "good" | "busy" | "deposed";
+  readonly failover: { attempts: number; nextAt: number };
+  /** `urls` are the primary's own addresses, if this connection is relayed. */
+  readonly direct: { urls: readonly string[]; failures: number; timer: Timer | undefined };
+}
 
 export class PrimaryFinder implements LinkOwner {
   readonly #options: PrimaryFinderOptions;
   readonly #owner: PrimaryFinderOwner;
-  readonly #backoff: Backoff;
-  #home: Link | undefined;
-  /** The newest news that home itself has sent. */
-  #homeNews: News | undefined;
-  #homeToldAt = 0;
-  #scout: Link | undefined;
-  #impatience: Timer | undefined;
-  /** Scouts that take long, and since when: nothing has been heard of them yet. */
-  readonly #late: Map<Link, number> = new Map();
-  /** The newest of all news. */
-  #news: News | undefined;
-  #retry: Timer | undefined;
-  #closed = false;
-  /** `disowned`: it said NOTPRIMARY although the news say that it is. `doubted`: it is BUSY. */
-  #trust: "trusted" | "doubted" | "disowned" = "trusted";
-  /** The primary's address failed since the newest news: look elsewhere first. */
+  readonly #candidates: Candidates = new Candidates();
+  readonly #timer: DialTimer;
+  /** `starting`: no node has accepted this client yet. */
+  #phase: "starting" | "running" | "closed" = "starting";
+  #current: Current | undefined;
+  /** The newest cluster info from any node. */
+  #info: News | undefined;
+  /** The primary's address, if it has failed since that info arrived. */
   #failedPrimary: string | undefined;
-  /** Home was lost: the next address to try is another one. */
-  #lostHome: string | undefined;
-  /** How often nodes were full since one that leads has taken this client. */
-  #full = 0;
-  /** What the next home may take for an answer. */
-  #silenceMs: number;
-  /** The last home, if it fell silent. */
-  #silentUrl: string | undefined;
-  /** How often others were asked in vain whether home is right to be busy. */
-  #doubts = 0;
   /**
-   * Of the cluster that has done something for this client. What a node alone says before may come to nothing: a founder that
-   * loses its disk founds another.
+   * The cluster that has served this client. An id from a handshake alone does not count: a node that bootstraps a cluster
+   * and then loses its disk bootstraps another.
    */
   #clusterId: ClusterId | undefined;
   #route: Route = "unknown";
-  /** Exists only while home is relayed. */
-  #direct: DirectRoute | undefined;
-  /** Exists only while home is overdue. */
-  #lookout: Lookout | undefined;
-  /** How many lookouts there have been for this home, and when the next may start. */
-  #lookouts = 0;
-  #nextLookoutAt = 0;
-  /** When home's address was last dialed for a relay to the primary of the newest view. */
-  #relayAskedAt: number = Number.NEGATIVE_INFINITY;
-  /** Dials in a row that reached no node. */
-  #failedDials = 0;
-  #hasConnected = false;
-  #lastDialed: string | undefined;
+  #history: DialHistory;
 
   constructor(options: PrimaryFinderOptions, owner: PrimaryFinderOwner) {
+    const { addresses, environment } = options;
     this.#options = options;
     this.#owner = owner;
-    this.#backoff = new Backoff(options.environment);
-    this.#silenceMs = options.silenceMs;
+    this.#timer = new DialTimer(environment, () => this.#probe === undefined && this.#dial());
+    // Clients start at random addresses, which spreads them over the nodes.
+    const nextKnown = Math.floor(environment.random() * addresses.given.length);
+    this.#history = { nextKnown, nextGiven: 0, lastUrl: undefined, lostUrl: undefined, relayAskedAt: NEVER };
   }
 
-  /** The connection to talk over, to the primary or not; `undefined` while no node has accepted this client. */
-  get home(): Link | undefined {
-    return this.#home;
+  /** The current connection, which may lead to any node. */
+  get link(): Link | undefined {
+    return this.#current?.link;
   }
 
-  /** Whether home is the primary, as far as anyone has said. */
+  /** Whether the current node is the primary, as far as the client knows. */
   get isAtPrimary(): boolean {
-    const welcome = this.#home?.welcome;
-    return welcome !== undefined && this.#trust !== "disowned" && this.#news?.primary === welcome.node.id;
+    const current = this.#current;
+    return current !== undefined && current.standing !== "deposed" && this.#info?.primary === current.welcome.node.id;
   }
 
-  /** Whether the primary says that it takes requests. */
+  /** Whether the primary reports that it takes requests. */
   get isPrimaryActive(): boolean {
-    return this.#news?.active ?? false;
+    return this.#info?.active ?? false;
   }
 
   /** Whether any node has ever accepted this client. */
   get hasConnected(): boolean {
-    return this.#hasConnected;
+    return this.#phase !== "starting";
   }
 
   /**
-   * Whether a direct connection is about to replace a relayed home. Nothing new is sent meanwhile: a command that was in
+   * Whether a direct connection is about to replace a relayed one. Nothing new is sent meanwhile: a command that was in
    * flight during the move would have an unknown outcome.
    */
   get isMoving(): boolean {
-    return this.#direct?.isReady ?? false;
+    return this.#candidates.find("ready") !== undefined;
   }
 
   /** The addresses that have not answered, and why. */
   missing(): { readonly url: string; readonly reason: string }[] {
     const reasons = new Map(this.#options.addresses.missing().map(({ url, reason }) => [url, reason]));
-    for (const scout of [...this.#late.keys(), this.#scout]) {
-      const isNews = scout !== undefined && (scout !== this.#scout || !reasons.has(scout.url));
-      if (isNews && scout.dialing !== undefined) reasons.set(scout.url, `still waiting for ${scout.dialing}`);
+    for (const { link, purpose } of this.#candidates.all("slow", "probe")) {
+      if (link.dialing === undefined || (purpose === "probe" && reasons.has(link.url))) continue;
+      reasons.set(link.url, `still waiting for ${link.dialing}`);
     }
     return [...reasons].map(([url, reason]) => ({ url, reason }));
   }
 
   /** Starts the search, or resumes it once there is a credential. */
   start(): void {
-    if (this.#retry === undefined) this.#look();
+    if (!this.#timer.isSet) this.#search();
   }
 
   close(reason: string): void {
-    if (this.#closed) return;
-    this.#closed = true;
-    this.#cancelRetry();
-    this.#dropScouts(reason);
-    this.#home?.drop(reason);
-    this.#setHome(undefined);
+    if (this.#phase === "closed") return;
+    this.#phase = "closed";
+    this.#stopSearch(reason);
+    this.link?.drop(reason);
+    this.#setCurrent(undefined);
   }
 
-  /** The primary did what it was asked: there is no doubt, and the next trouble is met without delay. */
+  /** The primary has served a request. */
   progress(): void {
-    // Not from its welcome, which may be older than the cluster.
-    this.#clusterId ??= this.#homeNews?.clusterId || undefined;
-    this.#backoff.reset();
-    this.#doubts = 0;
-    if (this.#trust !== "doubted") return;
-    this.#trust = "trusted";
-    this.#look();
+    const current = this.#current;
+    // The handshake may be older than the cluster, so the id comes from the cluster info.
+    this.#clusterId ??= current?.info.clusterId || undefined;
+    this.#timer.reset();
+    if (current?.standing !== "busy") return;
+    current.standing = "good";
+    this.#search();
   }
 
-  /** Home answered BUSY as the primary. */
-  doubt(): void {
-    if (this.#closed || !this.isAtPrimary || this.#trust === "doubted") return;
-    this.#trust = "doubted";
-    if (this.#scout === undefined) this.#lookAfter(this.#doubtMs());
+  /** The current node has answered BUSY. */
+  busy(): void {
+    const current = this.#current;
+    if (current?.standing !== "good" || !this.isAtPrimary) return;
+    current.standing = "busy";
+    if (this.#probe === undefined) this.#timer.set(this.#timer.busyMs());
   }
 
-  /** Home answered NOTPRIMARY. */
-  disown(): void {
-    if (this.#closed || !this.isAtPrimary) return;
-    this.#trust = "disowned";
-    this.#cancelRetry();
-    this.#look();
+  /** The current node has answered NOTPRIMARY. */
+  deposed(): void {
+    if (this.#current === undefined || !this.isAtPrimary) return;
+    this.#current.standing = "deposed";
+    this.#timer.cancel();
+    this.#search();
   }
 
   welcomed(link: Link, welcome: Welcome): void {
-    this.#failedDials = 0;
-    if (this.#isForeign(link, welcome.clusterId)) return;
+    const purpose = this.#candidates.get(link)?.purpose;
+    if (purpose === "failover") return;
+    if (purpose === "direct") {
+      const current = this.#current as Current;
+      if (!sameIdentity(welcome.node, current.welcome.node)) this.#retryDirect(current);
+      return;
+    }
+    this.#timer.failedDials = 0;
+    if (this.#dropIfForeign(link, welcome.clusterId)) return;
     this.#options.addresses.welcomed(link.url, welcome.relayedBy ?? welcome.node.id);
   }
 
-  /** Whether it is of another cluster than the one this client began with: then it is left. */
-  #isForeign(link: Link, clusterId: ClusterId | undefined): boolean {
+  received(link: Link, message: ServerMessage): void {
+    if (message.type !== "news") {
+      if (link === this.link) this.#owner.received(message);
+      return;
+    }
+    const candidate = this.#candidates.get(link);
+    switch (candidate?.purpose) {
+      case "failover":
+        return this.#onFailoverInfo(link, candidate.info, message);
+      case "direct":
+        link.settled();
+        this.#candidates.set({ link, purpose: "ready" });
+        return this.#moveIfDrained();
+      case "ready":
+        return;
+      default:
+        return this.#onInfo(link, message);
+    }
+  }
+
+  frameDone(link: Link): void {
+    if (link !== this.link) return;
+    this.#candidates.drop("failover");
+    this.#owner.frameDone();
+    this.#moveIfDrained();
+  }
+
+  isWaiting(link: Link): boolean {
+    return link === this.link && this.#owner.isWaiting();
+  }
+
+  /**
+   * Listens at another node while the primary is slow to answer. Nodes push each new view to their clients, so the client
+   * learns of a fail-over as it happens, and keeps its connection to a primary that is only slow.
+   */
+  overdue(link: Link): void {
+    const { addresses, environment } = this.#options;
+    const info = this.#info;
+    // A relay closes the connection by itself when the primary changes.
+    if (info === undefined || !this.isAtPrimary || this.#route === "relayed") return;
+    const { failover } = this.#current as Current;
+    const now = environment.now();
+    if (now < failover.nextAt || this.#candidates.find("failover") !== undefined) return;
+    const pause = { maxMs: MAX_PAUSE_MS, jitter: environment.random() };
+    failover.nextAt = now + backoffMs(FAILOVER_PAUSE_MS, failover.attempts++, pause);
+    const toPrimary = [link.url, ...addresses.routesTo(info)];
+    const urls = addresses.byPreference(this.#history.nextKnown).filter((url) => !toPrimary.includes(url));
+    this.#dialFailover(info, urls);
+  }
+
+  ended(link: Link, end: LinkEnd): void {
+    if (this.#phase === "closed") return;
+    const candidate = this.#candidates.get(link);
+    this.#candidates.remove(link);
+    switch (candidate?.purpose) {
+      case "failover":
+        return this.#dialFailover(candidate.info, candidate.urls);
+      case "direct":
+      case "ready":
+        return this.#retryDirect(this.#current as Current);
+      default:
+        return this.#onFailure(link, end);
+    }
+  }
+
+  get #probe(): Link | undefined {
+    return this.#candidates.find("probe");
+  }
+
+  /** Unless the client is at a serving primary, makes sure that a probe is open or the timer is set. */
+  #search(): void {
+    if (this.#phase === "closed") return;
+    const standing = this.#current?.standing;
+    if (this.isAtPrimary && standing === "good") return this.#stopSearch("not needed");
+    const probe = this.#probe;
+    if (probe !== undefined && (wayToPrimary(this.#dialState()) ?? probe.url) === probe.url) return;
+    this.#candidates.drop("probe", "the primary is elsewhere");
+    const timer = this.#timer;
+    const usualMs = standing === "busy" ? timer.busyMs() : timer.backoff.delay();
+    const waitMs = Math.max(usualMs, timer.outageMs(this.#owner.sessionTtlMs));
+    if (waitMs === 0) this.#dial();
+    else if (!timer.isSet) timer.set(waitMs);
+  }
+
+  #stopSearch(reason: string): void {
+    this.#timer.cancel();
+    this.#candidates.drop("probe", reason);
+    this.#candidates.drop("slow", reason);
+  }
+
+  #dial(): void {
+    const { authentication, environment } = this.#options;
+    this.#timer.cancel();
+    if (!authentication.prepareDial()) return;
+    this.#timer.backoff.tried();
+    const { url, relay, history } = nextDial(this.#dialState());
+    this.#history = history;
+    if (url === undefined) {
+      this.#retryDeposed();
+      return this.#search();
+    }
+    if (this.#current?.standing === "busy") this.#timer.busyProbes++;
+    const link = this.#connect(url, relay);
+    const timer = patientTimer(environment, SLOW_PROBE_MS, () => this.#onSlowProbe(link));
+    this.#candidates.set({ link, purpose: "probe", timer });
+  }
+
+  #dialState(): DialState {
+    const { addresses, environment, silence } = this.#options;
+    const current = this.#current;
+    const now = environment.now();
+    const url = this.#primaryUrl;
+    const isNamed = this.#info?.primary === current?.welcome.node.id;
+    return {
+      now,
+      route: this.#route,
+      known: addresses.known,
+      given: addresses.given,
+      primary: this.#info?.primary ? { url: url === this.#failedPrimary ? undefined : url } : undefined,
+      current: current && {
+        url: current.link.url,
+        role: !isNamed ? "other" : current.standing === "good" ? "primary" : current.standing,
+        canRelay: current.link.speaks(2),
+        mayBeDead: !isNamed && now - current.infoAt >= silence.minMs,
+      },
+      slowDials: this.#candidates
+        .all("slow")
+        .map(({ link, since }) => ({ url: link.url, since, isDialing: link.dialing !== undefined })),
+      hasDialFailed: this.#timer.failedDials > 0,
+      history: this.#history,
+    };
+  }
+
+  #connect(url: string, relay = false): Link {
+    const { authentication, environment, machines, silence, transport } = this.#options;
+    const greeting = { credential: authentication.credential, machines, clusterId: this.#clusterId, relay };
+    return new Link(transport, environment, { url, greeting, helloMs: HELLO_MS, silenceMs: silence.ms }, this);
+  }
+
+  get #primaryUrl(): string | undefined {
+    return this.#info && this.#options.addresses.ofPrimary(this.#info);
+  }
+
+  /** If `url` is the primary's address, prefers other addresses until the next view. Returns whether it is. */
+  #avoidIfPrimary(url: string): boolean {
+    const isPrimary = url === this.#primaryUrl;
+    if (isPrimary) this.#failedPrimary = url;
+    return isPrimary;
+  }
+
+  #onSlowProbe(link: Link): void {
+    const { addresses, environment } = this.#options;
+    this.#candidates.set({ link, purpose: "slow", since: environment.now() });
+    this.#avoidIfPrimary(link.url);
+    addresses.delayed(link.url, `no answer within ${SLOW_PROBE_MS} ms`);
+    const rejection = this.#current === undefined ? addresses.rejection() : undefined;
+    if (rejection?.code === "Unauthorized") this.#refusedEverywhere(rejection);
+    else this.#search();
+  }
+
+  /** A probe or the current connection has ended. */
+  #onFailure(link: Link, end: LinkEnd): void {
+    const { addresses, authentication, silence } = this.#options;
+    const timer = this.#timer;
+    const isUnauthorized = end.rejection?.code === "Unauthorized";
+    if (isUnauthorized && authentication.replaceRejected(link)) return this.#search();
+    const isPrimary = this.#avoidIfPrimary(link.url);
+    addresses.failed(link.url, end.reason, end.rejection);
+    if (link === this.link) {
+      timer.failedDials = 0;
+      this.#history = { ...this.#history, lostUrl: link.url };
+      silence.learn(link, end);
+      this.#setCurrent(undefined);
+      // The timer may have been set far ahead for a busy primary.
+      timer.cancel();
+      this.#owner.left();
+    } else if (!link.hasOpened) timer.failedDials++;
+    // If the primary refuses the credential, it does not help that another node has accepted it.
+    const isFinal = isUnauthorized && !this.isAtPrimary && (isPrimary || link.url === this.link?.url);
+    const rejection = isFinal ? end.rejection : this.#current === undefined ? addresses.rejection() : undefined;
+    // After a refusal by a full node another one may have room. A client that is connected already needs the primary itself.
+    const isFull = end.kind === "full" && (++timer.fullRefusals >= addresses.known.length || this.link !== undefined);
+    if (isFull) timer.set(timer.fullMs());
+    else if (rejection === undefined) this.#search();
+    else this.#refusedEverywhere(rejection);
+  }
+
+  #refusedEverywhere(error: ViewstampError): void {
+    this.#options.addresses.forgetRejections();
+    this.#timer.backoff.reset();
+    this.#timer.set(REFUSED_PAUSE_MS);
+    this.#owner.refusedEverywhere(error);
+  }
+
+  /** Ends a link to another cluster than the one that has served this client. Returns whether it did. */
+  #dropIfForeign(link: Link, clusterId: ClusterId | undefined): boolean {
     if (clusterId === undefined || this.#clusterId === undefined || clusterId === this.#clusterId) return false;
     const reason = `${link.url} belongs to cluster ${clusterId}, but this client first connected to cluster ${this.#clusterId}; correct the addresses, or connect a new client`;
     const rejection = new ViewstampError("WrongCluster", reason, { data: { url: link.url } });
@@ -236,202 +402,77 @@ export class PrimaryFinder implements LinkOwner {
     return true;
   }
 
-  received(link: Link, message: ServerMessage): void {
-    if (message.type === "news") this.#told(link, message);
-    else if (link === this.#home) this.#owner.received(message);
-  }
-
-  frameDone(link: Link): void {
-    if (link !== this.#home) return;
-    this.#stopLookout();
-    this.#owner.frameDone();
-    this.#moveIfDrained();
-  }
-
-  overdue(home: Link): void {
-    const { addresses, authentication, environment } = this.#options;
-    const news = this.#news;
-    // A relay closes the connection by itself when the primary changes.
-    if (news === undefined || !this.isAtPrimary || this.#route === "relayed" || this.#lookout !== undefined) return;
-    const now = environment.now();
-    if (this.#lookouts > 0 && now < this.#nextLookoutAt) return;
-    const pause = { maxMs: MAX_LOOKOUT_PAUSE_MS, jitter: environment.random() };
-    this.#nextLookoutAt = now + backoffMs(LOOKOUT_PAUSE_MS, this.#lookouts++, pause);
-    const toPrimary = [home.url, ...addresses.routesTo(news)];
-    const urls = addresses.byPreference().filter((url) => !toPrimary.includes(url));
-    this.#lookout = new Lookout({
-      news,
-      dial: (owner) => {
-        const url = urls.shift();
-        return url !== undefined && authentication.prepareDial() ? this.#connect(url, false, owner) : undefined;
-      },
-      replaced: (link, newer) => {
-        this.#dropScout("the primary is elsewhere");
-        this.#scout = link;
-        link.handOver(this);
-        this.welcomed(link, link.welcome as Welcome);
-        if (this.#scout === link) this.#told(link, newer);
-      },
-    });
-  }
-
-  #stopLookout(): void {
-    this.#lookout?.stop();
-    this.#lookout = undefined;
-  }
-
-  isWaiting(link: Link): boolean {
-    return link === this.#home && this.#owner.isWaiting();
-  }
-
-  ended(link: Link, end: LinkEnd): void {
-    if (this.#closed) return;
-    const { addresses, authentication } = this.#options;
-    const isUnauthorized = end.rejection?.code === "Unauthorized";
-    if (isUnauthorized && authentication.replaceRejected(link)) {
-      this.#recall(link);
-      this.#look();
-      return;
-    }
-    const isPrimary = this.#news !== undefined && addresses.ofPrimary(this.#news) === link.url;
-    if (isPrimary) this.#failedPrimary = link.url;
-    addresses.failed(link.url, end.reason, end.rejection);
-    if (link === this.#home) this.#failedDials = 0;
-    else if (!link.hasOpened) this.#failedDials++;
-    this.#recall(link);
-    if (link === this.#home) {
-      this.#lostHome = link.url;
-      this.#learnSilence(link, end);
-      this.#setHome(undefined);
-      this.#homeNews = undefined;
-      this.#trust = "trusted";
-      // What was planned for a busy home may be far off.
-      this.#cancelRetry();
-      this.#owner.left();
-    }
-    // If the primary refuses the credential, it does not help that another node has accepted it.
-    const isFinal = isUnauthorized && !this.isAtPrimary && (isPrimary || link.url === this.#home?.url);
-    const rejection = isFinal ? end.rejection : this.#home === undefined ? addresses.rejection() : undefined;
-    if (end.kind === "full" && this.#isSentAway()) this.#lookAfter(this.#fullPauseMs());
-    else if (rejection === undefined) this.#look();
-    else this.#refusedEverywhere(rejection);
-  }
-
-  /** It is a scout no more; whether it was one. */
-  #recall(link: Link): boolean {
-    if (link !== this.#scout) return this.#late.delete(link);
-    this.#scout = undefined;
-    this.#impatience?.cancel();
-    return true;
-  }
-
-  #becomeLate(scout: Link): void {
-    const { addresses } = this.#options;
-    this.#scout = undefined;
-    this.#late.set(scout, this.#options.environment.now());
-    if (this.#news !== undefined && addresses.ofPrimary(this.#news) === scout.url) this.#failedPrimary = scout.url;
-    addresses.delayed(scout.url, `no answer within ${PATIENCE_MS} ms`);
-    const rejection = this.#home === undefined ? addresses.rejection() : undefined;
-    if (rejection?.code === "Unauthorized") this.#refusedEverywhere(rejection);
-    else this.#look();
-  }
-
-  /**
-   * A home that never answered was perhaps too far away for its time limit: the next has twice as much. So was one that has fallen
-   * silent twice: what it was sent may take that long.
-   */
-  #learnSilence({ slowestMs, url }: Link, { kind }: LinkEnd): void {
-    const isTooFar = kind === "silent" && (slowestMs === undefined || url === this.#silentUrl);
-    this.#silentUrl = kind === "silent" ? url : undefined;
-    const { silenceMs, mostSilenceMs } = this.#options;
-    const learned = 2 * (isTooFar ? this.#silenceMs : (slowestMs ?? 0));
-    this.#silenceMs = Math.max(silenceMs, Math.min(mostSilenceMs, learned));
-  }
-
-  /** Another node may have room, unless it is the one that leads that has not. */
-  #isSentAway(): boolean {
-    this.#full++;
-    return this.#home !== undefined || this.#full >= this.#options.addresses.size;
-  }
-
-  #fullPauseMs(): number {
-    const jitter = this.#options.environment.random();
-    return backoffMs(FULL_PAUSE_MS, this.#full - 1, { maxMs: MAX_FULL_PAUSE_MS, jitter });
-  }
-
-  #refusedEverywhere(error: ViewstampError): void {
-    this.#options.addresses.forgetRejections();
-    this.#backoff.reset();
-    this.#lookAfter(REFUSED_PAUSE_MS);
-    this.#owner.refusedEverywhere(error);
-  }
-
-  #told(link: Link, news: News): void {
-    // When it was greeted the cluster may not have been founded yet.
-    if (this.#isForeign(link, news.clusterId || undefined)) return;
-    const known = this.#isOfAnother(link, news) ? -1 : (this.#news?.vid ?? -1);
-    if (news.vid >= known) this.#news = news;
-    if (news.vid > known) {
-      this.#options.addresses.learn(news);
+  /** Handles cluster info from a probe or from the current connection. */
+  #onInfo(link: Link, info: News): void {
+    // The cluster may not have existed yet at the time of the handshake.
+    if (this.#dropIfForeign(link, info.clusterId || undefined)) return;
+    const current = this.#current;
+    const isPrimary = info.primary === link.welcome?.node.id;
+    // Views of different clusters do not compare. After a restore, a node that was left out may know a later view of the
+    // old cluster, so a primary that answers for another cluster wins.
+    const isNewCluster = isPrimary && Boolean(this.#info?.clusterId) && info.clusterId !== this.#info?.clusterId;
+    const knownVid = isNewCluster ? -1 : (this.#info?.vid ?? -1);
+    if (info.vid >= knownVid) this.#info = info;
+    if (info.vid > knownVid) {
+      this.#options.addresses.learn(info);
       this.#failedPrimary = undefined;
-      this.#trust = "trusted";
-      this.#backoff.reset();
-      this.#doubts = 0;
-      this.#failedDials = 0;
-      this.#relayAskedAt = Number.NEGATIVE_INFINITY;
+      if (current !== undefined) current.standing = "good";
+      this.#timer.reset();
+      this.#timer.failedDials = 0;
+      this.#history = { ...this.#history, relayAskedAt: NEVER };
     }
-    if (this.#recall(link)) this.#judge(link, news);
-    else if (link === this.#home) this.#toldAtHome(link, news);
-    this.#look();
-  }
-
-  /**
-   * The primary of another cluster than the news are of: a node that was forgotten when a backup was restored knows a later view of
-   * the old one, and whoever leads the new one is there to be asked. Views of different clusters do not compare.
-   */
-  #isOfAnother(link: Link, { clusterId, primary }: News): boolean {
-    const known = this.#news?.clusterId ?? "";
-    return known !== "" && clusterId !== known && primary === link.welcome?.node.id;
-  }
-
-  #toldAtHome(home: Link, news: News): void {
-    this.#homeNews = news;
-    this.#homeToldAt = this.#options.environment.now();
-    const isPrimary = news.primary === home.welcome?.node.id;
-    if (isPrimary && (this.#trust === "disowned" || news.active)) this.#trust = "trusted";
-    if (this.isAtPrimary) this.#owner.woken();
-  }
-
-  /** Moves to the scout if it is the primary or knows more than home does. */
-  #judge(scout: Link, news: News): void {
-    const isPrimary = news.primary === scout.welcome?.node.id && news.vid === this.#news?.vid;
-    const former = this.#home;
-    const isElsewhere = former !== undefined && former.url !== scout.url;
-    if (isElsewhere && !isPrimary && news.vid <= (this.#homeNews?.vid ?? -1)) {
-      scout.drop("knows no more than another node");
-      // The news are old: whoever they call the primary is one no more, and home may be long dead without a word.
-      if (this.#news !== undefined && this.#options.addresses.ofPrimary(this.#news) === scout.url)
-        this.#failedPrimary = scout.url;
-      if (news.primary === former.welcome?.node.id) this.#reown();
-      // Who answers at once is not to be asked again and again for all that do not.
-      if (this.#late.size > 0 && this.#backoff.isLong) this.#lookAfter(AGAIN_MS);
-      return;
+    if (this.#candidates.remove(link)) this.#onProbeAnswer(link, info, isPrimary && info.vid === this.#info?.vid);
+    else if (link === current?.link) {
+      current.info = info;
+      current.infoAt = this.#options.environment.now();
+      if (isPrimary && (current.standing === "deposed" || info.active)) current.standing = "good";
+      if (this.isAtPrimary) this.#owner.woken();
     }
-    if (isPrimary) this.#full = 0;
-    this.#moveTo(scout, news);
+    this.#search();
   }
 
-  #moveTo(link: Link, news: News): void {
-    const former = this.#home;
-    this.#homeNews = news;
-    this.#homeToldAt = this.#options.environment.now();
-    this.#trust = "trusted";
+  /** Moves to the probed node if it is the primary, or knows a newer view than the current node. */
+  #onProbeAnswer(link: Link, info: News, isPrimary: boolean): void {
+    const current = this.#current;
+    if (isPrimary) this.#timer.fullRefusals = 0;
+    if (isPrimary || current === undefined || current.link.url === link.url || info.vid > current.info.vid)
+      return this.#moveTo(link, info);
+    link.drop("knows no more than another node");
+    // If the newest view names this node, that view is out of date, and the current node may be long dead.
+    this.#avoidIfPrimary(link.url);
+    if (info.primary === current.welcome.node.id) this.#retryDeposed();
+    // While other addresses are slow, the one node that answers at once must not get all the probes.
+    if (this.#candidates.find("slow") !== undefined && this.#timer.backoff.isLong) this.#timer.set(REDIAL_MS);
+  }
+
+  /** No node knows another primary, so a node that answered NOTPRIMARY is tried again. */
+  #retryDeposed(): void {
+    if (this.#current?.standing !== "deposed") return;
+    this.#current.standing = "busy";
+    this.#owner.woken();
+  }
+
+  #moveTo(link: Link, info: News): void {
+    const { addresses, environment } = this.#options;
+    const former = this.link;
+    const current: Current = {
+      link,
+      welcome: link.welcome as Welcome,
+      info,
+      infoAt: environment.now(),
+      standing: "good",
+      failover: { attempts: 0, nextAt: NEVER },
+      direct: { urls: [], failures: 0, timer: undefined },
+    };
     this.#failedPrimary = undefined;
-    this.#hasConnected = true;
+    this.#phase = "running";
     link.settled();
-    this.#setHome(link);
-    if (link.welcome?.relayedBy !== undefined) this.#relayed(link, link.welcome, news);
-    else if (this.isAtPrimary && canonicalUrl(link.url) === canonicalUrl(news.primaryUrl)) this.#route = "direct";
+    this.#setCurrent(current);
+    if (current.welcome.relayedBy !== undefined) {
+      this.#route = "relayed";
+      current.direct.urls = addresses.routesTo(info).filter((url) => url !== link.url);
+      if (current.direct.urls.length > 0) this.#dialDirect(current);
+    } else if (this.isAtPrimary && canonicalUrl(link.url) === canonicalUrl(info.primaryUrl)) this.#route = "direct";
     if (former !== undefined) {
       this.#owner.left();
       former.drop("moving to another node");
@@ -439,185 +480,53 @@ export class PrimaryFinder implements LinkOwner {
     this.#owner.arrived();
   }
 
-  #setHome(link: Link | undefined): void {
-    this.#direct?.stop();
-    this.#direct = undefined;
-    this.#stopLookout();
-    this.#lookouts = 0;
-    this.#home = link;
-    this.#options.authentication.attach(link);
+  /** Also ends the candidates that exist only for the former connection. */
+  #setCurrent(current: Current | undefined): void {
+    this.#current?.direct.timer?.cancel();
+    for (const purpose of ["direct", "ready", "failover"] as const) this.#candidates.drop(purpose);
+    this.#current = current;
+    this.#options.authentication.attach(current?.link);
   }
 
-  /** Home is relayed. The client uses it at once, and tries the primary's own address in the background. */
-  #relayed(home: Link, { node: primary }: Welcome, news: News): void {
-    const { addresses, authentication, environment } = this.#options;
-    this.#route = "relayed";
-    const urls = addresses.routesTo(news).filter((url) => url !== home.url);
-    if (urls.length === 0) return;
-    this.#direct = new DirectRoute({
-      environment,
-      primary,
-      urls,
-      dial: (url, owner) => (authentication.prepareDial() ? this.#connect(url, false, owner) : undefined),
-      ready: () => this.#moveIfDrained(),
-    });
+  #dialFailover(info: News, urls: string[]): void {
+    const url = urls.shift();
+    if (url === undefined || !this.#options.authentication.prepareDial()) return;
+    this.#candidates.set({ link: this.#connect(url), purpose: "failover", info, urls });
   }
 
+  /** If the new view replaces the primary, the link becomes a probe that has just answered. */
+  #onFailoverInfo(link: Link, known: News, info: News): void {
+    link.settled();
+    if (info.clusterId !== known.clusterId || info.vid <= known.vid || info.primary === known.primary) return;
+    this.#candidates.drop("probe", "the primary is elsewhere");
+    this.#candidates.set({ link, purpose: "probe", timer: undefined });
+    this.welcomed(link, link.welcome as Welcome);
+    if (this.#probe === link) this.#onInfo(link, info);
+  }
+
+  #dialDirect(current: Current): void {
+    if (!this.#options.authentication.prepareDial()) return this.#retryDirect(current);
+    const { urls, failures } = current.direct;
+    this.#candidates.set({ link: this.#connect(urls[failures % urls.length] as string), purpose: "direct" });
+  }
+
+  #retryDirect(current: Current): void {
+    const { environment } = this.#options;
+    const { direct } = current;
+    this.#candidates.drop("direct");
+    const rounds = Math.floor(++direct.failures / direct.urls.length);
+    const pause = { maxMs: MAX_PAUSE_MS, jitter: environment.random() };
+    const waitMs = rounds === 0 ? 0 : backoffMs(DIRECT_PAUSE_MS, rounds - 1, pause);
+    direct.timer = environment.setTimer(waitMs, () => this.#dialDirect(current));
+  }
+
+  /** Replaces a relayed connection with a direct one, once nothing is in flight. */
   #moveIfDrained(): void {
-    if (!this.isMoving || this.#owner.isWaiting()) return;
-    const link = this.#direct?.take(this) as Link;
+    const link = this.#candidates.find("ready");
+    if (link === undefined || this.#owner.isWaiting()) return;
+    this.#candidates.remove(link);
     this.#options.addresses.welcomed(link.url, (link.welcome as Welcome).node.id);
-    this.#moveTo(link, this.#homeNews as News);
-    this.#look();
-  }
-
-  /** Nobody knows a better one: home is asked again. */
-  #reown(): void {
-    if (this.#trust !== "disowned") return;
-    this.#trust = "doubted";
-    this.#owner.woken();
-  }
-
-  /** Sees to it that home is a primary without doubt, or that something is on its way to find one. */
-  #look(): void {
-    if (this.#closed) return;
-    if (this.isAtPrimary && this.#trust === "trusted") {
-      this.#dropScouts("not needed");
-      this.#cancelRetry();
-      return;
-    }
-    const primary = this.#primaryToTry();
-    if (this.#scout !== undefined && (primary === undefined || primary === this.#scout.url)) return;
-    this.#dropScout("the primary is elsewhere");
-    const usualMs = this.#trust === "doubted" ? this.#doubtMs() : this.#backoff.delay();
-    const wait = Math.max(usualMs, redialMs(this.#failedDials, this.#owner.sessionTtlMs, this.#options.environment));
-    if (wait === 0) this.#dial();
-    else if (this.#retry === undefined) this.#lookAfter(wait);
-  }
-
-  #doubtMs(): number {
-    const doublings = this.#doubts - DOUBTS_IN_A_ROW;
-    if (doublings <= 0) return DOUBT_MS;
-    return backoffMs(DOUBT_MS, doublings, { maxDoublings: MAX_DOUBLINGS, jitter: this.#options.environment.random() });
-  }
-
-  #lookAfter(ms: number): void {
-    this.#cancelRetry();
-    this.#retry = this.#options.environment.setTimer(ms, () => {
-      this.#retry = undefined;
-      if (this.#scout === undefined) this.#dial();
-    });
-  }
-
-  #dial(): void {
-    this.#cancelRetry();
-    const { addresses, authentication, environment } = this.#options;
-    if (!authentication.prepareDial()) return;
-    this.#backoff.tried();
-    const passed = this.#homeToPass() ?? this.#lostHome;
-    const url =
-      this.#primaryToTry() ??
-      this.#gatewayToTry() ??
-      addresses.next((one) => one === passed || this.#isUnderWay(one) || this.#isCrowded(one)) ??
-      // Several nodes may be behind one address, and this one dead.
-      addresses.next((one) => one === passed || this.#isCrowded(one));
-    this.#lastDialed = url;
-    this.#lostHome = undefined;
-    if (url === undefined) {
-      this.#reown();
-      this.#look();
-      return;
-    }
-    if (this.#trust === "doubted") this.#doubts++;
-    if (url === this.#home?.url) this.#relayAskedAt = environment.now();
-    const scout = this.#connect(url, this.#expectsRelay || this.#isPrimaryOutOfReach, this);
-    this.#scout = scout;
-    this.#impatience = patientTimer(environment, PATIENCE_MS, () => this.#becomeLate(scout));
-  }
-
-  #connect(url: string, relay: boolean, owner: LinkOwner): Link {
-    const { authentication, environment, machines, transport } = this.#options;
-    const greeting = { credential: authentication.credential, machines, clusterId: this.#clusterId, relay };
-    return new Link(transport, environment, { url, greeting, helloMs: HELLO_MS, silenceMs: this.#silenceMs }, owner);
-  }
-
-  #isCrowded(url: string): boolean {
-    return (
-      [...this.#late.keys()].filter((scout) => scout.url === url && scout.dialing !== undefined).length >= MAX_DIALING
-    );
-  }
-
-  /** Whether a scout was late there a moment ago. */
-  #isUnderWay(url: string): boolean {
-    const since = this.#options.environment.now() - AGAIN_MS;
-    for (const [scout, at] of this.#late) if (scout.url === url && at > since) return true;
-    return false;
-  }
-
-  /**
-   * The home that need not be dialed anew. One that is not asked anything, because it is no primary, may have died without a
-   * word: after a long silence a new connection tells.
-   */
-  #homeToPass(): string | undefined {
-    const { environment, silenceMs } = this.#options;
-    const home = this.#home;
-    const isAsked = home !== undefined && this.#news?.primary === home.welcome?.node.id;
-    return isAsked || environment.now() - this.#homeToldAt < silenceMs ? home?.url : undefined;
-  }
-
-  /** Whether the nodes' own addresses are likely to be unreachable. A single address is often that of a load balancer. */
-  get #expectsRelay(): boolean {
-    return this.#route === "relayed" || (this.#route === "unknown" && this.#options.addresses.givenCount === 1);
-  }
-
-  /** Whether home names a primary that this client has no working address for. */
-  get #isPrimaryOutOfReach(): boolean {
-    const home = this.#home;
-    if (home === undefined || this.#news === undefined || this.#news.primary === "" || this.isAtPrimary) return false;
-    const url = this.#options.addresses.ofPrimary(this.#news);
-    return this.#route === "relayed" || url === undefined || url === this.#failedPrimary || url === home.url;
-  }
-
-  /** The address that leads to the primary, directly or by a relay, unless it is known to be of no use. */
-  #primaryToTry(): string | undefined {
-    if (this.#news === undefined || this.#trust !== "trusted") return undefined;
-    const home = this.#home;
-    if (home !== undefined && this.#isPrimaryOutOfReach) {
-      // A primary that was reached directly before is more likely dead than out of reach.
-      const againMs = this.#route === "direct" ? AGAIN_MS : RELAY_AGAIN_MS;
-      const isDue = this.#options.environment.now() - this.#relayAskedAt >= againMs;
-      // Home may have died without closing its connection, so another address is tried after each failed dial to it.
-      const hasJustFailed = this.#failedDials > 0 && this.#lastDialed === home.url;
-      return isDue && !hasJustFailed && home.speaks(2) && !this.#isUnderWay(home.url) ? home.url : undefined;
-    }
-    if (this.#route === "relayed") return undefined;
-    const url = this.#options.addresses.ofPrimary(this.#news);
-    const isOut = url === undefined || url === this.#failedPrimary || url === home?.url || this.#isUnderWay(url);
-    return isOut ? undefined : url;
-  }
-
-  /** Without a connection, every second dial of a client that expects a relay goes to a given address. */
-  #gatewayToTry(): string | undefined {
-    if (this.#home !== undefined || !this.#expectsRelay) return undefined;
-    const url = this.#options.addresses.nextGiven();
-    const isRepeated = url === this.#lastDialed && this.#lostHome === undefined;
-    return isRepeated || this.#isCrowded(url) ? undefined : url;
-  }
-
-  #dropScout(reason: string): void {
-    this.#scout?.drop(reason, true);
-    this.#scout = undefined;
-    this.#impatience?.cancel();
-  }
-
-  #dropScouts(reason: string): void {
-    this.#dropScout(reason);
-    for (const scout of this.#late.keys()) scout.drop(reason, true);
-    this.#late.clear();
-  }
-
-  #cancelRetry(): void {
-    this.#retry?.cancel();
-    this.#retry = undefined;
+    this.#moveTo(link, (this.#current as Current).info);
+    this.#search();
   }
 }

@@ -1,0 +1,63 @@
+/**
+ * The connections that a client has besides its current one. Each has a purpose, and each may become the current one.
+ * @module
+ */
+import type { News } from "../../protocol/client-messages.ts";
+import type { Timer } from "../../protocol/environment.ts";
+import type { Link } from "./link.ts";
+
+export type Candidate = { readonly link: Link } & (
+  | /** Asks a node for the primary. When the timer fires, the probe becomes `slow`. */
+  { readonly purpose: "probe"; readonly timer: Timer | undefined }
+  /** A probe that stays open while other addresses are dialed. The first to answer counts. */
+  | { readonly purpose: "slow"; readonly since: number }
+  /** Listens at another node for a view that replaces the primary of `info`. If the link ends, the next of `urls` is dialed. */
+  | { readonly purpose: "failover"; readonly info: News; readonly urls: string[] }
+  /** Tries the primary's own address while the current connection is relayed. It is `ready` once the primary accepts it. */
+  | { readonly purpose: "direct" }
+  | { readonly purpose: "ready" }
+);
+
+type Purpose = Candidate["purpose"];
+
+/** Holds at most one candidate of each purpose but `slow`. */
+export class Candidates {
+  readonly #byLink: Map<Link, Candidate> = new Map();
+
+  get(link: Link): Candidate | undefined {
+    return this.#byLink.get(link);
+  }
+
+  /** The candidates with one of these purposes, oldest first. */
+  all<Wanted extends Purpose>(...purposes: Wanted[]): Extract<Candidate, { purpose: Wanted }>[] {
+    const matching = [...this.#byLink.values()].filter(({ purpose }) => purposes.includes(purpose as Wanted));
+    return matching as Extract<Candidate, { purpose: Wanted }>[];
+  }
+
+  /** The link that has this purpose. The client asks on each send, so the usual empty case allocates nothing. */
+  find(purpose: Purpose): Link | undefined {
+    return this.#byLink.size === 0 ? undefined : this.all(purpose)[0]?.link;
+  }
+
+  /** Adds a candidate, or changes its purpose. */
+  set(candidate: Candidate): void {
+    this.remove(candidate.link);
+    this.#byLink.set(candidate.link, candidate);
+  }
+
+  /** Leaves the link open. Returns whether it was a candidate. */
+  remove(link: Link): boolean {
+    const candidate = this.#byLink.get(link);
+    if (candidate?.purpose === "probe") candidate.timer?.cancel();
+    return this.#byLink.delete(link);
+  }
+
+  /** Closes the candidates with this purpose. */
+  drop(purpose: Purpose, reason = "not needed"): void {
+    if (this.#byLink.size === 0) return;
+    for (const { link } of this.all(purpose)) {
+      this.remove(link);
+      link.drop(reason, true);
+    }
+  }
+}
