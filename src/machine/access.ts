@@ -1,17 +1,20 @@
 /**
- * Turns the `names` and `grows` that a call declares into the rights and the room that it needs.
+ * Derives from the `names` and `grows` of a call which rights it needs, and whether the quota applies.
  * @module
  */
 import { type CallAccess, covers, EVERY_NAME, type NamePattern, type Need } from "../protocol/access.ts";
 import type { Call } from "../protocol/calls.ts";
 import type { QueryContext, Touched } from "./definition.ts";
-import { parseInput } from "./input.ts";
+import { issueText, parseInput } from "./input.ts";
 import type { Handler, Parts } from "./parts.ts";
 
 export type CallKind = "command" | "query";
 
-/** What a call needs when nothing narrower is known. */
-export function wholeMachine(kind: CallKind, machine: string): CallAccess {
+/** Schema libraries quote the input in their messages, and a refusal must fit in one short message. */
+const MAX_ISSUE_LENGTH = 1000;
+
+/** What a call needs when it declares no names. */
+function wholeMachine(kind: CallKind, machine: string): CallAccess {
   return { needs: [{ ...EVERY_NAME, machine, mode: modeOf(kind) }], grows: kind === "command" };
 }
 
@@ -23,24 +26,35 @@ export function accessOf(kind: CallKind, call: Call, versions: readonly Parts[])
   const each = versions.flatMap((parts) => {
     const calls = kind === "command" ? parts.commands : parts.queries;
     const handler = Object.hasOwn(calls, call.name) ? calls[call.name] : undefined;
-    return handler === undefined ? [] : (declared(kind, call, handler) ?? []);
+    return handler === undefined ? [] : declared(kind, call, handler);
   });
-  if (each.length === 0) return wholeMachine(kind, call.machine);
-  return { needs: each.flatMap(({ needs }) => needs), grows: each.some(({ grows }) => grows) };
+  const [first] = each;
+  if (first === undefined) return wholeMachine(kind, call.machine);
+  // A version that refuses the input never runs its handler.
+  const valid = each.filter(({ invalid }) => invalid === undefined);
+  if (valid.length <= 1) return valid[0] ?? first;
+  return {
+    needs: valid.flatMap(({ needs }) => needs),
+    grows: valid.some(({ grows }) => grows),
+    ...(valid.every(({ usesReserve }) => usesReserve) && { usesReserve: true }),
+  };
 }
 
-/** `undefined` if this version refuses the input, and so never runs the handler. */
-function declared(kind: CallKind, call: Call, { schema, names, grows }: Handler<never>): CallAccess | undefined {
+function declared(kind: CallKind, call: Call, { schema, names, grows, usesReserve }: Handler<never>): CallAccess {
   const whole = wholeMachine(kind, call.machine);
   try {
     const parsed = parseInput(schema, call.input);
-    if ("issue" in parsed) return undefined;
+    if ("issue" in parsed) {
+      const text = issueText(`${call.machine}.${call.name}`, parsed.issue).slice(0, MAX_ISSUE_LENGTH);
+      return { ...whole, invalid: { machine: call.machine, text } };
+    }
     return {
       needs: names === undefined ? whole.needs : names(parsed.value).map((one) => needOf(kind, call.machine, one)),
       grows: whole.grows && (typeof grows === "function" ? grows(parsed.value) : grows) !== false,
+      ...(usesReserve && { usesReserve }),
     };
   } catch {
-    // A declaration that fails might have asked for anything.
+    // A declaration that throws might have asked for anything.
     return { needs: ["admin"], grows: whole.grows };
   }
 }

@@ -5,7 +5,7 @@
 import type { AnyMachine } from "./definition.ts";
 import type { Parts } from "./parts.ts";
 
-/** The oldest version first, the machine itself last. */
+/** The versions of a machine, oldest first. */
 export function chainOf(machine: AnyMachine): Parts[] {
   const chain: AnyMachine[] = [];
   for (let one: AnyMachine | undefined = machine; one !== undefined; one = one.previous) chain.unshift(one);

@@ -6,8 +6,8 @@ import type { AnyMachine } from "./definition.ts";
 import { checkMachines } from "./replicated.ts";
 
 /**
- * The machines that a cluster runs side by side, for the `machines` option of replicas and clients: checked once, where
- * they are put together. Their names tell them apart, so no two may have the same; the order does not matter.
+ * Lists the machines that a cluster runs side by side, for the `machines` option of replicas and clients. Their names
+ * must be unique. The order does not matter.
  *
  * @example
  * ```ts
@@ -28,7 +28,7 @@ import { checkMachines } from "./replicated.ts";
  * await client.kv.put({ key: "greeting", value: "hello" });
  * ```
  *
- * @throws {ViewstampError} `InvalidOptions` if there is none, one is no machine, or two have the same name
+ * @throws {ViewstampError} `InvalidOptions` for an empty list, a value that is not a machine, or a duplicate name
  */
 export function combine<const Machines extends readonly AnyMachine[]>(...machines: Machines): Machines {
   checkMachines(machines);

@@ -1,8 +1,9 @@
 /**
- * Making a machine: `command`, `query`, `defineMachine`, and the checks that the compiler cannot make.
+ * `command`, `query` and `defineMachine`, with the run-time checks of a definition.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
+import { withInheritedParts } from "./built-in.ts";
 import type {
   AnyCommand,
   AnyMachine,
@@ -115,17 +116,17 @@ export function defineMachine<
   Previous = never,
 >(
   definition: MachineDefinition<Name, State, Commands, Queries, Notice, Previous>,
-  // What is expected where a machine is defined in place must not decide what it is made of.
+  // `NoInfer` keeps the type that the call site expects from influencing the inferred state and calls.
 ): Machine<Name, NoInfer<State>, NoInfer<Commands>, NoInfer<Queries>, NoInfer<Notice>> {
+  const given: unknown = definition;
+  demand(isRecord(given), "defineMachine takes an object with name, version, init and commands");
+  return withInheritedParts(given, frozenMachine) as Machine<Name, State, Commands, Queries, Notice>;
+}
+
+function frozenMachine(definition: Unchecked): AnyMachine {
   checkDefinition(definition);
-  const { commands, queries = {} } = definition;
-  const machine = {
-    ...definition,
-    kind: "machine" as const,
-    commands: Object.freeze({ ...commands }),
-    queries: Object.freeze({ ...queries }),
-  };
-  return Object.freeze(machine) as unknown as Machine<Name, State, Commands, Queries, Notice>;
+  const [commands, queries] = ["commands", "queries"].map((kind) => Object.freeze({ ...(definition[kind] as object) }));
+  return Object.freeze({ ...definition, kind: "machine", commands, queries }) as AnyMachine;
 }
 
 const optionalFunctions = [
@@ -151,7 +152,7 @@ const fields: ReadonlySet<PropertyKey> = new Set([
   ...optionalFunctions,
 ]);
 
-/** Parts that make sense only together. */
+/** Each part of a pair requires the other. */
 const pairs = [
   ["snapshot", "restore"],
   ["deadline", "tick"],
@@ -191,8 +192,7 @@ function isRecord(value: unknown): value is Unchecked {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-function checkDefinition(definition: unknown): void {
-  demand(isRecord(definition), "defineMachine takes an object with name, version, init and commands");
+function checkDefinition(definition: Unchecked): void {
   checkName("a machine", definition["name"]);
   const of = `machine "${definition["name"]}"`;
   const unknown = Reflect.ownKeys(definition).find((field) => !fields.has(field));
@@ -251,7 +251,7 @@ function isVersion(value: unknown): boolean {
   return Number.isSafeInteger(value) && Number(value) >= 1;
 }
 
-/** Whether this was made by `defineMachine`. */
+/** Whether `defineMachine` created the value. */
 export function isMachine(value: unknown): value is AnyMachine {
   return isRecord(value) && value["kind"] === "machine" && Object.isFrozen(value);
 }

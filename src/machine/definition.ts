@@ -117,7 +117,7 @@ export interface CommandDeclaration<Parsed> extends QueryDeclaration<Parsed> {
 
 /** A command of a machine: callable as its handler, with the schema of its input. `command` makes one. */
 export interface Command<State, Input, Output, Parsed = Input> {
-  /** Its handler. */
+  /** Calls the handler directly. */
   (state: State, input: Parsed, ctx: CommandContext): Output;
   /** Distinguishes commands from queries. */
   readonly kind: "command";
@@ -127,7 +127,7 @@ export interface Command<State, Input, Output, Parsed = Input> {
 
 /** A query of a machine: callable as its handler, with the schema of its input. `query` makes one. */
 export interface Query<State, Input, Output, Parsed = Input> {
-  /** Its handler. */
+  /** Calls the handler directly. */
   (state: State, input: Parsed, ctx: QueryContext): Output;
   /** Distinguishes commands from queries. */
   readonly kind: "query";
@@ -137,7 +137,7 @@ export interface Query<State, Input, Output, Parsed = Input> {
 
 /** Any command over this state. */
 export interface AnyCommand<State = never> {
-  /** Its handler. */
+  /** Calls the handler directly. */
   (state: State, input: never, ctx: CommandContext): unknown;
   /** Distinguishes commands from queries. */
   readonly kind: "command";
@@ -147,7 +147,7 @@ export interface AnyCommand<State = never> {
 
 /** Any query over this state. */
 export interface AnyQuery<State = never> {
-  /** Its handler. */
+  /** Calls the handler directly. */
   (state: State, input: never, ctx: QueryContext): unknown;
   /** Distinguishes commands from queries. */
   readonly kind: "query";
@@ -161,7 +161,7 @@ export type InputOf<Call extends AnyCommand | AnyQuery> = NonNullable<Call["sche
 /** The result type of a command or query. */
 export type OutputOf<Call extends AnyCommand | AnyQuery> = ReturnType<Call>;
 
-/** No commands, or no queries. */
+/** An empty set of commands or queries. */
 export type NoCalls = Readonly<Record<never, never>>;
 
 /** Builds a state from the chunks of a snapshot. */
@@ -212,7 +212,10 @@ export interface MachineParts<State, Notice, Previous> {
    * fast.
    */
   readonly deadline?: (state: State) => number | undefined;
-  /** Called when the deadline is reached. It must advance or clear the deadline, or it is called again at once. */
+  /**
+   * Called when the deadline is reached. It must advance or clear the deadline, or it is called again at once. If it
+   * throws, it is retried with a back-off of up to 30 s, and `status` reports a problem.
+   */
   readonly tick?: (state: State, ctx: StepContext) => void;
   /** Figures for `status` and `/metrics`, such as the size of a table and its limit. Must be quick and change nothing. */
   readonly gauges?: (state: State) => readonly Gauge[];
@@ -278,7 +281,7 @@ export interface Machine<
   Queries extends Readonly<Record<string, AnyQuery<State>>> = NoCalls,
   Notice = never,
 > extends MachineParts<State, Notice, never> {
-  /** The mark of `defineMachine`. */
+  /** Set by `defineMachine`. */
   readonly kind: "machine";
   /** An identifier, unique in the cluster. */
   readonly name: Name;
@@ -292,7 +295,7 @@ export interface Machine<
 
 /** Any machine, whatever its state and calls are. Its fields are those of `Machine`. */
 export interface AnyMachine {
-  /** The mark of `defineMachine`. */
+  /** Set by `defineMachine`. */
   readonly kind: "machine";
   /** An identifier, unique in the cluster. */
   readonly name: string;

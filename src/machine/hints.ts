@@ -1,17 +1,25 @@
 /**
- * Lets a built-in command say that its commit is not urgent, so that it can share a sync with the next command.
+ * Hints that a built-in command gives the primary before it is appended. Execution never consults them, so they may
+ * change without a new machine version.
  * @module
  */
+import type { SessionId } from "../protocol/session.ts";
 import type { Command, CommandContext } from "./definition.ts";
 
-/**
- * Adds a hint to a command. The primary asks it when the command arrives, with input that no schema has checked yet.
- * The answer affects only timing, so it may change without a new machine version.
- */
-export function withCanWait<State, Input, Output, Parsed>(
+/** The functions receive input that no schema has checked yet. */
+export interface Hints<State> {
+  /** Whether the commit is not urgent, so that it can share a sync with the next command. */
+  readonly canWait?: (state: State, input: unknown) => boolean;
+  /** See `ReplicatedMachine.sessionRoom`. */
+  readonly sessionRoom?: (state: State, input: unknown, session: SessionId) => number | undefined;
+  /** See `CallAccess.usesReserve`. */
+  readonly usesReserve?: true;
+}
+
+export function withHints<State, Input, Output, Parsed>(
   command: Command<State, Input, Output, Parsed>,
-  canWait: (state: State, input: unknown) => boolean,
+  hints: Hints<State>,
 ): Command<State, Input, Output, Parsed> {
   const run = (state: State, input: Parsed, ctx: CommandContext): Output => command(state, input, ctx);
-  return Object.freeze(Object.assign(run, command, { canWait }));
+  return Object.freeze(Object.assign(run, command, hints));
 }

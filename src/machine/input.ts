@@ -1,5 +1,5 @@
 /**
- * Checking input against its schema: at the client before it is sent, and again on every replica.
+ * Validates input against its schema: in the client before it is sent, and again on every replica.
  * @module
  */
 import { type GenericSchema, safeParse } from "valibot";
@@ -9,17 +9,17 @@ import type { AnyMachine, Schema } from "./definition.ts";
 import { isThenable } from "./parts.ts";
 import { hasAsyncPart, isValibot, reachesPromise } from "./valibot-inspection.ts";
 
-/** Why an input is none. */
+/** Why a schema refused an input. */
 export interface InputIssue {
-  /** Where: `sku`, `items[2].by`; empty for the input itself. */
+  /** The refused field, such as `sku` or `items[2].by`; empty for the input as a whole. */
   readonly path: string;
   /** What the schema was looking for, as valibot names it (`string`, `min_value`); `schema` for other libraries. */
   readonly type: string;
-  /** For people; depends on the library's version and language. */
+  /** The library's message. It depends on the library's version and language. */
   readonly text: string;
 }
 
-/** An input after its schema, or why not. */
+/** The output of a schema, or the reason why it refused the input. */
 export type ParsedInput = { readonly value: unknown } | { readonly issue: InputIssue };
 
 /** What `validate` of a Standard Schema returns. */
@@ -94,7 +94,7 @@ export function asynchronousIssue(schema: Schema, input: unknown): InputIssue | 
   }
 }
 
-/** The message for people. It has the library's own words, so it must not enter a replicated reply. */
+/** The full error message. It contains the library's own text, so it must not enter a replicated reply. */
 export function issueText(call: string, { path, text }: InputIssue): string {
   return `input of ${call}${path === "" ? "" : ` at ${path}`}: ${text}`;
 }
@@ -120,7 +120,7 @@ function stepOf(key: unknown, first: boolean): string {
 }
 
 /**
- * What a client checks before it sends. The input goes out as it was given; the replicas parse it again.
+ * Validates a call in the client. The input is then sent unchanged, and the replicas parse it again.
  * @throws {ViewstampError} `UnknownCommand`, or `InvalidInput` with `data.path`
  */
 export function checkInput(machine: AnyMachine, kind: "command" | "query", name: string, input: unknown): void {
@@ -146,7 +146,7 @@ function isValidOnceSent(schema: Schema, input: unknown): boolean {
   }
 }
 
-/** Whether this is a Standard Schema that is not known to be asynchronous. Only valibot says so in advance. */
+/** Whether this is a Standard Schema that is not known to be asynchronous. Only valibot declares that in advance. */
 export function isSynchronousSchema(value: unknown): value is Schema {
   if (isValibot(value)) return !hasAsyncPart(value);
   const standard = (value as Partial<Schema> | null | undefined)?.["~standard"];

@@ -1,12 +1,12 @@
 /**
- * The names that machines, commands and queries may have: they become members of a typed client.
+ * Rules for the names of machines, commands and queries, which become members of a typed client.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
 
 /**
- * Names that no machine, command or query may have: each would hide a member of the client, or make it something else
- * (an object with a `then` is taken for a promise).
+ * Names that no machine, command or query may have. Each would hide a member of the client or change how it is treated:
+ * an object with `then`, for example, is taken for a promise.
  */
 export const RESERVED_NAMES = [
   "ask",
@@ -43,13 +43,13 @@ export const RESERVED_NAMES = [
 /** One of `RESERVED_NAMES`. */
 export type ReservedName = (typeof RESERVED_NAMES)[number];
 
-/** What the compiler demands, and never gets, where a definition is refused: its text says why. */
+/** A type that no value has. A wrong definition is required to have it, so that the compiler error shows `Why`. */
 export interface Refused<Why extends string> {
-  /** Nothing has it. */
+  /** The reason, as it appears in the compiler error. */
   readonly "refused, because": Why;
 }
 
-/** Whether all of a text may stand in an identifier; after its first character digits may too. */
+/** Whether a string is an identifier. `Digit` is empty for the first character, which must not be a digit. */
 export type IsIdentifier<Text extends string, Digit extends string = never> = Text extends `${infer Head}${infer Rest}`
   ? Lowercase<Head> extends
       | ("a" | "b" | "c" | "d" | "e" | "f" | "g" | "h" | "i" | "j" | "k" | "l" | "m" | "n" | "o" | "p" | "q" | "r")
@@ -60,7 +60,7 @@ export type IsIdentifier<Text extends string, Digit extends string = never> = Te
     : false
   : false;
 
-/** `unknown` for a good name (or one that is only known at run time), else why it is none. */
+/** `unknown` for a valid name or one that is known only at run time; otherwise a `Refused` with the reason. */
 export type NameCheck<Name> = Name extends string
   ? string extends Name
     ? unknown
@@ -71,7 +71,7 @@ export type NameCheck<Name> = Name extends string
         : Refused<`"${Name}" is not an identifier (ASCII letters, digits, _ and $)`>
   : Refused<"a name is a string">;
 
-/** The keys that are known when compiling. */
+/** The keys that are known at compile time. */
 export type KnownKeys<Calls> = string extends keyof Calls ? never : keyof Calls;
 
 /** Checks each key of `Calls`, and that none of them is a key of `Others` too. */
@@ -86,7 +86,7 @@ const MAX_LENGTH = 64;
 const reserved: ReadonlySet<string> = new Set(RESERVED_NAMES);
 
 /**
- * Checks a name at run time; `what` says whose it is.
+ * Checks a name at run time; `what` describes the named thing in the error.
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function checkName(what: string, name: unknown): asserts name is string {

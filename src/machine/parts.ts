@@ -1,5 +1,5 @@
 /**
- * A machine's parts as they are run: the compiler's knowledge of its state has done its duty by then.
+ * A machine's parts as the runner sees them: the state is any object, and inputs are `unknown`.
  * @module
  */
 import type { SessionId } from "../protocol/session.ts";
@@ -14,20 +14,19 @@ import type {
   SessionEndContext,
   StepContext,
 } from "./definition.ts";
+import type { Hints } from "./hints.ts";
 
 /** An error in a machine's code. Errors differ between engines, so they are reported here and kept out of replies. */
 export interface MachineFault {
-  /** The machine's name. */
   readonly machine: string;
-  /** The command, query or part (`tick`, `notices` …) it happened in. */
+  /** The name of the command, query or hook (`tick`, `notices` …) that threw. */
   readonly where: string;
-  /** The entry that was executed, if there was one. */
+  /** The entry that was being executed, if any. */
   readonly viewstamp: Viewstamp | undefined;
-  /** What was thrown. */
   readonly error: unknown;
 }
 
-/** How a machine is run. */
+/** The options of `replicated`. */
 export interface MachineHooks {
   /**
    * Called for each fault. Exceptions from it are ignored.
@@ -41,12 +40,10 @@ export interface MachineHooks {
   readonly maxReplyBytes?: number;
 }
 
-/** A command or query as it is run. */
-export interface Handler<Context> extends CommandDeclaration<unknown> {
+/** A command or query, with its schema, declarations and hints. */
+export interface Handler<Context> extends CommandDeclaration<unknown>, Hints<object> {
   (state: object, input: unknown, ctx: Context): unknown;
   readonly schema: Schema;
-  /** See `withCanWait`. */
-  readonly canWait?: (state: object, input: unknown) => boolean;
 }
 
 type Typed =
@@ -74,7 +71,7 @@ export interface Parts extends Omit<AnyMachine, Typed> {
   readonly migrate?: (state: object) => object;
 }
 
-/** Whether it is a promise or the like; if so, its rejection is from now on nobody's to handle. */
+/** Whether the value has a `then` method. If so, its rejection is suppressed, so that it cannot end the process. */
 export function isThenable(value: unknown): boolean {
   if ((typeof value !== "object" && typeof value !== "function") || value === null) return false;
   const { then } = value as { then?: unknown };

@@ -154,9 +154,21 @@ class Combination implements ReplicatedMachine {
   }
 
   canWait(command: Uint8Array): boolean {
+    return this.#hint(command, "canWait", "") === true;
+  }
+
+  sessionRoom(command: Uint8Array, session: SessionId): number | undefined {
+    return this.#hint(command, "sessionRoom", session) as number | undefined;
+  }
+
+  #hint(command: Uint8Array, hint: "canWait" | "sessionRoom", session: SessionId): unknown {
     const callee = calleeOf(command);
-    if (callee === undefined) return false;
-    return this.#router.find(callee.machine)?.canWait(callee.name, () => tryDecodeCall(command)?.input) === true;
+    const runner = callee && this.#router.find(callee.machine);
+    return callee && runner?.hint(callee.name, hint, () => tryDecodeCall(command)?.input, session);
+  }
+
+  problem(): string | undefined {
+    return this.#router.running.map((runner) => runner.problem).find((text) => text !== undefined);
   }
 
   gauges(): readonly Gauge[] {

@@ -1,5 +1,5 @@
 /**
- * Runs one machine: its state, and every call into the user's code, none of which may throw out of here.
+ * Runs one machine: holds its state, and makes every call into its code. No exception of a handler or hook escapes.
  * @module
  */
 import type { NamePattern } from "../protocol/access.ts";
@@ -13,6 +13,7 @@ import { queryContext } from "./access.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine, StateRestoration } from "./definition.ts";
 import { exceptionOf } from "./exception.ts";
+import { type Hook, HookFailures } from "./hook-failures.ts";
 import { issueText, parseInput, parseNewInput, replicatedIssueText } from "./input.ts";
 import { type Handler, isThenable, type MachineFault, type MachineHooks, type Parts } from "./parts.ts";
 import { copying, emptyState, encodedState, isState, restorationOf, stateOf, watchSnapshot } from "./state.ts";
@@ -30,19 +31,22 @@ const FAILED = encodeReply({
 
 export class MachineRunner {
   readonly name: string;
-  /** The versions it can run, oldest first. */
+  /** The versions that this build can run, oldest first. */
   readonly versions: readonly number[];
-  /** Their definitions, in the same order. */
+  /** The definitions of `versions`, in the same order. */
   readonly chain: readonly Parts[];
   /** The commands whose schema might return a promise, in any version. */
   readonly maybeAsynchronous: ReadonlySet<string>;
-  /** Those of the version that runs. */
+  /** The definition of the running version. */
   #parts: Parts;
   readonly #step: ReusableContext;
   readonly #trace: ((fault: MachineFault) => void) | undefined;
   readonly #maxReplyBytes: number;
+  readonly #failures: HookFailures = new HookFailures();
+  /** The replicated time of the last call of `tick`. */
+  #tickedAt = 0;
   #state: object;
-  /** What the handler that has just run threw. */
+  /** The exception of the last command or query, if it threw one. */
   #thrown: Exception | undefined;
 
   /** @throws {ViewstampError} `InvalidOptions` if there is no usable empty state */
@@ -65,7 +69,6 @@ export class MachineRunner {
     return this.#state;
   }
 
-  /** The version that runs. */
   get version(): number {
     return this.#parts.version;
   }
@@ -97,10 +100,14 @@ export class MachineRunner {
     return reply;
   }
 
-  /** `input` is called only for a command that has the hint. */
-  canWait(name: string, input: () => unknown): boolean {
-    const canWait = this.#parts.commands[name]?.canWait;
-    return canWait !== undefined && this.#guard(name, undefined, () => canWait(this.#state, input())) === true;
+  /** Evaluates a hint of a command. `input` decodes the input, and is called only if the command has the hint. */
+  hint(name: string, hint: "canWait" | "sessionRoom", input: () => unknown, session: SessionId): unknown {
+    const evaluate = this.#parts.commands[name]?.[hint];
+    return evaluate && this.#guard(name, undefined, () => evaluate(this.#state, input(), session));
+  }
+
+  get problem(): string | undefined {
+    return this.#failures.problem(this.name);
   }
 
   changedNames(after: number): readonly string[] | undefined {
@@ -131,7 +138,7 @@ export class MachineRunner {
     return undefined;
   }
 
-  /** The empty state of this version. */
+  /** Starts over with the empty state of a version. */
   begin(version: number): void {
     const parts = this.#partsOf(version);
     if (parts === this.#parts) return;
@@ -139,14 +146,14 @@ export class MachineRunner {
   }
 
   /**
-   * The state as it is, to be put back: `migrated` may change what it is given. `undefined` for one that fits into no
-   * snapshot, since to migrate may be what mends it.
+   * Saves the state for `revertTo`, because `migrate` may modify it. Returns `undefined` if the state cannot be
+   * encoded; the upgrade then goes ahead, because it may be the fix.
    */
   saveState(): Iterator<Uint8Array> | undefined {
     return this.#guard("snapshot", undefined, () => encodedState(this.#parts, this.#state, (part) => part()));
   }
 
-  /** Goes back to what was kept, in the same version. */
+  /** Restores what `saveState` returned. */
   revertTo(saved: Iterator<Uint8Array>): void {
     this.#state = this.#guard("restore", undefined, () => stateOf(this.#parts, saved)) ?? this.#state;
   }
@@ -160,23 +167,23 @@ export class MachineRunner {
   *dryRunOfInit(): Generator<number, boolean> {
     const newest = this.chain.at(-1) as Parts;
     const state = this.initial(newest.version);
-    return state !== undefined && (yield* this.#copying(newest, state, "snapshot")) !== undefined;
+    return state !== undefined && (yield* this.#copy(newest, state, "snapshot")) !== undefined;
   }
 
-  /** What the state is in this version, by one migration after another; `undefined` if one of them fails. */
+  /** Runs the migrations up to a version and returns the new state, or `undefined` if one fails. */
   migrated(version: number): object | undefined {
     return this.#migrate(version, () => this.#state);
   }
 
   /**
-   * Whether the state can become that of the newest version, and that be saved: tried on a copy, for a migration may change
-   * what it is given. In steps, each of which tells how many bytes it took; only `migrate` is one, however long it takes.
+   * Tests whether the state can be migrated to the newest version and then saved. It works on a copy, because `migrate`
+   * may modify its input. Each step yields the bytes that it processed; `migrate` itself cannot be split.
    */
   *dryRun(): Generator<number, boolean> {
     const parts = this.#parts;
     const newest = this.chain.at(-1) as Parts;
     if (newest === parts) return true;
-    const copy = yield* this.#copying(parts, this.#state);
+    const copy = yield* this.#copy(parts, this.#state);
     if (copy === undefined) return false;
     let checkSnapshot = (): void => {};
     const migrated = this.#migrate(newest.version, () => {
@@ -189,10 +196,10 @@ export class MachineRunner {
       return migrated;
     };
     if (this.#guard("migrate", undefined, check) === undefined) return false;
-    return (yield* this.#copying(newest, migrated)) !== undefined;
+    return (yield* this.#copy(newest, migrated)) !== undefined;
   }
 
-  *#copying(parts: Parts, state: object, where: string = "migrate"): Generator<number, object | undefined> {
+  *#copy(parts: Parts, state: object, where: string = "migrate"): Generator<number, object | undefined> {
     const copy = copying(parts, state);
     try {
       for (;;) {
@@ -221,22 +228,32 @@ export class MachineRunner {
 
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
     const step = this.#step.begin(context, session, isLost);
-    this.#guard("sessionEnded", context.viewstamp, () => this.#parts.sessionEnded?.(this.#state, session, step));
+    this.#callHook("sessionEnded", context.viewstamp, () => this.#parts.sessionEnded?.(this.#state, session, step));
     return step.end();
   }
 
-  /** Does nothing unless the machine's own deadline has come: a tick is for all machines of a cluster. */
+  /** A tick entry reaches every machine, so this does nothing unless the deadline of this machine has passed. */
   tick(context: EntryContext): readonly Notice[] {
-    const due = this.nextDeadline();
+    const due = this.#ownDeadline();
     if (due === undefined || due > context.now) return [];
     const step = this.#step.begin(context, "");
-    this.#guard("tick", context.viewstamp, () => this.#parts.tick?.(this.#state, step));
+    this.#tickedAt = context.now;
+    this.#callHook("tick", context.viewstamp, () => this.#parts.tick?.(this.#state, step));
     return step.end();
   }
 
+  /** When the primary should append a tick. While `tick` throws that is later than the deadline, or the log would fill. */
   nextDeadline(): number | undefined {
+    const due = this.#ownDeadline();
+    const delayMs = this.#failures.tickDelayMs;
+    // A command, or the failed tick itself, has cleared the deadline, so no tick would ever end the problem.
+    if (due === undefined) this.#failures.succeeded("tick");
+    return due !== undefined && delayMs !== undefined && due <= this.#tickedAt ? this.#tickedAt + delayMs : due;
+  }
+
+  #ownDeadline(): number | undefined {
     if (this.#parts.deadline === undefined) return undefined;
-    const due = this.#guard("deadline", undefined, this.#deadline);
+    const due = this.#callHook("deadline", undefined, this.#deadline);
     return typeof due === "number" && Number.isFinite(due) ? due : undefined;
   }
 
@@ -245,19 +262,19 @@ export class MachineRunner {
   outstanding(session: SessionId): readonly Uint8Array[] {
     const encode = (value: unknown): Uint8Array => encodeNotice(this.name, value);
     const bodies =
-      this.#guard("notices", undefined, () => this.#parts.notices?.(this.#state, session).map(encode)) ?? [];
-    return bodies.filter((body) => this.#isCarried(body));
+      this.#callHook("notices", undefined, () => this.#parts.notices?.(this.#state, session).map(encode)) ?? [];
+    return bodies.filter((body) => this.#fitsInFrame(body));
   }
 
   /**
-   * The state as it is now, as encoded values.
+   * The current state as encoded values.
    * @throws {ViewstampError} `MachineFailed`, also from `next`
    */
   snapshot(): Iterator<Uint8Array> {
     return encodedState(this.#parts, this.#state, (part) => this.#must("snapshot", part));
   }
 
-  /** @throws {ViewstampError} `MachineFailed`, also from its parts, if it is the machine's own */
+  /** @throws {ViewstampError} `MachineFailed` if the `restore` of the machine throws, also from `chunk` and `finish` */
   restoration(version: number): StateRestoration<object> {
     const parts = this.#partsOf(version);
     if (parts.restore === undefined) return restorationOf(parts);
@@ -269,10 +286,11 @@ export class MachineRunner {
     };
   }
 
-  /** From now on this version runs, with this state. */
+  /** Switches to a version and its state. */
   replaceState(version: number, state: object): void {
     this.#parts = this.#partsOf(version);
     this.#state = state;
+    this.#failures.clear();
   }
 
   #partsOf(version: number): Parts {
@@ -335,26 +353,37 @@ export class MachineRunner {
     return encodeReply({ type: "failed", code: "MachineFailed", text });
   }
 
-  /** No frame carries what is longer: its primary would end with it, and so would the next. */
-  #isCarried({ length }: Uint8Array): boolean {
+  /** A notice that exceeds the frame limit would stop the primary that sends it, and then each of its successors. */
+  #fitsInFrame({ length }: Uint8Array): boolean {
     if (length <= this.#maxReplyBytes) return true;
     const text = `a notice may have at most ${this.#maxReplyBytes} bytes, but this one has ${length}`;
     this.#report("notices", undefined, new RangeError(text));
     return false;
   }
 
-  /** Runs a part that has no reply: its faults are only reported. */
+  /** Runs user code that has no reply. An exception is reported, and the result is then `undefined`. */
   #guard<Result>(where: string, viewstamp: Viewstamp | undefined, part: () => Result): Result | undefined {
     try {
-      const result = part();
-      if (isThenable(result)) throw new TypeError(`${where} returned a promise, but machines must be synchronous`);
-      return result;
+      return synchronous(where, part());
     } catch (error) {
       this.#report(where, viewstamp, error);
       return undefined;
     }
   }
 
+  /** Like `#guard`, but a failure is a problem of this node until the hook next returns. */
+  #callHook<Result>(hook: Hook, viewstamp: Viewstamp | undefined, part: () => Result): Result | undefined {
+    try {
+      const result = synchronous(hook, part());
+      this.#failures.succeeded(hook);
+      return result;
+    } catch (error) {
+      if (this.#failures.failed(hook, error)) this.#report(hook, viewstamp, error);
+      return undefined;
+    }
+  }
+
+  /** Runs user code whose failure the caller must handle. @throws {ViewstampError} `MachineFailed` */
   #must<Result>(where: string, part: () => Result): Result {
     try {
       return part();
@@ -372,6 +401,11 @@ export class MachineRunner {
       // A listener that fails must not make this replica differ from the others.
     }
   }
+}
+
+function synchronous<Result>(where: string, result: Result): Result {
+  if (isThenable(result)) throw new TypeError(`${where} returned a promise, but machines must be synchronous`);
+  return result;
 }
 
 function unknownCall(kind: "command" | "query", { name: machine, version }: Parts, name: string): Uint8Array {

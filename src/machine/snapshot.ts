@@ -1,6 +1,6 @@
 /**
- * A snapshot of all machines of a cluster as chunks. First comes the head, then for each machine the stream of its
- * values, cut without regard to where one begins, then the end:
+ * The format of a snapshot of all machines: a head chunk, each machine's stream of values, and an end chunk. A value may
+ * span several chunks.
  *
  * - head: `0`, then the encoded value `[format, [[name, version], …]]`
  * - part: `1`, the machine's index in the head (varuint), then bytes of its stream
@@ -20,21 +20,21 @@ const HEAD = 0;
 const PART = 1;
 const END = 2;
 
-/** A chunk that has this much is given, rather than waiting for another value. */
-const ENOUGH_BYTES = 32 * 1024;
+/** A chunk of this size is yielded without waiting for another value. */
+const TARGET_CHUNK_BYTES = 32 * 1024;
 
-/** What is cut into chunks: one machine's values, encoded. */
+/** One machine's encoded values. */
 export interface StateStream extends MachineVersion {
   readonly values: Iterator<Uint8Array>;
 }
 
-/** Gives the chunks; `return` closes every stream. */
+/** Cuts the streams into chunks. `return` closes every stream. */
 export function chunksOf(streams: readonly StateStream[]): Iterator<Uint8Array> {
   const chunks = cut(streams);
   return {
     next: () => chunks.next(),
     return: () => {
-      // A generator that has not begun runs no `finally`, so the streams are not its to close.
+      // A generator that has not started runs no `finally`, so the streams are closed here.
       chunks.return(undefined);
       for (const { values } of streams) abandon(values);
       return { done: true, value: undefined };
@@ -42,12 +42,12 @@ export function chunksOf(streams: readonly StateStream[]): Iterator<Uint8Array> 
   };
 }
 
-/** Closes a stream that nobody reads any further. */
+/** Closes a stream that will not be read to its end. */
 export function abandon(values: Iterator<Uint8Array>): void {
   try {
     values.return?.();
   } catch {
-    // Nobody wants its values any more; the machine's runner has reported the fault.
+    // The values are no longer needed, and the machine's runner has already reported the error.
   }
 }
 
@@ -60,7 +60,7 @@ function* cut(streams: readonly StateStream[]): Generator<Uint8Array, undefined,
   return undefined;
 }
 
-/** Returns how many values there were. */
+/** Yields the chunks of one stream, and returns the number of values in it. */
 function* parts(index: number, values: Iterator<Uint8Array>): Generator<Uint8Array, number, undefined> {
   const writer = new Writer();
   const begin = (): void => {
@@ -82,7 +82,7 @@ function* parts(index: number, values: Iterator<Uint8Array>): Generator<Uint8Arr
       yield writer.finish();
       begin();
     }
-    if (writer.length < ENOUGH_BYTES) continue;
+    if (writer.length < TARGET_CHUNK_BYTES) continue;
     yield writer.finish();
     begin();
   }
@@ -100,13 +100,13 @@ function tagged(tag: number, value: unknown): Uint8Array {
 /** A machine whose state is to be restored. */
 export interface Restorable {
   readonly name: string;
-  /** Those it can run, oldest first. */
+  /** The versions that this build can run, oldest first. */
   readonly versions: readonly number[];
   restoration(version: number): StateRestoration<object>;
   replaceState(version: number, state: object): void;
 }
 
-/** Takes the chunks of `chunksOf`; the machines keep their states until `finish`. */
+/** Restores the machines from the chunks of `chunksOf`. They keep their old states until `finish`. */
 export class SnapshotRestoration implements CheckedRestoration {
   readonly #machines: readonly Restorable[];
   readonly #restored: (versions: readonly MachineVersion[]) => void;
@@ -114,7 +114,7 @@ export class SnapshotRestoration implements CheckedRestoration {
   #counts: readonly number[] | undefined;
   #states: readonly object[] | undefined;
 
-  /** `restored` is told which of the machines the snapshot holds. */
+  /** `finish` calls `restored` with the machines that the snapshot holds. */
   constructor(machines: readonly Restorable[], restored: (versions: readonly MachineVersion[]) => void) {
     this.#machines = machines;
     this.#restored = restored;
@@ -133,16 +133,16 @@ export class SnapshotRestoration implements CheckedRestoration {
   }
 
   check(): void {
-    this.#states ??= this.#made();
+    this.#states ??= this.#buildStates();
   }
 
   finish(): void {
-    const states = this.#states ?? this.#made();
+    const states = this.#states ?? this.#buildStates();
     for (const [index, { machine, version }] of this.#incoming.entries()) machine.replaceState(version, states[index]!);
     this.#restored(this.#incoming.map(({ machine, version }) => ({ name: machine.name, version })));
   }
 
-  #made(): readonly object[] {
+  #buildStates(): readonly object[] {
     const counts = this.#counts;
     if (counts === undefined) throw badMessage("the snapshot has no end");
     return this.#incoming.map((incoming, index) => incoming.finish(counts[index]));
@@ -154,7 +154,7 @@ export class SnapshotRestoration implements CheckedRestoration {
     }
     const versions = (head[1] as [string, number][]).map(([name, version]) => ({ name, version }));
     if (!canRun(this.#machines, versions)) throw cannotRun(this.#machines, versions, "the snapshot is of");
-    // A part of the snapshot is of the machine at its index in the head.
+    // Parts refer to a machine by its index in the head.
     for (const { name, version } of versions) {
       const machine = this.#machines.find((one) => one.name === name)!;
       this.#incoming.push(new Incoming(machine, version));
@@ -178,13 +178,13 @@ function isVersion(item: unknown): boolean {
   return Array.isArray(item) && item.length === 2 && typeof item[0] === "string" && typeof item[1] === "number";
 }
 
-/** One machine's stream as it comes in. */
+/** Reassembles one machine's values from their chunks. */
 class Incoming {
   readonly machine: Restorable;
   readonly version: number;
   readonly #restoration: StateRestoration<object>;
   #count = 0;
-  /** The value that the last chunk was cut in, and how much of it is to come. */
+  /** The pieces of a value that spans chunks, and the number of its bytes that are still missing. */
   #pieces: Uint8Array[] = [];
   #missing = 0;
 

@@ -1,5 +1,5 @@
 /**
- * The state of one machine as a whole: the empty one, and its way into a snapshot and back.
+ * Creates, encodes, copies and restores a machine's state.
  * @module
  */
 import { badMessage } from "../protocol/codec/bytes.ts";
@@ -8,10 +8,10 @@ import { ViewstampError } from "../protocol/errors.ts";
 import type { StateRestoration } from "./definition.ts";
 import { isThenable, type Parts } from "./parts.ts";
 
-/** So many values of a snapshot are looked at where some stand for all. */
-const SAMPLE = 100;
+/** `watchSnapshot` compares this many values. */
+const SAMPLED_VALUES = 100;
 
-/** Runs a part of the user's; throws what the caller wants to be thrown. */
+/** Runs user code, and may replace its exception with another. */
 type Attempt = <Result>(part: () => Result) => Result;
 
 /** @throws {ViewstampError} `InvalidOptions` */
@@ -31,7 +31,7 @@ export function emptyState(parts: Parts): object {
   return state;
 }
 
-/** The compiler sees to it, but not for whoever writes JavaScript. */
+/** The types already guarantee this, but not for machines written in JavaScript. */
 export function isState(value: unknown): value is object {
   return typeof value === "object" && value !== null && !isThenable(value);
 }
@@ -45,14 +45,14 @@ function attempt<Result>(part: () => Result, otherwise: string): Result {
   }
 }
 
-/** The state as it is now, as encoded values, whatever happens to it while they are taken. */
+/** The current state as encoded values. Later changes to the state do not affect them. */
 export function encodedState(parts: Parts, state: object, must: Attempt): Iterator<Uint8Array> {
   const { snapshot } = parts;
   if (snapshot !== undefined) return encodedSlices(() => snapshot(state), must);
   return [must(() => encodeValue(state, STATE_DEPTH))][Symbol.iterator]();
 }
 
-/** The first slice is taken at once, for a generator begins only with it. */
+/** Takes the first slice at once, because a generator does not look at the state before its first `next`. */
 function encodedSlices(snapshot: () => Iterator<unknown>, must: Attempt): Iterator<Uint8Array> {
   const source = must(snapshot);
   const pull = (): IteratorResult<Uint8Array, undefined> =>
@@ -90,8 +90,9 @@ export function restorationOf(parts: Parts): StateRestoration<object> {
 }
 
 /**
- * What a snapshot would make of it, in steps, while commands go on changing it; each tells how many bytes it took.
- * @throws whatever the machine does
+ * Copies a state through `snapshot` and `restore`, while commands may go on changing it. Each step yields the bytes
+ * that it copied.
+ * @throws whatever the machine throws
  */
 export function* copying(parts: Parts, state: object): Generator<number, object> {
   const restoration = restorationOf(parts);
@@ -108,8 +109,8 @@ export function* copying(parts: Parts, state: object): Generator<number, object>
 }
 
 /**
- * Begins a snapshot that goes on while the state changes; what it gives says whether the values after the first stayed as they were.
- * Some are enough to tell.
+ * Starts a snapshot and leaves it open. The returned function throws if a sample of its values has changed since, which
+ * means that the state was modified in place.
  */
 export function watchSnapshot(parts: Parts, state: object): () => void {
   if (parts.snapshot === undefined) return () => {};
@@ -127,7 +128,8 @@ export function watchSnapshot(parts: Parts, state: object): () => void {
 
 function firstOf(values: Iterator<Uint8Array>): Uint8Array[] {
   const first: Uint8Array[] = [];
-  for (let next = values.next(); next.done !== true; next = values.next()) if (first.push(next.value) === SAMPLE) break;
+  for (let next = values.next(); next.done !== true; next = values.next())
+    if (first.push(next.value) === SAMPLED_VALUES) break;
   values.return?.();
   return first;
 }
@@ -136,7 +138,7 @@ function sameBytes(a: Uint8Array, b: Uint8Array | undefined): boolean {
   return a.length === b?.length && a.every((byte, at) => byte === b[at]);
 }
 
-/** The state that these values are of. @throws whatever the machine does */
+/** Restores a state from its encoded values. @throws whatever the machine throws */
 export function stateOf(parts: Parts, values: Iterator<Uint8Array>): object {
   const restoration = restorationOf(parts);
   for (let next = values.next(); next.done !== true; next = values.next())
@@ -144,7 +146,7 @@ export function stateOf(parts: Parts, values: Iterator<Uint8Array>): object {
   return restoration.finish();
 }
 
-/** The default: one value, which is the state. */
+/** The default restoration: the snapshot has one value, which is the whole state. */
 class WholeRestoration implements StateRestoration<object> {
   #state: unknown;
 

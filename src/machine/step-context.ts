@@ -1,5 +1,5 @@
 /**
- * What a handler sees of the entry that is executed: the one context of a machine, filled anew for each step.
+ * The `ctx` of handlers. Each machine has one such object, which is reused for every log entry.
  * @module
  */
 import { encodeNotice } from "../protocol/calls.ts";
@@ -16,7 +16,7 @@ export class ReusableContext implements CommandContext, SessionEndContext {
   viewstamp: Viewstamp = ORIGIN;
   session: SessionId = "";
   isLost = false;
-  /** Bound, so that a handler may take it out of its context. */
+  /** `random` and `notify` are bound, so that a handler can destructure its context. */
   readonly random: () => number;
   readonly notify: (session: SessionId, value: unknown) => void;
   #isActive = false;
@@ -49,7 +49,7 @@ export class ReusableContext implements CommandContext, SessionEndContext {
     return this;
   }
 
-  /** Gives what was notified; from now on the context is dead. */
+  /** Returns the notices of this entry. The context is invalid until the next `begin`. */
   end(): readonly Notice[] {
     const notices = this.#notices ?? NO_NOTICES;
     this.#isActive = false;
@@ -58,7 +58,7 @@ export class ReusableContext implements CommandContext, SessionEndContext {
     return notices;
   }
 
-  /** Whatever outlives its handler runs at another moment on every replica. */
+  /** Code that outlives its handler would run at a different point of the log on each replica. */
   #check(): void {
     if (!this.#isActive) throw new ViewstampError("MachineFailed", "a context was used after its handler had returned");
   }
@@ -78,7 +78,7 @@ class Sfc32 {
     for (let round = 0; round < 15; round++) this.#word();
   }
 
-  /** 53 bits as a fraction. */
+  /** A number in [0, 1) with 53 random bits. */
   next(): number {
     const high = this.#word() >>> 5;
     const low = this.#word() >>> 6;

@@ -9,7 +9,7 @@ import { isThenable } from "./parts.ts";
 type Part = Readonly<Record<string, unknown>>;
 type Callback = (...given: unknown[]) => unknown;
 
-/** The fields in which a schema holds other schemas, beside `entries`. */
+/** The fields in which a schema holds other schemas, apart from `entries`. */
 const STRUCTURE = ["item", "items", "key", "options", "pipe", "rest", "value", "wrapped"] as const;
 
 /** The field that holds the user's function, by the type of the schema or action. */
@@ -31,7 +31,7 @@ export function hasAsyncPart(schema: unknown): boolean {
   return hasPart(schema, (part) => part["async"] === true);
 }
 
-/** Whether a pattern begins where its last match ended, so that each replica would have another verdict. */
+/** Whether a pattern has the flag `g` or `y`. It then depends on earlier inputs, and replicas could disagree. */
 export function hasStatefulPattern(schema: unknown): boolean {
   return hasPart(schema, ({ requirement }) => requirement instanceof RegExp && /[gy]/.test(requirement.flags));
 }
@@ -47,7 +47,7 @@ function hasPart(part: unknown, isWanted: (part: Part) => boolean, seen: Set<obj
   return STRUCTURE.some((key) => has(part[key]));
 }
 
-/** Set by a probe. Parsing is synchronous, so one flag serves all. */
+/** Set by an instrumented schema (`probeOf`). Parsing is synchronous, so one flag is enough. */
 let sawPromise = false;
 const probes: WeakMap<object, unknown> = new WeakMap();
 const synchronous: Set<object> = new Set();
@@ -76,7 +76,7 @@ export function reachesPromise(schema: unknown, input: unknown): boolean {
   return sawPromise;
 }
 
-/** A copy that sets `sawPromise`, or the part itself if it has no function of the user. The original is never changed. */
+/** Returns a copy of the schema that sets `sawPromise`, or the schema itself if it contains no user function. */
 function probeOf(part: unknown): unknown {
   if (!isObject(part)) return part;
   if (!probes.has(part)) {

@@ -21,6 +21,13 @@ export interface CallAccess {
   readonly needs: readonly Need[];
   /** Whether the call can make the state larger. */
   readonly grows: boolean;
+  /** Whether the call records something that its client already holds, and so may exceed the quota by a small reserve. */
+  readonly usesReserve?: true;
+  /**
+   * Set if the schema refuses the input. The names that the call touches are then unknown, so `needs` is the whole machine.
+   * The text comes from the schema library, so it must never enter the replicated state.
+   */
+  readonly invalid?: { readonly machine: string; readonly text: string };
 }
 
 /** The names of each machine that a caller may read. */

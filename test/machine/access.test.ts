@@ -38,7 +38,8 @@ test("kv's calls need their key, and only those that store a value grow", () => 
 test("an undeclared, invalid or unknown call needs the whole machine", () => {
   const whole = { needs: [need("m", "write", "", true)], grows: true };
   assert.equal(accessTo(declaring()), whole);
-  assert.equal(accessTo(declaring({ names: () => [], grows: false }), 5), whole);
+  const invalid = { machine: "m", text: "input of m.run: Invalid type: Expected string but received 5" };
+  assert.equal(accessTo(declaring({ names: () => [], grows: false }), 5), { ...whole, invalid });
   assert.equal(replicated(declaring()).access("command", encodeCall("m", "constructor", "")), whole);
   assert.equal(replicated(kv).access("command", encodeCall("m", "run", "")), whole);
 });

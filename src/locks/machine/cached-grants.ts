@@ -6,7 +6,14 @@
 import { MachineError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { grantWaiters, wholeBlock } from "./granting.ts";
-import type { CachedGrantId, GrantId, LockNotice, Settlement, TokenBlock } from "./messages.ts";
+import {
+  type CachedGrantId,
+  type GrantId,
+  type LockNotice,
+  MAX_REQUESTS_PER_SESSION,
+  type Settlement,
+  type TokenBlock,
+} from "./messages.ts";
 import { revoke } from "./revocation.ts";
 import type { Grant, Lock, LockStep, LockTable } from "./state.ts";
 
@@ -33,6 +40,13 @@ export function settle(table: LockTable, session: SessionId, settlement: Settlem
   table.put(name, { ...lock, holders });
   grantWaiters(table, [name], at);
   return true;
+}
+
+/** How many more requests the session could make after this `settle`; `undefined` if the command adds none. */
+export function roomAfterSettling(table: LockTable, input: unknown, session: SessionId): number | undefined {
+  const { uses } = Object(input) as Partial<Record<keyof Settlement, unknown>>;
+  if (!Array.isArray(uses) || uses.length <= 1) return undefined;
+  return MAX_REQUESTS_PER_SESSION - table.requestsOf(session) - (uses.length - 1);
 }
 
 /** A client that says what cannot be would break the lock for others. @throws {MachineError} */

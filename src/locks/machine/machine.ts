@@ -4,11 +4,12 @@
  */
 
 import * as v from "valibot";
+import { builtIn } from "../../machine/built-in.ts";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
-import { withCanWait } from "../../machine/hints.ts";
+import { withHints } from "../../machine/hints.ts";
 import { withShortcut } from "../../machine/input.ts";
-import { outstandingNotices, refill, settle, survey } from "./cached-grants.ts";
+import { outstandingNotices, refill, roomAfterSettling, settle, survey } from "./cached-grants.ts";
 import { isGrantId, isPlainAcquisition } from "./fast-validation.ts";
 import type { FlightFinish, FlightJoin, FlightLeave, FlightLookup, FlightStatus } from "./flight-messages.ts";
 import { finishSchema, joinSchema, leaveSchema, lookupSchema } from "./flight-schemas.ts";
@@ -127,7 +128,7 @@ export const locks: LockMachine = /* @__PURE__ */ defineVersion2();
 function defineVersion2(): LockMachine {
   const previous = defineVersion1();
   const names = ({ name }: { readonly name: string }): string[] => [name];
-  return defineMachine({
+  const machine = defineMachine({
     ...LOCK_MACHINE,
     previous,
     // Version 1 does not store the revision, so until here each replica has its own.
@@ -162,7 +163,8 @@ function defineVersion2(): LockMachine {
     },
     snapshot: sliceWithRevision,
     restore: restoreTable,
-  }) as LockMachine;
+  });
+  return builtIn(machine as LockMachine);
 }
 
 /** The released version. Its replies, notifications and snapshots must never change. */
@@ -174,18 +176,25 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
     version: 1,
     init: () => new LockTable(),
     commands: {
-      acquire: withCanWait(
+      acquire: withHints(
         command(acquisitionSchema, (table: LockTable, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx)), {
           names: ({ name, how }) => [how === "steal" ? { admin: true } : shownName(name)],
         }),
-        willQueue,
+        { canWait: willQueue },
       ),
       acquireAll: command(groupAcquisitionSchema, (table, all, ctx) => acquireAll(table, ctx.session, all, at(ctx)), {
         names: ({ names }) => names.map(shownName),
       }),
       release: command(grantIdSchema, (table, grant, ctx) => release(table, ctx.session, grant, at(ctx)), RELEASES),
       cancel: command(requestSchema, (table, request, ctx) => cancel(table, ctx.session, request, at(ctx)), RELEASES),
-      settle: command(settlementSchema, (table, grant, ctx) => settle(table, ctx.session, grant, at(ctx)), RELEASES),
+      settle: withHints(
+        command(settlementSchema, (table: LockTable, grant, ctx) => settle(table, ctx.session, grant, at(ctx)), {
+          names: () => [],
+          grows: ({ uses }) => uses.length > 1,
+        }),
+        // A client whose `settle` is refused releases the lock and tells its holders, so the reserve spares them at the quota.
+        { sessionRoom: roomAfterSettling, usesReserve: true },
+      ),
       refill: command(grantIdSchema, (table, grant, ctx) => refill(table, ctx.session, grant, at(ctx)), CONTINUES),
       survey: command(surveySchema, (table, grants, ctx) => survey(table, grants, at(ctx)), {
         // `query` and `observe` send this command, so the right to read is enough.

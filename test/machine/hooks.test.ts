@@ -150,7 +150,62 @@ test("faults outside commands are traced and harm nobody", () => {
   );
 });
 
-test("deadlines that are no moments are none", () => {
+/** The hook that `break` names throws. */
+const fragile = defineMachine({
+  name: "fragile",
+  version: 1,
+  init: () => ({ broken: "", due: 1000 as number | undefined }),
+  commands: { break: command(v.string(), (state, hook) => void (state.broken = hook)) },
+  notices: (state) => failIn("notices", state) ?? [],
+  sessionEnded: (state) => failIn("sessionEnded", state),
+  deadline: (state) => failIn("deadline", state) ?? state.due,
+  tick: (state) => void (state.due = failIn("tick", state)),
+});
+
+function failIn(hook: string, { broken }: { broken: string }): undefined {
+  if (broken === hook) throw new Error("a bug");
+}
+
+test("a tick that throws is retried after a growing wait, which delays no other machine", () => {
+  const host = new Host([alarms("a"), fragile]);
+  host.value("fragile", "break", "tick");
+  const waits = Array.from({ length: 11 }, () => {
+    host.now = host.machine.nextDeadline()!;
+    host.tick();
+    return host.machine.nextDeadline()! - host.now;
+  });
+  assert.equal(waits, [100, 200, 400, 800, 1600, 3200, 6400, 12_800, 25_600, 30_000, 30_000]);
+  host.value("a", "alarm", host.now + 5);
+  assert.is(host.machine.nextDeadline(), host.now + 5);
+});
+
+test("a tick during the back-off runs all the same, as it does on a replica that has just restarted", () => {
+  const host = new Host(fragile);
+  host.value("fragile", "break", "tick");
+  host.tick();
+  host.value("fragile", "break", "");
+  host.tick();
+  assert.is(host.machine.nextDeadline(), undefined);
+});
+
+for (const [hook, call] of Object.entries<(host: Host) => unknown>({
+  tick: (host) => host.tick(),
+  deadline: (host) => host.machine.nextDeadline(),
+  sessionEnded: (host) => host.endSession("1.1"),
+  notices: (host) => host.outstanding("1.1"),
+}))
+  test(`a ${hook} that throws is a problem until it returns, and does not flood the log`, () => {
+    const host = new Host(fragile);
+    host.value("fragile", "break", hook);
+    for (let count = 0; count < 1000; count++) call(host);
+    assert.match(host.machine.problem!()!, new RegExp(`^${hook} of machine "fragile" throws.*: a bug$`));
+    assert.is(host.faults.length, 10);
+    host.value("fragile", "break", "");
+    call(host);
+    assert.is(host.machine.problem!(), undefined);
+  });
+
+test("a deadline that is not a finite number is ignored", () => {
   for (const deadline of [Number.NaN, Number.POSITIVE_INFINITY, "5" as never]) {
     const machine = defineMachine({
       name: "m",

@@ -1,0 +1,79 @@
+/**
+ * Keeps a user's machine unchanged when a release adds a version to a built-in machine that it borrows from, as in
+ * `previous: kv` or `...kv.commands`. The user's version number does not change with the release, so its behaviour and
+ * snapshot format must not either (docs/operations/upgrading.md).
+ * @module
+ */
+import { chainOf } from "./chain.ts";
+import type { AnyMachine } from "./definition.ts";
+import type { Parts } from "./parts.ts";
+
+/** The newest version of a built-in machine that users' machines inherit. Never raise it. */
+const MAX_INHERITED_VERSION = 2;
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Where a function or object stands in a built-in machine. */
+interface Origin {
+  readonly builtIn: AnyMachine;
+  /** The part that stands in the same position in another version, if that version has one. */
+  readonly partIn: (version: Parts) => unknown;
+}
+
+const origins: WeakMap<object, Origin> = new WeakMap();
+
+/** The users' machines that were written for a built-in version older than `MAX_INHERITED_VERSION`, and that version. */
+const pinned: WeakMap<object, Parts> = new WeakMap();
+
+/** Registers the exported version of a built-in machine. */
+export function builtIn<Machine extends AnyMachine>(machine: Machine): Machine {
+  const register = (part: unknown, partIn: Origin["partIn"]): void => {
+    if (Object(part) === part) origins.set(part as object, { builtIn: machine, partIn });
+  };
+  register(machine, (version) => version);
+  for (const [field, part] of Object.entries(machine))
+    if (field !== "previous") register(part, (version) => version[field as keyof Parts]);
+  for (const kind of ["commands", "queries"] as const)
+    for (const [name, call] of Object.entries(machine[kind])) register(call, (version) => version[kind][name]);
+  return machine;
+}
+
+/** Calls `define` with a copy of the definition in which each borrowed part is that of the right built-in version. */
+export function withInheritedParts(definition: Fields, define: (resolved: Fields) => AnyMachine): AnyMachine {
+  const base = pinnedBase(definition);
+  const resolve = (part: unknown): unknown => {
+    const origin = origins.get(part as object);
+    if (origin === undefined) return part;
+    const { builtIn, partIn } = origin;
+    return partIn(base?.name === builtIn.name ? base : newestUpTo(builtIn, MAX_INHERITED_VERSION)!);
+  };
+  const resolveAll = (parts: Fields): Fields => {
+    const resolved: Record<string, unknown> = { ...parts };
+    for (const [name, part] of Object.entries(parts)) {
+      if (!origins.has(part as object)) continue;
+      resolved[name] = resolve(part);
+      if (resolved[name] === undefined) delete resolved[name];
+    }
+    return resolved;
+  };
+  const resolved = { ...resolveAll(definition) };
+  for (const kind of ["commands", "queries"]) {
+    const calls = resolved[kind];
+    if (typeof calls === "object" && calls !== null && !Array.isArray(calls))
+      resolved[kind] = resolveAll(calls as Fields);
+  }
+  const machine = define(resolved);
+  if (base !== undefined) pinned.set(machine, base);
+  return machine;
+}
+
+/** A version 2 with `previous: kv` can only have been written when `kv` was at version 1. Its successors inherit that. */
+function pinnedBase({ previous, version }: Fields): Parts | undefined {
+  const builtIn = origins.get(previous as object)?.builtIn;
+  if (builtIn === undefined) return pinned.get(previous as object);
+  return Number(version) <= MAX_INHERITED_VERSION ? newestUpTo(builtIn, Number(version) - 1) : undefined;
+}
+
+function newestUpTo(machine: AnyMachine, version: number): Parts | undefined {
+  return chainOf(machine).findLast((one) => one.version <= version);
+}
