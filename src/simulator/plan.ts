@@ -154,6 +154,7 @@ function generateOptions(random: Random, nodes: number, minCopies: number): Core
     suspectMs: random.pick([300, 500, 500, 1000]),
     minSuspectMs: random.pick([undefined, CORE_DEFAULTS.minSuspectMs]),
     minCopies,
+    keepsMajority: minCopies === Math.min(CORE_DEFAULTS.minCopies, nodes),
     // A cluster of three never forgets an acceptor.
     forgetAfterMs: nodes === 3 ? undefined : random.pick([undefined, 600, 1500]),
     maxInvokeBytes: random.pick([200, 2000, CORE_DEFAULTS.maxInvokeBytes]),

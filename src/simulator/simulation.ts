@@ -218,8 +218,8 @@ class Run {
   }
 
   /**
-   * All goes on without the victim; what befell the last one ends in the moment in which it befalls this one. Of several, as many as
-   * a majority can miss, that cannot be asked: they may be all members of a view. It befalls them when all are members.
+   * Injects a lasting fault, and checks that the cluster serves without its victims. The previous lasting fault ends at the same
+   * moment. Several victims, up to a minority, are chosen only while the view must survive the loss of any minority.
    */
   async #serveWithout(kind: string): Promise<void> {
     const { world, faults: ctx, nodes } = this.#cluster;
@@ -228,7 +228,8 @@ class Run {
     let victims: readonly SimNode[] = [];
     if (max > 1) this.#endLastingFault();
     const isFound = (): boolean => {
-      if (max === 1 || this.#cluster.isComplete) victims = this.#expendable(candidates, max);
+      if (max === 1 || this.#cluster.isComplete || this.#cluster.toleratesAnyMinority)
+        victims = this.#expendable(candidates, max);
       return victims.length > 0;
     };
     // The last victims may themselves have to join before another can be missed.
@@ -239,6 +240,7 @@ class Run {
     if (this.#isBroken) return;
     world.trace.count(kind);
     if (victims.length > 1) world.trace.count("several missing");
+    if (victims.length > 1 && !this.#cluster.isComplete) world.trace.count("several missing from a shrunken view");
     this.#endLastingFault();
     const ends = victims.map((victim, index) => {
       const victimKind = index > 0 ? this.#mixtures.pick(this.#plan.lasting) : kind;

@@ -87,7 +87,7 @@ const REQUIRED: readonly string[] = [
 
 /** Met by two seeds in a thousand. */
 const RARER: readonly string[] = [
-  ...["far apart", "long transfer"],
+  ...["far apart", "long transfer", "several missing from a shrunken view"],
   ...["path acceptedValueMet", "path transferResumed", "path oldNodeRefused", "path noMemberHasResults"],
   ...RARER_FAULTS,
 ];

@@ -17,7 +17,7 @@ import type { ObservedCore, Position, Proposal } from "./observed.ts";
 import type { Replay } from "./replay.ts";
 
 /** What the ledger needs to know of the options that all nodes share. */
-export type ViewOptions = Pick<CoreOptions, "minCopies" | "forgetAfterMs">;
+export type ViewOptions = Pick<CoreOptions, "minCopies" | "keepsMajority" | "forgetAfterMs">;
 
 /** One data directory: what was given to it, and how much of that is durable. */
 export class DataFacts {

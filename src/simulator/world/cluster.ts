@@ -9,7 +9,7 @@ import type { ReplicatedMachine } from "../../protocol/machine.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { Transport } from "../../protocol/transport.ts";
-import { findById, type Identity, type NodeId, sameIdentity } from "../../protocol/view.ts";
+import { findById, type Identity, includesIdentity, type NodeId, quorumOf, sameIdentity } from "../../protocol/view.ts";
 import { DRIVER_LIMITS, type MakeCoreFactory } from "../../replica/contract.ts";
 import type { FaultContext } from "../faults/fault.ts";
 import { Triggers } from "../faults/triggers.ts";
@@ -179,6 +179,23 @@ export class SimCluster {
     const { removesUntil } = this.faults;
     if (removesUntil === 0) return true;
     return this.world.now >= removesUntil && this.isComplete;
+  }
+
+  /**
+   * Whether the cluster must survive the loss of any minority right now, even if some nodes are not members. That holds with the
+   * default `minCopies`, unless the newest view is below a majority or is about to drop a lost incarnation.
+   */
+  get toleratesAnyMinority(): boolean {
+    const { facts } = this.oracle;
+    const view = facts.chosen.get(facts.newestChosen);
+    if (facts.options?.keepsMajority !== true || view === undefined || view.members.length < quorumOf(view))
+      return false;
+    return this.nodes.every(({ id, hasCorruptSnapshot }) => {
+      const { identity, data } = facts.node(id);
+      const isIntact = !hasCorruptSnapshot && data.lostBecause === undefined;
+      const isCounted = identity !== undefined && includesIdentity(view.acceptors, identity);
+      return isIntact && isCounted && data.written.acceptedIn(view.vid + 1) === undefined;
+    });
   }
 
   /** All nodes are members of the newest view and know it, and nobody has accepted another one. */

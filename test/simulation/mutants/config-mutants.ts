@@ -159,6 +159,12 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     why: "one lost disk then ends the cluster",
   },
   {
+    name: "shrink below a majority",
+    rules: [15],
+    patches: [{ file: NEXT, within: "minMembers", find: "keepsMajority === true", replace: "keepsMajority === false" }],
+    why: "five nodes can end up with two members, and stop when those two fail",
+  },
+  {
     name: "acceptors always equal to members",
     rules: [15],
     patches: [

@@ -3,7 +3,7 @@
  * view that can only end badly are looked at when they are made.
  * @module
  */
-import { findById, type Identity, includesIdentity, type View } from "../../../protocol/view.ts";
+import { findById, type Identity, includesIdentity, quorumOf, type View } from "../../../protocol/view.ts";
 import type { Facts } from "../facts.ts";
 import type { ObservedCore, Proposal } from "../observed.ts";
 import type { Rule } from "../rule.ts";
@@ -11,7 +11,7 @@ import type { Rule } from "../rule.ts";
 export const liveness: Rule = {
   number: 15,
   statement:
-    "After the faults end, every live client finishes, replicas agree, and memory and timers stop growing. A writable view forms if a majority of acceptors is up and one of them has all committed entries.",
+    "After the faults end, every live client finishes, replicas agree, and memory and timers stop growing. A writable view forms if a majority of acceptors is up and one of them has all committed entries. With the default minCopies, every majority has such a node.",
   watch(facts, violated) {
     return {
       proposed(node, proposal) {
@@ -75,11 +75,12 @@ function faultOfSize(facts: Facts, { value }: Proposal, base: View): string | un
     return `without the acceptor ${forgotten.id}, which no operator has removed`;
   if (forgotten !== undefined && (left < 3 || left % 2 === 0))
     return `without the acceptor ${forgotten.id}, which leaves ${left}`;
-  if (value.members.length >= Math.min(options.minCopies, base.members.length)) return undefined;
+  const min = Math.max(options.minCopies, options.keepsMajority === true ? quorumOf(value) : 0);
+  if (value.members.length >= Math.min(min, base.members.length)) return undefined;
   const alive = base.members.find(
     (member) =>
       !includesIdentity(value.members, member) &&
       facts.nodes.get(member.id)?.identity?.incarnation === member.incarnation,
   );
-  return alive === undefined ? undefined : `with fewer than ${options.minCopies} copies, dropping ${alive.id}`;
+  return alive === undefined ? undefined : `with fewer than ${min} copies, dropping ${alive.id}`;
 }
