@@ -35,7 +35,7 @@ export interface LeaseRequest extends Origin {
   readonly ttlMs: number;
   /** The node's `maxSessions`. It travels in the command, because nodes may differ in it. */
   readonly maxLeases: number;
-  /** The wait is over, so the answer must be final. */
+  /** Whether the wait is over, so that the answer must be final. */
   readonly isLast: boolean;
 }
 
@@ -54,7 +54,7 @@ export interface GatewayQuery {
   readonly readable?: readonly NamePattern[] | undefined;
 }
 
-/** The reply to `acquire`. After `waiting`, the node's session gets the ticket as a notice when there is news. */
+/** The reply to `acquire`. After `waiting`, the node's session gets the ticket as a notice when the request is decided. */
 export type LeaseReply = { readonly lease: string; readonly token: bigint } | "waiting" | "unavailable";
 
 /** The lock machine's call for a lease. The lease has a session of its own, so this is always its first request. */

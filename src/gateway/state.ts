@@ -15,7 +15,7 @@ export interface Waiter {
   readonly ticket: string;
 }
 
-/** It has waiters until one of them collects the grant. Invariant: it has waiters or `expiresAt`, so it always ends. */
+/** A lease has waiters until one of them collects the grant. Invariant: it has waiters or `expiresAt`, so it always ends. */
 export interface Lease {
   readonly id: string;
   /** The session under which the lock machine knows the lease. It is not in the session table. */
@@ -26,7 +26,7 @@ export interface Lease {
   readonly waits: boolean;
   /** Set once the lock is granted. */
   readonly token?: bigint | undefined;
-  /** Its session has ended before a waiter collected a grant. The record stays until they have heard of that. */
+  /** Its session has ended before a waiter collected a grant. The record stays until the waiters have been notified. */
   readonly hasFailed?: boolean | undefined;
   readonly waiters: readonly Waiter[];
   readonly expiresAt?: number | undefined;
@@ -54,7 +54,7 @@ const SLICE_BYTES = 32 * 1024;
 export class GatewayState {
   readonly leases: VersionedMap<string, Lease> = new VersionedMap();
   readonly answers: VersionedMap<string, Answer> = new VersionedMap();
-  // The rest is derived from these two.
+  // The other fields are derived from `leases` and `answers`.
   readonly #due: VersionedMap<Due, true> = new VersionedMap(compareDue);
   readonly #leaseIds: Map<SessionId, string> = new Map();
   readonly #awaited: Map<SessionId, Set<string>> = new Map();

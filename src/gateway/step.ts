@@ -26,7 +26,7 @@ const MAX_EXPIRIES_PER_TICK = 1024;
 const EXPIRY_STEP_MS = 1000;
 
 export class GatewayStep {
-  /** For sessions of the session table. */
+  /** The notices for real sessions, as opposed to those of leases. */
   readonly notices: Notice[] = [];
   readonly #state: GatewayState;
   readonly #machines: Executor;
@@ -54,7 +54,7 @@ export class GatewayStep {
     }
   }
 
-  /** The requests of a node that has gone leave their queues. */
+  /** Removes the waiters of a node whose session has ended. */
   nodeGone(node: SessionId): void {
     for (const id of this.#state.awaitedBy(node)) this.#dropWaiters(id, ({ session }) => session === node);
   }
@@ -92,7 +92,7 @@ export class GatewayStep {
     return ok({ token: lease.token, ttlMs: lease.ttlMs });
   }
 
-  /** The id of this entry is the id of no other session, so callers share nothing through the node's session. */
+  /** The command runs in a session named after this entry, so callers share nothing through the session of the node. */
   #call(origin: Origin, body: Uint8Array): Uint8Array {
     const session = sessionIdOf(this.#context.viewstamp);
     const { reply, notices, thrown } = this.#machines.apply(tryDecodeCall(body), session, this.#context);
@@ -180,7 +180,7 @@ export class GatewayStep {
     this.#wake(lease);
   }
 
-  /** Ends a lease against the will of its caller. */
+  /** Ends a lease that its caller did not release: it expired, was stolen or was declined. */
   #lose(id: string, isLost: boolean): void {
     const lease = this.#state.leases.get(id);
     if (lease === undefined || lease.hasFailed === true) return;

@@ -23,7 +23,7 @@ function refused(changes: Readonly<Record<PropertyKey, unknown>>, text: RegExp):
   throwsCode(() => define(changes), "InvalidOptions", text);
 }
 
-test("a definition that is none is refused with what it should be", () => {
+test("an invalid definition is refused with what was expected", () => {
   for (const wrong of [undefined, null, 1, "good", [], () => good]) {
     throwsCode(() => defineMachine(wrong as unknown as Definition), "InvalidOptions", /object with name/);
   }

@@ -174,7 +174,7 @@ test("a reply to bad input does not depend on valibot's language", () => {
   sameBytes(after, before);
 });
 
-test("what nobody has is unknown", () => {
+test("an unknown machine, command or query is refused", () => {
   const host = new Host([odd, kv]);
   const unknown = (text: string): unknown => ({ type: "failed", code: "UnknownCommand", text });
   assert.equal(host.run("nobody", "log", ""), unknown('the cluster runs no machine "nobody"'));
@@ -222,7 +222,7 @@ test("randomness is the same on every replica and engine, and another for every 
   assert.ok(Math.abs(mean - 0.5) < 0.05, `mean ${mean}`);
 });
 
-test("the context may be taken apart, but not be kept", () => {
+test("the context may be destructured, but not used after its handler", () => {
   const host = new Host(odd);
   assert.type(host.value("odd", "taken"), "number");
   assert.equal(host.notices, [{ session: SESSION, machine: "odd", value: "hello" }]);

@@ -84,7 +84,7 @@ test("an older version runs with its own empty state and its own commands", () =
   assert.is(host.ask("counter", "old"), "old");
 });
 
-test("to rehearse an upgrade changes nothing, and finds a migration that fails on this very state", () => {
+test("a dry run changes nothing, and finds a migration that fails on this state", () => {
   const greedy = three((state) => {
     const { count } = state.total;
     state.total.count = 0;
@@ -110,7 +110,7 @@ test("to rehearse an upgrade changes nothing, and finds a migration that fails o
   assert.match(String(unsavable.faults[0]?.error), /value.totals cannot be encoded/);
 });
 
-test("to rehearse an upgrade finds a migration that changes values which a snapshot has still to give", () => {
+test("a dry run finds a migration that modifies values which a snapshot has yet to yield", () => {
   type Prices = VersionedMap<string, { cents: number }>;
   const init = (): Prices => new VersionedMap();
   const set = command(v.string(), (state: Prices, name) => void state.set(name, { cents: 500 }));
@@ -150,7 +150,7 @@ test("to rehearse an upgrade finds a migration that changes values which a snaps
   }
 });
 
-test("a large state is rehearsed in steps, and commands go on meanwhile", () => {
+test("the dry run of a large state takes several steps, and commands go on meanwhile", () => {
   const init = (): VersionedMap<string, number> => new VersionedMap();
   const set = command(v.string(), (state: ReturnType<typeof init>, name) => void state.set(name, state.size));
   const slices = {

@@ -1,6 +1,6 @@
 /**
- * What the lock machine does about locks that clients keep after use: it has them given back, hears what they are used
- * for, and gives them tokens. The notices are a view of the state: see docs/internals/lock-protocol.md.
+ * The commands for cached grants, and the notifications that are outstanding for a session
+ * (docs/internals/lock-protocol.md).
  * @module
  */
 import { MachineError } from "../../protocol/errors.ts";
@@ -17,12 +17,15 @@ import {
 import { revoke } from "./revocation.ts";
 import type { Grant, Lock, LockStep, LockTable } from "./state.ts";
 
-/** Replaces a kept tenure by its uses, and lets in whoever has waited for no more than that. */
+/**
+ * Replaces a cached grant with one ordinary grant for each use, and grants the waiters that are compatible with them.
+ */
 export function settle(table: LockTable, session: SessionId, settlement: Settlement, at: LockStep): boolean {
   const { name, uses } = settlement;
   const lock = table.get(name);
   const cached = cachedGrant(lock, session, settlement);
-  // Asked again it says what came of it: no use is given back before its client has the answer.
+  // A repeated `settle` succeeds if its uses exist. They still do, because a client releases none before it has the
+  // reply.
   if (cached === undefined) {
     const taken = numbersIn(lock, session);
     return uses.every(({ xid }) => taken.has(xid));
@@ -49,7 +52,7 @@ export function roomAfterSettling(table: LockTable, input: unknown, session: Ses
   return MAX_REQUESTS_PER_SESSION - table.requestsOf(session) - (uses.length - 1);
 }
 
-/** A client that says what cannot be would break the lock for others. @throws {MachineError} */
+/** Refuses impossible uses, which would break the lock for other clients. @throws {MachineError} `InvalidSettlement` */
 function checkUses(lock: Lock, cached: Grant, { name, xid, uses }: Settlement, at: LockStep): void {
   const end = wholeBlock(at).token;
   const taken = numbersIn(lock, cached.session);
@@ -63,7 +66,7 @@ function checkUses(lock: Lock, cached: Grant, { name, xid, uses }: Settlement, a
   if (isWrong) throw new MachineError("InvalidSettlement", { name, xid });
 }
 
-/** The session's requests that have a part in the lock. Thousands may be asked for, and thousands be there. */
+/** The numbers of the session's requests at this lock. A set, because thousands of uses may be checked against it. */
 function numbersIn({ holders, queue, stolen, declined }: Lock, session: SessionId): ReadonlySet<number> {
   const numbers = new Set<number>();
   for (const all of [holders, queue, stolen, declined])
@@ -71,26 +74,28 @@ function numbersIn({ holders, queue, stolen, declined }: Lock, session: SessionI
   return numbers;
 }
 
-/** The tokens of a refill are greater than all that were given out before, and nobody else gets any by this entry. */
+/**
+ * Gives a cached grant all tokens of this entry. They exceed every earlier token, and the entry grants nothing else.
+ */
 export function refill(table: LockTable, session: SessionId, grant: GrantId, at: LockStep): TokenBlock | null {
   return cachedGrant(table.get(grant.name), session, grant) === undefined ? null : wholeBlock(at);
 }
 
-/** Asks the clients of kept tenures for what they use; those that are being asked already are not asked again. */
+/** Asks the clients of these cached grants to report their uses, unless they were already asked. */
 export function survey(table: LockTable, grants: readonly CachedGrantId[], at: LockStep): number {
   let asked = 0;
   for (const { name, session, xid } of grants) {
     const lock = table.get(name);
     const cached = lock.holders.find((one) => one.session === session && one.xid === xid && one.keep > 0 && !one.asked);
     if (cached === undefined) continue;
-    const holders = lock.holders.flatMap((one) => (one === cached ? revoke(name, [cached], "to look", at) : [one]));
+    const holders = lock.holders.flatMap((one) => (one === cached ? revoke(name, [cached], "query", at) : [one]));
     table.put(name, { ...lock, holders });
     asked++;
   }
   return asked;
 }
 
-/** What is outstanding for a session: read from the state, so that any primary can say it again. */
+/** Derives the outstanding notifications of a session from the state, so that any primary can send them again. */
 export function outstandingNotices(table: LockTable, session: SessionId): LockNotice[] {
   const notices: LockNotice[] = [];
   for (const name of table.eachNameOf(session)) {
@@ -98,11 +103,11 @@ export function outstandingNotices(table: LockTable, session: SessionId): LockNo
     for (const grant of lock.holders) {
       if (grant.session === session) notices.push(...noticesAbout(name, grant, lock));
     }
-    for (const { session: robbed, xid, token } of lock.stolen) {
-      if (robbed === session) notices.push({ type: "stolen", name, xid, token });
+    for (const { session: holder, xid, token } of lock.stolen) {
+      if (holder === session) notices.push({ type: "stolen", name, xid, token });
     }
-    for (const { session: probing, xid } of lock.declined) {
-      if (probing === session) notices.push({ type: "declined", name, xid });
+    for (const { session: requester, xid } of lock.declined) {
+      if (requester === session) notices.push({ type: "declined", name, xid });
     }
   }
   return notices;

@@ -6,7 +6,7 @@ import type { Request } from "./messages.ts";
 
 /** The input of `joinFlight`. `name` is the key. */
 export interface FlightJoin extends Request {
-  /** Whether this caller goes on after a failed run, and lets others go on if its own run fails. */
+  /** Whether this caller keeps waiting after a failed run, and lets others keep waiting if its own run fails. */
   readonly retry: boolean;
 }
 
@@ -43,7 +43,7 @@ export type FlightStatus =
   /** The run failed and is not retried for this caller. Without `failure`, the runner's session ended. */
   | { readonly status: "failed"; readonly failure?: string | undefined };
 
-/** Tells a caller that it no longer waits. It is repeated until the caller leaves. */
+/** Notifies a caller that it no longer waits. It is repeated until the caller leaves. */
 export type FlightNotice = { readonly type: "flight" } & Request & FlightStatus;
 
 /** The largest encoded result. With the longest key it fits the default `maxBodyBytes`. */

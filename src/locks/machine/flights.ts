@@ -33,7 +33,7 @@ export interface FlightCaller extends FlightJoin {
   readonly session: SessionId;
   /** The id of its flight. A caller that has failed no longer keeps that flight alive. */
   readonly flight: number;
-  /** The seqno of the entry with which it joined, which is its place in the queue. */
+  /** The seqno of the entry with which it joined, which determines its queue position. */
   readonly place: number;
   /** Its state. */
   readonly state: FlightStatus;
@@ -41,7 +41,7 @@ export interface FlightCaller extends FlightJoin {
   readonly isNotified: boolean;
 }
 
-/** The most flights, running or with a result. */
+/** The limit on flights, running or with a result. */
 export const MAX_FLIGHTS = 100_000;
 /** Bounds the step that ends a run, which visits every caller. */
 export const MAX_CALLERS_PER_FLIGHT = 4096;
@@ -57,7 +57,7 @@ export class FlightTable {
   readonly #flights: VersionedMap<Pair, Flight> = new VersionedMap<Pair, Flight>(byPair);
   /** By session and request number. */
   readonly #callers: VersionedMap<Pair, FlightCaller> = new VersionedMap<Pair, FlightCaller>(byPair);
-  /** Derived: the callers that have not failed, by flight and place. The first of an unfinished flight is running. */
+  /** Derived: the callers that have not failed, by flight and queue position. The first of an unfinished flight is running. */
   readonly #queues: VersionedMap<Pair, FlightCaller> = new VersionedMap<Pair, FlightCaller>(byPair);
   /** Derived: the sizes of the queues by flight id, and the number of callers by session. */
   readonly #counts: Map<number | SessionId, number> = new Map();
@@ -127,7 +127,7 @@ export class FlightTable {
   endSession(session: SessionId, ctx: StepContext): void {
     if (!this.#counts.has(session)) return;
     const callers = [...under(this.#callers, session)];
-    // All of them go first, so that none is chosen to run.
+    // All of the session's callers are removed first, so that none of them becomes the next runner.
     for (const caller of callers) this.#remove(caller);
     for (const runner of callers.filter(({ state }) => state.status === "running")) {
       this.#fail(runner, { status: "failed" }, ctx);

@@ -1,6 +1,5 @@
 /**
- * Whose turn it is: lets in those at the head of each line that may have the lock. Every grant of
- * a request that has waited is made here.
+ * Grants locks to the heads of their queues. Every request that has waited is granted here.
  * @module
  */
 
@@ -30,31 +29,32 @@ import {
 } from "./state.ts";
 
 /**
- * Tokens from one entry to the next. The tenures that one entry grants on a lock share its block in equal parts, so
- * that no token repeats; what a part has beyond its first token is room for taking the lock again without a message.
+ * The size of the block of tokens that belongs to one log entry. The grants that an entry makes on one lock split the
+ * block evenly, so no token repeats. A client uses the rest of its share to take a cached lock again without a message.
  */
 const TOKENS_PER_ENTRY = 1 << 24;
 
-/** Who was let in by this entry. */
+/** The requests that this entry has granted so far. */
 interface Granted {
   readonly byLock: NameMap<Waiter[]>;
-  /** How many at which lock, one after the other. */
+  /** In grant order: the lock, and the number of requests that were granted together. */
   readonly batches: (readonly [name: string, count: number])[];
 }
 
 /**
- * Lets in, from the heads of the lines of these locks, whoever may have them now, and ends probes that have found a use. A
- * group that enters or ends at one lock makes room at its others. When nobody moves any more it is the turn of those behind
- * who do not wait, and so on. The tokens of this entry are shared out when it is known among how many; then those who have
- * inquired hear that they wait.
+ * Advances the queues of the changed locks until nothing moves:
+ * 1. Grants or declines the head of each queue. When a group leaves one queue, its other queues advance too.
+ * 2. Resolves the `ifAvailable` and `steal` requests further back, and repeats step 1 if that changed anything.
+ * 3. Assigns tokens, now that the number of grants is known, and sends the notifications.
+ * 4. Answers the inquiries of the requests that still wait.
  */
 export function grantWaiters(table: LockTable, changed: readonly string[], at: LockStep): void {
-  // The usual release: nobody waits.
+  // Fast path for the usual release, with no waiters.
   if (!table.isHeldUp && changed.every((name) => table.get(name).queue.length === 0)) return;
   const names = [...changed];
   const granted: Granted = { byLock: new NameMap(), batches: [] };
   for (let next = 0; next < names.length; next++) {
-    // One by one: the arguments of a call are too many for an engine long before the members of a line are.
+    // Not `push(...others)`: a queue can be longer than the limit of an engine on arguments.
     for (const other of advance(table, names[next]!, granted, at)) names.push(other);
     if (next < names.length - 1 || onlyWait(table, names)) continue;
     for (const other of resolveUrgent(table, names, granted, at)) names.push(other);
@@ -74,12 +74,14 @@ function onlyWait(table: LockTable, names: readonly string[]): boolean {
   });
 }
 
-/** These, and those that may depend on them. */
+/** These locks, and the locks that may depend on them through groups. */
 function withHeldUp(table: LockTable, names: readonly string[]): NameSet {
   return table.isHeldUp ? dependentOn(table, names) : new NameSet(names);
 }
 
-/** Moves one line on as far as it goes; gives the locks where that makes room. */
+/**
+ * Advances one queue as far as possible. Returns the locks of the groups that left it, whose queues may advance too.
+ */
 function advance(table: LockTable, name: string, granted: Granted, at: LockStep): readonly string[] {
   const others: string[] = [];
   for (;;) {
@@ -94,7 +96,9 @@ function advance(table: LockTable, name: string, granted: Granted, at: LockStep)
   }
 }
 
-/** Those who do not wait, at these locks and where they stand behind a group; gives the locks where that changes something. */
+/**
+ * Resolves the `ifAvailable` and `steal` requests at these locks and their dependents. Returns the locks that changed.
+ */
 function resolveUrgent(table: LockTable, names: readonly string[], granted: Granted, at: LockStep): string[] {
   let search = new DependencySearch(table);
   let asked = new NameSet();
@@ -116,7 +120,7 @@ function resolveUrgent(table: LockTable, names: readonly string[], granted: Gran
   });
 }
 
-/** The first that steals robs whoever holds the lock, unless somebody may not use what stands in its way, and can still say so. */
+/** Lets the first `steal` preempt the holders, unless it must still wait for a caching client to answer. */
 function preempt(table: LockTable, name: string, search: DependencySearch, granted: Granted, at: LockStep): boolean {
   const lock = table.get(name);
   const steal = firstSteal(lock);
@@ -131,7 +135,7 @@ function preempt(table: LockTable, name: string, search: DependencySearch, grant
   return true;
 }
 
-/** Of those that this entry lets in, how many are robbed by it: all before the last that steals. */
+/** How many of the requests that this entry grants it also preempts: all before the last `steal`. */
 function countPreempted(granted: readonly Waiter[]): number {
   return Math.max(0, granted.findLastIndex(isSteal));
 }
@@ -144,7 +148,7 @@ function advanceOne(table: LockTable, name: string, lock: Lock, granted: Granted
   return count + declined > 0;
 }
 
-/** All of the group have their locks now, or none has. */
+/** Grants or declines a group at all of its locks. Returns `false` if the group must go on waiting. */
 function advanceGroup(
   table: LockTable,
   names: readonly string[],
@@ -157,7 +161,7 @@ function advanceGroup(
     declineGroup(table, names, head, at);
     return true;
   }
-  // Looked up one by one: most groups that cannot enter have a lock among their first that is in the way.
+  // The locks are looked up lazily, because most blocked groups are blocked at one of their first locks.
   const isGrantable = names.every((name) => {
     const lock = table.get(name);
     return isFirst(lock) && isCompatible(lock, head);
@@ -168,11 +172,11 @@ function advanceGroup(
   return true;
 }
 
-/** Makes holders of the first in line; their tokens are not shared out yet. */
+/** Turns the first `count` requests into holders. `shareTokens` assigns their final tokens later. */
 function grantHead(table: LockTable, name: string, count: number, granted: Granted, at: LockStep): void {
   const lock = table.get(name);
   const queue = lock.queue.after(count);
-  // Whoever leaves others in line has nothing to keep, nor who shares.
+  // A grant is cached only if it is the sole holder and the queue is empty.
   const isAlone = lock.holders.length === 0 && count === 1 && queue.length === 0;
   const waiters = lock.queue.slice(0, count).map((waiter) => ({ ...waiter, keeps: waiter.keeps && isAlone }));
   for (const { since } of waiters) table.waits.add(at.now - since);
@@ -184,10 +188,10 @@ function grantHead(table: LockTable, name: string, count: number, granted: Grant
   table.put(name, { ...lock, holders: [...lock.holders, ...grants], queue });
 }
 
-/** In the order in which they were let in, so that a client has all of a group before what came later; then the robbed. */
+/** Notifies in grant order, so that a whole group arrives before later grants. Then notifies preempted holders. */
 function notifyAll(table: LockTable, { byLock, batches }: Granted, at: LockStep): void {
   if (batches.length === 1) {
-    // The usual hand-over: one turn at one lock, in which nobody can have been robbed.
+    // Fast path for the usual hand-over: one batch at one lock, which cannot include a preempted grant.
     const name = batches[0]![0];
     notifyGranted(name, shareTokens(table, name, byLock.get(name)!, at), at);
     return;
@@ -203,10 +207,13 @@ function notifyAll(table: LockTable, { byLock, batches }: Granted, at: LockStep)
   for (const [name, waiters] of byLock) notifyStolen(name, grants.get(name)!.slice(0, countPreempted(waiters)), at);
 }
 
-/** The last of the holders are those who were let in, the last of the robbed those who were let in and robbed at once. */
+/**
+ * Splits the entry's tokens among its grants of one lock. Those grants are at the end of `holders`, or at the end of
+ * `stolen` if the same entry has preempted them.
+ */
 function shareTokens(table: LockTable, name: string, granted: readonly Waiter[], at: LockStep): readonly Grant[] {
   const lock = table.get(name);
-  // It has the whole block already, as it came in.
+  // A single grant got the whole block when it was made.
   if (granted.length === 1) return lock.holders.slice(-1);
   const grants = granted.map((waiter, index) => grantOf(waiter, at, true, index, granted.length));
   const preempted = countPreempted(granted);
@@ -225,8 +232,9 @@ export function notifyStolen(name: string, preempted: readonly Grant[], at: Lock
 }
 
 /**
- * The first in line has to wait. If it does not want to it goes, and others may have their turn; if it does, nobody behind it
- * who does not wait finds the lock available. Gives the locks of all that go.
+ * Called when the head of the queue waits for a lock in use. If the head is an `ifAvailable` request, only it is
+ * declined, because the next request may fare better. Otherwise all `ifAvailable` requests are. Returns the locks that
+ * changed.
  */
 function declineBlocked(table: LockTable, name: string, at: LockStep): readonly string[] {
   const queue = table.get(name).queue;
@@ -263,19 +271,19 @@ function namedOf({ session, xid }: Named): Named {
   return { session, xid };
 }
 
-/** How many from the head of the queue may have the lock now, each by itself. */
+/** The number of requests at the head of the queue that can be granted now, up to the first group. */
 function grantable(lock: Lock): number {
   const { holders, queue } = lock;
   const head = queue.first;
   if (head === undefined || !isCompatible(lock, head)) return 0;
   if (head.mode === "exclusive") return 1;
-  // Permits are asked for one by one, and by nobody who shares with none.
+  // A semaphore's queue holds only shared requests and no groups.
   if (head.permits > 0) return Math.min(head.permits - holders.length, queue.length);
   const end = queue.findIndex((waiter) => waiter.mode === "exclusive" || waiter.group > 0);
   return end === -1 ? queue.length : end;
 }
 
-/** How many from the head of the queue probe, and have found a use that is in their way. */
+/** The number of `ifAvailable` requests at the head of the queue that conflict with a known use. */
 function declinable(lock: Lock): number {
   const { queue } = lock;
   const end = queue.findIndex((waiter) => !waiter.probes || waiter.group > 0 || !isUsedAgainst(lock, waiter));
@@ -303,12 +311,12 @@ export function grantOf(waiter: Waiter, at: LockStep, waited: boolean, index = 0
   };
 }
 
-/** The first of the tokens that this entry gives out. */
+/** The first token of this entry's block. */
 function firstToken(at: LockStep): bigint {
   return BigInt(at.seqno) * BigInt(TOKENS_PER_ENTRY);
 }
 
-/** All tokens of this entry: for a tenure that it does not grant. */
+/** This entry's whole block of tokens. */
 export function wholeBlock(at: LockStep): TokenBlock {
   return { token: firstToken(at), keep: TOKENS_PER_ENTRY };
 }

@@ -39,8 +39,8 @@ export class GroupTable {
   /** The first request number of each of the session's groups, in ascending order. */
   of(session: SessionId): number[] {
     const all: number[] = [];
-    for (const [[whose, first]] of this.#names.entries([session, 0])) {
-      if (whose !== session) break;
+    for (const [[owner, first]] of this.#names.entries([session, 0])) {
+      if (owner !== session) break;
       all.push(first);
     }
     return all;

@@ -1,5 +1,5 @@
 /**
- * Who holds and who waits, page by page: a reply is bounded, the number of locks is not.
+ * Lists holders and waiters in pages, because a reply has a size limit and the number of locks has none.
  * @module
  */
 import type { QueryContext } from "../../machine/definition.ts";
@@ -17,7 +17,7 @@ export function listPage(table: LockTable, from: ListCursor, ctx: QueryContext):
   const requests: Listed[] = [];
   let room = PAGE_BYTES;
   for (const [name, { holders, queue, barred }] of readableFrom(table, from.name, ctx)) {
-    // By what each uses the lock for, not by when its client came to keep it.
+    // Oldest use first. For a settled grant `since` is the start of the use, not the time at which the lock was cached.
     const uses = [...holders].sort((a, b) => a.since - b.since);
     const holding: readonly (LockDelay | Grant)[] = barred === undefined ? uses : [barred];
     const waiting = waitingIn(queue);
@@ -58,8 +58,8 @@ function* readableFrom(table: LockTable, from: string, ctx: QueryContext): Gener
 }
 
 /**
- * Who does not wait for the lock is not shown as waiting, though for a moment it stands in line. Thousands may, and who asks for
- * the first of them only, again and again, must not have them copied.
+ * Hides `ifAvailable` and `steal` requests, which are queued only briefly. A queue without them is not copied, because
+ * a client may poll for the head of a queue of thousands.
  */
 function waitingIn(queue: Queue): Pick<Queue, "length" | "at"> {
   if (queue.probes + queue.thieves === 0) return queue;

@@ -200,7 +200,7 @@ export interface OnceClaim {
   readonly instead?: string | undefined;
 }
 
-/** Requests of one session that may wait or hold at a time. */
+/** The limit on the waiting and granted requests of one session. */
 export const MAX_REQUESTS_PER_SESSION = 16_384;
 
 /** The longest `ttlMs`: 366 days. */
@@ -209,16 +209,16 @@ export const MAX_ONCE_TTL_MS: number = 366 * 24 * 3600 * 1000;
 /** The longest name, in UTF-16 code units. */
 export const MAX_NAME_LENGTH = 16_384;
 
-/** The most locks that are asked for together. */
+/** The limit on the locks of one `acquireAll`. */
 export const MAX_GROUP = 64;
 
-/** The most permits of a semaphore. */
+/** The limit on the permits of a semaphore. */
 export const MAX_PERMITS = 4096;
 
 /** The longest `delayMs`: a minute. */
 export const MAX_LOCK_DELAY_MS = 60_000;
 
-/** The longest `owner`, likewise. */
+/** The longest `owner`, in UTF-16 code units. */
 export const MAX_OWNER_LENGTH = 256;
 
 export const modeSchema: v.GenericSchema<LockMode> = v.picklist(["exclusive", "shared"]);
@@ -281,13 +281,13 @@ export const settlementSchema: v.GenericSchema<Settlement> = v.strictObject({
   ),
 });
 
-/** Tenures that one `survey` may ask about. */
+/** The limit on the grants in one `survey`. */
 export const MAX_SURVEYED = 1024;
 
-/** On the wire, at most. */
+/** An upper bound on the encoded size of one use in `settle`. */
 export const BYTES_PER_USE = 64;
 
-/** On the wire, at most: a tenure of this lock, without its uses. */
+/** An upper bound on the encoded size of a grant of this lock, without its uses. */
 export function bytesOfGrant(name: string): number {
   return 3 * name.length + 200;
 }

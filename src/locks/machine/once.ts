@@ -14,12 +14,11 @@ interface Claimed {
   readonly until: number;
 }
 
-/** Claims that may stand at a time. */
+/** The limit on stored claims. */
 export const MAX_CLAIMS = 100_000;
 const MAX_ID_LENGTH = 64;
-/** More are forgotten by the next tick. */
 const MAX_EXPIRED_PER_TICK = 256;
-/** In a snapshot, beside its key. */
+/** The size of a claim in a snapshot, without its key. */
 const BYTES_PER_CLAIM = 128;
 
 const idSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(MAX_ID_LENGTH));
@@ -42,7 +41,7 @@ type Due = readonly [until: number, key: string];
 /** The `runOnce` claims and their expiry times. */
 export class OnceTable {
   readonly #claims: VersionedMap<string, Claimed> = new VersionedMap();
-  /** Derived: what ends when. */
+  /** Derived: the keys by expiry time. */
   readonly #due: VersionedMap<Due, true> = new VersionedMap<Due, true>(byTime);
 
   /**

@@ -36,7 +36,7 @@ export interface Waiter {
   readonly inquires: boolean;
 }
 
-/** Those among them who need more than their turn. */
+/** The numbers of queued requests that need special handling, so that a queue without any is never scanned for them. */
 interface Count {
   readonly probes: number;
   readonly thieves: number;
@@ -46,8 +46,8 @@ interface Count {
 
 const NO_COUNT: Count = { probes: 0, thieves: 0, inquiries: 0, groups: 0 };
 
-/** Shorter lists are copied: that is as fast, and they take no more room than they need. */
-const SHORT = 32;
+/** A shorter queue is copied on append. That is as fast, and leaves no spare capacity in the array. */
+const MIN_SHARED_LENGTH = 32;
 
 /** An immutable wait queue. The items from `#from` to `#to` never change; the shared array only grows at its end. */
 export class Queue implements Iterable<Waiter> {
@@ -55,7 +55,7 @@ export class Queue implements Iterable<Waiter> {
   static readonly EMPTY: Queue = /* @__PURE__ */ new Queue([], 0, 0, NO_COUNT);
 
   readonly #count: Count;
-  /** Shared with the queues that this one came from, and those that come from it. */
+  /** Shared with the earlier and later versions of this queue. */
   readonly #items: Waiter[];
   readonly #from: number;
   readonly #to: number;
@@ -150,7 +150,7 @@ export class Queue implements Iterable<Waiter> {
   /** Returns a queue with the request appended. */
   plus(waiter: Waiter): Queue {
     const isLast = this.#items.length === this.#to;
-    if (!isLast || this.length < SHORT) return Queue.of([...this.slice(), waiter]);
+    if (!isLast || this.length < MIN_SHARED_LENGTH) return Queue.of([...this.slice(), waiter]);
     this.#items.push(waiter);
     const count = sum(this.#count, countOf(this.#items, this.#to, this.#to + 1), 1);
     return new Queue(this.#items, this.#from, this.#to + 1, count);
@@ -167,7 +167,7 @@ export class Queue implements Iterable<Waiter> {
   /** Returns a queue without the first `count` requests. */
   after(count: number): Queue {
     const from = this.#from + count;
-    // Those that are gone are let go when they are as many as those that are left.
+    // Compacts the array once half of it is removed requests, so that they can be garbage-collected.
     if (from >= this.#to - from) return Queue.of(this.slice(count));
     return new Queue(this.#items, from, this.#to, sum(this.#count, countOf(this.#items, this.#from, from), -1));
   }

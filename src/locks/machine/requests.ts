@@ -1,6 +1,6 @@
 /**
- * What the commands of the lock machine do to the state: a request is granted only when nobody stands before it. Nothing
- * waits: who cannot have the lock now is told later, by a notice (`machine-line.ts`).
+ * The commands that add and remove requests. A request is granted at once only if no other is queued before it. No
+ * command blocks: a queued request learns its outcome later, from a notification (`granting.ts`).
  * @module
  */
 import { MachineError } from "../../protocol/errors.ts";
@@ -39,15 +39,15 @@ import {
 } from "./state.ts";
 
 /**
- * For so long, in milliseconds of replicated time, a steal waits for the answer of those who may have the lock unused: many
- * round trips, and little for somebody who would free a lock whose holder hangs.
+ * How long a `steal` waits for caching clients to answer, in replicated time. It covers many round trips, and is still
+ * short for an operator who wants to free a lock whose holder hangs.
  */
 const STEAL_TIMEOUT_MS = 1000;
 
-/** Those that steal a lock and wait for the answer of whoever may have it unused. */
+/** The limit on `steal` requests that wait for such an answer at one lock. */
 const MAX_QUEUED_STEALS = 64;
 
-/** Locks at which one tick does something; the others are the next one's. */
+/** One tick handles at most this many locks, and leaves the rest to the next. */
 const MAX_DUE_PER_TICK = 256;
 
 export function acquire(table: LockTable, session: SessionId, wanted: Acquisition, at: LockStep): AcquireReply {
@@ -78,7 +78,7 @@ export function willQueue(table: LockTable, input: unknown): boolean {
   return holder?.mode === "exclusive" && isUncached(holder);
 }
 
-/** The same for several locks in one step: all of them, or none yet. */
+/** Requests several locks in one step. They are granted together or not at all. */
 export function acquireAll(
   table: LockTable,
   session: SessionId,
@@ -90,23 +90,26 @@ export function acquireAll(
     table.mayHave(session, name, xid + index) ? statusOf(table.get(name), session, xid + index) : undefined,
   );
   if (known.some((one) => one !== undefined)) return groupStatus(known);
-  // Two groups of one number would lose each other's names.
+  // A second group with the same number would overwrite the lock names of the first.
   if (table.groups.names(session, xid).length > 0) throw new MachineError("NumberInUse", { xid });
   checkRoom(table, session, names.length);
   const waiters = names.map((_, index) => {
     return { ...waiterOf(session, wanted, at), xid: xid + index, group: names.length > 1 ? xid : 0 };
   });
-  const asked = names.map((name, index) => ({ name, lock: table.get(name), waiter: waiters[index] as Waiter }));
-  for (const { name, lock, waiter } of asked) checkPermits(name, lock, waiter);
-  if (asked.every(({ lock, waiter }) => lock.queue.length === 0 && isCompatible(lock, waiter))) {
-    return { status: "granted", blocks: asked.map(({ name, waiter }) => blockOf(grantNow(table, name, waiter, at))) };
+  const requests = names.map((name, index) => ({ name, lock: table.get(name), waiter: waiters[index] as Waiter }));
+  for (const { name, lock, waiter } of requests) checkPermits(name, lock, waiter);
+  if (requests.every(({ lock, waiter }) => lock.queue.length === 0 && isCompatible(lock, waiter))) {
+    return {
+      status: "granted",
+      blocks: requests.map(({ name, waiter }) => blockOf(grantNow(table, name, waiter, at))),
+    };
   }
   const search = new DependencySearch(table);
-  if (how === "ifAvailable" && !asked.every(({ name, waiter }) => mayBeAvailable(table, name, waiter, search))) {
+  if (how === "ifAvailable" && !requests.every(({ name, waiter }) => mayBeAvailable(table, name, waiter, search))) {
     return { status: "unavailable" };
   }
   if (names.length > 1) table.groups.put(session, xid, names);
-  for (const { name, waiter } of asked) enqueue(table, name, waiter, at);
+  for (const { name, waiter } of requests) enqueue(table, name, waiter, at);
   if (how === "ifAvailable") requestUsage(table, names, at);
   return { status: "queued", isOpen: new DependencySearch(table).isOpen(names[0]!, waiters[0]!) };
 }
@@ -117,7 +120,7 @@ function checkRoom(table: LockTable, session: SessionId, count: number): void {
   throw new MachineError("TooManyRequests", { limit: MAX_REQUESTS_PER_SESSION });
 }
 
-/** Those who use a semaphore at the same time must agree on what it is. @throws {MachineError} `OtherPermits` */
+/** Concurrent users of a semaphore must agree on its number of permits. @throws {MachineError} `OtherPermits` */
 function checkPermits(name: string, lock: Lock, { permits }: Waiter): void {
   const actual = permitsOf(lock);
   if (actual !== undefined && actual !== permits) throw new MachineError("OtherPermits", { name, permits: actual });
@@ -145,16 +148,19 @@ function enqueue(table: LockTable, name: string, waiter: Waiter, at: LockStep): 
   const lock = table.get(name);
   const index = queuePosition(table, name, waiter);
   table.enter(waiter, name);
-  // Those that come later find the holders told; those that do not wait have them asked.
+  // Only the first waiter revokes a cached grant here. For `ifAvailable` and `steal` the caller sends the revocation.
   const isFirst = lock.queue.length === 0 && !waiter.probes && !isSteal(waiter);
-  const holders = isFirst ? revoke(name, lock.holders, "to wait", at) : lock.holders;
+  const holders = isFirst ? revoke(name, lock.holders, "waiter", at) : lock.holders;
   const queue = isSteal(waiter) ? withSteal(table, name, waiter) : lock.queue.plusAt(index, waiter);
   table.put(name, { ...lock, queue, holders });
-  // Those behind may have to wait for another now.
+  // The request has overtaken others, which may change their outcomes.
   if (index < lock.queue.length) grantWaiters(table, [name], at);
 }
 
-/** Those who have to wait in any case wait for the thief, too, but not other thieves: they go in the order in which they came. */
+/**
+ * Queues a `steal` after earlier steals, and before the requests that must wait anyway. At an undecided lock it goes to
+ * the end, because the earlier requests may turn out to hold the lock already.
+ */
 function withSteal(table: LockTable, name: string, steal: Waiter): Queue {
   const { queue } = table.get(name);
   let steals = 0;
@@ -166,7 +172,7 @@ function withSteal(table: LockTable, name: string, steal: Waiter): Queue {
   return index === -1 ? queue.plus(steal) : queue.plusAt(index, steal);
 }
 
-/** Whether all that is in the way may be tenures that nobody uses, and those in line who could have the lock beside it. */
+/** Whether an `ifAvailable` request could still succeed: only cached grants and compatible waiters are in its way. */
 function mayBeAvailable(table: LockTable, name: string, waiter: Waiter, search: DependencySearch): boolean {
   const lock = table.get(name);
   if (isUsedAgainst(lock, waiter)) return false;
@@ -177,13 +183,14 @@ function mayBeAvailable(table: LockTable, name: string, waiter: Waiter, search: 
 }
 
 /**
- * Takes the lock from whoever uses it, and from nobody if it is barred; those in line stay in line. Where somebody may have
- * it unused that is asked first: who came before has the lock then, and is robbed; and nobody of what he does not use.
+ * Preempts the holders and ends a lock delay; waiters stay queued. If the lock may be cached and idle, the request
+ * first waits for that client to answer. An idle cached grant then ends normally, and an earlier waiter is granted the
+ * lock and preempted.
  */
 function stealLock(table: LockTable, name: string, waiter: Waiter, at: LockStep): AcquireReply {
   const lock = table.get(name);
   if (lock.queue.thieves > 0 || mayBeUnused(table, name, waiter, new DependencySearch(table))) {
-    // One step may have each of them rob the one before.
+    // This bounds the work of one step, in which each `steal` may preempt the one before it.
     if (lock.queue.thieves >= MAX_QUEUED_STEALS)
       throw new MachineError("TooManyRequests", { limit: MAX_QUEUED_STEALS });
     enqueue(table, name, waiter, at);
@@ -200,7 +207,7 @@ function stealLock(table: LockTable, name: string, waiter: Waiter, at: LockStep)
   return granted(grant);
 }
 
-/** Gives a tenure back. A release of any other tenure changes nothing. */
+/** Releases a grant. Nothing changes unless session, request number and token all match. */
 export function release(table: LockTable, session: SessionId, grant: GrantId, at: LockStep): ReleaseReply {
   if (!table.mayHave(session, grant.name, grant.xid)) return "none";
   const lock = table.get(grant.name);
@@ -220,8 +227,8 @@ function recordHold(table: LockTable, ended: Grant | undefined, at: LockStep): v
 }
 
 /**
- * Gives a request up, whatever has become of it: a grant that crossed the cancellation is given back. One of a group that
- * waits takes all of them along.
+ * Cancels a request in any state, and releases it if it was granted meanwhile. Cancelling one request of a waiting
+ * group cancels the whole group.
  */
 export function cancel(table: LockTable, session: SessionId, { name, xid }: Request, at: LockStep): CancelReply {
   if (!table.mayHave(session, name, xid)) return "none";
@@ -240,13 +247,12 @@ export function cancel(table: LockTable, session: SessionId, { name, xid }: Requ
   return lock.holders.some(matches) ? "held" : "none";
 }
 
-/** Takes a group out of every line in which it stands; gives the locks. */
+/** Removes a group from all of its queues, and returns the names of its locks. */
 function leaveGroup(table: LockTable, session: SessionId, group: number): readonly string[] {
   const names = table.groups.names(session, group);
   table.groups.delete(session, group);
   for (const name of names) {
     const lock = table.get(name);
-    // It stands there once.
     const index = lock.queue.findIndex((one) => one.session === session && one.group === group);
     if (index === -1) continue;
     table.leave(session, name);
@@ -255,14 +261,16 @@ function leaveGroup(table: LockTable, session: SessionId, group: number): readon
   return names;
 }
 
-/** Leaves the rest of a lock that one request is gone from, and lets in whoever is next. */
+/** Stores `rest`, which is the lock without one request of the session, and advances its queue. */
 function removeRequest(table: LockTable, name: string, session: SessionId, rest: Lock, at: LockStep): void {
   table.leave(session, name);
   table.put(name, rest);
   grantWaiters(table, [name], at);
 }
 
-/** The session is over: what it holds is free (after a while, if it was lost and asked for that); it waits no more. */
+/**
+ * Removes the grants and requests of a session. If the session expired, each grant with a lock delay starts that delay.
+ */
 export function endSession(table: LockTable, session: SessionId, isLost: boolean, at: LockStep): void {
   const isOwn = (one: Named): boolean => one.session === session;
   // Only locks with waiters can be granted to anyone.
@@ -272,12 +280,12 @@ export function endSession(table: LockTable, session: SessionId, isLost: boolean
     const rest = without(lock, isOwn);
     if ((rest ?? lock).queue.length > 0) names.push(name);
     for (const holder of lock.holders) if (isOwn(holder)) recordHold(table, holder, at);
-    const barred = isLost ? delayAfter(lock.holders.find(isOwn), at) : undefined;
-    if (rest !== undefined) table.put(name, { ...rest, barred: barred ?? rest.barred });
+    const delay = isLost ? delayAfter(lock.holders.find(isOwn), at) : undefined;
+    if (rest !== undefined) table.put(name, { ...rest, barred: delay ?? rest.barred });
   }
   for (const group of table.groups.of(session)) table.groups.delete(session, group);
   table.leaveAll(session);
-  // Only now: nobody is let in who is on the way out at another lock.
+  // The queues advance last, or a request of this session could be granted at a lock that it has yet to leave.
   grantWaiters(table, names, at);
 }
 
@@ -287,7 +295,7 @@ function delayAfter(lost: Grant | undefined, at: LockStep): LockDelay | undefine
   return { session, owner, since, token, until: at.now + delayMs };
 }
 
-/** Time has come for locks that were barred, and for steals that got no answer. */
+/** Ends the lock delays that are over, and resolves the `steal` requests that have waited long enough. */
 export function expireDue(table: LockTable, at: LockStep): void {
   const due = table.dueBy(at.now, MAX_DUE_PER_TICK);
   for (const name of due) table.put(name, { ...table.get(name), barred: undefined });
@@ -298,17 +306,20 @@ function granted({ token, keep }: Grant): AcquireReply {
   return { status: "granted", token, keep };
 }
 
-/** What a request that is asked again has come to: asking twice is asking once. */
+/** The current state of a known request, which makes `acquire` idempotent. */
 export function statusOf(lock: Lock, session: SessionId, xid: number): AcquireReply | undefined {
   const matches = (one: Named): boolean => one.session === session && one.xid === xid;
   const grant = lock.holders.find(matches) ?? lock.stolen.find(matches);
   if (grant !== undefined) return granted(grant);
   if (lock.declined.some(matches)) return { status: "unavailable" };
-  // Whoever needs to know more than that inquires.
+  // `isOpen: true` is always safe: a client that needs the exact answer sends `inquire`.
   return lock.queue.some(matches) ? { status: "queued", isOpen: true } : undefined;
 }
 
-/** They were granted or declined together; what was given back since then is of no interest to whoever did that. */
+/**
+ * The reply to a repeated `acquireAll`. A group is decided as a whole, so a missing request was granted and released
+ * since.
+ */
 function groupStatus(known: readonly (AcquireReply | undefined)[]): AcquireAllReply {
   for (const one of known) if (one !== undefined && one.status !== "granted") return one;
   return { status: "granted", blocks: known.map(blockOf) };
@@ -330,7 +341,7 @@ function without(lock: Lock, matches: (one: Named) => boolean): Lock | undefined
   return recordCount(rest) === recordCount(lock) ? undefined : rest;
 }
 
-/** All others; the same list if there is none to leave out, as in most of a lock's lists. */
+/** The items that do not match. Returns the same array if none matches, which is the usual case. */
 function except<One>(all: readonly One[], matches: (one: One) => boolean): readonly One[] {
   const first = all.findIndex(matches);
   if (first === -1) return all;

@@ -1,6 +1,9 @@
 /**
- * Those who may have a lock unused: whom to ask for it, and when. For whoever does not wait, it is not known before they
- * answer whether the lock is available, or who has it to be robbed.
+ * Decides when to revoke cached locks. A cached lock may be idle, and only its client knows. Until that client answers,
+ * the machine cannot tell whether an `ifAvailable` request succeeds, or which holder a `steal` preempts.
+ *
+ * A lock is "undecided" if the head of its queue is blocked only by cached grants. A queued request is "open" if it
+ * would be granted as soon as all of those grants turned out to be idle.
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
@@ -19,12 +22,12 @@ import {
   type Waiter,
 } from "./state.ts";
 
-/** Whether the first in line may have its turn as soon as those who keep locks say that they do not use them. */
+/** Whether the head of the queue is blocked only by cached grants, which may be idle. */
 export function isUndecided(table: LockTable, name: string): boolean {
   return new DependencySearch(table).isUndecided(name);
 }
 
-/** `Outlook.isOpen` for one request. A plain request behind a lock that is in use needs no search. */
+/** `DependencySearch.isOpen` for one request. An ordinary request behind a lock that is in use needs no search. */
 export function isOpen(table: LockTable, name: string, waiter: Waiter): boolean {
   const lock = table.get(name);
   const isPlain = !waiter.probes && !isSteal(waiter) && waiter.group === 0;
@@ -33,8 +36,9 @@ export function isOpen(table: LockTable, name: string, waiter: Waiter): boolean 
 }
 
 /**
- * Whether a thief has to wait for the answer of those who may have the lock unused. What its own client has it uses, or it
- * would have given it back before: whoever that excludes waits for certain, or goes, if he does not wait.
+ * Whether a `steal` must wait for the answer of a client that may have the lock cached and idle. A grant of the
+ * stealing client counts as in use, because that client would have released an idle one first. Requests that this grant
+ * blocks will wait or be declined in any case.
  */
 export function mayBeUnused(table: LockTable, name: string, steal: Waiter, search: DependencySearch): boolean {
   const lock = table.get(name);
@@ -44,7 +48,10 @@ export function mayBeUnused(table: LockTable, name: string, steal: Waiter, searc
   return next !== undefined && !isExcluded(next) && search.isUndecided(name);
 }
 
-/** What has been found out of many locks, as long as nobody comes, goes or says what he uses: groups have them depend on each other. */
+/**
+ * Answers which locks are undecided and which requests are open. Groups make locks depend on each other, so the answers
+ * are memoized. An instance is valid only until a queue or a holder changes.
+ */
 export class DependencySearch {
   readonly #table: LockTable;
   /** By lock: whether it is undecided. */
@@ -55,18 +62,18 @@ export class DependencySearch {
     this.#table = table;
   }
 
-  /** As the function of this name. */
+  /** Whether the head of the queue is blocked only by cached grants. */
   isUndecided(name: string): boolean {
     const known = this.#verdicts.get(name);
     if (known !== undefined) return known;
     const { from, waitsAt } = explore(this.#table, name, this.#verdicts);
     if (waitsAt === undefined) for (const one of from.keys()) this.#verdicts.set(one, true);
-    // Whoever depends on one that waits does so, too.
+    // A lock that depends on a blocked lock is blocked too.
     for (let one = waitsAt; one !== undefined; one = from.get(one)) this.#verdicts.set(one, false);
     return waitsAt === undefined;
   }
 
-  /** Whether a request in line here may be granted as soon as it is known that nobody uses what it waits for. */
+  /** Whether a queued request would be granted if all cached grants in its way were idle. */
   isOpen(name: string, waiter: Waiter): boolean {
     if (waiter.probes || isSteal(waiter)) return true;
     if (waiter.group === 0) return this.#isOpenAt(name, waiter);
@@ -80,7 +87,7 @@ export class DependencySearch {
   }
 
   #isOpenAt(name: string, waiter: Waiter): boolean {
-    // Thousands may wait, and most often that is known already.
+    // This memoized check usually saves scanning a queue of thousands.
     if (!this.isUndecided(name)) return false;
     const { queue } = this.#table.get(name);
     const until = openUntil(queue)[waiter.mode];
@@ -89,15 +96,12 @@ export class DependencySearch {
   }
 }
 
-/** One for all requests of a group. */
+/** A key that all requests of one group share. */
 function keyOf({ session, group }: Waiter): string {
   return `${session} ${group}`;
 }
 
-/**
- * So many from the head of the line may have the lock as soon as it is known that nobody uses it: without clients that keep it they
- * would have it already.
- */
+/** The number of open requests at the head of the queue. Without caching they would hold the lock already. */
 export function countOpen(table: LockTable, name: string): number {
   if (!isUndecided(table, name)) return 0;
   const { queue } = table.get(name);
@@ -106,7 +110,7 @@ export function countOpen(table: LockTable, name: string): number {
   return hasLast ? shared + 1 : shared;
 }
 
-/** The last place in line, by mode, whose request could have the lock together with all before it that wait. */
+/** For each mode, the last queue position at which a request is compatible with every waiting request before it. */
 function openUntil(queue: Queue): Readonly<Record<LockMode, number>> {
   const first = queue.findIndex(({ probes }) => !probes);
   const firstExclusive = queue.findIndex(({ probes, mode }) => !probes && mode === "exclusive");
@@ -115,14 +119,14 @@ function openUntil(queue: Queue): Readonly<Record<LockMode, number>> {
 }
 
 /**
- * Has those who keep locks say whether they use what this request waits for; whether its client will hear of that. If not,
- * it waits for a use for certain, or does not wait.
+ * Asks caching clients whether they are using the locks that this request waits for. Returns `true` if a notification
+ * will follow, and `false` if the request is not queued or certainly waits for a lock in use.
  */
 export function inquire(table: LockTable, session: SessionId, { name, xid }: Request, at: LockStep): boolean {
   if (!table.mayHave(session, name, xid)) return false;
   const waiter = table.get(name).queue.find((one) => one.session === session && one.xid === xid);
   if (waiter === undefined || !new DependencySearch(table).isOpen(name, waiter)) return false;
-  // One of a group inquires for all.
+  // An inquiry covers the whole group, so it may have been made through another of its locks.
   if (waiter.inquires) return true;
   const names = locksOf(table, name, waiter);
   for (const other of names) setInquiry(table, other, waiter, true);
@@ -130,7 +134,10 @@ export function inquire(table: LockTable, session: SessionId, { name, xid }: Req
   return true;
 }
 
-/** Tells those in line here who have inquired and wait for a use. Thousands may, so one by one they are looked at, and not looked for. */
+/**
+ * Sends `waiting` to each inquiring request that is now known to wait for a lock in use. Thousands may inquire, so the
+ * queue is scanned once instead of being searched for each.
+ */
 export function answerInquiries(table: LockTable, name: string, search: DependencySearch, at: LockStep): void {
   const { queue } = table.get(name);
   if (queue.inquiries === 0) return;
@@ -151,7 +158,7 @@ export function answerInquiries(table: LockTable, name: string, search: Dependen
   }
 }
 
-/** Gives the one in line at this lock. */
+/** Sets `inquires` on a request, or on its group's request at this lock, and returns the changed request. */
 function setInquiry(table: LockTable, name: string, waiter: Waiter, inquires: boolean): Waiter {
   const lock = table.get(name);
   const index = lock.queue.findIndex((one) => isSame(one, waiter));
@@ -160,14 +167,14 @@ function setInquiry(table: LockTable, name: string, waiter: Waiter, inquires: bo
   return changed;
 }
 
-/** The same request, or one of the same group. */
+/** Whether both are the same request, or belong to the same group. */
 export function isSame(one: Waiter | undefined, { session, xid, group }: Waiter): boolean {
   return one?.session === session && one.group === group && (group > 0 || one.xid === xid);
 }
 
 /**
- * Has those who keep these locks say what they use them for: somebody does not wait for the end of that. `asked`: where that has
- * been done since anybody last came or went.
+ * Asks the clients that cache these locks, or locks that these depend on, to report their uses at once. `asked` holds
+ * the locks that were already handled since a queue last changed.
  */
 export function requestUsage(
   table: LockTable,
@@ -187,17 +194,17 @@ export function requestUsage(
   }
 }
 
-/** What was found on the way from one lock to those that it depends on. */
+/** The result of following the dependencies of one lock. */
 interface Exploration {
-  /** Each lock, with the one that depends on it. */
+  /** Maps each visited lock to the lock from which it was reached. */
   readonly from: NameMap<string | undefined>;
-  /** Here the first in line waits for certain, or nobody is in line; `undefined`: it may have its turn. */
+  /** A lock whose queue is empty, or whose head waits for a lock in use. `undefined` if the start is undecided. */
   readonly waitsAt: string | undefined;
 }
 
 /**
- * Of which locks it depends whether the first in line here waits: all that it stands for, all that those stand for who are
- * first there, and so on; `verdicts`: of which it is known whether they are undecided.
+ * Visits the locks on which the head of this lock's queue depends: the locks of its group, those of the groups at their
+ * heads, and so on. `verdicts` holds the locks already known to be undecided (`true`) or not.
  */
 function explore(table: LockTable, name: string, verdicts: NameMap<boolean> = new NameMap()): Exploration {
   const from = new NameMap<string | undefined>().set(name, undefined);
@@ -219,7 +226,7 @@ function explore(table: LockTable, name: string, verdicts: NameMap<boolean> = ne
   return { from, waitsAt: undefined };
 }
 
-/** These locks, and those where the first in line stands for one of them, too, and so on: where it depends on them whether it waits. */
+/** These locks, and transitively every lock whose queue is headed by a group that also waits for one of them. */
 export function dependentOn(table: LockTable, names: readonly string[]): NameSet {
   const locks = new NameSet(names);
   const groups = new Set<string>();
@@ -235,27 +242,30 @@ export function dependentOn(table: LockTable, names: readonly string[]): NameSet
   return locks;
 }
 
-/** All that a request stands for, if it does so here. */
+/** The locks that a request queued at `name` needs: those of its group, or only `name`. */
 export function locksOf(table: LockTable, name: string, { session, group }: Waiter): readonly string[] {
   return group > 0 ? table.groups.names(session, group) : [name];
 }
 
-/** Somebody waits for the end of its uses, does not wait for that, or only looks on: but for the first its clients say at once what it is used for. */
-type RevokeReason = "to wait" | "not to wait" | "to look";
+/**
+ * Why a cached lock is revoked: for a waiting request, for an `ifAvailable`, `steal` or `inquire`, or for a query. In
+ * the last two cases the client must report its uses at once.
+ */
+type RevokeReason = "waiter" | "urgent" | "query";
 
-/** Has those who keep the lock give it back; gives the holders. */
+/** Sends `revoke` for each cached grant, and returns the updated holders. */
 export function revoke(name: string, holders: readonly Grant[], reason: RevokeReason, at: LockStep): readonly Grant[] {
   return holders.map((holder) => {
     if (isUncached(holder)) return holder;
     const { session, xid, token } = holder;
-    const asked = holder.asked || reason !== "to wait";
-    const watched = holder.asked ? holder.watched : reason === "to look";
+    const asked = holder.asked || reason !== "waiter";
+    const watched = holder.asked ? holder.watched : reason === "query";
     at.notify(session, { type: "revoke", name, xid, token, answer: asked, isWanted: !watched });
     return { ...holder, asked, watched };
   });
 }
 
-/** Has those of them say what they use it for that have not been asked yet; gives the holders. */
+/** Revokes the cached grants whose clients have not been asked for their uses yet, and returns the updated holders. */
 function revokeUnasked(name: string, holders: readonly Grant[], at: LockStep): readonly Grant[] {
-  return holders.flatMap((holder) => (holder.asked ? [holder] : revoke(name, [holder], "not to wait", at)));
+  return holders.flatMap((holder) => (holder.asked ? [holder] : revoke(name, [holder], "urgent", at)));
 }

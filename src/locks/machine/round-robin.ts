@@ -1,5 +1,5 @@
 /**
- * Fairness is among clients, not among their requests: who asks once need not wait for all that another has asked for before.
+ * Orders a queue round-robin by client, so that one client's many requests do not delay another client's first.
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
@@ -7,27 +7,31 @@ import { countOpen } from "./revocation.ts";
 import { isSteal, type Lock, type LockTable, type Waiter } from "./state.ts";
 
 /**
- * A client with so many requests at a lock has its others at the end of the line: each that goes before others looks at all of
- * them, and tens of thousands may wait.
+ * Once a client has this many requests at a lock, its further ones go to the end of the queue. Inserting elsewhere
+ * scans the queue, which may hold tens of thousands.
  */
 const MAX_ROUNDS = 64;
 
 /**
- * The place in line of a new request. A client's first request at a lock goes before the second ones of others, its second before
- * their third ones, and so on; the lock counts that it holds alone. Nobody goes
- * before who does not wait, steals or asks for several locks, and these take no turn: so all lines agree on the order of groups, and no
- * group waits for somebody who waits behind it. Nor is anybody overtaken who would have the lock already if nobody kept it unused.
+ * The queue position of a new request. Each client's first request goes before any client's second, and so on. An
+ * exclusive grant counts as its client's first request.
+ *
+ * `ifAvailable`, `steal` and group requests neither overtake nor are overtaken. All queues therefore agree on the order
+ * of groups, which rules out a deadlock between them. Open requests are not overtaken either, because without caching
+ * they would hold the lock already.
  */
 export function queuePosition(table: LockTable, name: string, waiter: Waiter): number {
-  // Thousands may wait, and most often each for one.
+  // Fast path for the usual case, in which no client has two requests at this lock.
   if (isFixed(waiter) || table.countWith(2, name) === 0) return table.get(name).queue.length;
   const lock = table.get(name);
   const { queue } = lock;
   const open = queue.slice(0, countOpen(table, name));
-  // Others come and go beside who shares the lock, or has a permit: they would overtake his next request for ever.
+  // A shared grant or permit does not count as a round. Other clients come and go while it lasts, and would overtake
+  // its client's next request forever.
   const exclusiveHolder = lock.holders[0]?.mode === "exclusive" ? lock.holders[0].session : undefined;
   const waiting = countWaiting(table, name, lock, waiter.session);
-  // Who does not wait would share the lock, too, or would be gone.
+  // Without caching, an open shared request would hold the lock and an `ifAvailable` one would be decided, so neither
+  // counts.
   const isSharing = ({ probes, mode }: Waiter): boolean => probes || mode === "shared";
   const sharing = open.filter((one) => one.session === waiter.session && isSharing(one)).length;
   const own = waiting - sharing + (exclusiveHolder === waiter.session ? 1 : 0);
@@ -39,7 +43,7 @@ export function queuePosition(table: LockTable, name: string, waiter: Waiter): n
   const isOvertaken = (one: Waiter, index: number): boolean => {
     const round = rounds.get(one.session) ?? 0;
     if (index >= open.length || !isSharing(one)) rounds.set(one.session, round + 1);
-    // Who steals does not put off what he asked for before.
+    // A grant from a `steal` does not push back the requests that its client made earlier.
     const held = one.session === exclusiveHolder && one.xid > lock.holders[0]!.xid ? 1 : 0;
     return index >= from && round + held > own;
   };
@@ -47,11 +51,13 @@ export function queuePosition(table: LockTable, name: string, waiter: Waiter): n
   return index === -1 ? queue.length : index;
 }
 
-/** Whether anybody may be in line for a later turn than this: not those whose many parts do not wait. */
+/**
+ * Whether some client may have a queued request in a later round than `own`. Requests that are not queued do not count.
+ */
 function hasLaterRound(table: LockTable, name: string, lock: Lock, own: number): boolean {
   let count = table.countWith(own + 2, name);
   if (count === 0) return false;
-  // Then it is quicker to look through the line.
+  // With so many requests outside the queue, scanning the queue is cheaper than the count below.
   if (lock.holders.length + lock.stolen.length + lock.declined.length > lock.queue.length) return true;
   const notQueued = new Map<SessionId, number>();
   for (const all of [lock.holders[0]?.mode === "exclusive" ? [] : lock.holders, lock.stolen, lock.declined])

@@ -1,5 +1,5 @@
 /**
- * What a table of the lock machine has, in slices of a snapshot: none so large that it is a pause to make or to restore it.
+ * Splits the rows of a table into snapshot slices that are small enough to encode or restore without a pause.
  * @module
  */
 

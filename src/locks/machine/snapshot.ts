@@ -1,5 +1,5 @@
 /**
- * The lock table in slices, and back. A slice is a list of parts; a lock with a long line comes in several parts.
+ * The snapshot format of the lock table. A slice is a list of parts, and a lock with many requests spans several parts.
  * @module
  */
 import * as v from "valibot";
@@ -13,7 +13,7 @@ import { onceSliceSchema } from "./once.ts";
 import { inSlices } from "./slices.ts";
 import { type Grant, type Lock, type LockDelay, LockTable, type Waiter } from "./state.ts";
 
-/** What both have. */
+/** The fields that waiters and grants share. */
 type RequestRow = [
   session: string,
   xid: number,
@@ -80,7 +80,7 @@ function flightBytes(name: string): number {
 export function restoreTable(): StateRestoration<LockTable> {
   const table = new LockTable();
   let revision = 0;
-  /** The groups that stand in line, by their names. */
+  /** The queued groups whose lock names have not arrived yet. */
   const groups = new VersionedMap<string, Pick<Waiter, "session" | "group">>();
   return {
     chunk: (slice) => {
@@ -88,7 +88,7 @@ export function restoreTable(): StateRestoration<LockTable> {
         for (const part of v.parse(sliceSchema, slice))
           for (const one of addPart(table, part)) groups.set(`${one.session} ${one.group}`, one);
       } else if (v.is(groupSliceSchema, slice)) {
-        // They come after the lines. So there is nothing to do at the end, which is one step, however many there are.
+        // Groups follow the queues in a snapshot. Checking them off here keeps `finish`, which cannot be split, short.
         for (const row of slice.groups) {
           table.groups.put(...row);
           groups.delete(`${row[0]} ${row[1]}`);
@@ -100,7 +100,7 @@ export function restoreTable(): StateRestoration<LockTable> {
       else for (const row of v.parse(onceSliceSchema, slice).once) table.once.put(row);
     },
     finish: () => {
-      // Of all locks of no group it can be said that they are free: it would be let in for ever.
+      // A queued group without lock names could never be granted or declined.
       for (const [, { session, group }] of groups)
         throw badMessage(`the snapshot lacks the lock names of the waiting group ${session}/${group}`);
       return Object.assign(table, { revision });
@@ -130,8 +130,8 @@ function* partsOf(name: string, { holders, queue, stolen, declined, barred }: Lo
   }
 }
 
-/** Gives those of groups that stand in line. */
-function addPart(table: LockTable, [name, holderRows, queueRows, stolenRows, declinedRows, barRow]: Part): Waiter[] {
+/** Adds a part to the table, and returns its waiters that belong to a group. */
+function addPart(table: LockTable, [name, holderRows, queueRows, stolenRows, declinedRows, delayRow]: Part): Waiter[] {
   const { holders, queue, stolen, declined, barred } = table.get(name);
   const waiters = queueRows.map(waiterFromRow);
   table.put(name, {
@@ -142,7 +142,7 @@ function addPart(table: LockTable, [name, holderRows, queueRows, stolenRows, dec
       declined,
       declinedRows.map(([session, xid]) => ({ session, xid })),
     ),
-    barred: barRow === null ? barred : delayFromRow(barRow),
+    barred: delayRow === null ? barred : delayFromRow(delayRow),
   });
   for (const [session, xid] of [...holderRows, ...queueRows, ...stolenRows, ...declinedRows]) {
     table.enter({ session, xid }, name);
@@ -150,7 +150,7 @@ function addPart(table: LockTable, [name, holderRows, queueRows, stolenRows, dec
   return waiters.filter(({ group }) => group > 0);
 }
 
-/** No list more than there has to be, and none with room to grow: a garbage collector stops the process to move them. */
+/** Avoids new arrays and spare capacity, both of which lengthen garbage-collection pauses. */
 function joined<Item>(first: readonly Item[], rest: readonly Item[]): readonly Item[] {
   return rest.length === 0 ? first : first.concat(rest);
 }

@@ -14,7 +14,7 @@ import { compareNameKeys, keyOfName, type NameKey, nameOfKey, SortedNames } from
 
 export type { LockMode, Waiter };
 
-/** The entry that is executed. */
+/** What the lock machine needs to know about the log entry that it executes. */
 export interface LockStep {
   readonly now: number;
   readonly seqno: number;
@@ -64,7 +64,7 @@ export interface LockDelay {
  * grant is the only holder, so that tokens increase from each use to the next. A request that is granted while others
  * stay queued is not cached. There is no holder during a lock delay.
  *
- * The queue is in arrival order, except for round-robin between clients (`placeInTurn`) and for `steal` requests, which
+ * The queue is in arrival order, except for round-robin between clients (`queuePosition`) and for `steal` requests, which
  * precede requests that must wait anyway. Its head cannot be granted; a group is granted once it heads all of its
  * queues. `ifAvailable` and `steal` requests stay queued only while the lock may be cached and idle (`isUndecided`).
  *
@@ -86,7 +86,7 @@ export interface Lock {
 export const NONE: readonly never[] = [];
 const EMPTY_LOCK: Lock = { holders: NONE, queue: Queue.EMPTY, stolen: NONE, declined: NONE, barred: undefined };
 
-/** How many requests a session has at each name, and in all; none of them has a greater number than `newest`. */
+/** The number of a session's requests, by lock name and in total. No request has a higher number than `newest`. */
 interface SessionRequests {
   readonly names: SortedNames<number>;
   requests: number;
@@ -106,12 +106,12 @@ export class LockTable {
   /** Time from grant to release or to the end of the session, without cached locks. Not replicated. */
   readonly holds: Durations = new Durations();
   readonly #locks: SortedNames<Lock> = new SortedNames();
-  /** Derived: where something happens by itself, and when. */
+  /** Derived: the locks with a lock delay or a waiting `steal`, by deadline. */
   readonly #due: VersionedMap<Due, true> = new VersionedMap<Due, true>(byTime);
-  /** Derived: where a group is first in line and somebody does not wait, or inquires: what becomes of him depends on other locks. */
+  /** Derived: the locks at which an `ifAvailable`, `steal` or `inquire` is queued while a group heads the queue. */
   readonly #heldUp: SortedNames<true> = new SortedNames();
   readonly #sessions: VersionedMap<SessionId, SessionRequests> = new VersionedMap();
-  /** Derived: by lock, how many clients have at least 2 parts in it, 3, and so on. */
+  /** Derived: for each lock, the number of sessions with at least 2 requests for it, at least 3, and so on. */
   readonly #sessionCounts: SortedNames<number[]> = new SortedNames();
   #held = 0;
   #waiters = 0;
@@ -168,13 +168,13 @@ export class LockTable {
 
   /** The earliest time at which a lock delay ends or a `steal` request stops waiting. */
   get deadline(): number | undefined {
-    // Asked at every tick and every read, where even starting an iteration shows in a profile.
+    // This runs for every tick and read, where even creating an iterator shows in a profile.
     if (this.#due.size === 0) return undefined;
     for (const [[until]] of this.#due.entries()) return until;
     return undefined;
   }
 
-  /** The names of up to `most` locks whose deadline has passed. */
+  /** The names of up to `limit` locks whose deadline has passed. */
   dueBy(now: number, limit: number): string[] {
     const names: string[] = [];
     for (const [[until, key]] of this.#due.entries()) {
@@ -258,17 +258,17 @@ export class LockTable {
   }
 }
 
-/** How many have a part in the lock. */
+/** The number of requests and lock delays that a lock stores. */
 export function recordCount({ holders, queue, stolen, declined, barred }: Lock): number {
   return holders.length + queue.length + stolen.length + declined.length + (barred === undefined ? 0 : 1);
 }
 
-/** Whether two may not hold a lock at the same time. */
+/** Whether two requests cannot hold a lock at the same time. */
 export function conflicts(one: { readonly mode: LockMode }, other: { readonly mode: LockMode }): boolean {
   return one.mode === "exclusive" || other.mode === "exclusive";
 }
 
-/** Whether a request may hold the lock beside its holders. */
+/** Whether a request can be granted while the current holders keep the lock. */
 export function isCompatible({ holders, barred }: Lock, { mode, permits }: Pick<Waiter, "mode" | "permits">): boolean {
   const [first] = holders;
   if (barred !== undefined) return false;
@@ -277,8 +277,9 @@ export function isCompatible({ holders, barred }: Lock, { mode, permits }: Pick<
 }
 
 /**
- * Whether the lock is used, or barred, in a way that excludes the request: not only kept by clients that may be asked. What
- * its own client has of it that client uses: it did not know yet that it has the lock, or would have taken it without asking.
+ * Whether a request is certainly blocked: by a lock delay, or by a conflicting grant that is known to be in use. A
+ * cached grant of the request's own client counts as in use. That client had not received the grant yet, or it would
+ * have taken the lock from its cache.
  */
 export function isUsedAgainst(lock: Lock, waiter: Pick<Waiter, "session" | "mode" | "permits">): boolean {
   if (isCompatible(lock, waiter)) return false;
@@ -286,17 +287,16 @@ export function isUsedAgainst(lock: Lock, waiter: Pick<Waiter, "session" | "mode
   return lock.holders.some((one) => (isUncached(one) || one.session === waiter.session) && conflicts(one, waiter));
 }
 
-/** Whether it may be that another than this request's client has the lock without using it. */
+/** Whether another client has the lock cached, and so may not be using it. */
 export function isCachedByOther({ holders: [first] }: Lock, { session }: Pick<Waiter, "session">): boolean {
   return first !== undefined && !isUncached(first) && first.session !== session;
 }
 
-/** The first in line that steals. */
 export function firstSteal({ queue }: Lock): Waiter | undefined {
   return queue.thieves > 0 ? queue.find(isSteal) : undefined;
 }
 
-/** When somebody in line steals at the latest, whoever has not answered by then. */
+/** The time at which the first queued `steal` stops waiting for caching clients to answer. */
 export function stealDeadline({ queue }: Lock): number | undefined {
   if (queue.thieves === 0) return undefined;
   let first = Number.POSITIVE_INFINITY;
@@ -308,12 +308,12 @@ export function isSteal({ robsAt }: Waiter): boolean {
   return robsAt > 0;
 }
 
-/** Whether the holder is known to use the lock. */
+/** A grant that is not cached is known to be in use. */
 export function isUncached({ keep }: Grant): boolean {
   return keep === 0;
 }
 
-/** How many permits the semaphore has; 0: it is a lock; `undefined`: nobody has a part in it yet. */
+/** The number of permits of a semaphore, 0 for a lock, or `undefined` if it has no holder or waiter. */
 export function permitsOf({ holders, queue }: Lock): number | undefined {
   return (holders[0] ?? queue.first)?.permits;
 }
@@ -323,7 +323,7 @@ function isHeldUp({ queue }: Lock): boolean {
   return first !== undefined && first.group > 0 && probes + thieves + inquiries > 0;
 }
 
-/** When something happens to it by itself. While it is barred nobody waits to steal it. */
+/** When the lock needs a tick. No `steal` waits during a lock delay, so at most one of the two deadlines exists. */
 function dueOf(lock: Lock): number | undefined {
   return lock.barred?.until ?? stealDeadline(lock);
 }

@@ -5,7 +5,7 @@ import type { ListPage } from "../../../src/locks/machine/messages.ts";
 import { LockLog } from "../lock-log.ts";
 import { acquire, block, kept, list, release, settle, throwsCode, tokenOf, toldIn } from "./support.ts";
 
-test("a client that would keep the lock is given tokens for it, unless others wait", () => {
+test("a caching client gets a block of tokens, unless others wait", () => {
   const log = new LockLog();
   assert.equal(acquire(log, "1.1", { keep: true }), { status: "granted", token: block, keep: 1 << 24 });
   acquire(log, "1.2", { keep: true });
@@ -22,7 +22,7 @@ test("a client that would keep the lock is given tokens for it, unless others wa
   );
 });
 
-test("shared clients that come in together share the entry's tokens, and keep nothing", () => {
+test("shared requests granted together split the entry's tokens, and are not cached", () => {
   const log = new LockLog();
   const token = tokenOf(acquire(log, "1.1"));
   for (const session of ["1.2", "1.3", "1.4"]) acquire(log, session, { mode: "shared", keep: true });
@@ -34,7 +34,7 @@ test("shared clients that come in together share the entry's tokens, and keep no
   );
 });
 
-test("no token repeats where a probe ends between two that one entry lets in", () => {
+test("no token repeats when an ifAvailable request is declined between two grants of one entry", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   acquire(log, "1.2", { mode: "shared", how: "ifAvailable" });
@@ -49,7 +49,7 @@ test("no token repeats where a probe ends between two that one entry lets in", (
   );
 });
 
-test("whoever keeps the lock is told once that others wait, and again by every new primary", () => {
+test("a cached grant is revoked once when others wait, and again by every new primary", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   assert.equal(log.outstanding("1.1"), []);
@@ -72,7 +72,7 @@ test("a hand-off is one command: the release of one is the grant of the next", (
   assert.equal(list(log), ["x 1.2 exclusive holds"]);
 });
 
-test("a shared lock is kept by one client at most, so that tokens rise from use to use", () => {
+test("at most one client caches a shared lock, so that tokens rise from use to use", () => {
   const log = new LockLog();
   const token = kept(log, "1.1", { mode: "shared" });
   assert.is(acquire(log, "1.2", { mode: "shared", keep: true }).status, "queued");
@@ -85,7 +85,7 @@ test("a shared lock is kept by one client at most, so that tokens rise from use 
   assert.equal(acquire(log, "1.3", { mode: "shared", keep: true }), { status: "granted", token: 4n * block, keep: 0 });
 });
 
-test("ifAvailable waits for the answer of whoever may have the lock unused, and gets it if that is so", () => {
+test("ifAvailable waits for the caching client's answer, and is granted if the lock was idle", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   assert.is(acquire(log, "1.2", { how: "ifAvailable" }).status, "queued");
@@ -128,7 +128,7 @@ test("after a settled use no answer is waited for: ifAvailable is declined at on
   assert.is(acquire(log, "1.3", { how: "ifAvailable", xid: 2 }).status, "granted");
 });
 
-test("ifAvailable never overtakes whoever waits, and whoever waits stands behind it", () => {
+test("ifAvailable overtakes no waiter, and no waiter overtakes it", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   acquire(log, "1.2", { how: "ifAvailable" });
@@ -142,7 +142,7 @@ test("ifAvailable never overtakes whoever waits, and whoever waits stands behind
   assert.equal(acquire(other, "1.3", { how: "ifAvailable" }), { status: "unavailable" });
 });
 
-test("shared uses of an exclusive tenure make room for other shared requests", () => {
+test("settling an exclusive grant as shared uses admits other shared requests", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   acquire(log, "1.2", { mode: "shared" });
@@ -155,7 +155,7 @@ test("shared uses of an exclusive tenure make room for other shared requests", (
   assert.equal(list(log), ["x 1.2 shared holds", "x 1.3 exclusive waits"]);
 });
 
-test("a settlement of another tenure changes nothing, and one that cannot be is refused", () => {
+test("settling another grant changes nothing, and impossible uses are refused", () => {
   const log = new LockLog();
   const token = kept(log, "1.1", { mode: "shared" });
   const use = { xid: 2, token, mode: "shared", ageMs: 0 };
@@ -172,7 +172,7 @@ test("a settlement of another tenure changes nothing, and one that cannot be is 
   assert.equal(list(log), ["x 1.1 shared holds"]);
 });
 
-test("a refill gives tokens above all others, to whoever keeps the lock and nobody else", () => {
+test("a refill gives higher tokens, and only to the caching client", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   assert.equal(log.apply("1.1", "refill", { name: "x", xid: 1, token }), { token: 2n * block, keep: 1 << 24 });
@@ -202,7 +202,7 @@ test("a survey asks every client that may have a lock unused, once", () => {
   assert.equal(log.restored(log.snapshot()).outstanding("1.1"), [notice]);
 });
 
-test("a steal asks whoever may have the lock unused; what is unused is given back, not robbed", () => {
+test("a steal asks the caching client first, and an idle lock is released rather than stolen", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   assert.is(acquire(log, "1.3", { how: "steal", keep: true }).status, "queued");
@@ -218,7 +218,7 @@ test("a steal asks whoever may have the lock unused; what is unused is given bac
   assert.is(log.deadline, undefined);
 });
 
-test("what a steal finds in use it robs as soon as it knows", () => {
+test("a steal preempts a cached lock as soon as it is known to be in use", () => {
   const log = new LockLog();
   const token = kept(log, "1.1", { mode: "shared" });
   acquire(log, "1.3", { how: "steal" });
@@ -228,7 +228,7 @@ test("what a steal finds in use it robs as soon as it knows", () => {
   assert.equal(acquire(log, "1.4", { how: "steal" }).status, "granted", "what is in use is robbed at once");
 });
 
-test("a steal waits for a second, also under another primary, and robs who has not answered by then", () => {
+test("a steal preempts a silent client after one second, also across a fail-over", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   acquire(log, "1.2", { how: "ifAvailable" });
@@ -247,7 +247,7 @@ test("a steal waits for a second, also under another primary, and robs who has n
   }
 });
 
-test("those who ask at the same time have the lock one after the other, and the last thief has it", () => {
+test("concurrent steals get the lock one after the other, and the last one holds it", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   acquire(log, "1.2", { how: "ifAvailable" });
@@ -263,7 +263,7 @@ test("those who ask at the same time have the lock one after the other, and the 
   assert.equal(log.outstanding("1.3"), []);
 });
 
-test("who has asked before a thief has the lock before it, and is robbed, if nobody used the lock", () => {
+test("a request that precedes a steal is granted and preempted if the cached lock was idle", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   const ask = (session: string, xid: number, how: "wait" | "steal", mode?: "shared"): unknown =>
@@ -281,7 +281,7 @@ test("who has asked before a thief has the lock before it, and is robbed, if nob
   assert.equal(list(log), ["x 1.2 exclusive holds", "x 1.2 exclusive waits", "x 1.2 exclusive waits"]);
 });
 
-test("who has asked before a thief waits on where the lock was used", () => {
+test("a request that precedes a steal goes on waiting if the cached lock was in use", () => {
   const log = new LockLog();
   const used = kept(log, "1.1");
   acquire(log, "1.2");
@@ -297,7 +297,7 @@ function acquireBoth(log: LockLog, session: string, wish: { how?: string; mode?:
   return log.apply(session, "acquireAll", { names: ["x", "y"], xid, mode, how, owner: "", keep: false, ageMs: 0 });
 }
 
-test("what the thief's own client was just being given it uses: it is robbed at once, and whoever waits for it waits on", () => {
+test("a steal preempts its own client's cached grant at once, and waiters go on waiting", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   acquire(log, "1.1", { xid: 2 });
@@ -306,7 +306,7 @@ test("what the thief's own client was just being given it uses: it is robbed at 
   assert.equal(list(log), ["x 1.1 exclusive holds", "x 1.1 exclusive waits"]);
 });
 
-test("a thief behind a group waits until it is known whether the group has its locks, and robs it then", () => {
+test("a steal behind a group waits until the group is decided, and then preempts it", () => {
   const log = new LockLog();
   const token = kept(log, "1.1", { name: "y" });
   acquireBoth(log, "1.2");
@@ -324,7 +324,7 @@ test("a thief behind a group waits until it is known whether the group has its l
   assert.is(other.deadline, undefined);
 });
 
-test("who does not wait stands behind a group that may have its locks at once, and hears when it has not", () => {
+test("ifAvailable queues behind an undecided group, and is notified when the group must wait", () => {
   const log = new LockLog();
   const token = kept(log, "1.1", { name: "y" });
   acquireBoth(log, "1.2", { mode: "shared" });
@@ -344,7 +344,7 @@ test("what a client is just being given it uses: the same client does not wait f
   assert.is(acquire(log, "1.2", { how: "ifAvailable" }).status, "queued");
 });
 
-test("a thief that gives up or dies while it waits for an answer leaves the lock as it was", () => {
+test("a waiting steal that is cancelled or loses its session leaves the lock as it was", () => {
   const log = new LockLog();
   kept(log, "1.1");
   acquire(log, "1.2", { how: "steal" });
@@ -373,7 +373,7 @@ test("a steal goes before a lock delay that begins while it waits", () => {
   assert.is(log.deadline, undefined);
 });
 
-test("thousands of probes are declined in one step", () => {
+test("thousands of ifAvailable requests are declined in one step", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   for (let n = 1; n <= 5000; n++) acquire(log, `2.${n}`, { how: "ifAvailable" });

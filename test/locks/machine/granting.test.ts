@@ -13,7 +13,7 @@ test("a free lock is granted at once, with a token made of the entry's place", (
   assert.equal(log.outstanding("1.1"), []);
 });
 
-test("a held lock queues, and its release tells the next in line", () => {
+test("a request for a held lock is queued, and the release notifies it", () => {
   const log = new LockLog();
   const token = tokenOf(acquire(log, "1.1"));
   assert.is(acquire(log, "1.2", { xid: 7 }).status, "queued");
@@ -33,7 +33,7 @@ test("a request that is asked again is the same request", () => {
   assert.equal(list(log), ["x 1.1 exclusive holds", "x 1.2 exclusive waits"]);
 });
 
-test("a release of another tenure changes nothing", () => {
+test("releasing another grant changes nothing", () => {
   const log = new LockLog();
   const token = tokenOf(acquire(log, "1.1"));
   assert.is(release(log, "1.2", token), "none");
@@ -62,7 +62,7 @@ test("shared holders come together, but never past an exclusive request that wai
   );
 });
 
-test("tokens of several tenures granted by one entry are different, and below those of the next entry", () => {
+test("grants of one entry have different tokens, all below those of the next entry", () => {
   const log = new LockLog();
   const token = tokenOf(acquire(log, "1.1"));
   for (const session of ["1.2", "1.3", "1.4"]) acquire(log, session, { mode: "shared" });
@@ -82,7 +82,7 @@ test("ifAvailable takes a free lock, declines a held one, and leaves no trace", 
   assert.equal(log.told, []);
 });
 
-test("cancel leaves the line and lets in who stood behind", () => {
+test("cancel leaves the queue, and the requests behind it advance", () => {
   const log = new LockLog();
   acquire(log, "1.1", { mode: "shared" });
   acquire(log, "1.2", { xid: 4 });
@@ -108,7 +108,7 @@ test("cancel gives a grant back that crossed it", () => {
   );
 });
 
-test("steal goes before the line, and the robbed holder is told until it lets go", () => {
+test("a steal overtakes the queue, and the preempted holder is notified until it releases", () => {
   const log = new LockLog();
   const old = tokenOf(acquire(log, "1.1"));
   acquire(log, "1.2");
@@ -174,7 +174,7 @@ test("clients take turns, whatever each has asked for", () => {
   assert.equal(order, ["1.2#1", "1.3#1", "1.1#2", "1.2#2", "1.1#3", "1.1#4"]);
 });
 
-test("who holds a permit for long has the next one in its turn", () => {
+test("holding a permit does not push back a client's next request", () => {
   const log = new LockLog();
   const wanted = { name: "-s", mode: "shared", permits: 2 } as const;
   acquire(log, "1.1", { ...wanted, xid: 1 });
@@ -203,7 +203,7 @@ test("writers that give up and come again do not keep a client's next reader out
   assert.unreachable("it waits");
 });
 
-test("who steals does not put off what it and others have asked for", () => {
+test("a steal does not push back earlier requests", () => {
   const log = new LockLog();
   for (const session of ["1.1", "1.2", "1.3"]) acquire(log, session);
   acquire(log, "1.2", { xid: 2, how: "steal" });
@@ -215,7 +215,7 @@ test("who steals does not put off what it and others have asked for", () => {
   );
 });
 
-test("nobody overtakes whoever stands for several locks", () => {
+test("no request overtakes a group", () => {
   const log = new LockLog();
   acquire(log, "1.1", { name: "a" });
   const wanted = { mode: "exclusive", how: "wait", owner: "", keep: false, ageMs: 0 };
@@ -229,7 +229,7 @@ test("nobody overtakes whoever stands for several locks", () => {
   ]);
 });
 
-test("one session may stand in one line several times", () => {
+test("one session may have several requests in one queue", () => {
   const log = new LockLog();
   const token = tokenOf(acquire(log, "1.1", { xid: 1 }));
   acquire(log, "1.1", { xid: 2 });
@@ -266,7 +266,7 @@ test("many may wait to steal one lock, but not as many as like", () => {
   throwsCode("TooManyRequests", () => acquire(log, "1.2", { xid: 65, how: "steal" }));
 });
 
-test("as many locks as may be asked for at once, all kept by another client, are no long step", () => {
+test("the largest group, with every lock cached by another client, takes a short step", () => {
   const log = new LockLog();
   const names = Array.from({ length: 64 }, (_, index) => `account ${index}`);
   const wanted = { names, xid: 1, mode: "exclusive", how: "wait", owner: "", keep: true, ageMs: 0 };
@@ -278,7 +278,7 @@ test("as many locks as may be asked for at once, all kept by another client, are
   assert.is(list(log).filter((line) => line.includes("1.2 exclusive holds")).length, 64);
 });
 
-test("a chain of groups that overlap, behind locks that another client keeps, is looked through once for each change", () => {
+test("a chain of overlapping groups behind cached locks is searched once for each change", () => {
   const looksOf = (count: number): number => {
     const log = new LockLog();
     const names = Array.from({ length: count + 1 }, (_, index) => `row ${index}`);
@@ -301,7 +301,7 @@ test("a chain of groups that overlap, behind locks that another client keeps, is
   assert.ok(looksOf(80) < 5 * looksOf(40));
 });
 
-test("a list shows age, owner and token, and what nobody wants is gone", () => {
+test("a listing shows age, owner and token, and no unused lock", () => {
   const log = new LockLog();
   log.now = 1000;
   const token = tokenOf(acquire(log, "1.1", { owner: "billing" }));
@@ -330,7 +330,7 @@ test("a list of many requests comes in pages that leave nothing out", () => {
   assert.is(new Set(seen).size, 1600);
 });
 
-test("whoever wants to know of the first request only gets no more", () => {
+test("a listing with a limit of one returns one request", () => {
   const log = new LockLog();
   for (const session of ["1.1", "1.2"]) for (const name of ["a", "b"]) acquire(log, session, { name });
   const { requests, next } = log.ask("list", { name: "b", index: 0, limit: 1 }) as ListPage;

@@ -69,7 +69,7 @@ test("a queue is what a list would be, and stays so whatever is made of it", () 
   }
 });
 
-test("tens of thousands in one line cost each of them no more than a few", () => {
+test("a queue of tens of thousands costs each request no more than a short one", () => {
   const log = new LockLog();
   const first = tokenOf(acquire(log, "1.1"));
   const clients = ["1.2", "1.3", "1.4"];
@@ -87,7 +87,7 @@ test("tens of thousands in one line cost each of them no more than a few", () =>
   assert.ok(processorMs() - begun < 20_000, `${processorMs() - begun} ms`);
 });
 
-test("thousands who have inquired cost nobody else anything, and who leaves them no more than a look at each", () => {
+test("thousands of inquiries slow no other request, and are scanned once when the holder leaves", () => {
   const log = new LockLog();
   const inquired = 2000;
   const wanted = { owner: "", how: "wait", keep: true, ageMs: 0 };
@@ -109,7 +109,7 @@ test("thousands who have inquired cost nobody else anything, and who leaves them
   assert.ok(processorMs() - begun < 20_000, `${processorMs() - begun} ms`);
 });
 
-test("thousands of groups that are let in together are not too many for one step", () => {
+test("one step can grant thousands of groups", () => {
   const log = new LockLog();
   const first = tokenOf(acquire(log, "1.1", { name: "all" }));
   for (let client = 2; client < 10; client++) {

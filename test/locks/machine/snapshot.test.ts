@@ -29,7 +29,7 @@ function restored(slices: readonly unknown[]): LockTable {
   return restoration.finish();
 }
 
-test("a group that stands in line comes back with its locks", () => {
+test("a queued group is restored with its lock names", () => {
   const slices = withGroup();
   assert.equal([...sliceTable(restored(slices))], slices);
   assert.equal(restored(slices).groups.names("1.2", 1), ["x", "y"]);
@@ -45,7 +45,7 @@ test("a snapshot is taken in small slices, however many locks there are and howe
   assert.ok(bytes.length > 10 && Math.max(...bytes) < 256 * 1024, `${Math.max(...bytes)} bytes`);
 });
 
-test("a snapshot in which a group stands in line, and nothing says for which locks, is refused", () => {
+test("a snapshot with a queued group but without its lock names is refused", () => {
   const lines = withGroup().filter((slice) => Array.isArray(slice));
   throwsCode("BadMessage", () => restored(lines));
 });

@@ -45,7 +45,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: KEEPING,
-        find: "if (probing === session) notices.push(",
+        find: "if (requester === session) notices.push(",
         replace: "if (probing === session && xid < 0) notices.push(",
       },
     ],

@@ -55,7 +55,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/locks/machine/cached-grants.ts",
-        find: "if (robbed === session) notices.push",
+        find: "if (holder === session) notices.push",
         replace: "if (robbed === session && xid < 0) notices.push",
       },
     ],

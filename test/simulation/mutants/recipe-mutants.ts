@@ -139,8 +139,8 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SNAPSHOT,
-        find: "barred: barRow === null ? barred : delayFromRow(barRow),",
-        replace: "barred: barRow === null || barRow.length > 0 ? barred : delayFromRow(barRow),",
+        find: "barred: delayRow === null ? barred : delayFromRow(delayRow),",
+        replace: "barred: delayRow === null || delayRow.length > 0 ? barred : delayFromRow(delayRow),",
       },
     ],
     why: "a node has to restore in the moment in which a lock is kept free",
