@@ -1,6 +1,6 @@
 /**
- * A backup: one file with a whole state, in blocks like those of the log, so that damage is recognised. Each block is a
- * chunk; the last one says what the backup is of, and that it is complete.
+ * The backup file. It uses the log's checksummed blocks, so corruption is detected. Each block holds one chunk of the
+ * state, except the last, which describes the backup and proves that it is complete.
  * @module
  */
 import * as v from "valibot";
@@ -22,9 +22,9 @@ export interface BackupInfo {
   readonly clusterId: ClusterId;
   /** The last entry that the state has executed. */
   readonly at: Viewstamp;
-  /** When the copy began, in milliseconds since 1970. */
+  /** When the backup began, in milliseconds since 1970. */
   readonly savedAt: number;
-  /** The machines whose state it is. */
+  /** The machine versions of the state. */
   readonly machines: readonly MachineVersion[];
 }
 
@@ -57,7 +57,7 @@ export class BackupEncoder {
   }
 }
 
-/** Written under a temporary name; `finish` makes it durable and gives it its own. */
+/** Writes under a temporary name. `finish` makes the file durable and renames it. */
 export class BackupWriter {
   readonly #disk: Disk;
   readonly #name: string;
@@ -92,7 +92,7 @@ export class BackupWriter {
     inTurn([(next) => this.#append(block, next), (next) => this.#syncSome(next)], done);
   }
 
-  /** A node may have its log on the same disk: it would wait for all of it at once, and end where no room is left. */
+  /** A node's log may share this disk. One large sync would stall that log, and a full disk would stop the node. */
   #syncSome(done: Done): void {
     if (this.#bytes - this.#synced < SYNC_EVERY_BYTES) return done(undefined);
     this.#synced = this.#bytes;
@@ -116,10 +116,10 @@ export class BackupWriter {
     );
   }
 
-  /** What has been written is removed, wherever it failed. */
+  /** Removes the temporary file, after a failure at any step. */
   abandon(done: Done): void {
     const steps: Step[] = [
-      // An error here is of no interest: there is one already.
+      // The caller already has an error to report, so a failure to close is ignored.
       (next) => this.#close(() => next(undefined)),
       (next) => (this.#isMade ? this.#disk.remove(this.#temporary, next) : next(undefined)),
     ];
@@ -139,7 +139,7 @@ export class BackupWriter {
   }
 }
 
-/** A whole backup, and where its chunks begin. */
+/** A verified backup, with the offsets of its chunks. */
 export interface Backup {
   readonly info: BackupInfo;
   readonly name: string;
@@ -148,7 +148,7 @@ export interface Backup {
   readonly bytes: number;
 }
 
-/** Reads all of it once. An error is `Damage` if it is not whole. */
+/** Verifies the whole file. Fails with `Corruption` if it is corrupt or incomplete. */
 export function readBackup(disk: DiskReader, name: string, bytes: number, done: Got<Backup>): void {
   const failed: Done = (error) => done(error, undefined);
   let last = new Uint8Array(0);

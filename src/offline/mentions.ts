@@ -1,6 +1,6 @@
 /**
- * What the records of a damaged log speak of, wherever they stand: for a forced recovery, which must take nothing that they
- * contradict, and use no place again that they name.
+ * Collects what the intact records of a corrupt log refer to. A forced recovery must use no snapshot that they
+ * contradict, and must not reuse any log index that they name.
  * @module
  */
 import type { ClusterId, Incarnation } from "../protocol/view.ts";
@@ -12,25 +12,28 @@ import { type Piece, survey } from "./survey.ts";
 
 export interface Naming {
   readonly note: SnapshotNote;
-  /** Of the segment in which it stands, if that says it. */
+  /** The cluster of the segment that holds the record, if known. */
   readonly clusterId: ClusterId | undefined;
 }
 
 export interface Mentions {
-  /** In the order of the log. */
+  /** In log order. */
   readonly snapshots: readonly Naming[];
-  /** More than one where a file of another cluster has been put here. */
+  /** There are several if a file was copied here from another cluster. */
   readonly clusters: ReadonlySet<ClusterId>;
   /** The highest seqno; 0 if there is none. */
   readonly highest: number;
 }
 
-/** Whether both ids are known, and differ: logs of others have the same viewstamps and offsets, which say nothing then. */
+/**
+ * Whether both ids are known and differ. Logs of different clusters or nodes reuse viewstamps and offsets, so those
+ * cannot be compared.
+ */
 export function areStrangers<Id extends ClusterId | Incarnation>(one: Id | undefined, other: Id | undefined): boolean {
   return one !== undefined && other !== undefined && one !== other;
 }
 
-/** An error is the disk's. */
+/** Fails only on an I/O error. */
 export function readMentions(disk: DiskReader, { strays, segments, bytesOf }: Inventory, done: Got<Mentions>): void {
   const notes = new Notes();
   const steps = [...strays, ...segments].map(segmentName).map(

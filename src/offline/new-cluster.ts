@@ -1,6 +1,7 @@
 /**
- * New clusters from old data: from a copy of a state, or from what one node has left. Such a cluster has an id of its own, a
- * first view above every old one, and goes on later: fencing tokens and session ids come from places (docs/internals/lock-protocol.md).
+ * Makes a new cluster from a backup or from one node's remaining data. The cluster gets a new id, a first view above
+ * every old one, and higher log indexes, because fencing tokens and session ids derive from those
+ * (docs/internals/lock-protocol.md).
  * @module
  */
 import { decodeCall } from "../protocol/calls.ts";
@@ -22,18 +23,18 @@ import type { Salvaged } from "./salvage.ts";
 /** More entries than any cluster commits between a backup and its restoration: 2^32, days at full speed. */
 export const DEFAULT_SKIP: number = 2 ** 32;
 
-/** What the data of each node of the new cluster holds beside its own identity. */
+/** The data that every node of the new cluster starts with, apart from its own identity. */
 export interface NewCluster {
   readonly clusterId: ClusterId;
   readonly view: View;
-  /** Fresh nodes are told in which versions the log begins; `undefined`: in the oldest that the program of its node has. */
+  /** The versions that the log starts with. If `undefined`, each node assumes the oldest that its build supports. */
   readonly machines: DurableMachines | undefined;
-  /** Without one the log begins at the beginning. */
+  /** Without a snapshot, the log starts at index 1. */
   readonly snapshot: NewSnapshot | undefined;
   readonly entries: readonly Entry[];
 }
 
-/** Its chunks are read once for each node. */
+/** The chunks are read once for each node. */
 export interface NewSnapshot extends ChunkList {
   readonly at: Viewstamp;
 }
@@ -43,20 +44,20 @@ export interface ChunkList {
   readonly chunk: (index: number, done: Got<Uint8Array>) => void;
 }
 
-/** The copy of a state, as it was saved. */
+/** The state in a backup. */
 export interface SavedState extends ChunkList {
   readonly at: Viewstamp;
   readonly machines: readonly MachineVersion[];
 }
 
-/** The first view of a new cluster; later than any that the state knows, and so believed by fresh nodes. */
+/** The first view of a new cluster. Its number is above every view that the state knows, so empty nodes adopt it. */
 export function firstView(members: readonly Member[], last: number): View {
   const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : 1));
   const primary = sorted[0]!.id;
   return { vid: Math.max(last, 1) + 1, members: sorted, acceptors: sorted, barred: [], invited: [], primary };
 }
 
-/** Of these nodes each begins with the state. */
+/** Each of `members` starts with the backup's state. */
 export function clusterOfCopy(
   clusterId: ClusterId,
   { at, machines, count, chunk }: SavedState,
@@ -67,7 +68,7 @@ export function clusterOfCopy(
   return {
     clusterId,
     view: firstView(members, at.vid),
-    // The snapshot says in which versions its state is.
+    // The snapshot itself records the versions of its state.
     machines: { origin: machines, promised: [] },
     snapshot: movedSnapshot(place, { count, chunk }),
     entries: [],
@@ -79,17 +80,23 @@ export interface Remains {
   readonly clusterId: ClusterId;
   readonly found: Salvaged;
   readonly member: Member;
-  /** It goes on so many places after the highest that the data speaks of; with 0 where it is. */
+  /**
+   * How many log indexes to leave unused after the highest that the data mentions. With 0, the log continues where it
+   * ends.
+   */
   readonly skip: number;
-  /** Executes the log; `undefined` if this program does not have the machines of the data. */
+  /** Executes the log; `undefined` if this build lacks the data's machines. */
   readonly machine: ReplicatedMachine | undefined;
 }
 
 /**
- * A cluster of one member, from what can still be read of its data. Entries are executed at the places where they were
- * stamped: machines make tokens and versions of these, and what a client was told must stay true. So only the state that
- * comes of them goes on later. A program that does not have the machines can but stamp the entries anew: `isStampedAnew`.
- * An error is `InvalidInput` if the log begins with machines that it does not have, or nobody can tell with which.
+ * Makes a one-member cluster from what is still readable of a node's data.
+ *
+ * Entries are executed at their original log indexes, because machines derive tokens and versions from those, and
+ * replies that clients have seen must stay true. Only the resulting state moves to a higher index. A build that lacks
+ * the machines can only renumber the entries, and reports that in `isRenumbered`.
+ *
+ * Fails with `InvalidInput` if the machines that the log starts with are unknown or missing from this build.
  */
 export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { readonly isStampedAnew: boolean }>): void {
   const { clusterId, found, member, machine } = remains;
@@ -106,7 +113,7 @@ export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { read
   if (remains.skip === 0)
     return done(undefined, { ...given, snapshot: atPlace(base, stored), entries, isStampedAnew: false });
   const skip = highest - end.seqno + remains.skip;
-  // Made before anything is executed: the machine is the one that may then fail to execute all of it.
+  // Made first, because a failed execution leaves the machine in an unusable state.
   let begun = stored;
   const lacking = errorOf(() => {
     begun ??= emptyState(machine, machines?.origin);
@@ -133,7 +140,10 @@ export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { read
   else executeAll(remains, machines?.origin, stored, executed);
 }
 
-/** In which versions the log begins. Damage may have taken the record of that; the first upgrade of a whole log says it, too. */
+/**
+ * The versions that the log starts with. If their record is lost, the first upgrade entry of a complete log also names
+ * them.
+ */
 export function machinesKnown({ facts, snapshot, entries }: Salvaged): DurableMachines | undefined {
   if (facts.machines !== undefined || snapshot !== undefined) return facts.machines;
   const upgrade = entries.find(({ kind }) => kind === "upgrade");
@@ -141,9 +151,9 @@ export function machinesKnown({ facts, snapshot, entries }: Salvaged): DurableMa
 }
 
 /**
- * A log without an upgrade ran the same versions throughout. Clients send each call in the lowest version that has it, so the
- * newest version called is the oldest that executes them all. The system machine's calls hide others inside them, so with
- * these the newest versions are assumed. `undefined` unless the program has every machine that is called.
+ * A log without an upgrade ran the same versions throughout. Clients send each call in the lowest version that has it,
+ * so the newest version called is the oldest that executes them all. The system machine's calls hide others inside
+ * them, so with these the newest versions are assumed. `undefined` unless this build has every machine that is called.
  */
 function machinesGuessed({ found: { entries }, skip, machine }: Remains): DurableMachines | undefined {
   if (skip === 0 || machine === undefined) return undefined;
@@ -168,12 +178,12 @@ function versionsCalled(entries: readonly Entry[]): Map<string, number> {
     const { machine, version } = decodeCall(body);
     called.set(machine, Math.max(version, called.get(machine) ?? 0));
   };
-  // What is no call was answered so, and changed nothing.
+  // A body that is not a call was refused when it executed, and changed nothing.
   for (const { kind, body } of entries) if (kind === "command") errorOf(() => note(body));
   return called;
 }
 
-/** A node that is told no beginning executes the log with the oldest code that it has. */
+/** Without the starting versions, a node would execute the log with its oldest code and might compute other results. */
 function unknownBeginning(entries: readonly Entry[], machine: ReplicatedMachine | undefined): ViewstampError {
   const versions = withoutSystem([...versionsCalled(entries)].map(([name, version]) => ({ name, version })));
   const called = versions.map(({ name, version }) => `${name}=${version}`).join();
@@ -199,7 +209,7 @@ function atPlace(at: Viewstamp, chunks: ChunkList | undefined): NewSnapshot | un
   return chunks && { at, ...chunks };
 }
 
-/** The state after all entries; none if this program cannot execute them. */
+/** The state after all entries, or `undefined` if this build cannot execute them. */
 function executeAll(
   { found, machine }: Remains,
   origin: readonly MachineVersion[] | undefined,
@@ -240,7 +250,7 @@ function executeAll(
   next(0);
 }
 
-/** Writes the data of one node into an empty storage, which is open; all of it is durable then. */
+/** Durably writes one node's data into an open, empty storage. */
 export function writeNewData(storage: Storage, cluster: NewCluster, incarnation: Incarnation, done: Done): void {
   const { clusterId, view, machines, snapshot, entries } = cluster;
   const identity = { kind: "identity", incarnation, clusterId } as const;
@@ -265,7 +275,10 @@ function writeSnapshot(storage: Storage, { at, count, chunk }: NewSnapshot, done
   next(0);
 }
 
-/** For a log of these entries, so many places later: of no other place may it be said what came of an upgrade there. */
+/**
+ * Keeps only the upgrade outcomes of these entries, moved by `skip`. An outcome for any other index would apply to a
+ * future entry.
+ */
 function forEntries(
   known: DurableMachines | undefined,
   entries: readonly Entry[],
@@ -293,7 +306,7 @@ function movedSnapshot(at: Viewstamp, { count, chunk }: ChunkList): NewSnapshot 
   return { at, count, chunk: moved };
 }
 
-/** Data without a snapshot begins with the empty state of its machines, which only their program can make. */
+/** Data without a snapshot starts from the empty state, which only a build with its machines can create. */
 function emptyState(machine: ReplicatedMachine | undefined, origin: readonly MachineVersion[] | undefined): ChunkList {
   if (machine === undefined || origin === undefined || !canRun(machine.able, origin)) {
     const what = origin === undefined ? "unknown machines" : versionsText(origin);

@@ -1,6 +1,6 @@
 /**
- * What is left in a directory whose data is damaged, and which of it belongs together. A snapshot's file does not say whose it
- * is: only the record that names it does.
+ * Finds what is left in a corrupt data directory, and which parts belong together. A snapshot file does not name its
+ * cluster; only the log record that refers to it does.
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
@@ -14,18 +14,18 @@ import { areStrangers, type Mentions, type Naming, readMentions } from "./mentio
 import { readStretches, type Stretch } from "./stretches.ts";
 import { findWholeSnapshots, type PlaceOfState } from "./whole-snapshots.ts";
 
-/** A snapshot that is what a record says of it. */
+/** A snapshot that matches a log record. */
 export type Named = StoredSnapshot & Naming;
 
 export interface Remnants {
   readonly mentions: Mentions;
   readonly stretches: readonly Stretch[];
   readonly named: readonly Named[];
-  /** Other snapshots that are whole: no record that can be read names them, or one says something else of their files. */
+  /** Other intact snapshots. No readable record refers to them, or the record describes a different file. */
   readonly whole: readonly StoredSnapshot[];
 }
 
-/** An error is the disk's. */
+/** Fails only on an I/O error. */
 export function findRemnants(disk: DiskReader, inventory: Inventory, placeOf: PlaceOfState, done: Got<Remnants>): void {
   const failed: Done = (error) => done(error, undefined);
   const findRest = (mentions: Mentions, named: readonly Named[]): void => {
@@ -46,7 +46,10 @@ export function findRemnants(disk: DiskReader, inventory: Inventory, placeOf: Pl
   readMentions(disk, inventory, then(failed, findNamed));
 }
 
-/** In the order of the log; most that it names have been replaced and removed since. An error is the disk's. */
+/**
+ * The snapshots that match their records, in log order. Most records refer to snapshots that were replaced since. Fails
+ * only on an I/O error.
+ */
 export function findNamedSnapshots(
   disk: DiskReader,
   { bytesOf }: Inventory,
@@ -54,7 +57,7 @@ export function findNamedSnapshots(
   done: Got<readonly Named[]>,
 ): void {
   const found: Named[] = [];
-  // Every segment's head names one again.
+  // Each segment's checkpoint repeats the newest record.
   const namings = new Map(snapshots.map((naming) => [`${naming.note.number} ${naming.note.id}`, naming]));
   const there = [...namings.values()].filter(({ note }) => bytesOf.has(snapshotName(note.number)));
   const steps = there.map(
@@ -68,19 +71,21 @@ export function findNamedSnapshots(
   inTurn(steps, (error) => done(error, error === undefined ? found : undefined));
 }
 
-/** Of those that a log with these facts may go on from. */
+/** The newest snapshot that a log with this metadata may continue from. */
 export function newestFor({ identity }: Facts, named: readonly Named[]): Named | undefined {
   return named.findLast(({ clusterId }) => !areStrangers(clusterId, identity?.clusterId));
 }
 
-/** What a stretch with these facts may go on from, the least trusted first; `undefined` is the beginning of the log. */
+/**
+ * The snapshots that a fragment may continue from, least trusted first. `undefined` stands for the start of the log.
+ */
 export function beginningsOf(remnants: Remnants, facts: Facts): (StoredSnapshot | undefined)[] {
   const lone = remnants.whole.findLast((snapshot) => !isSpokenOf(remnants, snapshot));
   const named = newestFor(facts, remnants.named);
   return [...(lone === undefined ? [] : [lone]), undefined, ...(named === undefined ? [] : [named])];
 }
 
-/** What whoever recovers has to be told, if this snapshot is taken. */
+/** Warnings for the operator, given that the recovery uses the snapshot `taken`. */
 export function doubtsOf(remnants: Remnants, taken: StoredSnapshot | undefined): string[] {
   const { clusters } = remnants.mentions;
   const mixed = `the log has files of several clusters (${[...clusters].join(", ")}). Remove the files that do not belong to this node`;

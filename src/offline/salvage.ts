@@ -1,6 +1,6 @@
 /**
- * What of a data directory can still be read: all of it if it is sound, else the log up to the damage; of data that was
- * set aside too. For a forced recovery, in which what cannot be read is lost.
+ * Reads as much as possible of a data directory, including quarantined data, for a forced recovery. Whatever cannot be
+ * read is lost.
  * @module
  */
 import type { Entry } from "../protocol/entry.ts";
@@ -26,30 +26,30 @@ export interface Salvaged {
   readonly disk: DiskReader;
   readonly facts: Facts;
   readonly snapshot: StoredSnapshot | undefined;
-  /** The snapshot's place, or the beginning. */
+  /** The snapshot's viewstamp, or `ORIGIN`. */
   readonly base: Viewstamp;
-  /** Those after `base`. */
+  /** The entries after `base`. */
   readonly entries: readonly Entry[];
-  /** What was damaged, and so is lost; `undefined` if nothing was. */
+  /** Describes the corruption; `undefined` if there was none. */
   readonly damage: string | undefined;
-  /** For people: files that may have come from elsewhere, of which only they can know. */
+  /** Warnings about files that may have been copied here from elsewhere, which only the operator can know. */
   readonly doubts: readonly string[];
-  /** The number under which it was set aside; `undefined` if it was not. */
+  /** The quarantine number of the data; `undefined` if it was not quarantined. */
   readonly aside: number | undefined;
   readonly others: readonly Other[];
-  /** The highest seqno that anything here speaks of, also what is not kept: a token may have been made of it. */
+  /** The highest log index that any file mentions, even in lost data. A token may have been derived from it. */
   readonly highest: number;
 }
 
-/** Files that are there too, and count for less. */
+/** Another set of files in the directory, which was not chosen. */
 export interface Other {
   readonly aside: number | undefined;
   readonly vid: number;
-  /** `undefined` if nothing can be made of them. */
+  /** `undefined` if the files are unusable. */
   readonly through: Viewstamp | undefined;
 }
 
-/** An error is `Damage` if nothing can be made of it. `placeOf` is asked where a snapshot has no log that names it. */
+/** Fails with `Corruption` if nothing is usable. `viewstampOf` is used for snapshots that no log record refers to. */
 export function salvage(disk: DiskReader, placeOf: PlaceOfState, done: Got<Salvaged>): void {
   const failed: Done = (error) => done(error, undefined);
   examine(
@@ -63,7 +63,7 @@ export function salvage(disk: DiskReader, placeOf: PlaceOfState, done: Got<Salva
   );
 }
 
-/** Newest first. Each is read by itself, under the names that its files had. */
+/** The current and the quarantined sets of files, newest first. Each set is presented under its original file names. */
 function sourcesIn(disk: DiskReader, { files, note, verdict }: Finding): Place[] {
   const spared = note === undefined ? [] : namesBelow(files, note.from);
   const names = [...files.bytesOf.keys()];
@@ -84,7 +84,7 @@ function sourcesIn(disk: DiskReader, { files, note, verdict }: Finding): Place[]
   ];
 }
 
-/** By the names that they had; a crash may have kept some from being renamed. */
+/** Maps original names to current ones. A crash may have left some files unrenamed. */
 function namesAside(names: readonly string[], spared: readonly string[], aside: number): Map<string, string> {
   const prefix = asideName("", aside);
   const renamed = names.filter((name) => name.startsWith(prefix));
@@ -107,8 +107,8 @@ function listed(nameOf: ReadonlyMap<string, string>, { bytesOf }: Inventory): Fi
 }
 
 /**
- * All of them are read: what was set aside last need not be what holds the most. Nothing from before goes beyond a whole member,
- * unless it is another cluster's.
+ * Reads every source, because the newest need not reach furthest. Older data of the same cluster never beats an intact
+ * member's.
  */
 function takeFurthest(sources: readonly Source[], done: Got<Salvaged>): void {
   let furthest: Copy | undefined;
@@ -153,8 +153,8 @@ function lastOf({ entries, base }: Copy): Viewstamp {
 }
 
 /**
- * What a whole member holds is all that was committed before its view, also if that has no entries yet. Not what was set aside:
- * that may have been for what it lacks.
+ * An intact member holds everything committed before its view, even if that view has no entries yet. Quarantined data
+ * gets no such credit, because missing entries may be why it was quarantined.
  */
 function reachOf(copy: Copy): Viewstamp {
   const { vid, seqno } = lastOf(copy);
@@ -169,14 +169,14 @@ function isBefore(one: Viewstamp, other: Viewstamp): boolean {
   return one.vid < other.vid || (one.vid === other.vid && one.seqno < other.seqno);
 }
 
-/** Of two that reach as far it is the one that knows the newer view. */
+/** Whether `one` reaches further. On a tie, the newer view wins. */
 function knowsMore(one: Copy, other: Copy): boolean {
   const [reach, otherReach] = [reachOf(one), reachOf(other)];
   if (isBefore(otherReach, reach)) return true;
   return !isBefore(reach, otherReach) && (one.facts.view?.vid ?? 0) > (other.facts.view?.vid ?? 0);
 }
 
-/** `heed` is given places that damaged data speaks of. */
+/** Calls `noteSeqno` with the log indexes that corrupt data mentions. */
 function read(source: Source, heed: (seqno: number) => void, done: Got<Copy>): void {
   const failed: Done = (error) => done(error, undefined);
   const readDamaged = (inventory: Inventory, damage: Damage, copy: Copy | undefined): void =>
@@ -205,9 +205,9 @@ function read(source: Source, heed: (seqno: number) => void, done: Got<Copy>): v
   );
 }
 
-/** Of what stands before, between and behind what is damaged, what goes on furthest from a snapshot or from the beginning. */
+/** The log fragment that continues furthest from a snapshot or from the start of the log. */
 function bestOf({ disk, aside }: Source, remnants: Remnants, damage: Damage): Copy | undefined {
-  // A snapshot counts also where there is no log at all.
+  // An empty fragment lets a snapshot be used without any log.
   const nothing = new Stretch({ facts: undefined, start: undefined });
   const copies = [nothing, ...remnants.stretches].flatMap((stretch) =>
     beginningsOf(remnants, stretch.facts).flatMap((snapshot): Copy[] => {
@@ -218,7 +218,7 @@ function bestOf({ disk, aside }: Source, remnants: Remnants, damage: Damage): Co
       return [{ disk, aside, damage: damage.message, doubts: [], ...state }];
     }),
   );
-  // Of two that reach as far the later one knows more beside the log.
+  // On a tie the later fragment wins, because its metadata is newer.
   return copies.reduce<Copy | undefined>(
     (best, one) => (best !== undefined && isBefore(reachOf(one), reachOf(best)) ? best : one),
     undefined,
@@ -232,8 +232,8 @@ type Place = Pick<Salvaged, "disk" | "aside">;
 type Source = Place & { readonly placeOf: PlaceOfState };
 
 /**
- * The newest segments without a gap; if no state can be made of them, those before the gap, and if not of those either, the
- * snapshot alone. `damage`: what was found first.
+ * Tries the newest consecutive segments, then those before the gap, then the snapshot alone. `corruption` is the first
+ * problem that was found.
  */
 function readNewest(source: Source, files: readonly FileInfo[], damage: string | undefined, done: Got<Copy>): void {
   const { disk, aside } = source;
@@ -255,7 +255,7 @@ function readNewest(source: Source, files: readonly FileInfo[], damage: string |
   replay.run((error) => {
     if (error !== undefined && !(error instanceof Damage)) return done(error, undefined);
     const { remembered } = replay;
-    // Of the beginning nothing can be read; but what follows it may know of a snapshot.
+    // The first segment is unreadable, but later ones may refer to a snapshot.
     if (remembered === undefined) return without(inventory.segments.slice(0, 1), error!.message, undefined);
     findSnapshot(disk, inventory, remembered, (fault, named) => {
       if (fault !== undefined && !(fault instanceof Damage)) return done(fault, undefined);

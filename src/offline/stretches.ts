@@ -1,6 +1,6 @@
 /**
- * A damaged log, read as stretches without damage: for a forced recovery. A log file keeps its entries for longer than the log
- * needs them, so that what stands behind damage may still go on from the snapshot, and what stands before it from the beginning.
+ * Reads a corrupt log as intact fragments, for a forced recovery. Segments keep entries longer than the log needs them.
+ * So a fragment after the corruption may still continue from the snapshot, and one before it from the start of the log.
  * @module
  */
 import type { Entry } from "../protocol/entry.ts";
@@ -16,7 +16,7 @@ import { errorOf, inTurn, type Step } from "../storage/steps.ts";
 import { areStrangers } from "./mentions.ts";
 import { type Piece, survey } from "./survey.ts";
 
-/** Where a stretch begins: behind damage it is not known what its entries follow. */
+/** Where a fragment begins. After corrupt bytes, `start` is unknown. */
 interface Beginning {
   readonly facts: Facts | undefined;
   readonly start: Viewstamp | undefined;
@@ -25,10 +25,10 @@ interface Beginning {
 }
 
 export class Stretch {
-  /** Of the whole log up to here; what damage hides may have been newer. */
+  /** The metadata of the whole log up to here. Corrupt bytes may hide newer records. */
   #known: Remembered;
   #entries: Entry[] = [];
-  /** The place after which the entries begin, if that is known. */
+  /** The viewstamp that the entries follow, if known. */
   #start: Viewstamp | undefined;
   #shape: LogShape | undefined;
 
@@ -42,17 +42,17 @@ export class Stretch {
     return this.#known.facts;
   }
 
-  /** The last place, if it is known. */
+  /** The last viewstamp, if known. */
   get end(): Viewstamp | undefined {
     return this.#entries.at(-1) ?? this.#start;
   }
 
-  /** The head of a segment says all that was known when it began, also what damage hides. */
+  /** A segment's checkpoint has all metadata up to that point, including records that corruption hides. */
   learn(facts: Facts): void {
     this.#known = knowing(facts);
   }
 
-  /** All after this place; `undefined` if it is not known what the entries here follow. */
+  /** The entries after `at`, or `undefined` if this fragment cannot continue from `at`. */
   after(at: Viewstamp): readonly Entry[] | undefined {
     const isNext = this.#mayFollow(at) && this.#entries[0]?.seqno === at.seqno + 1;
     if (isNext || (this.#start !== undefined && sameViewstamp(at, this.#start))) return this.#entries;
@@ -80,7 +80,7 @@ export class Stretch {
     else this.#begin(undefined);
   }
 
-  /** A log that has this place goes on as it is; else all of it counts for nothing. */
+  /** Keeps the entries if the log contains `at`; otherwise drops them all. */
   #rebase(at: Viewstamp): void {
     const isNew = this.#start === undefined && this.#entries.length === 0;
     const isBefore = this.#shape?.contains(at) === true || this.#mayFollow(at);
@@ -88,7 +88,7 @@ export class Stretch {
     this.#begin(at);
   }
 
-  /** Whether the place may be one that damage hides, before the entries here. */
+  /** Whether `at` may lie in the corrupt bytes before this fragment. */
   #mayFollow({ vid, seqno }: Viewstamp): boolean {
     const [first] = this.#entries;
     return this.#start === undefined && first !== undefined && seqno < first.seqno && vid <= first.vid;
@@ -110,7 +110,7 @@ function knowing(facts: Facts | undefined): Remembered {
   return new Remembered(facts && { previousBytes: 0, facts, base: ORIGIN, runs: [], number: undefined });
 }
 
-/** Those of all segments, in order: what stands before a missing one may be all that there is. An error is the disk's. */
+/** The fragments of all segments in order, including those before a missing segment. Fails only on an I/O error. */
 export function readStretches(
   disk: DiskReader,
   { strays, segments, bytesOf }: Inventory,
@@ -137,7 +137,7 @@ export function readStretches(
       const { facts, base, runs } = content.checkpoint;
       const shape = new LogShape(base, runs);
       const end = isWhole && !isForeign(facts) ? stretches.at(-1)!.end : undefined;
-      // A file that has lost its end without a trace is found out by what the next one goes on from.
+      // A segment that was cleanly truncated shows only in that the next checkpoint does not match its end.
       if (end !== undefined && sameViewstamp(end, shape.end)) stretches.at(-1)!.learn(facts);
       else begin({ facts, start: shape.end, shape });
     } else if (content.type !== "block" || errorOf(() => take(content.records)) !== undefined) isWhole = false;
@@ -149,7 +149,7 @@ export function readStretches(
         const bytesIn = (one: number): number => bytesOf.get(segmentName(one)) ?? 0;
         readSegmentHead(disk, number + 1, bytesIn(number + 1), (_, follower) => {
           const visitBefore = (piece: Piece): void => {
-            // What stands behind the place where the next one goes on counts for nothing.
+            // Bytes beyond the length that the next checkpoint records are ignored.
             const isFollowed = follower !== undefined && goesOn(follower.checkpoint);
             const limit = isFollowed ? follower.checkpoint.previousBytes : Number.POSITIVE_INFINITY;
             if (piece.offset + piece.bytes <= limit) visit(piece);

@@ -1,6 +1,6 @@
 /**
- * Walks one file of a data directory, block by block, and goes on behind what is no block: for people who want to know
- * where the damage is. Whether the data as a whole counts, `examination.ts` decides.
+ * Walks one file of a data directory block by block, and resumes after corrupt bytes, to show where the corruption is.
+ * `examination.ts` decides whether the data as a whole is usable.
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
@@ -21,19 +21,19 @@ import {
 import { decodeCheckpoint } from "../storage/segment.ts";
 import { errorOf, then } from "../storage/steps.ts";
 
-/** A stretch of a file. */
+/** A byte range of a file. */
 export interface Piece {
   readonly offset: number;
   readonly bytes: number;
-  readonly content: /** A whole block; its checksum, place and file are right. */
+  readonly content: /** An intact block: its checksum, offset and file id are right. */
     | { readonly type: "block"; readonly mark: number; readonly records: readonly LogRecord[] }
     /** The first block of a segment. */
     | { readonly type: "checkpoint"; readonly checkpoint: Checkpoint }
     /** The zeros at the end of a segment whose format allows them. */
     | { readonly type: "padding" }
-    /** Bytes that are not what was written here, or were never written whole. */
+    /** Bytes that are corrupt or were never completely written. */
     | { readonly type: "bad"; readonly why: string }
-    /** The disk cannot give these bytes back, and what stands behind them is not looked at. */
+    /** The disk cannot read these bytes. The survey of the file ends here. */
     | { readonly type: "unreadable"; readonly why: string };
 }
 
@@ -43,7 +43,7 @@ export interface Surveyed {
   readonly bytes: number;
 }
 
-/** Shows every piece in order. The error is the disk's; damage is a piece. */
+/** Visits every piece in order. Corruption is reported as a piece; only an I/O error fails the call. */
 export function survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) => void, done: Done): void {
   readFileHead(disk, file.name, file.kind, (error, head) => {
     if (head !== undefined) return walk(disk, file, head, visit, done);
@@ -59,7 +59,7 @@ export function survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) =
         bad(HEAD_BYTES);
         return walk(disk, file, { id: known, isPadded: file.kind === "log" }, visit, done);
       }
-      // Without the id no block can be told from bytes that look like one.
+      // Without the file id, a block cannot be distinguished from user data that looks like one.
       const isDamage = failure === undefined || failure instanceof Damage;
       if (isDamage) bad(file.bytes);
       done(isDamage ? undefined : failure);
@@ -67,7 +67,7 @@ export function survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) =
   });
 }
 
-/** Every block names its file: the first one does where the head does not, if it is whole. */
+/** Every block repeats the file id, so an intact first block can stand in for a corrupt header. */
 function idOfFirstBlock(disk: DiskReader, { name, bytes: limit }: Surveyed, done: Got<FileId | undefined>): void {
   disk.read(name, HEAD_BYTES + ID_OFFSET, ID_BYTES, (error, id) => {
     if (error !== undefined || id!.length < ID_BYTES) return done(error, undefined);
@@ -124,7 +124,7 @@ function walk(
 
   /** Bad bytes up to `padding`, and zeros from there to `end`. */
   const showGap = (from: number, padding: number, end: number): void => {
-    // A running node may have overwritten its padding since this place was read, and gone beyond the measured size.
+    // A running node may have overwritten its padding since this offset was read, and written beyond the measured size.
     readBlock(disk, { name, id, from, limit: isPadded ? Number.POSITIVE_INFINITY : limit }, (_, block) => {
       if (block !== undefined) {
         take({ ...block, offset: from });

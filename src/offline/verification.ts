@@ -1,5 +1,5 @@
 /**
- * What a start of the node would make of a data directory, and where in its files it would see what.
+ * Reports what a node would do with a data directory at its next start, and the state of each file.
  * @module
  */
 import type { Done, SnapshotInfo } from "../protocol/storage.ts";
@@ -23,13 +23,13 @@ import { infoOf } from "../storage/snapshot-reader.ts";
 import { inTurn, then } from "../storage/steps.ts";
 import { type Piece, type Surveyed, survey } from "./survey.ts";
 
-/** Bytes of a file that are not a part of the data. */
+/** A byte range that holds no valid data. */
 export interface Fault {
   readonly offset: number;
   readonly bytes: number;
   /**
-   * `torn`: a write never acknowledged. `unused`: of no use, as behind the place where the next segment begins, or in a mark that
-   * a start makes anew.
+   * `torn`: a write that was never acknowledged. `unused`: bytes that no start depends on, such as those after a
+   * segment's recorded end or in the watermark file.
    */
   readonly what: "torn" | "damaged" | "unused";
   readonly why: string;
@@ -40,16 +40,16 @@ export interface FileReport {
   readonly bytes: number;
   readonly state:
     | "sound"
-    /** Its end would be cut. */
+    /** A start would truncate the file. */
     | "torn"
     | "damaged"
-    /** Not needed any more: it would be removed. */
+    /** No longer needed; a start would remove the file. */
     | "left over"
-    /** It was set aside: no longer read, never removed. */
+    /** Quarantined: never read again and never removed. */
     | "set aside"
     /** Not a file of this library. */
     | "foreign";
-  /** Whole blocks. */
+  /** The number of intact blocks. */
   readonly blocks: number;
   readonly records: number;
   /** Entries in those records; some may be dropped by later records. */
@@ -57,12 +57,12 @@ export interface FileReport {
   readonly faults: readonly Fault[];
 }
 
-/** What sound data says. */
+/** A summary of intact data. */
 export interface Summary {
   readonly incarnation: Incarnation | undefined;
   readonly clusterId: ClusterId | undefined;
   readonly vid: number;
-  /** The node is a member of that view: whatever was committed before it is here. */
+  /** The node is a member of that view, so it holds everything committed before the view. */
   readonly isMember: boolean;
   /** The log holds the entries after `base` through `end`. */
   readonly base: Viewstamp;
@@ -73,24 +73,24 @@ export interface Summary {
 export interface Verification {
   readonly verdict:
     | "sound"
-    /** Sound, but for a last write that was never acknowledged. */
+    /** Intact except for a last write that was never acknowledged. */
     | "torn"
-    /** The whole data would be set aside. */
+    /** A start would quarantine all the data. */
     | "damaged"
-    /** Data was set aside here, and the node has not been caught up since. */
+    /** Data was quarantined here, and the node has not caught up since. */
     | "aside"
     /** No data. */
     | "empty";
   readonly reason: string;
   readonly summary: Summary | undefined;
-  /** The cluster whose data was set aside here last, if that is known. */
+  /** The cluster of the data that was quarantined last, if known. */
   readonly asideOf: ClusterId | undefined;
   readonly files: readonly FileReport[];
 }
 
 export type PieceVisitor = (file: string, piece: Piece) => void;
 
-/** Reads everything, changes nothing; `visit` sees each piece of each file. */
+/** Reads every file and changes nothing. `visit` is called for each piece. */
 export function verify(disk: DiskReader, visit: PieceVisitor, done: Got<Verification>): void {
   const failed: Done = (error) => done(error, undefined);
   examine(
@@ -118,14 +118,16 @@ export function verify(disk: DiskReader, visit: PieceVisitor, done: Got<Verifica
 
 type Bounds = ReadonlyMap<string, number>;
 
-/** Where each segment ends for the one after it, and how far damaged data had come for its mark. */
+/**
+ * For each segment: its length according to the next checkpoint, and, if the data is corrupt, its durable watermark.
+ */
 function boundsOf(
   disk: DiskReader,
   { inventory, verdict }: Finding,
   done: (limits: Bounds, marked: Bounds) => void,
 ): void {
   limitsOf(disk, inventory, (limits) => {
-    // Where a node runs its mark is newer than the sizes of the files: only of damage it says where that is.
+    // A running node's watermark may be newer than the measured file sizes, so it is only used to locate corruption.
     if (verdict.type !== "damaged") return done(limits, new Map());
     readMark(disk, inventory, (_, mark) => {
       done(limits, new Map(mark === undefined ? [] : [[segmentName(mark.number), mark.bytes]]));
@@ -133,7 +135,7 @@ function boundsOf(
   });
 }
 
-/** Heads that cannot be read limit nothing. */
+/** An unreadable checkpoint sets no limit. */
 function limitsOf(disk: DiskReader, { segments, bytesOf }: Inventory, done: (limits: Bounds) => void): void {
   const limits = new Map<string, number>();
   const steps = segments.slice(1).map((number) => (next: Done) => {
@@ -149,7 +151,7 @@ interface Inspected {
   readonly name: string;
   readonly bytes: number;
   readonly limit: number | undefined;
-  /** Through where it is known to have been durable. */
+  /** The file is known to have been durable up to this offset. */
   readonly marked: number;
 }
 
@@ -184,7 +186,7 @@ function inspect(
 
 interface Use {
   readonly kind: Surveyed["kind"] | undefined;
-  /** If its bytes are sound. */
+  /** The file's state if its bytes are intact. */
   readonly state: FileReport["state"];
   /** A torn end is expected in the last segment only. */
   readonly isLast: boolean;
@@ -195,7 +197,7 @@ function useOf(name: string, { inventory, files, note, verdict }: Finding): Use 
   const last = inventory.segments.at(-1);
   const isLast = last !== undefined && name === segmentName(last);
   if (named(inventory.segments, segmentName)) return { kind: "log", state: "sound", isLast };
-  // Where a segment is missing that is needed, those before it may hold what is nowhere else.
+  // If a needed segment is missing, the earlier ones may hold the only copy of some entries.
   const before = verdict.type === "sound" ? "left over" : "sound";
   if (named(inventory.strays, segmentName)) return { kind: "log", state: before, isLast };
   if (named(inventory.snapshots, snapshotName)) {
@@ -207,7 +209,7 @@ function useOf(name: string, { inventory, files, note, verdict }: Finding): Use 
   if (files.hasNote && name === NOTE_NAME) return { kind: "note", state: "sound", isLast };
   const aside = kindOfAside(name);
   if (aside !== undefined) return { kind: aside, state: "set aside", isLast };
-  // Not in the inventory, though named like data: the note sets it aside, and a crash came before it was renamed.
+  // The quarantine note covers this file, but a crash came before the file was renamed.
   if (note !== undefined && named([...files.strays, ...files.segments], segmentName))
     return { kind: "log", state: "set aside", isLast };
   if (note !== undefined && named(files.snapshots, snapshotName))
@@ -216,7 +218,7 @@ function useOf(name: string, { inventory, files, note, verdict }: Finding): Use 
   return { kind: undefined, state: files.temporary.includes(name) ? "left over" : "foreign", isLast };
 }
 
-/** Counts what a file holds, and keeps what is wrong with it. */
+/** Counts a file's contents and collects its faults. */
 class Tally {
   #blocks = 0;
   #records = 0;
@@ -252,7 +254,7 @@ class Tally {
         what: isLast && !isUnreadable && bad.offset > 0 && highestMark <= bad.offset ? "torn" : "damaged",
       };
     });
-    // The next segment says how long this one was; of the last its mark does.
+    // The next checkpoint records a segment's length. For the last segment, the watermark does.
     const least = isLast ? marked : (limit ?? 0);
     const end = this.#paddingAt ?? bytes;
     if (least > end) {
@@ -286,9 +288,9 @@ function judgementOf(finding: Finding, files: readonly FileReport[]): Pick<Verif
   const tornBytes = torn === undefined ? 0 : torn.offset + torn.bytes - end;
   // Without a watermark, padding cannot be told from a last write that was zeroed.
   const excess = last.isPadded && isMarked ? tornBytes : (finding.inventory.bytesOf.get(last.name) ?? 0) - end;
-  // Less than nothing where a node runs: the file has grown since it was measured.
+  // Negative if a running node has grown the file since it was measured.
   if (excess <= 0) {
-    // Sound data has no other file that is damaged, but for a note that is not needed any more.
+    // In intact data, only the watermark file or an obsolete quarantine note can be corrupt.
     const isIntact = files.every(({ name, state }) => state !== "damaged" || name === NOTE_NAME);
     const reason = isIntact
       ? "all data is intact"
@@ -309,7 +311,7 @@ function summaryOf({ verdict }: Finding): Summary | undefined {
   const { replayed, snapshot } = verdict;
   const { remembered } = replayed;
   const { facts } = remembered;
-  // A snapshot that was to replace the log counts as the log's beginning, also before the record that says so.
+  // A snapshot that replaces the log is the log's base, even before the `base` record is written.
   const replacedAt = snapshot !== undefined && remembered.isReplacedBy(snapshot.note.at) ? snapshot.note.at : undefined;
   return {
     incarnation: facts.identity?.incarnation,

@@ -1,5 +1,5 @@
 /**
- * Snapshots found without the log: the record that names one may be damaged, or the whole log gone.
+ * Finds snapshots without the log, because the record that refers to one may be corrupt or missing.
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
@@ -12,10 +12,10 @@ import { readFileId, scanWhole } from "../storage/scan.ts";
 import type { StoredSnapshot } from "../storage/snapshot-reader.ts";
 import { inTurn, type Step, then } from "../storage/steps.ts";
 
-/** Of which place a state is, by its first and its last chunk; `undefined` if these are not the ends of one. */
+/** Reads a state's viewstamp from its first and last chunk. `undefined` if they are not the two ends of a snapshot. */
 export type PlaceOfState = (first: Uint8Array, last: Uint8Array) => Viewstamp | undefined;
 
-/** Those that are whole by themselves, oldest first. */
+/** The snapshots whose files are intact, oldest first. */
 export function findWholeSnapshots(
   disk: DiskReader,
   { snapshots, bytesOf }: Inventory,

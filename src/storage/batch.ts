@@ -1,5 +1,5 @@
 /**
- * What one append writes: records packed into blocks of a bounded size.
+ * The bytes of one append: records packed into blocks of a bounded size.
  * @module
  */
 import { Writer } from "../protocol/codec/bytes.ts";
@@ -7,15 +7,15 @@ import type { Entry } from "../protocol/entry.ts";
 import { BLOCK_HEAD_BYTES, type FileId, sealBlock } from "./blocks.ts";
 import { type LogRecord, writeRecord } from "./records.ts";
 
-/** A block takes no further record beyond this: whoever reads it reads so many short entries in one go. */
+/** A block of this size takes no further record. A reader decodes a block in one step, so this bounds the pause. */
 const FULL_BYTES = 64 << 10;
-/** Memory beyond this is given back after a batch. */
+/** A buffer that has grown beyond this is released after its batch. */
 const KEPT_BYTES = 4 << 20;
 const EMPTY_HEAD = new Uint8Array(BLOCK_HEAD_BYTES);
 
 export class Batch {
   #writer: Writer = new Writer();
-  /** Where its blocks begin. */
+  /** The offsets of the blocks. */
   #starts: number[] = [];
 
   clear(): void {
@@ -31,7 +31,10 @@ export class Batch {
     }
   }
 
-  /** The bytes to append at `offset`; valid until the next call. Without records it is a block with just the mark. */
+  /**
+   * The bytes to append at `offset`, valid until the next call. Without records, they are one empty block that carries
+   * the watermark.
+   */
   finish(id: FileId, offset: number, mark: number): Uint8Array {
     if (this.#starts.length === 0) this.#beginBlock();
     const bytes = this.#writer.peek();
@@ -52,7 +55,7 @@ export class Batch {
   }
 }
 
-/** A long append as several: a prefix of them is a prefix of the stream. */
+/** Splits a long append. A crash between the parts still leaves a prefix of the record stream. */
 function partsOf(record: LogRecord): readonly LogRecord[] {
   if (record.kind !== "append") return [record];
   const parts: LogRecord[] = [];

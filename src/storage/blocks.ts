@@ -1,11 +1,11 @@
 /**
- * The bytes of every file: a head, then blocks.
+ * The format of every file: a header, then blocks.
  *
- * Head, 20 bytes: `"VSTAMP"`, kind u8, format version u8, file id (8 random bytes), CRC-32 of these u32.
+ * The header has 20 bytes: `"VSTAMP"`, kind u8, format version u8, file id (8 random bytes), and their CRC-32 u32.
  *
- * Block, 32 bytes and content: CRC-32 of the rest u32, length of the content u32, file id, its own offset f64, the mark
- * f64. The mark says that the file was durable up to there when the block was written. The id, which nobody can guess,
- * and the offset tell a block from bytes of a user that look like one, of another file, or of another place.
+ * A block has 32 bytes and its content: CRC-32 of the rest u32, content length u32, file id, own offset f64, watermark
+ * f64. The watermark is the offset up to which the file was durable when the block was written. The unguessable id and
+ * the offset distinguish a block from user data that imitates one, and from a misplaced block.
  * @module
  */
 import { f64At, putF64, putU32, u32At } from "../protocol/codec/bytes.ts";
@@ -13,9 +13,9 @@ import { crc32 } from "../util/crc32.ts";
 import { Newer } from "./faults.ts";
 
 const MAGIC = [0x56, 0x53, 0x54, 0x41, 0x4d, 0x50];
-/** Since 2 a segment says which one it is. */
+/** Since format 2, a segment records its own number. */
 const FORMAT = 2;
-/** For segments only: format 2, but the blocks may be followed by zeros that are no torn write. */
+/** For segments only: format 2, but zeros after the blocks are padding instead of a torn write. */
 const PADDED_FORMAT = 3;
 export const HEAD_BYTES = 20;
 export const BLOCK_HEAD_BYTES = 32;
@@ -23,7 +23,7 @@ export const BLOCK_HEAD_BYTES = 32;
 export const ID_OFFSET = 8;
 export const ID_BYTES = 8;
 
-/** A block that would be longer is not believed: memory is never taken by an unchecked length. */
+/** A longer block counts as corrupt, so a corrupt length cannot exhaust the memory. */
 export const MAX_CONTENT_BYTES: number = 64 << 20;
 
 export type FileKind = "log" | "snapshot" | "note" | "backup" | "mark" | "result";
@@ -52,7 +52,10 @@ export function headOf(kind: FileKind, id: FileId, isPadded = false): Uint8Array
   return head;
 }
 
-/** The file's id, or `undefined` if this is no head of that kind. @throws {Newer} for a later format */
+/**
+ * The file's id, or `undefined` if the bytes are not a header of that kind.
+ * @throws {NewerFormat} for a later format
+ */
 export function readHead(bytes: Uint8Array, kind: FileKind): FileId | undefined {
   if (!isHead(bytes)) return undefined;
   const newest = bytes[6] === KINDS.log ? PADDED_FORMAT : FORMAT;
@@ -60,12 +63,12 @@ export function readHead(bytes: Uint8Array, kind: FileKind): FileId | undefined 
   return bytes[6] === KINDS[kind] ? bytes.slice(8, 16) : undefined;
 }
 
-/** Whether the file with this head may end in padding. */
+/** Whether the file with this header may end in padding. */
 export function isPaddedHead(bytes: Uint8Array): boolean {
   return bytes[7] === PADDED_FORMAT;
 }
 
-/** Of what kind a file with this head is; `undefined` if it is no head. */
+/** The kind of file, or `undefined` if the bytes are not a header. */
 export function kindIn(bytes: Uint8Array): FileKind | undefined {
   if (!isHead(bytes)) return undefined;
   return (Object.keys(KINDS) as FileKind[]).find((kind) => KINDS[kind] === bytes[6]);
@@ -76,7 +79,7 @@ function isHead(bytes: Uint8Array): boolean {
   return u32At(bytes, 16) === crc32(bytes, 0, 16);
 }
 
-/** Fills in the head of a block whose content stands in `target` from `start + BLOCK_HEAD_BYTES` to `end`. */
+/** Fills in the header of a block whose content is in `target` from `start + BLOCK_HEAD_BYTES` to `end`. */
 export function sealBlock(
   target: Uint8Array,
   start: number,
@@ -100,7 +103,7 @@ export function blockOf(content: Uint8Array, id: FileId, offset: number, mark: n
   return block;
 }
 
-/** A block found whole, one of which more bytes are needed to tell, or none. */
+/** `more`: the block is `bytes` long, and the buffer holds only a part of it. */
 export type Parsed =
   | { readonly type: "block"; readonly content: Uint8Array; readonly mark: number; readonly bytes: number }
   | { readonly type: "more"; readonly bytes: number }
@@ -108,7 +111,7 @@ export type Parsed =
 
 const BAD: Parsed = { type: "bad" };
 
-/** Looks at `bytes[at…]`, which stands at `offset` in a file of this id whose blocks end at `limit`. */
+/** Parses the block at `bytes[at]`, which was read from `offset` of the file `id`. The file's blocks end at `limit`. */
 export function parseBlock(bytes: Uint8Array, at: number, id: FileId, offset: number, limit: number): Parsed {
   if (offset + BLOCK_HEAD_BYTES > limit) return BAD;
   if (at + BLOCK_HEAD_BYTES > bytes.length) return { type: "more", bytes: BLOCK_HEAD_BYTES };

@@ -1,15 +1,15 @@
 /**
- * What a storage needs of a file system: one flat directory of files that grow at their end.
+ * What a storage needs of a file system: one flat directory of files. A callback never runs before its call has
+ * returned.
  *
- * Callbacks, none ever called from inside the call that it belongs to. What a crash leaves: of a file, its synced bytes
- * and then any part of the others (lost, torn, zeros, or what they were written over); of the directory, its state at the last `syncDirectory` and
- * then any part of the later creations, renames and removals. A created file is found again only after
- * `syncDirectory`, however often its bytes were synced.
+ * After a crash, a file has its synced bytes. Each unsynced byte may be present, missing, zero or its older value. The
+ * directory is as of the last `syncDirectory`, plus any subset of the later creations, renames and removals. So a new
+ * file is only certain to exist after `syncDirectory`, however often its bytes were synced.
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
 
-/** The result of a read; either is `undefined`. */
+/** A callback that receives either an error or a value. */
 export type Got<T> = (error: Error | undefined, value: T | undefined) => void;
 
 export interface FileInfo {
@@ -17,15 +17,15 @@ export interface FileInfo {
   readonly bytes: number;
 }
 
-/** A file opened for appending. One call at a time: the next after `done`. */
+/** An open file. The caller waits for `done` before the next call. */
 export interface DiskFile {
-  /** Adds the bytes at the end, all of them. They must not change before `done`. */
+  /** Appends all the bytes. They must not change before `done`. */
   append(bytes: Uint8Array, done: Done): void;
-  /** Puts the bytes in the place of those from `offset` on, which reach as far at least. They must not change before `done`. */
+  /** Overwrites existing bytes from `offset` on; it never grows the file. The bytes must not change before `done`. */
   overwrite(offset: number, bytes: Uint8Array, done: Done): void;
   /**
-   * Makes everything written durable (fdatasync). What a sync has failed to save can be read until the power goes, and no
-   * later sync saves it, unless it has been written again.
+   * Makes all written bytes durable (fdatasync). After a failed sync they stay readable until a power loss, but no
+   * later sync saves them unless they are written again.
    */
   sync(done: Done): void;
   /** Cuts the file to `bytes` bytes. */
@@ -33,38 +33,37 @@ export interface DiskFile {
   close(done: Done): void;
 }
 
-/** What reading alone needs: offline tools have no more. */
+/** Read-only access, which is all that offline tools need. */
 export interface DiskReader {
-  /** For people: in the texts of errors. */
+  /** Shown in error messages. */
   readonly name: string;
-  /** All files, in any order; files of the disk's own (the lock) are left out. */
+  /** All files except lock files, in any order. */
   list(done: Got<readonly FileInfo[]>): void;
   /**
-   * Up to `length` bytes from `offset`; fewer only where the file ends. The bytes are the caller's. `Unreadable` if the disk
-   * has lost some of them: that is damage, while any other error says nothing about the data.
+   * Reads `length` bytes from `offset`, or fewer at the end of the file. The caller owns the result. `Unreadable` means
+   * that the disk has lost some of the bytes, which counts as corruption. Other errors say nothing about the data.
    */
   read(name: string, offset: number, length: number, done: Got<Uint8Array>): void;
 }
 
 export interface Disk extends DiskReader {
   /**
-   * Makes the directory if there is none, and takes its lock, which ends with the process at the latest.
-   * Called first; nothing is touched before. `DataInUse` if another holds it. `lost` is called if it is found later that
-   * another has taken it over.
+   * Creates the directory if needed and locks it, at most until the process ends. Must be called first. Fails with
+   * `DataInUse` if another process holds the lock. Calls `lost` if another process takes it over later.
    */
   lock(done: Done, lost?: (error: Error) => void): void;
-  /** Once locked: whoever held it before was not seen to end, and what that one was writing may still reach the files. */
+  /** Set by `lock` if the previous owner was not seen to end, so that its pending writes may still reach the files. */
   readonly isSeized?: boolean;
   unlock(done: Done): void;
-  /** Makes an empty file; an error if the name is taken. */
+  /** Creates an empty file. Fails if the name is taken. */
   create(name: string, done: Got<DiskFile>): void;
   /** Opens a file that exists. */
   open(name: string, done: Got<DiskFile>): void;
-  /** Atomic; replaces `to`. An open file goes on under its new name. */
+  /** Atomically replaces `to`. An open file stays open under its new name. */
   rename(from: string, to: string, done: Done): void;
   remove(name: string, done: Done): void;
   /** Makes creations, renames and removals durable. */
   syncDirectory(done: Done): void;
-  /** How many bytes there is room for, as far as that can be known. */
+  /** The free space in bytes, as far as it is known. */
   room?(done: Got<number>): void;
 }

@@ -1,6 +1,6 @@
 /**
- * Looks at a data directory and says what is to be thought of it. Nothing is changed: recovery acts on what is found
- * here, and the offline tools report it, so the two cannot differ.
+ * Judges a data directory without changing it. Recovery acts on the verdict and the offline tools report it, so the two
+ * always agree.
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
@@ -15,28 +15,28 @@ import { type StoredSnapshot, verifySnapshot } from "./snapshot-reader.ts";
 import { then } from "./steps.ts";
 
 export type Verdict =
-  /** Nothing is there, or all that was is set aside. */
+  /** There is no data, or all of it is quarantined. */
   | { readonly type: "empty" }
-  /** The log goes on at `replayed.end`; bytes beyond that are a torn write, never acknowledged. */
+  /** The log continues at `replayed.end`. Later bytes are a torn write that was never acknowledged. */
   | { readonly type: "sound"; readonly replayed: Replayed; readonly snapshot: StoredSnapshot | undefined }
-  /** Durable bytes are not what was written: all of it is to be set aside. */
+  /** Durable bytes have changed, so all the data must be quarantined. */
   | { readonly type: "damaged"; readonly reason: string; readonly clusterId: ClusterId | undefined };
 
 export interface Finding {
   /** All files. */
   readonly files: Inventory;
-  /** Those that count: not what the note sets aside. */
+  /** The files that the quarantine note does not cover. */
   readonly inventory: Inventory;
   readonly note: Note | undefined;
   readonly verdict: Verdict;
 }
 
 export interface ExamineOptions {
-  /** Without them a log of any length takes little memory. */
+  /** If false, a log of any length takes little memory. */
   readonly keepsEntries: boolean;
 }
 
-/** An error if the disk fails, or what is there was written by a later version. */
+/** Fails on an I/O error, or if a later release wrote the data. */
 export function examine(disk: DiskReader, { keepsEntries }: ExamineOptions, done: Got<Finding>): void {
   const failed: Done = (error) => done(error, undefined);
   disk.list(
@@ -63,8 +63,8 @@ function findNote(disk: DiskReader, files: Inventory, done: Got<Note>): void {
 }
 
 /**
- * What was set aside has its number in its names. Data that has begun since then needs no note any more; what has not is not to be
- * taken for fresh.
+ * The quarantine note is missing or corrupt, but the names of quarantined files carry its number. A node that has
+ * received data since needs no note. Any other must not be mistaken for a new node, so it is quarantined again.
  */
 function examineWithoutNote(
   disk: DiskReader,
@@ -86,12 +86,12 @@ function examineWithoutNote(
   judge(disk, inventory, keepsEntries, then(failed, conclude));
 }
 
-/** Whether the node has been given anything of its cluster since its data was new. */
+/** Whether the node has received state from its cluster, or become a member, since its data was created. */
 export function hasBegun(verdict: Verdict): boolean {
   return verdict.type === "sound" && verdict.replayed.remembered.hasBegun(verdict.snapshot !== undefined);
 }
 
-/** Whose data this is, where the note that would say it cannot be read: the log beside it says so too. */
+/** Reads the cluster id from the log, for when the quarantine note is unreadable. */
 function findCluster(disk: DiskReader, files: Inventory, done: Got<ClusterId | undefined>): void {
   const replay = new Replay(disk, files, false);
   replay.run((error) => {
@@ -100,7 +100,7 @@ function findCluster(disk: DiskReader, files: Inventory, done: Got<ClusterId | u
   });
 }
 
-/** A setting aside that was interrupted leaves files under their old names. */
+/** An interrupted quarantine leaves files under their old names, so they are filtered by number. */
 function withoutAside(files: Inventory, { from }: Note): Inventory {
   return {
     ...files,
@@ -136,7 +136,7 @@ function judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean, do
   );
 }
 
-/** The snapshot that the log names; an error is `Damage` if it is not whole. */
+/** The snapshot that the log refers to. Fails with `Corruption` unless it is intact. */
 export function findSnapshot(
   disk: DiskReader,
   inventory: Inventory,
@@ -148,7 +148,7 @@ export function findSnapshot(
   verifySnapshot(disk, note, inventory.bytesOf.get(snapshotName(note.number)), done);
 }
 
-/** Why log and snapshot are not a whole state; `undefined` if they are. */
+/** What log and snapshot lack to form a complete state; `undefined` if nothing. */
 export function whatLacks(remembered: Remembered, snapshot: StoredSnapshot | undefined): string | undefined {
   const { base } = remembered;
   if (base.seqno > (snapshot?.note.at.seqno ?? 0))

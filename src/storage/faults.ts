@@ -1,18 +1,18 @@
 /**
- * What can be wrong with data, apart from what can be wrong with a disk.
+ * Errors about the data itself, as opposed to I/O errors.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
 
-/** Bytes that were durable are not what was written: the data is set aside, whole. */
+/** Durable bytes differ from what was written. The storage quarantines all its data. */
 export class Damage extends Error {
   override readonly name: string = "Damage";
 }
 
-/** A part of a file that the disk cannot give back, however often it is asked. */
+/** A part of a file that the disk fails to read, also when retried. */
 export class Unreadable extends Damage {}
 
-/** A whole head, but of a file of another kind. */
+/** An intact header of another kind of file. */
 export class OtherKind extends Damage {
   readonly kind: string;
 
@@ -22,7 +22,7 @@ export class OtherKind extends Damage {
   }
 }
 
-/** Data that a later version of this library wrote: it is left alone. */
+/** Data in the format of a later release. The storage leaves it untouched. */
 export class Newer extends Error {
   override readonly name: string = "Newer";
 }

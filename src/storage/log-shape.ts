@@ -1,5 +1,5 @@
 /**
- * Where a log begins and which view stamped what, without its entries.
+ * A log without its entries: where it begins, and which view appended which indexes.
  * @module
  */
 import { assert } from "../protocol/errors.ts";
@@ -53,7 +53,7 @@ export class LogShape {
     if (seqno > before) this.#runs.push({ vid: run.vid, lastSeqno: seqno });
   }
 
-  /** Begins the log after `at`. Whether it contained that place: if not, all its entries are gone. */
+  /** Makes the log begin after `at`, and returns whether it contained `at`. If it did not, all entries are dropped. */
   rebase(at: Viewstamp): boolean {
     assert(at.seqno >= this.#base.seqno, `the log's base goes back from ${this.#base.seqno} to ${at.seqno}`);
     const contained = this.contains(at);
@@ -62,7 +62,7 @@ export class LogShape {
     return contained;
   }
 
-  /** The index of the run that has this place. */
+  /** The index of the run that contains `seqno`. */
   #runAt(seqno: number): number {
     let low = 0;
     let high = this.#runs.length;

@@ -1,5 +1,5 @@
 /**
- * The storage contract over a disk: a log in segments, and snapshots beside it. The same code runs on files and in the
+ * `Storage` on top of a `Disk`: a log in segments, and snapshot files. The same code runs on real files and in the
  * simulator.
  * @module
  */
@@ -21,11 +21,11 @@ import { then } from "./steps.ts";
 
 export interface LogStorageOptions {
   readonly disk: Disk;
-  /** 16 hex digits that nobody can guess. */
+  /** Returns 16 unguessable hex digits. */
   readonly randomId: () => string;
-  /** Calls back soon, not from inside the call. */
+  /** Calls back soon, but not before it has returned. */
   readonly defer: (callback: () => void) => void;
-  /** A segment of the log that has grown by this is followed by a new one; 16 MiB by default. */
+  /** The size at which a new segment begins; 16 MiB by default. */
   readonly segmentBytes?: number;
   /** How many zeros are appended ahead of the log at a time, which makes syncs cheaper; none by default. */
   readonly paddingBytes?: number;
@@ -43,11 +43,11 @@ class LogStorage implements Storage {
   #snapshot: StoredSnapshot | undefined;
   #resultFile: ResultFile | undefined;
   #nextSnapshot = 1;
-  /** Snapshots being written or thrown away. */
+  /** The snapshots that are being written or discarded. */
   readonly #writers: Set<SnapshotFileWriter> = new Set();
   #whenNoWriters: (() => void) | undefined;
   #isClosing = false;
-  /** Why every call fails now. */
+  /** The error of every call while the storage is closed or has failed. */
   #refusal: ViewstampError | undefined = notOpen();
 
   constructor(options: LogStorageOptions) {
@@ -133,7 +133,7 @@ class LogStorage implements Storage {
     const ended: Done = (error) => disk.unlock((failure) => done(wrapped(error ?? failure, disk.name)));
     this.#finish((error) => {
       const fault = refusal ?? error;
-      // A disk that has failed is left alone; what is open is closed all the same.
+      // After a disk failure nothing is renamed, but the open files are still closed.
       if (fault !== undefined) return ended(fault);
       disk.list(
         then(ended, (files) => {
@@ -154,7 +154,8 @@ class LogStorage implements Storage {
   #begin({ remembered, segment, mark, snapshot, nextSnapshot }: Recovered): void {
     const { disk, randomId, defer, segmentBytes = SEGMENT_BYTES, paddingBytes = 0 } = this.#options;
     const failed = (error: Error): Error => this.#fail(error);
-    // Bytes that a former owner had under way end up in a segment that is closed, behind its end.
+    // A former owner's pending writes may still arrive. In a new segment they cannot, and the old one ignores bytes
+    // after its end.
     const isClosed = disk.isSeized === true;
     const sizes = { segmentBytes, paddingBytes };
     this.#log = new LogWriter({ disk, remembered, segment, isClosed, mark, ...sizes, randomId, defer, failed });
@@ -171,12 +172,12 @@ class LogStorage implements Storage {
       const old = this.#snapshot;
       this.#snapshot = stored;
       if (old === undefined) return done(undefined);
-      // A full disk may have no room even for that: it is removed at the next start.
+      // On a full disk even a removal can fail. The next start removes the file.
       this.#options.disk.remove(snapshotName(old.note.number), (fault) => done(isFull(fault) ? undefined : fault));
     });
   }
 
-  /** Where there is no room for a whole snapshot there may be enough for the log, which finds that out by itself. */
+  /** A disk too full for a snapshot may still have room for the log, so that error does not fail the storage. */
   #snapshotFailed(error: Error): ViewstampError {
     return isFull(error) ? asStorageError(error, this.#options.disk.name) : this.#fail(error);
   }
@@ -193,13 +194,16 @@ class LogStorage implements Storage {
     whenNone?.();
   }
 
-  /** The first error is what every later call gets. */
+  /** Every later call fails with the first error. */
   #fail(error: Error): ViewstampError {
     this.#refusal ??= asStorageError(error, this.#options.disk.name);
     return this.#refusal;
   }
 
-  /** Takes no more calls, ends what is under way, closes the log. After an error there is nothing left to report. */
+  /**
+   * Refuses further calls, ends those in progress and closes the log. After an earlier failure, errors are not reported
+   * again.
+   */
   #finish(done: Done): void {
     const log = this.#log!;
     const hasFailed = this.#refusal !== undefined;

@@ -1,8 +1,7 @@
 /**
- * Writes the log: group commit, marks, and a new segment when one is full.
- *
- * One append and one sync are under way at a time; what comes meanwhile is the next batch. An acknowledgement leaves
- * after the mark that covers it is written.
+ * Writes the log with group commit, and starts a new segment when one is full. One batch is appended and synced at a
+ * time; writes that arrive meanwhile form the next batch. A write is acknowledged only after the watermark that covers
+ * it is written.
  * @module
  */
 import { featureLevel } from "../protocol/machine-versions.ts";
@@ -18,23 +17,25 @@ import { isFull } from "./scarcity.ts";
 import { makeSegment, type OpenSegment } from "./segment.ts";
 import { errorOf, inTurn, then } from "./steps.ts";
 
-/** After a stall of the disk much waits: to copy and checksum all of it at once would stop the process. */
+/**
+ * Limits a batch. After a disk stall, copying and checksumming the whole backlog at once would block the event loop.
+ */
 const BATCH_BYTES = 2 << 20;
 
 export interface LogWriterOptions {
   readonly disk: Disk;
   readonly remembered: Remembered;
   readonly segment: OpenSegment;
-  /** Nothing more is to be written to that segment. */
+  /** If true, the first write starts a new segment. */
   readonly isClosed: boolean;
   readonly mark: MarkFile;
-  /** A segment that has grown by this is followed by a new one. */
+  /** The size at which a new segment begins. */
   readonly segmentBytes: number;
   readonly paddingBytes: number;
   readonly randomId: () => string;
-  /** Calls back soon, not from inside the call. */
+  /** Calls back soon, but not before it has returned. */
   readonly defer: (callback: () => void) => void;
-  /** Called once, with the first error; gives it as every write that is not acknowledged meets it. */
+  /** Called once, with the first error. Returns the error that all unacknowledged writes get. */
   readonly failed: (error: Error) => Error;
 }
 
@@ -49,13 +50,13 @@ export class LogWriter {
   #segment: OpenSegment;
   #file: PaddedFile;
   #isClosed: boolean;
-  /** How long the segment is, and durable. */
+  /** The durable length of the segment. */
   #bytes: number;
   #queue: Waiting[] = [];
-  /** Being written, synced and marked. */
+  /** The callbacks of the batch in progress. */
   #committing: Done[] = [];
   #isBusy = false;
-  /** What every write from now on meets. */
+  /** The error of every later write. */
   #failure: Error | undefined;
   #idle: (() => void) | undefined;
 
@@ -74,7 +75,7 @@ export class LogWriter {
     this.#next();
   }
 
-  /** Calls back once nothing is under way or waiting; at once if so, or after a failure. */
+  /** Calls back when no write is in progress or queued, or at once after a failure. */
   whenIdle(callback: () => void): void {
     if (this.#failure !== undefined || (!this.#isBusy && this.#queue.length === 0)) callback();
     else this.#idle = callback;
@@ -111,7 +112,7 @@ export class LogWriter {
     else this.#commit(this.#nextBatch());
   }
 
-  /** Takes the first writes from the queue: one at least, however large. */
+  /** Takes writes from the head of the queue: at least one, however large. */
   #nextBatch(): readonly Waiting[] {
     let bytes = 0;
     const end = this.#queue.findIndex(({ records }, index) => {
@@ -155,7 +156,9 @@ export class LogWriter {
     this.#batch.add(record);
   }
 
-  /** The new segment is durable before the old one is sealed, so a sealed one without a next is damage. */
+  /**
+   * The new segment is durable before the old one is sealed, so a sealed segment without a successor proves data loss.
+   */
   #roll(): void {
     this.#isBusy = true;
     const { disk, remembered, randomId } = this.#options;
@@ -204,7 +207,7 @@ export class LogWriter {
     inTurn(
       segments.map((number) => (next) => {
         remembered.forgetSegment(number);
-        // A full disk may have no room even for that: it is removed at a later start.
+        // On a full disk even a removal can fail. A later start removes the file.
         disk.remove(segmentName(number), (fault) => next(isFull(fault) ? undefined : fault));
       }),
       (error) => (error === undefined ? then() : this.#fail(error)),
@@ -232,7 +235,7 @@ export class LogWriter {
   }
 }
 
-/** Of the entries: whatever else there is, is short. */
+/** Counts only entries, because other records are small. */
 function bytesOf(records: readonly LogRecord[]): number {
   let bytes = 0;
   for (const record of records) {

@@ -1,10 +1,10 @@
 /**
- * How far the log was durable when the last acknowledgement left, kept outside of the log: of a segment that was cut, zeroed
- * at its end or replaced by an older copy of itself nothing is missing that could be seen from within.
+ * The watermark file records how much of the log was durable at the last acknowledgement. It is separate from the log
+ * because a segment that was truncated, zeroed at its end or replaced by an older copy looks intact from within.
  *
- * One small file, written over in place after each sync of the log, and never synced for that. So it is never ahead of what
- * is durable; it is exact after a process was killed, and may be older after a loss of power. If it cannot be read, the marks
- * in the log's own blocks are what is known: they cover all but the last batch.
+ * The file is overwritten in place after each sync of the log, and is not synced itself. So it is never ahead of the
+ * durable log. It is exact after a kill, and may lag after a power loss. If it is unreadable, the watermarks in the
+ * log's blocks apply, which cover all but the last batch.
  * @module
  */
 
@@ -19,14 +19,14 @@ import { makeFile } from "./new-file.ts";
 import { type FoundBlock, readBlock, readFileId } from "./scan.ts";
 import { then } from "./steps.ts";
 
-/** A mark is made for every sync. */
+/** Every sync of the log allocates a block, so they are pooled. */
 const pool = new BytePool();
 
 export interface Mark {
-  /** The newest segment, and the id in its head. */
+  /** The number and the file id of the newest segment. */
   readonly number: number;
   readonly id: FileId;
-  /** How many of its bytes are durable. */
+  /** The durable length of that segment. */
   readonly bytes: number;
 }
 
@@ -48,7 +48,7 @@ export class MarkFile {
   }
 }
 
-/** Makes the file, durable with its name, in the place of one of the same number. */
+/** Durably creates the file, replacing any of the same number. */
 export function makeMark(disk: Disk, number: number, mark: Mark, randomId: string, done: Got<MarkFile>): void {
   const id = fileIdOf(randomId);
   const failed: Done = (error) => done(error, undefined);
@@ -61,8 +61,8 @@ export function makeMark(disk: Disk, number: number, mark: Mark, randomId: strin
 }
 
 /**
- * `undefined` if there is none: data of an earlier version has none, and one may be torn or damaged. Of several, which only a
- * stranger can bring about, it is the last that can be read.
+ * `undefined` if there is no readable watermark: older data has none, and the file may be torn or corrupt. Several
+ * exist only if one was copied here; the last readable one then counts.
  */
 export function readMark(
   disk: DiskReader,
@@ -89,7 +89,7 @@ export function readMark(
   );
 }
 
-/** Always of the same length. The mark in its head is that of the segment which it names. */
+/** The block has a constant length. Its header's watermark field holds the segment's durable length. */
 function blockAround({ number, id, bytes }: Mark, fileId: FileId): Uint8Array {
   const block = pool.take(BLOCK_HEAD_BYTES + 8 + ID_BYTES);
   putF64(block, BLOCK_HEAD_BYTES, number);

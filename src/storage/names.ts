@@ -1,5 +1,5 @@
 /**
- * The files of a data directory, by name. Numbers only go up, so that what is newer is known from the name.
+ * The file names of a data directory. Numbers only increase, so a name shows which file is newer.
  * @module
  */
 
@@ -9,25 +9,25 @@ const TEMPORARY = ".tmp";
 const NUMBERED = /^(log|snapshot|mark)-(\d{8,15})$/;
 const ASIDE = /^aside-(\d+)-(log|snapshot|mark)-\d{8,15}$/;
 
-/** Files that are known by a number. */
+/** The kinds of files that have a number. */
 type Numbered = "log" | "snapshot" | "mark";
 
-/** What is in the directory. */
+/** The contents of a data directory. */
 export interface Inventory {
-  /** The newest without a gap, ascending, as are the snapshots. */
+  /** The newest consecutive segments. All lists of numbers are ascending. */
   readonly segments: readonly number[];
   /**
-   * Those before a gap. Needless segments are removed oldest first, but a crash may undo some removals; whether the
-   * segments after the gap are enough, they say themselves.
+   * The segments before a gap. Obsolete segments are removed oldest first, but a crash may undo some removals. Replay
+   * finds out whether the segments after the gap suffice.
    */
   readonly strays: readonly number[];
   readonly snapshots: readonly number[];
-  /** One, named after the segment that was the newest when it was made. */
+  /** Normally one, numbered after the segment that was newest when it was created. */
   readonly marks: readonly number[];
-  /** Files that were being made when a crash came. What others call temporary is theirs. */
+  /** This library's own temporary files, left by a crash. */
   readonly temporary: readonly string[];
   readonly hasNote: boolean;
-  /** The highest number under which data was set aside here; 0 if none ever was. */
+  /** The highest quarantine number; 0 if no data was ever quarantined here. */
   readonly lastAside: number;
   readonly bytesOf: ReadonlyMap<string, number>;
 }
@@ -52,7 +52,7 @@ export function asideName(name: string, from: number): string {
   return `aside-${from}-${name}`;
 }
 
-/** What a file was before it was set aside; `undefined` if it was not. */
+/** The original kind of a quarantined file; `undefined` for any other file. */
 export function kindOfAside(name: string): Numbered | undefined {
   return ASIDE.exec(name)?.[2] as Numbered | undefined;
 }
@@ -62,7 +62,7 @@ export function areUntouched(names: readonly string[]): boolean {
   return isUntouched(takeInventory(names.map((name) => ({ name, bytes: 0 }))));
 }
 
-/** Nothing of a replica is in the directory, and nothing ever was as far as it tells. */
+/** Whether the directory shows no sign that a replica has ever used it. */
 export function isUntouched({ segments, strays, snapshots, marks, hasNote, lastAside }: Inventory): boolean {
   return segments.length + strays.length + snapshots.length + marks.length + lastAside === 0 && !hasNote;
 }
@@ -72,23 +72,23 @@ export function keptBeforeRecovery(directory: string): string {
   return `${directory}.before-recovery`;
 }
 
-/** Where the new data of a directory is made that takes the place of old data, with random digits behind it. */
+/** The prefix of the directory in which replacement data is built. Random digits follow. */
 export function newBeside(directory: string): string {
   return `${directory}.new-`;
 }
 
-/** The same where there is no old data. */
+/** Like `newBeside`, for when there is no old data. */
 export function firstBeside(directory: string): string {
   return `${directory}.first-`;
 }
 
-/** Under which number a file was set aside; `undefined` if it was not. */
+/** The quarantine number of a file; `undefined` if it is not quarantined. */
 export function numberOfAside(name: string): number | undefined {
   const number = ASIDE.exec(name)?.[1];
   return number === undefined ? undefined : Number(number);
 }
 
-/** Above all that are there, also of what was set aside: nothing that is kept is written over. */
+/** A number above all that are in use, including quarantine numbers, so that no file is overwritten. */
 export function numberAbove({ segments, snapshots, marks, lastAside }: Inventory): number {
   return Math.max(segments.at(-1) ?? 0, snapshots.at(-1) ?? 0, marks.at(-1) ?? 0, lastAside) + 1;
 }
@@ -99,7 +99,9 @@ const NAMES: Readonly<Record<Numbered, (number: number) => string>> = {
   mark: markName,
 };
 
-/** The number of a file of this kind. A name that only looks like one, as with one more zero, is no file of this library. */
+/**
+ * The number of a file of this kind. A name that only looks similar, such as with an extra zero, is not one of ours.
+ */
 function numberOf(name: string, kind: Numbered): number | undefined {
   const [, found, digits] = NUMBERED.exec(name) ?? [];
   const isOwn = found === kind && name === NAMES[kind](Number(digits));

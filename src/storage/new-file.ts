@@ -1,13 +1,12 @@
 /**
- * Makes a small file that is there whole or not at all: written under a temporary name, synced, renamed, and the
- * directory synced.
+ * Creates a small file atomically: writes it under a temporary name, syncs it, renames it and syncs the directory.
  * @module
  */
 import type { Disk, DiskFile, Got } from "./disk.ts";
 import { temporaryName } from "./names.ts";
 import { inTurn, then } from "./steps.ts";
 
-/** Gives the file, still open; after an error it is closed. */
+/** Gives the file still open. After an error the file is closed. */
 export function makeFile(disk: Disk, name: string, bytes: Uint8Array, done: Got<DiskFile>): void {
   const temporary = temporaryName(name);
   const failed = (error: Error | undefined): void => done(error, undefined);

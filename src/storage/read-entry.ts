@@ -1,6 +1,7 @@
 /**
- * The entries of a log that is read at a start. There may be hundreds of thousands, of which each is needed once, later: so
- * little is kept of each, for a garbage collector stops the process to move what is new and stays.
+ * Compact entries for the log that is read at a start. There may be hundreds of thousands, and each is needed once,
+ * later. The garbage collector blocks the process while it moves new objects that survive, so each entry keeps few
+ * fields.
  * @module
  */
 
@@ -8,10 +9,10 @@ import { readEntry } from "../protocol/codec/entry-codec.ts";
 import type { Entry, EntryKind } from "../protocol/entry.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 
-/** The one whose fields were asked for last: whoever asks for one asks for others. */
+/** The entry that was decoded last. A caller that reads one field usually reads others. */
 let looked: { readonly at: ReadEntry; readonly whole: Entry } | undefined;
 
-/** An entry whose fields are decoded when they are asked for. */
+/** An entry whose fields are decoded on access. */
 export class ReadEntry implements Entry {
   readonly kind: EntryKind;
   readonly vid: number;

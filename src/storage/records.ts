@@ -1,6 +1,6 @@
 /**
- * The records of the log: those of the storage contract, and the storage's own. Each is a code and its fields; a block
- * holds as many as it has bytes for.
+ * The records of the log: those of the storage contract, and the storage's own. Each is a code and its fields. A block
+ * holds any number of records.
  * @module
  */
 import * as v from "valibot";
@@ -33,7 +33,7 @@ import type { Run } from "../protocol/messages.ts";
 import type { DurableMachines, StorageRecord } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, View, Viewstamp } from "../protocol/view.ts";
 
-/** The newest snapshot: the file of this number and id, whole, is the state at `at`. */
+/** Refers to the newest snapshot: the file with this number and id holds the state at `at`. */
 export interface SnapshotNote {
   readonly number: number;
   readonly id: string;
@@ -45,10 +45,10 @@ export interface SnapshotNote {
 export type LogRecord =
   | StorageRecord
   | { readonly kind: "snapshot"; readonly note: SnapshotNote }
-  /** The last record of a segment: `next` is durable. */
+  /** The last record of a segment. It proves that segment `next` was durable. */
   | { readonly kind: "seal"; readonly next: number };
 
-/** What is remembered beside the log. */
+/** What a node stores besides its log entries. */
 export interface Facts {
   readonly identity: { readonly incarnation: Incarnation; readonly clusterId: ClusterId | undefined } | undefined;
   readonly machines: DurableMachines | undefined;
@@ -59,13 +59,13 @@ export interface Facts {
   readonly snapshot: SnapshotNote | undefined;
 }
 
-/** The first block of a segment: all that the segments before it say, and how long the last of them is. */
+/** The first block of a segment: the result of replaying all earlier segments, and the length of the previous one. */
 export interface Checkpoint {
   readonly previousBytes: number;
   readonly facts: Facts;
   readonly base: Viewstamp;
   readonly runs: readonly Run[];
-  /** Which segment it begins, so that a copy of it is known under any other name; format 1 does not say. */
+  /** The segment's own number, which exposes a renamed copy. Format 1 does not have it. */
   readonly number: number | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Opens a data directory: acts on what `examination.ts` finds there. Cuts a torn end, sets damaged data aside, and makes
- * durable what it gives (docs/internals/storage.md).
+ * Opens a data directory according to the verdict of `examination.ts`. It truncates a torn write, quarantines corrupt
+ * data, and makes the state durable before returning it (docs/internals/storage.md).
  * @module
  */
 import type { Done, DurableState } from "../protocol/storage.ts";
@@ -25,7 +25,6 @@ export interface Recovered {
   readonly mark: MarkFile;
   readonly snapshot: StoredSnapshot | undefined;
   readonly hasResult: boolean;
-  /** The number of the next snapshot. */
   readonly nextSnapshot: number;
 }
 
@@ -57,7 +56,7 @@ class Recovery {
     this.#note = finding.note;
   }
 
-  /** Also finishes a setting aside that was interrupted. */
+  /** Also completes an interrupted quarantine. */
   run(): void {
     const { files, note, verdict } = this.#finding;
     const cleaning = files.temporary.map((name) => (next: Done) => this.#disk.remove(name, next));
@@ -74,7 +73,7 @@ class Recovery {
     this.#done(error, undefined);
   }
 
-  /** An empty log, in a directory where nothing is or where all was set aside. */
+  /** Starts an empty log, in a directory that is empty or whose data is all quarantined. */
   #beginAnew(): void {
     const remembered = new Remembered();
     const number = Math.max(1, this.#note?.from ?? 1);
@@ -102,8 +101,9 @@ class Recovery {
   }
 
   /**
-   * What was read may be in the system's memory only, so it is synced before it is given away; and written again before that,
-   * where no mark says that it was ever durable: a sync that failed has left it readable, and the next would not save it.
+   * The bytes that were read may be only in the page cache, so they are synced before the state is returned. Blocks
+   * above the watermark are rewritten first: after a failed sync they are readable, but another sync would not save
+   * them.
    */
   #continue({ remembered, last, before, end, unmarked }: Replayed, snapshot: StoredSnapshot | undefined): void {
     const added = this.#replacement(remembered, snapshot, last, end);
@@ -120,7 +120,7 @@ class Recovery {
           (next: Done) => file.sync(next),
           (next: Done) => this.#disk.syncDirectory(next),
           ...(before === undefined ? [] : [(next: Done) => this.#seal(before, last, next)]),
-          // Before anything is written: the disk may be full of them.
+          // Leftovers are removed before anything is appended, because they may fill the disk.
           ...this.#leftovers(snapshot),
           ...(added.length === 0 ? [] : [(next: Done) => file.append(added, next), (next: Done) => file.sync(next)]),
         ];
@@ -134,7 +134,7 @@ class Recovery {
     );
   }
 
-  /** A snapshot that was to replace the log does so now, if the crash came before the record that says it. */
+  /** The `base` record that a crash prevented, if a snapshot was about to replace the log. */
   #replacement(
     remembered: Remembered,
     snapshot: StoredSnapshot | undefined,
@@ -157,7 +157,7 @@ class Recovery {
     return this.#inventory.bytesOf.get(name) === end ? [] : [(next) => file.truncate(end, next)];
   }
 
-  /** Snapshots that were never recorded, or were replaced, and segments that are not needed any more. */
+  /** Removes snapshots that were replaced or never recorded, and obsolete segments. */
   #leftovers(snapshot: StoredSnapshot | undefined): ((next: Done) => void)[] {
     const { strays, snapshots } = this.#inventory;
     const needless = snapshots.filter((number) => number !== snapshot?.note.number);
@@ -168,7 +168,7 @@ class Recovery {
   #finish(remembered: Remembered, segment: OpenSegment, snapshot: StoredSnapshot | undefined): void {
     const from = this.#note?.from ?? 0;
     const marks = this.#inventory.marks.filter((one) => one >= from);
-    // Of several the last one counts, wherever they came from: it is made anew, and is the only one then.
+    // If there are several watermark files, the last is recreated and the others are removed.
     const number = marks.pop() ?? segment.number;
     makeMark(this.#disk, number, segment, this.#randomId(), (error, mark) => {
       if (mark === undefined) {
@@ -195,7 +195,7 @@ class Recovery {
       mark,
       snapshot,
       hasResult: this.#inventory.bytesOf.has(RESULT_NAME),
-      // Above those that could not be removed, too.
+      // Also above leftover snapshots that could not be removed.
       nextSnapshot: Math.max(segment.number, ...this.#inventory.snapshots) + 1,
     });
   }

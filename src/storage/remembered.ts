@@ -1,6 +1,6 @@
 /**
- * What a storage remembers, record by record: the meaning of the storage contract. At open it also keeps the entries;
- * later only the shape of the log, for the heads of new segments.
+ * The state that results from applying records, which defines their meaning. While the storage opens, it also keeps the
+ * entries. Afterwards it keeps only the log's shape, for the checkpoints of new segments.
  * @module
  */
 import { compareBallots } from "../protocol/ballot.ts";
@@ -20,13 +20,15 @@ const NO_FACTS: Facts = {
   snapshot: undefined,
 };
 
-/** A segment no longer written: the entries in it that are still in the log are those through `holdsThrough`. */
+/** A segment that is no longer written. Its entries through `holdsThrough` are still in the log. */
 interface ClosedSegment {
   readonly number: number;
   readonly holdsThrough: number;
 }
 
-/** The node is a member of the newest view that it knows: it held whatever was committed before that. */
+/**
+ * Whether the node is a member of the newest view that it knows. If so, it holds everything committed before that view.
+ */
 export function isOfMember({ identity, view }: Facts): boolean {
   return view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
 }
@@ -39,7 +41,7 @@ export class Remembered {
   #floor: number;
   #closed: readonly ClosedSegment[] = [];
 
-  /** From a checkpoint, the entries through the end of its log are in segments that are not read. */
+  /** With a checkpoint, the entries up to the end of its log are in earlier segments, and are not loaded. */
   constructor(checkpoint?: Checkpoint) {
     this.#facts = checkpoint?.facts ?? NO_FACTS;
     this.#shape = new LogShape(checkpoint?.base ?? ORIGIN, checkpoint?.runs ?? []);
@@ -67,14 +69,14 @@ export class Remembered {
     return this.#floor === this.#shape.base.seqno;
   }
 
-  /** Whether the state is a snapshot's at this place, and the log as it is counts for nothing. */
+  /** Whether a snapshot at `at` replaces the whole log, because the log does not contain `at`. */
   isReplacedBy(at: Viewstamp): boolean {
     return at.seqno >= this.#shape.base.seqno && !this.#shape.contains(at);
   }
 
   /**
-   * Whether its node has been given anything of the cluster's state, or a place among its members: the newest view alone
-   * is told to everyone who asks.
+   * Whether the node has received state from its cluster, or is a member. Knowing a view is not enough, because any
+   * node may fetch one.
    */
   hasBegun(hasSnapshot: boolean): boolean {
     return hasSnapshot || this.#shape.end.seqno > 0 || isOfMember(this.#facts);
@@ -126,12 +128,12 @@ export class Remembered {
     }
   }
 
-  /** From now on records go to a newer segment. */
+  /** Called when later records go to a newer segment. */
   closeSegment(number: number): void {
     this.#closed = [...this.#closed, { number, holdsThrough: this.#shape.end.seqno }];
   }
 
-  /** The oldest closed segments, of which nothing is needed any more. */
+  /** The oldest closed segments that hold no needed entry. */
   get uncalledFor(): readonly number[] {
     const first = this.#closed.findIndex(({ holdsThrough }) => holdsThrough > this.#shape.base.seqno);
     const needless = first < 0 ? this.#closed : this.#closed.slice(0, first);
@@ -142,7 +144,7 @@ export class Remembered {
     this.#closed = this.#closed.filter((one) => one.number !== number);
   }
 
-  /** The state as the contract gives it; its entries are the very list that is kept here, for it may be long. */
+  /** The result shares its list of entries with this object, because the list may be long. */
   durableState(snapshot: SnapshotInfo | undefined, setAside: DurableState["setAside"]): DurableState {
     const { identity, machines, view, promised, accepted, level } = this.#facts;
     const instance = (view?.vid ?? 0) + 1;

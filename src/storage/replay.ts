@@ -1,7 +1,6 @@
 /**
- * Reads the segments of a log, oldest first, into what they say. Whatever contradicts is damage: a head that does not
- * continue the segment before it, a record that cannot follow, a sealed segment that is the last, a last one that does not
- * reach its mark.
+ * Replays the segments of a log, oldest first. Any contradiction is corruption: a checkpoint that does not match the
+ * previous segment, a record that cannot follow, a sealed last segment, or a last segment shorter than its watermark.
  * @module
  */
 
@@ -22,11 +21,11 @@ import { errorOf, inTurn, type Step } from "./steps.ts";
 export interface Replayed {
   readonly remembered: Remembered;
   readonly last: SegmentHead;
-  /** The one before the last, if it is still there. */
+  /** The segment before the last, if it still exists. */
   readonly before: SegmentHead | undefined;
-  /** Where the last segment is to be cut: its size, unless its end is torn. */
+  /** Where to truncate the last segment: its size, unless its end is torn. */
   readonly end: number;
-  /** The last blocks before that: of these no mark says that they were ever durable. */
+  /** The last blocks, which no watermark proves to be durable. */
   readonly unmarked: readonly Block[];
 }
 
@@ -46,13 +45,13 @@ export class Replay {
     this.#inventory = inventory;
   }
 
-  /** What is known by now, whole or damaged: a hint to whom the data belonged. */
+  /** The cluster id as far as it has been read, even if the log is corrupt. */
   get clusterId(): string | undefined {
     const known = [this.#remembered?.facts, ...this.#heads.map((head) => head.checkpoint.facts)];
     return known.map((facts) => facts?.identity?.clusterId).find((id) => id !== undefined);
   }
 
-  /** What has been read: after damage, the log up to it. `undefined` if there is not even a beginning. */
+  /** The state so far; after corruption, up to that point. `undefined` if not even the first checkpoint is readable. */
   get remembered(): Remembered | undefined {
     return this.#remembered;
   }
@@ -67,7 +66,7 @@ export class Replay {
           this.#readHead(number, next),
     );
     inTurn([(next) => this.#readMark(next), ...reads, (next) => this.#compareStrays(next)], (fault) => {
-      // What stands before a damaged head can still be read, for a forced recovery.
+      // The segments before a corrupt header are still read, for a forced recovery.
       const isRead = fault === undefined || (fault instanceof Damage && this.#heads.length < segments.length);
       if (!isRead) return done(fault, undefined);
       const scans = this.#heads.map(
@@ -99,8 +98,8 @@ export class Replay {
   }
 
   /**
-   * Segments before a gap are needless, if what stands behind it goes on from them. The beginning of a log does not: it got
-   * there by another way, and one of the two logs is older than the other.
+   * Segments before a gap are obsolete only if the later ones continue them. A later segment that starts a new log was
+   * copied here, and either log may be the newer one.
    */
   #compareStrays(next: Done): void {
     const [first] = this.#heads;
@@ -135,7 +134,8 @@ export class Replay {
   #scanLast(head: SegmentHead, take: (block: Block) => void, next: Done): void {
     const mark = this.#mark;
     let marked = mark !== undefined && isOf(mark, head) ? mark.bytes : 0;
-    // Where a node runs the file has grown since it was measured; else it ends before its mark if it was cut.
+    // A running node may have grown the file since it was measured. Otherwise, a file shorter than its watermark was
+    // truncated.
     const range = { ...head, limit: Math.max(this.#bytesOf(head.number), marked) };
     const keep = (block: Block): void => {
       take(block);
@@ -157,14 +157,14 @@ function isOf({ number, id }: Mark, last: SegmentHead): boolean {
   return number === last.number && id.every((byte, at) => byte === last.id[at]);
 }
 
-/** A mark may be older than the last segment, never newer. */
+/** The watermark may refer to an older segment than the last, but never to a newer one. */
 function contradicts(mark: Mark, last: SegmentHead): Damage | undefined {
   if (mark.number > last.number) return new Damage(`${segmentName(mark.number)} is missing`);
   if (mark.number < last.number || isOf(mark, last)) return undefined;
   return new Damage(`${last.name} was replaced by a different file`);
 }
 
-/** The head of a segment says what the segments before it say. */
+/** A segment's checkpoint must equal the result of replaying the earlier segments. */
 function continues({ name, checkpoint }: SegmentHead, remembered: Remembered): Damage | undefined {
   const said = encodeCheckpoint(checkpoint);
   const expected = encodeCheckpoint(remembered.checkpoint(checkpoint.number, checkpoint.previousBytes));

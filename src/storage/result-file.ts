@@ -72,7 +72,7 @@ export class ResultFile {
     });
   }
 
-  /** The file of an earlier run stays until this one is whole. */
+  /** The file of an earlier process run stays until the new one is complete. */
   #create(record: RecordedResult, done: Done): void {
     const id = fileIdOf(this.#randomId());
     const bytes = Uint8Array.from([...headOf("result", id), ...blockAround(record, id)]);

@@ -1,6 +1,6 @@
 /**
- * Reads the blocks of a file in bounded pieces, and tells a torn end from damage (docs/internals/storage.md): a bad block beyond
- * the highest mark of the file was being written when the crash came; one at or below it had been durable.
+ * Reads a file's blocks in bounded pieces, and distinguishes a torn write from corruption (docs/internals/storage.md).
+ * A bad block beyond the file's highest watermark was being written at the crash. One below it had been durable.
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
@@ -20,8 +20,8 @@ import { Damage, OtherKind, Unreadable } from "./faults.ts";
 import { errorOf } from "./steps.ts";
 
 /**
- * What is read and looked at in one go: a log full of short entries must not take long. A full block of such entries is a
- * little more than 64 KiB; one that is longer than a piece is read again by itself.
+ * How much is read and parsed in one step, which bounds the pause. A full block of short entries is slightly over 64
+ * KiB. A block longer than this is read again by itself.
  */
 const PIECE_BYTES = 80 << 10;
 
@@ -36,7 +36,7 @@ export interface Range {
 export interface FoundBlock {
   readonly content: Uint8Array;
   readonly mark: number;
-  /** Its head included. */
+  /** Includes the block's header. */
   readonly bytes: number;
 }
 
@@ -49,7 +49,7 @@ export interface FileHead {
   readonly isPadded: boolean;
 }
 
-/** An error is `Damage` if the file has no head of its kind, `Newer` if it is of a later format. */
+/** Fails with `Corruption` if the file has no header of this kind, and with `NewerFormat` for a later format. */
 export function readFileHead(disk: DiskReader, name: string, kind: FileKind, done: Got<FileHead>): void {
   disk.read(name, 0, HEAD_BYTES, (error, bytes) => {
     if (error !== undefined) return done(error, undefined);
@@ -71,7 +71,7 @@ function headFault(name: string, head: Uint8Array): Damage {
   return kind === undefined ? new Damage(`the header of ${name} is corrupt`) : new OtherKind(name, kind);
 }
 
-/** Every block in order; one that is bad, or does not end at the limit, is `Damage`. */
+/** Visits every block in order. Fails with `Corruption` unless intact blocks fill the range exactly. */
 export function scanWhole(disk: DiskReader, range: Range, take: (block: Block) => void, done: Done): void {
   scanBlocks(disk, range, take, (error, end) => {
     if (error !== undefined || end === range.limit) done(error);
@@ -79,7 +79,10 @@ export function scanWhole(disk: DiskReader, range: Range, take: (block: Block) =
   });
 }
 
-/** Every block in order up to a torn end, which is not below `marked`: gives the offset at which to cut. */
+/**
+ * Visits every block up to a torn end, and gives the offset at which to truncate. A bad block below a watermark is
+ * `Corruption`.
+ */
 export function scanTorn(
   disk: DiskReader,
   range: Range,
@@ -92,7 +95,7 @@ export function scanTorn(
     highestMark(disk, { ...range, from: end }, marked, (failure, mark) => {
       const rotten = failure === undefined && mark! > end;
       if (!rotten) return done(failure, end);
-      // A running node may have overwritten its padding since this place was read.
+      // A running node may have overwritten its padding since this offset was read.
       readBlock(disk, { ...range, from: end }, (_, block) => {
         const text = `${range.name} is corrupt at byte ${end}, although it was flushed through byte ${mark}`;
         const fault = block === undefined ? new Damage(text) : errorOf(() => take({ ...block, offset: end }));
@@ -103,7 +106,7 @@ export function scanTorn(
   });
 }
 
-/** Every block in order up to the first bad one: gives the offset of that, or the limit. */
+/** Visits every block up to the first bad one, and gives that block's offset or the limit. */
 export function scanBlocks(
   disk: DiskReader,
   { name, id, from, limit }: Range,
@@ -116,11 +119,11 @@ export function scanBlocks(
   const read = (needed: number, had: number): void => {
     disk.read(name, offset, Math.max(needed, Math.min(atOnce, limit - offset)), (error, piece) => {
       if (error instanceof Unreadable && atOnce > BLOCK_HEAD_BYTES) {
-        // The blocks before the place that cannot be read can.
+        // Read block by block, because the blocks before the bad sector are still readable.
         atOnce = BLOCK_HEAD_BYTES;
         read(needed, had);
       } else if (error !== undefined) done(error, undefined);
-      // A file that ends before the limit gives no more than it gave before.
+      // No new bytes means that the file ends before the limit.
       else if (piece!.length <= had || piece!.length < needed) done(undefined, offset);
       else parse(piece!);
     });
@@ -143,7 +146,10 @@ export function scanBlocks(
   read(0, -1);
 }
 
-/** The highest mark, the known one or that of any whole block from `from` on: one beyond `from` is enough to know that it is rotten. */
+/**
+ * The highest of `known` and the watermarks of the intact blocks in the range. It stops at the first one beyond
+ * `range.from`, which already proves corruption.
+ */
 function highestMark(disk: DiskReader, range: Range, known: number, done: Got<number>): void {
   let highest = known;
 
@@ -159,7 +165,7 @@ function highestMark(disk: DiskReader, range: Range, known: number, done: Got<nu
   next(range.from);
 }
 
-/** The first whole block from `from` on, wherever it stands: lengths before it may be damaged. */
+/** The first intact block in the range. It searches for the file id, because earlier length fields may be corrupt. */
 export function findBlock(disk: DiskReader, range: Range, done: Got<Block | undefined>): void {
   let offset = range.from;
 
@@ -174,7 +180,7 @@ export function findBlock(disk: DiskReader, range: Range, done: Got<Block | unde
   const search = (piece: Uint8Array): void => {
     const found = indexOfId(piece, range.id);
     if (found >= 0) return look(offset + found);
-    // The head of the next block may straddle the end of the piece.
+    // The next block's header may straddle the end of the piece.
     offset = piece.length < BLOCK_HEAD_BYTES ? range.limit : offset + piece.length - BLOCK_HEAD_BYTES + 1;
     next();
   };
@@ -204,7 +210,7 @@ export function findPadding(disk: DiskReader, range: Range, done: Got<number>): 
   });
 }
 
-/** The start of the first block head in the piece whose id is this one, or -1. */
+/** The offset of the first block header in the piece with this file id, or -1. */
 function indexOfId(piece: Uint8Array, id: FileId): number {
   for (let at = piece.indexOf(id[0]!, ID_OFFSET); at >= 0; at = piece.indexOf(id[0]!, at + 1)) {
     if (id.every((byte, index) => piece[at + index] === byte)) return at - ID_OFFSET;
@@ -218,7 +224,7 @@ export function readBlock(disk: DiskReader, { name, id, from, limit }: Range, do
   const read = (bytes: number): void => {
     disk.read(name, from, bytes, (error, piece) => {
       if (error instanceof Unreadable && atOnce > BLOCK_HEAD_BYTES) {
-        // What cannot be read may stand behind the block.
+        // The bad sector may lie after this block, so read no more than the block.
         atOnce = BLOCK_HEAD_BYTES;
         return read(Math.min(bytes, atOnce));
       }

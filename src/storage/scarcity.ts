@@ -1,6 +1,5 @@
 /**
- * A process, or a system, that has as many files open as it may says nothing about the data by that: whoever wants to open one
- * more waits a while.
+ * Errors that mean a resource has run out. They say nothing about the data, so a lack of file descriptors is retried.
  * @module
  */
 import type { Got } from "./disk.ts";
@@ -20,7 +19,7 @@ export function isFull(error: unknown): boolean {
   return ["ENOSPC", "EDQUOT"].includes(codeIn(error));
 }
 
-/** Attempts it, and again while files are scarce, for ten seconds at most. */
+/** Retries while file descriptors are exhausted, for ten seconds at most. */
 export function patiently<T>(attempt: (done: Got<T>) => void, done: Got<T>, left: number = PATIENCE): void {
   attempt((error, value) => {
     if (left === 0 || !isScarce(error)) done(error, value);

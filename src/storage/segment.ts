@@ -1,5 +1,5 @@
 /**
- * Segments of the log: how one begins, and how a new one follows it.
+ * Creates, seals and opens the segments of the log.
  * @module
  */
 import { Reader, Writer } from "../protocol/codec/bytes.ts";
@@ -14,14 +14,14 @@ import { type Checkpoint, readCheckpoint, readRecords, writeCheckpoint } from ".
 import { type Block, readBlock, readFileHead, scanBlocks } from "./scan.ts";
 import { errorOf, inTurn, then } from "./steps.ts";
 
-/** The segment that is written. */
+/** The segment that is being written. */
 export interface OpenSegment {
   readonly number: number;
   readonly id: FileId;
   readonly file: DiskFile;
-  /** How long its head and checkpoint are. */
+  /** The length of its header and checkpoint. */
   readonly from: number;
-  /** How long it is, and durable. */
+  /** Its durable length. */
   readonly bytes: number;
   /** Whether its format allows padding. */
   readonly isPadded: boolean;
@@ -43,7 +43,7 @@ export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
   return writer.finish();
 }
 
-/** Makes a segment that begins with the checkpoint, durable with its name. */
+/** Durably creates a segment that begins with the checkpoint. */
 export function makeSegment(
   disk: Disk,
   number: number,
@@ -68,8 +68,8 @@ export function makeSegment(
 }
 
 /**
- * Ends a segment, of so many bytes, that a crash kept from it: one without an end would seem to be the last, if the next one
- * were lost. What stands behind the place where the next one goes on counts for nothing, so this may be done again.
+ * Writes the seal that a crash prevented. Without a seal, the segment would pass for the last one if its successor were
+ * lost. Bytes after the length in the successor's checkpoint are ignored, so repeating this is safe.
  */
 export function sealSegment(disk: Disk, { name, id }: SegmentHead, limit: number, next: SegmentHead, done: Done): void {
   const from = next.checkpoint.previousBytes;
@@ -86,14 +86,14 @@ export function sealSegment(disk: Disk, { name, id }: SegmentHead, limit: number
     for (const { kind } of readRecords(content)) isSealed ||= kind === "seal";
   };
   scanBlocks(disk, { name, id, from, limit }, look, (error) => {
-    // What cannot be read there is replaced, as what is not whole.
+    // An unreadable seal is rewritten, like an incomplete one.
     if (error !== undefined && !(error instanceof Unreadable)) done(error);
     else if (isSealed) done(undefined);
     else disk.open(name, then(done, sealNow));
   });
 }
 
-/** As segments appear whole or not at all, one whose head cannot be read is damaged. */
+/** Segments are created atomically, so an unreadable header is corruption and never a torn write. */
 export function readSegmentHead(disk: DiskReader, number: number, limit: number, done: Got<SegmentHead>): void {
   const name = segmentName(number);
   const failed: Done = (error) => done(error, undefined);

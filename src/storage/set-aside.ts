@@ -1,6 +1,6 @@
 /**
- * Setting data aside: first a durable note, then the files get other names. Interrupted, it is finished at the next
- * open, for the note says which files it is about.
+ * Quarantines data: first writes a durable note, then renames the files. The note says which files it covers, so the
+ * next start completes an interrupted quarantine.
  * @module
  */
 import * as v from "valibot";
@@ -20,7 +20,7 @@ import { errorOf, inTurn, then } from "./steps.ts";
 export interface Note {
   readonly clusterId: ClusterId | undefined;
   readonly reason: string;
-  /** Files with smaller numbers are set aside; later data begins here. */
+  /** Files with smaller numbers are quarantined. New data starts at this number. */
   readonly from: number;
 }
 
@@ -28,7 +28,7 @@ const MAX_REASON_LENGTH = 500;
 
 const noteSchema: Schema<Note> = v.strictObject({ clusterId: v.undefinedable(clusterId), reason: text, from: count });
 
-/** Writes the note, then renames every segment, snapshot and mark below `note.from`. */
+/** Writes the note, then renames every segment, snapshot and watermark file below `note.from`. */
 export function setFilesAside(disk: Disk, note: Note, randomId: string, inventory: Inventory, done: Done): void {
   const id = fileIdOf(randomId);
   const said = { ...note, reason: note.reason.slice(0, MAX_REASON_LENGTH) };
@@ -43,11 +43,11 @@ export function setFilesAside(disk: Disk, note: Note, randomId: string, inventor
   );
 }
 
-/** Gives every segment, snapshot and mark below `from` a name under which it is no longer read. */
+/** Renames every segment, snapshot and watermark file below `from`, so that it is no longer read. */
 export function renameAside(disk: Disk, from: number, inventory: Inventory, done: Done): void {
   const old = namesBelow(inventory, from);
   if (old.length === 0) return done(undefined);
-  // What was set aside may be the last copy: it is not written over.
+  // Quarantined data may be the last copy, so it is never overwritten.
   const late = old.find((name) => inventory.bytesOf.has(asideName(name, from)));
   if (late !== undefined) {
     const text = `${late} was copied into a directory that holds quarantined data of the same name. Copy the data into an empty directory instead`;
@@ -57,7 +57,7 @@ export function renameAside(disk: Disk, from: number, inventory: Inventory, done
   inTurn([...renames, (next) => disk.syncDirectory(next)], done);
 }
 
-/** Files that a note with this number sets aside, and that have their old names still. */
+/** The files that a note with this number covers and that still have their old names. */
 export function namesBelow({ strays, segments, snapshots, marks }: Inventory, from: number): string[] {
   return [
     ...[...strays, ...segments].filter((number) => number < from).map(segmentName),
@@ -66,7 +66,7 @@ export function namesBelow({ strays, segments, snapshots, marks }: Inventory, fr
   ];
 }
 
-/** The note of this directory. An error is `Damage` if it cannot be read. */
+/** Fails with `Corruption` if the note is unreadable. */
 export function readNote(disk: DiskReader, inventory: Inventory, done: Got<Note>): void {
   const failed: Done = (error) => done(error, undefined);
   const limit = inventory.bytesOf.get(NOTE_NAME) ?? 0;

@@ -1,5 +1,5 @@
 /**
- * Finds a snapshot again: the file that the log names, whole, or damage.
+ * Verifies and reads the snapshot file that the log refers to.
  * @module
  */
 import type { Done, SnapshotInfo } from "../protocol/storage.ts";
@@ -11,7 +11,7 @@ import type { SnapshotNote } from "./records.ts";
 import { readBlock, readFileId, scanWhole } from "./scan.ts";
 import { then } from "./steps.ts";
 
-/** A durable snapshot and where its chunks begin. */
+/** A durable snapshot, with the offsets of its chunks. */
 export interface StoredSnapshot {
   readonly note: SnapshotNote;
   readonly offsets: readonly number[];
@@ -21,7 +21,7 @@ export function infoOf({ note }: StoredSnapshot): SnapshotInfo {
   return { at: note.at, chunks: note.chunks };
 }
 
-/** Reads all of it once: a snapshot that fails its checksums is neither data nor absence. */
+/** Checks every block once, so that a corrupt snapshot is never mistaken for a valid or a missing one. */
 export function verifySnapshot(
   disk: DiskReader,
   note: SnapshotNote,

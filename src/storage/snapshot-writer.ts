@@ -1,5 +1,5 @@
 /**
- * Writes a snapshot to its own file. It counts once the log says so: that record is the atomic step.
+ * Writes a snapshot to its own file. The snapshot takes effect atomically, when the log records it.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
@@ -14,12 +14,12 @@ import type { StoredSnapshot } from "./snapshot-reader.ts";
 import { inTurn, then } from "./steps.ts";
 
 /**
- * Synced this often, so that no sync takes long: the log's own would wait for it. A file system writes what a file has
- * grown by before the next growth of any other file is durable.
+ * Frequent syncs keep each one short. A file system may flush this file's new bytes before it makes the log's growth
+ * durable, so a long sync would stall the log.
  */
 export const SYNC_EVERY_BYTES: number = 1 << 20;
 
-/** A snapshot that took the last of the disk would stop the log, which is written to meanwhile. */
+/** A snapshot must leave this much disk space free, because the log is written meanwhile. */
 const LEFT_TO_LOG_BYTES = 4 << 20;
 
 export interface SnapshotWriterOptions {
@@ -27,12 +27,12 @@ export interface SnapshotWriterOptions {
   readonly number: number;
   readonly at: Viewstamp;
   readonly randomId: string;
-  /** Records the snapshot as the newest; then it is. */
+  /** Records the snapshot in the log, which makes it the newest. */
   readonly record: (stored: StoredSnapshot, done: Done) => void;
-  /** Every error, before it is answered; gives it as it is answered. */
+  /** Called with every error. Returns the error to report to the caller. */
   readonly failed: (error: Error) => Error;
   readonly defer: (callback: () => void) => void;
-  /** It has ended, and its file is closed. */
+  /** Called when the writer has ended and its file is closed. */
   readonly ended: () => void;
 }
 
@@ -93,7 +93,10 @@ export class SnapshotFileWriter implements SnapshotWriter {
     if (!this.#isBusy) this.#discard();
   }
 
-  /** One step at a time. An abort meanwhile ends it after the step, unless the log has been told already. */
+  /**
+   * Runs one step at a time. An abort during a step takes effect after it, unless the log's record is already being
+   * written.
+   */
   #run(done: Done, step: (ended: Done) => void): void {
     if (this.#stage !== "writing" || this.#isBusy) {
       const error = new ViewstampError(
@@ -107,7 +110,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
       this.#isBusy = false;
       const reported = error === undefined ? undefined : this.#options.failed(error);
       if (isFull(error) && this.#stage === "writing") {
-        // The log is written on, and needs the room.
+        // Free the space before reporting the error, because the log needs it.
         this.#stage = "aborted";
         this.#discard(() => done(reported));
         return;
@@ -174,7 +177,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
   }
 }
 
-/** An error where so little is left on the disk that a log there would soon find none. */
+/** Fails with `ENOSPC` if so little space is free that a log on this disk would soon run out. */
 export function leaveRoom(disk: Disk, done: Done): void {
   if (disk.room === undefined) return done(undefined);
   disk.room((_, bytes) => {

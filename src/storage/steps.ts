@@ -1,5 +1,5 @@
 /**
- * Callbacks in order, without promises: a seeded simulator decides when each completes.
+ * Sequences callbacks. The storage avoids promises so that the simulator decides when each step completes.
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
@@ -7,7 +7,7 @@ import type { Got } from "./disk.ts";
 
 export type Step = (next: Done) => void;
 
-/** One step after the other; the first error ends it. */
+/** Runs the steps in order, and stops at the first error. */
 export function inTurn(steps: readonly Step[], done: Done): void {
   const run = (index: number): void => {
     const step = steps[index];
@@ -25,7 +25,7 @@ export function then<T>(done: Done, use: (value: T) => void): Got<T> {
   };
 }
 
-/** What `run` throws, as an error. Only for code that calls nothing back. */
+/** Returns what `run` throws. `run` must not call any callback, whose errors would be caught too. */
 export function errorOf(run: () => void): Error | undefined {
   try {
     run();

@@ -27,8 +27,8 @@ export function unusable(directory: string, cause: unknown): ViewstampError {
 }
 
 /**
- * To begin with an empty directory could be to begin an empty cluster: what to do instead, where an interrupted recovery has
- * left the data beside it. Its new data is there too then; a recovery that was completed has given that its place.
+ * Detects a directory that an interrupted forced recovery left without data, and says how to repair it. Starting empty
+ * could bootstrap an empty cluster. The sign is that both the old and the new data lie beside the directory.
  */
 export function leftByRecovery(directory: string): string | undefined {
   const place = linkedFrom(directory);
@@ -44,7 +44,7 @@ export function leftByRecovery(directory: string): string | undefined {
   );
 }
 
-/** Where a link leads, also if nothing is there any more: a recovery works in that place. */
+/** Follows symbolic links, even dangling ones, because a recovery works at the link's target. */
 function linkedFrom(path: string): string {
   try {
     return linkedFrom(resolve(realpathSync(dirname(path)), readlinkSync(path)));
@@ -53,7 +53,7 @@ function linkedFrom(path: string): string {
   }
 }
 
-/** Whoever may not look has to take it that there is. */
+/** Assumes true if the parent directory cannot be listed. */
 function mayHaveNewBeside(place: string): boolean {
   try {
     return readdirSync(dirname(place)).some((name) => name.startsWith(newBeside(basename(place))));
@@ -62,7 +62,7 @@ function mayHaveNewBeside(place: string): boolean {
   }
 }
 
-/** Whoever cannot read it learns that from whoever has to. */
+/** False if the directory cannot be listed; the caller's own access reports that error. */
 function isWithoutData(directory: string): boolean {
   try {
     return areUntouched(readdirSync(directory));
@@ -71,7 +71,7 @@ function isWithoutData(directory: string): boolean {
   }
 }
 
-/** Who may not even look into a directory has made nothing in it. */
+/** A process that may not open a directory cannot have created anything in it, so it has nothing to sync there. */
 export function isForbidden(error: Error): boolean {
   return ["EACCES", "EPERM"].includes(codeIn(error));
 }

@@ -1,5 +1,5 @@
 /**
- * Calls of `node:fs` that a disk of files is made of, each as whole as it should be.
+ * Wrappers around `node:fs` that retry and complete partial operations.
  * @module
  */
 import * as fs from "node:fs";
@@ -10,7 +10,7 @@ import type { Got } from "../disk.ts";
 import { patiently } from "../scarcity.ts";
 import { isGone } from "./lease.ts";
 
-/** To open a pipe must not wait for whoever writes it: it is no file of data, and that is seen at once. */
+/** Non-blocking, so that opening a named pipe fails at once instead of waiting for a writer. */
 export const READ: number = fs.constants.O_RDONLY | (fs.constants.O_NONBLOCK ?? 0);
 
 /** The data holds everything that clients stored, so only its owner may read it. Applied at creation only. */
@@ -27,7 +27,7 @@ export function openFile(path: string, flags: number | "r+" | "wx", done: Got<nu
   );
 }
 
-/** Of a link that leads nowhere it is 0: it is there, and cannot be read. `undefined` if there is nothing. */
+/** `undefined` if the path does not exist. A dangling link has size 0: it exists but cannot be read. */
 export function sizeOf(path: string, done: Got<number>): void {
   fs.stat(path, (error, stats) => {
     if (error === null) return done(undefined, stats.size);
@@ -39,7 +39,7 @@ export function sizeOf(path: string, done: Got<number>): void {
   });
 }
 
-/** A read may give less than was asked for before the end. */
+/** Repeats the read, because `fs.read` may return fewer bytes than requested before the end of the file. */
 export function readFully(
   descriptor: number,
   target: Uint8Array,
@@ -56,7 +56,7 @@ export function readFully(
 }
 
 export function syncDirectory(path: string, done: Done): void {
-  // Windows has no such thing; a rename is in its journal.
+  // Windows cannot sync a directory; its file system journals renames.
   if (process.platform === "win32") return void setImmediate(() => done(undefined));
   openFile(path, READ, (error, descriptor) => {
     if (descriptor === undefined) return done(error);
@@ -66,7 +66,7 @@ export function syncDirectory(path: string, done: Done): void {
   });
 }
 
-/** Makes new directories durable: from the parent of the innermost up to the one that was there before, or the root. */
+/** Syncs `path` and its ancestors up to `last` or the root, which makes newly created directories durable. */
 export function syncUpwards(path: string, last: string | undefined, done: Done): void {
   syncDirectory(path, (error) => {
     if (error !== undefined || path === last || path === dirname(path)) done(error);

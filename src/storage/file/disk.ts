@@ -1,5 +1,5 @@
 /**
- * The disk contract over a real directory, by the callbacks of `node:fs`, which Node, Bun and Deno have.
+ * `Disk` for a real directory. It uses the callback API of `node:fs`, which Node, Bun and Deno all have.
  * @module
  */
 import * as fs from "node:fs";
@@ -16,12 +16,12 @@ import { DIRECTORY_MODE, openFile, READ, readFully, sizeOf, syncDirectory, syncU
 import type { LockTimes } from "./lease.ts";
 import { type DirectoryLock, isLockName, lockDirectory } from "./lock.ts";
 
-/** `times`: those of its lock; by default as they are good for people. */
+/** `times` overrides the timing of the directory lock. */
 export function fileDisk(directory: string, times?: LockTimes): Disk {
   return new FileDisk(resolve(directory), times);
 }
 
-/** Calls back when it is sure that the directory is this process's. */
+/** Calls back once the directory lock is confirmed to be held. */
 type Sure = (done: Done) => void;
 
 class FileDisk implements Disk {
@@ -74,7 +74,7 @@ class FileDisk implements Disk {
   read(name: string, offset: number, length: number, done: Got<Uint8Array>): void {
     this.#readOnce(name, offset, length, (error, bytes) => {
       if (!isLost(error)) return done(error, bytes);
-      // It may have been the way to the disk, rather than the disk.
+      // The error may be transient, as with a network disk, so the read is retried once.
       setTimeout(() => {
         this.#readOnce(name, offset, length, (again, found) => {
           const what = `bytes ${offset} to ${offset + length} of ${name} cannot be read`;
@@ -136,21 +136,21 @@ class FileDisk implements Disk {
     fs.statfs(this.name, (error, found) => {
       if (error !== null) return done(error, undefined);
       if (found.blocks === 0) return done(new Error("the file system does not report its size"), undefined);
-      // Some of it is kept for root.
+      // Some blocks are reserved for root.
       const blocks = process.getuid?.() === 0 ? found.bfree : found.bavail;
       done(undefined, blocks * found.bsize);
     });
   }
 
-  /** Without a lock nobody is asked: offline tools write where no replica is. */
+  /** Offline tools write without a lock, in directories that no replica uses. */
   readonly #sure: Sure = (done) => {
     if (this.#lock === undefined) done(undefined);
     else this.#lock.sure(done);
   };
 
   /**
-   * Makes the directory's own name durable, and those of new ones above it. Whoever made one may have died before it did
-   * that, so one without data is taken for new, and what is above it too.
+   * Makes the directory's own entry durable, and those of new ancestors. An earlier process may have created them and
+   * died before syncing, so a directory without data counts as new, with all its ancestors.
    */
   #syncNames(made: string | undefined, done: Done): void {
     if (made !== undefined) return syncUpwards(dirname(this.name), dirname(made), done);
@@ -158,7 +158,7 @@ class FileDisk implements Disk {
       if (error !== null || !areUntouched(names)) return done(error ?? undefined);
       syncDirectory(dirname(this.name), (fault) => {
         if (fault !== undefined && !isForbidden(fault)) return done(fault);
-        // Farther up nothing is this process's business but what it may have made.
+        // Errors further up are ignored, because this process probably did not create those directories.
         syncUpwards(dirname(dirname(this.name)), undefined, () => done(undefined));
       });
     });
@@ -174,17 +174,17 @@ class FileDisk implements Disk {
     sizeOf(this.#path(name), (error, bytes) => {
       if (error !== undefined) return done(error, undefined);
       if (bytes !== undefined) return this.#measure(names, [...files, { name, bytes }], done);
-      // It has gone meanwhile: a replica that runs here has removed it, or its owner if it is a stranger's.
+      // The file was removed after the listing, for example by a running replica.
       const others = names.filter((one) => one !== name);
       this.#measure(others, files, done);
     });
   }
 }
 
-/** What could not be read is asked for once more after this. */
+/** The delay before a failed read is retried. */
 const READ_AGAIN_MS = 1000;
 
-/** Up to this many bytes are written without the help of another thread. */
+/** Writes up to this size are synchronous. */
 const AT_ONCE_BYTES = 16 << 10;
 
 class FileOnDisk implements DiskFile {
@@ -234,7 +234,9 @@ class FileOnDisk implements DiskFile {
     fs.close(this.#descriptor, (error) => done(error ?? undefined));
   }
 
-  /** A short write goes to the page cache in microseconds; by way of another thread it would take many times that. */
+  /**
+   * A short write reaches the page cache in microseconds. Going through the thread pool would take many times as long.
+   */
   #writeAt(offset: number, bytes: Uint8Array, done: Done): void {
     if (bytes.length > AT_ONCE_BYTES) return this.#write(offset, bytes, 0, done);
     let written = 0;
@@ -247,7 +249,7 @@ class FileOnDisk implements DiskFile {
     else queueMicrotask(() => done(undefined));
   }
 
-  /** A write may take less than it was given. */
+  /** Repeats the write, because `fs.write` may write only a part. */
   #write(offset: number, bytes: Uint8Array, start: number, done: Done): void {
     fs.write(this.#descriptor, bytes, start, bytes.length - start, offset + start, (error, written) => {
       if (error !== null) return done(error);
@@ -258,7 +260,7 @@ class FileOnDisk implements DiskFile {
   }
 }
 
-/** The disk itself says that it cannot give the bytes back: a bad sector. */
+/** Whether the disk reports that it cannot read the bytes, as for a bad sector. */
 function isLost(error: Error | undefined): boolean {
   return error?.cause !== undefined && codeIn(error.cause) === "EIO";
 }

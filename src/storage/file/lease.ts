@@ -1,10 +1,10 @@
 /**
- * A lock of a data directory while it is held. Its file is written anew every half second, so that others which cannot see
- * its process see that it lives; and who has not done so for a while (a process that stood still, a machine that slept) looks
- * whether the lock is still its own before it writes anything.
+ * Renews a held directory lock. The owner rewrites the lock file every half second, so that processes which cannot see
+ * the owner know that it is alive. An owner that has missed renewals, because it was paused, checks that it still holds
+ * the lock before it writes.
  *
- * The file is written first, and then looked for a higher lock; whoever takes over makes that first, and then looks whether
- * the file was written. So of two at the same moment at least one sees the other.
+ * The owner first rewrites its file and then checks for a higher lock. A process that takes over first creates the
+ * higher lock and then checks whether the file was rewritten. So in a race, at least one sees the other.
  * @module
  */
 import { readdir, readFile, unlink, writeFile } from "node:fs";
@@ -17,17 +17,17 @@ import { AGAIN_MS, isScarce, PATIENCE } from "../scarcity.ts";
 import type { Owner } from "./owner.ts";
 
 export interface LockTimes {
-  /** How often the file of a lock is written. */
+  /** How often the lock file is rewritten. */
   readonly beatMs: number;
-  /** Who has not written it for longer looks before it does anything else. */
+  /** After this long without a renewal, the owner must renew before it writes. */
   readonly trustMs: number;
-  /** A lock whose owner cannot be seen is left over if it does not change for so long: longer than any owner trusts it. */
+  /** A lock whose owner is not visible is stale if it does not change for this long. It must exceed `trustMs`. */
   readonly watchMs: number;
 }
 
 export const LOCK_TIMES: LockTimes = { beatMs: 500, trustMs: 1500, watchMs: 3000 };
 
-/** What the file says; of one length, so that it is written over in one piece. */
+/** The content of a lock file. Its length is constant, so a renewal overwrites it in one write. */
 export function lockText(owner: Owner, id: string, beat: number): string {
   return JSON.stringify({ ...owner, id, beat: String(beat).padStart(12, "0") });
 }
@@ -41,7 +41,10 @@ export class Lease {
   readonly #timer: ReturnType<typeof setInterval>;
   #beat = 0;
   #isEnding = false;
-  /** When the last look began that found it its own, by both clocks: one stands still while the machine sleeps. */
+  /**
+   * When the last successful renewal began. Both clocks are needed, because the monotonic one stops while the machine
+   * sleeps.
+   */
   #trusted: Moment;
   #looking: Done[] | undefined;
   #lost: ViewstampError | undefined;
@@ -58,19 +61,19 @@ export class Lease {
     this.#timer.unref();
   }
 
-  /** Calls back when it is sure that the lock is held, at once as a rule; with an error if it is lost. */
+  /** Calls back when the lock is confirmed, usually at once, or with an error if it is lost. */
   sure(done: Done): void {
     if (this.#lost !== undefined || this.#isTrusted()) done(this.#lost);
     else this.#look(done);
   }
 
-  /** Has this called when the lock is found to be lost, though nobody wants to write. */
+  /** Registers a listener for the loss of the lock, which is called even if no write is pending. */
   onLoss(told: (loss: Error) => void): void {
     this.#told = told;
     if (this.#lost !== undefined) told(this.#lost);
   }
 
-  /** Gives the lock back: not in the middle of a look, which might write to the lock of whoever comes next. */
+  /** Releases the lock. It waits for a renewal in progress, which could otherwise overwrite the next owner's file. */
   end(done: Done): void {
     this.#isEnding = true;
     clearInterval(this.#timer);
@@ -78,7 +81,7 @@ export class Lease {
     else this.#remove(done);
   }
 
-  /** If it is still its own: whoever stood still may have lost it without knowing. */
+  /** Removes the file only if it is still this owner's. A paused owner may have lost it without noticing. */
   #remove(done: Done): void {
     const finish = (error: Error | null): void => done(error === null || isGone(error) ? undefined : error);
     readFile(this.#path, "utf8", (error, text) => {
@@ -101,10 +104,10 @@ export class Lease {
   #lookNow(patience: number = PATIENCE): void {
     const began = clocks();
     this.#write((error) => {
-      // Nothing is known of the lock without opening it: whoever wants to write waits meanwhile.
+      // Out of file descriptors, the lock's state is unknown. Writers wait while the renewal is retried.
       if (isScarce(error) && patience > 0 && !this.#isEnding)
         return void setTimeout(() => this.#lookNow(patience - 1), AGAIN_MS);
-      // It stood still in the middle: others may have come meanwhile, and gone again.
+      // The process was paused during the renewal, so another may have taken and released the lock meanwhile.
       if (error === undefined && !isWithin(this.#times.watchMs / 2, began)) return this.#lookNow();
       const waiting = this.#looking ?? [];
       this.#looking = undefined;

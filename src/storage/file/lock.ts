@@ -1,10 +1,11 @@
 /**
- * The lock of a data directory: a file with the owner's process. The lock of a process that is gone, also by SIGKILL,
- * is taken over at once; one whose owner cannot be seen from here (another container, another machine) when it has not
- * changed for a while, for an owner that lives writes it again and again (`file-lease.ts`).
+ * The lock of a data directory is a file that names the owning process. The lock of a dead process is taken over at
+ * once. If the owner is not visible, as in another container, the lock is taken over when it stops being renewed
+ * (`lease.ts`).
  *
- * Locks are numbered, upwards. To take over is to create a higher one, and to look whether others have; nobody removes a lock but
- * its owner or whoever holds a higher one. So two that find the same dead owner cannot both win.
+ * Lock files have increasing numbers. To take over, a process creates a higher one and then checks that no other
+ * process has done so. Only its owner or the holder of a higher lock removes a lock. So two processes that find the
+ * same dead owner cannot both win.
  * @module
  */
 import {
@@ -33,30 +34,30 @@ const LOOKS_PER_WATCH = 12;
 
 /** A lock that is held. */
 export interface DirectoryLock {
-  /** Nobody has seen the one who held it last end: what that one was writing may still reach the directory. */
+  /** The previous owner was not seen to end, so its pending writes may still reach the directory. */
   readonly isSeized: boolean;
-  /** Calls back, at once as a rule, before anything is written: with `DataInUse` if the lock is lost. */
+  /** Must precede every write. Calls back, usually at once, with `DataInUse` if the lock is lost. */
   sure(done: Done): void;
-  /** Calls back when the lock is found to be lost: then another process may be who this one was. */
+  /** Calls back when the lock is found to be lost. Another process may then be acting as this node. */
   onLoss(told: (loss: Error) => void): void;
   release(done: Done): void;
 }
 
-/** Directories that this very program holds: it may run several replicas. */
+/** The directories that this process holds. One process may run several replicas. */
 const held = new Set<string>();
-/** Locks of this very program that it has given back, though the disk did not let it remove them. */
+/** The ids of locks that this process has released but failed to remove. */
 const givenBack = new Set<string>();
 
 export function isLockName(name: string): boolean {
   return NAME.test(name);
 }
 
-/** Takes the lock of a directory that exists. An error may be `DataInUse`. */
+/** Locks an existing directory, or fails with `DataInUse`. */
 export function lockDirectory(directory: string, done: Got<DirectoryLock>, times: LockTimes = LOCK_TIMES): void {
   attempt(directory, times, 0, done);
 }
 
-/** Who holds the lock, for people; nothing is touched. `undefined` if nobody does. */
+/** Describes the lock's holder for a message, or gives `undefined` if there is none. Changes nothing. */
 export function holderOf(directory: string, done: Got<string>, times: LockTimes = LOCK_TIMES): void {
   const found = failing(() => locksIn(directory), done);
   if (found !== undefined) judge(found, times, done);
@@ -86,7 +87,7 @@ interface FoundLock {
   readonly text: string;
 }
 
-/** Those that are there, with what they say. */
+/** The lock files with their contents, in ascending order. */
 function locksIn(directory: string): FoundLock[] {
   return readdirSync(directory)
     .map((name) => NAME.exec(name)?.[1])
@@ -100,7 +101,7 @@ function locksIn(directory: string): FoundLock[] {
     });
 }
 
-/** Who holds one of these locks; `undefined` if nobody does. */
+/** Describes the live owner of any of these locks, or gives `undefined` if all are stale. */
 function judge(locks: readonly FoundLock[], { watchMs }: LockTimes, done: Got<string>): void {
   const verdicts = locks.map(({ text }) => verdictIn(text));
   const alive = locks[verdicts.indexOf("alive")];
@@ -120,7 +121,7 @@ function watched(locks: readonly FoundLock[]): { living: FoundLock | undefined; 
   return { living: locks.find(hasChanged), isAnyLeft: locks.some(({ path }) => read(path) !== undefined) };
 }
 
-/** Its owner has written it since it was found. */
+/** Whether the owner has renewed the lock since it was read. */
 function hasChanged({ path, text }: FoundLock): boolean {
   const now = read(path);
   return now !== undefined && now !== text;
@@ -130,20 +131,20 @@ function isAmong(found: readonly FoundLock[], { path, text }: FoundLock): boolea
   return found.some((one) => one.path === path && one.text === text);
 }
 
-/** Nobody holds any of the locks that were found. */
+/** Requires that all the locks in `found` are stale. */
 function take(
   directory: string,
   real: string,
   found: readonly FoundLock[],
   times: LockTimes,
 ): DirectoryLock | "lost a race" {
-  // No name is used twice, also if no lock is left: a former owner that stood still may be about to write its own.
+  // A name is never reused, even if no lock is left, because a paused former owner may be about to write to its own.
   const number = Math.max((found.at(-1)?.number ?? 0) + 1, Date.now());
   const path = join(directory, `lock-${number}`);
   const owner = thisProcess();
   const id = crypto.randomUUID();
   const isSeized = found.some(({ text }) => verdictIn(text) === "unknown");
-  // Behind its back the lock that it has watched may have gone, and others have taken theirs, of any number.
+  // While this process waited, the watched lock may have gone and another process may have created one with any number.
   const isOvertaken = (): boolean => locksIn(directory).some((lock) => lock.path !== path && !isAmong(found, lock));
   if (isOvertaken() || !create(path, lockText(owner, id, 0))) return "lost a race";
   try {
@@ -206,7 +207,7 @@ function create(path: string, text: string): boolean {
   return true;
 }
 
-/** `undefined` if it is gone. */
+/** `undefined` if the file is gone. */
 function read(path: string): string | undefined {
   checkKind(path);
   try {
@@ -217,7 +218,7 @@ function read(path: string): string | undefined {
   }
 }
 
-/** Whoever opens a pipe waits for its other end, and no link that leads nowhere can be overwritten. */
+/** Opening a named pipe would block, and a dangling link cannot be overwritten. */
 function checkKind(path: string): void {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found?.isFile() === true) return;
@@ -226,7 +227,7 @@ function checkKind(path: string): void {
   throw new ViewstampError("StorageFailed", what);
 }
 
-/** Of a lock that is just being written nothing is known. */
+/** A lock file that is still being written gives an empty owner. */
 function ownerIn(text: string): Partial<Owner> {
   try {
     const owner: unknown = JSON.parse(text);
@@ -244,7 +245,7 @@ function remove(path: string): void {
   }
 }
 
-/** What `work` gives; an error goes to `done`. */
+/** Returns the result of `work`, or passes its error to `done` and returns `undefined`. */
 function failing<T>(work: () => T, done: Got<never>): T | undefined {
   try {
     return work();

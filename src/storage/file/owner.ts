@@ -1,9 +1,8 @@
 /**
- * Who holds the lock of a data directory: a process, told from every other one, also in another container or on another
- * machine that has the same directory.
+ * Identifies the process that holds a directory lock, also across containers and machines that share the directory.
  *
- * A number alone says nothing: in most containers the only process is number 1. So an owner also says at home in which
- * world of process numbers it is; of an owner from another one nothing can be known but whether its lock still changes.
+ * A process id is not enough: in most containers the only process has id 1. So an owner also records its pid namespace.
+ * Whether an owner in another namespace is alive shows only in whether it renews its lock.
  * @module
  */
 import { readFileSync, readlinkSync } from "node:fs";
@@ -13,13 +12,13 @@ import { codeIn } from "../faults.ts";
 
 export interface Owner {
   readonly pid: number;
-  /** When the process began, in the system's own words; tells it from a later one with the same number. */
+  /** The process's start time as the kernel reports it. It distinguishes a later process with the same id. */
   readonly began: string | undefined;
-  /** Where its number means anything: the run of the kernel and the container, else the machine. */
+  /** The scope of `pid`: the kernel's boot id and pid namespace on Linux, otherwise the host name. */
   readonly home: string | undefined;
 }
 
-/** `unknown`: it may run where this process cannot look. */
+/** `unknown`: the owner may be running where this process cannot see it. */
 export type Verdict = "alive" | "dead" | "unknown";
 
 export function thisProcess(): Owner {
@@ -34,7 +33,7 @@ export function verdictOn({ pid, began, home }: Partial<Owner>): Verdict {
   return began === beginning ? "alive" : "dead";
 }
 
-/** For people. */
+/** Describes the owner for a message. */
 export function nameOf({ pid, home }: Partial<Owner>): string {
   if (typeof pid !== "number") return "another process";
   return home === homeOfThis() ? `process ${pid}` : `process ${pid} of another container or machine`;
@@ -47,13 +46,13 @@ function homeOfThis(): string | undefined {
   return ownHome.home;
 }
 
-/** A number that the kernel gives anew whenever it starts, and the container's own process numbers. */
+/** The boot id changes at each boot, and each container has its own pid namespace. */
 function linuxHome(): string {
   const boot = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
   return `${boot} ${readlinkSync("/proc/self/ns/pid")}`;
 }
 
-/** Where it may not be asked for, it counts as there. */
+/** A process that may not be signalled still exists. */
 function exists(pid: number): boolean {
   try {
     process.kill(pid, 0);
@@ -63,7 +62,7 @@ function exists(pid: number): boolean {
   }
 }
 
-/** It has ended, all of its threads, but nobody has asked how: in a container that may never happen. */
+/** All its threads have ended, but no parent has reaped it. In a container that may never happen. */
 function isRemains(pid: number): boolean {
   const said = statOf(pid);
   return (said?.[0] === "Z" || said?.[0] === "X") && Number(said[17]) <= 1;
@@ -74,7 +73,7 @@ function beginningOf(pid: number): string | undefined {
   return statOf(pid)?.[19];
 }
 
-/** The fields from the third on: the second, a name, may hold anything. */
+/** The fields from the third on. The second is the command name, which may contain spaces and parentheses. */
 function statOf(pid: number): readonly string[] | undefined {
   return attempt(() => {
     const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
