@@ -3,7 +3,7 @@
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
-import type { Got } from "../storage/disk.ts";
+import type { Callback } from "../storage/disk.ts";
 
 /** For an operation without a result. */
 export function done(run: (done: Done) => void): Promise<void> {
@@ -11,7 +11,7 @@ export function done(run: (done: Done) => void): Promise<void> {
 }
 
 /** For an operation with a result. */
-export function got<T>(run: (got: Got<T>) => void): Promise<T> {
+export function got<T>(run: (got: Callback<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     run((error, value) => (error === undefined ? resolve(value as T) : reject(error)));
   });

@@ -10,12 +10,12 @@ import type { MachineVersion } from "../protocol/machine.ts";
 import type { Done } from "../protocol/storage.ts";
 import type { ClusterId, Viewstamp } from "../protocol/view.ts";
 import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "../storage/blocks.ts";
-import type { Disk, DiskFile, DiskReader, Got } from "../storage/disk.ts";
-import { Damage } from "../storage/faults.ts";
+import type { Callback, Disk, DiskFile, DiskReader } from "../storage/disk.ts";
+import { Corruption } from "../storage/errors.ts";
 import { temporaryName } from "../storage/names.ts";
 import { type Block, readBlock, readFileId, scanWhole } from "../storage/scan.ts";
-import { leaveRoom, SYNC_EVERY_BYTES } from "../storage/snapshot-writer.ts";
-import { errorOf, inTurn, type Step, then } from "../storage/steps.ts";
+import { checkFreeSpace, SYNC_EVERY_BYTES } from "../storage/snapshot-writer.ts";
+import { errorOf, inSequence, type Step, then } from "../storage/steps.ts";
 
 /** What a backup is of. */
 export interface BackupInfo {
@@ -89,19 +89,19 @@ export class BackupWriter {
 
   chunk(chunk: Uint8Array, done: Done): void {
     const block = this.#encoder.chunk(chunk);
-    inTurn([(next) => this.#append(block, next), (next) => this.#syncSome(next)], done);
+    inSequence([(next) => this.#append(block, next), (next) => this.#syncSome(next)], done);
   }
 
   /** A node's log may share this disk. One large sync would stall that log, and a full disk would stop the node. */
   #syncSome(done: Done): void {
     if (this.#bytes - this.#synced < SYNC_EVERY_BYTES) return done(undefined);
     this.#synced = this.#bytes;
-    this.#file!.sync((error) => (error === undefined ? leaveRoom(this.#disk, done) : done(error)));
+    this.#file!.sync((error) => (error === undefined ? checkFreeSpace(this.#disk, done) : done(error)));
   }
 
   finish(info: BackupInfo, done: Done): void {
     const file = this.#file!;
-    inTurn(
+    inSequence(
       [
         (next) => this.#append(this.#encoder.end(info), next),
         (next) => file.sync(next),
@@ -123,7 +123,7 @@ export class BackupWriter {
       (next) => this.#close(() => next(undefined)),
       (next) => (this.#isMade ? this.#disk.remove(this.#temporary, next) : next(undefined)),
     ];
-    inTurn(steps, done);
+    inSequence(steps, done);
   }
 
   #close(next: Done): void {
@@ -149,7 +149,7 @@ export interface Backup {
 }
 
 /** Verifies the whole file. Fails with `Corruption` if it is corrupt or incomplete. */
-export function readBackup(disk: DiskReader, name: string, bytes: number, done: Got<Backup>): void {
+export function readBackup(disk: DiskReader, name: string, bytes: number, done: Callback<Backup>): void {
   const failed: Done = (error) => done(error, undefined);
   let last = new Uint8Array(0);
   const offsets: number[] = [];
@@ -169,17 +169,17 @@ export function readBackup(disk: DiskReader, name: string, bytes: number, done: 
           const end = parse(endSchema, decodeValue(last), "backup");
           if (end.chunks === offsets.length - 1) info = end.info;
         });
-        if (fault !== undefined || info === undefined) return failed(new Damage(`${name} is incomplete`));
+        if (fault !== undefined || info === undefined) return failed(new Corruption(`${name} is incomplete`));
         done(undefined, { info, name, id, offsets: offsets.slice(0, -1), bytes });
       }),
     ),
   );
 }
 
-export function readBackupChunk(disk: DiskReader, backup: Backup, index: number, done: Got<Uint8Array>): void {
+export function readBackupChunk(disk: DiskReader, backup: Backup, index: number, done: Callback<Uint8Array>): void {
   const { name, id, offsets, bytes } = backup;
   readBlock(disk, { name, id, from: offsets[index]!, limit: bytes }, (error, block) => {
-    const fault = error ?? (block === undefined ? new Damage(`chunk ${index} of ${name} is corrupt`) : undefined);
+    const fault = error ?? (block === undefined ? new Corruption(`chunk ${index} of ${name} is corrupt`) : undefined);
     done(fault, block?.content);
   });
 }

@@ -4,21 +4,21 @@
  * @module
  */
 import type { ClusterId, Incarnation } from "../protocol/view.ts";
-import type { DiskReader, Got } from "../storage/disk.ts";
+import type { Callback, DiskReader } from "../storage/disk.ts";
 import { type Inventory, segmentName } from "../storage/names.ts";
-import type { LogRecord, SnapshotNote } from "../storage/records.ts";
-import { inTurn, type Step } from "../storage/steps.ts";
+import type { LogRecord, SnapshotRef } from "../storage/records.ts";
+import { inSequence, type Step } from "../storage/steps.ts";
 import { type Piece, survey } from "./survey.ts";
 
-export interface Naming {
-  readonly note: SnapshotNote;
+export interface SnapshotMention {
+  readonly note: SnapshotRef;
   /** The cluster of the segment that holds the record, if known. */
   readonly clusterId: ClusterId | undefined;
 }
 
 export interface Mentions {
   /** In log order. */
-  readonly snapshots: readonly Naming[];
+  readonly snapshots: readonly SnapshotMention[];
   /** There are several if a file was copied here from another cluster. */
   readonly clusters: ReadonlySet<ClusterId>;
   /** The highest seqno; 0 if there is none. */
@@ -29,13 +29,20 @@ export interface Mentions {
  * Whether both ids are known and differ. Logs of different clusters or nodes reuse viewstamps and offsets, so those
  * cannot be compared.
  */
-export function areStrangers<Id extends ClusterId | Incarnation>(one: Id | undefined, other: Id | undefined): boolean {
+export function areDifferentIds<Id extends ClusterId | Incarnation>(
+  one: Id | undefined,
+  other: Id | undefined,
+): boolean {
   return one !== undefined && other !== undefined && one !== other;
 }
 
 /** Fails only on an I/O error. */
-export function readMentions(disk: DiskReader, { strays, segments, bytesOf }: Inventory, done: Got<Mentions>): void {
-  const notes = new Notes();
+export function readMentions(
+  disk: DiskReader,
+  { strays, segments, bytesOf }: Inventory,
+  done: Callback<Mentions>,
+): void {
+  const notes = new MentionCollector();
   const steps = [...strays, ...segments].map(segmentName).map(
     (name): Step =>
       (next) => {
@@ -43,11 +50,11 @@ export function readMentions(disk: DiskReader, { strays, segments, bytesOf }: In
         survey(disk, { name, kind: "log", bytes: bytesOf.get(name) ?? 0 }, (piece) => notes.visit(piece), next);
       },
   );
-  inTurn(steps, (error) => done(error, error === undefined ? notes : undefined));
+  inSequence(steps, (error) => done(error, error === undefined ? notes : undefined));
 }
 
-class Notes implements Mentions {
-  readonly snapshots: Naming[] = [];
+class MentionCollector implements Mentions {
+  readonly snapshots: SnapshotMention[] = [];
   readonly clusters: Set<ClusterId> = new Set();
   highest = 0;
   #clusterId: ClusterId | undefined;
@@ -77,7 +84,7 @@ class Notes implements Mentions {
     if (clusterId !== undefined) this.clusters.add(clusterId);
   }
 
-  #name(note: SnapshotNote): void {
+  #name(note: SnapshotRef): void {
     this.snapshots.push({ note, clusterId: this.#clusterId });
     this.#reach(note.at.seqno);
   }

@@ -14,10 +14,10 @@ import type { Done, DurableMachines, Storage } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, Member, View, Viewstamp } from "../protocol/view.ts";
 import { ReplicatedState } from "../rsm/state/state.ts";
 import { movedHeader } from "../rsm/state/state-chunks.ts";
-import type { Got } from "../storage/disk.ts";
+import type { Callback } from "../storage/disk.ts";
 import { readChunk } from "../storage/snapshot-reader.ts";
-import { errorOf, inTurn, type Step, then } from "../storage/steps.ts";
-import { movedEntries, movedPlace } from "./relocation.ts";
+import { errorOf, inSequence, type Step, then } from "../storage/steps.ts";
+import { movedEntries, movedViewstamp } from "./relocation.ts";
 import type { Salvaged } from "./salvage.ts";
 
 /** More entries than any cluster commits between a backup and its restoration: 2^32, days at full speed. */
@@ -41,7 +41,7 @@ export interface NewSnapshot extends ChunkList {
 
 export interface ChunkList {
   readonly count: number;
-  readonly chunk: (index: number, done: Got<Uint8Array>) => void;
+  readonly chunk: (index: number, done: Callback<Uint8Array>) => void;
 }
 
 /** The state in a backup. */
@@ -58,25 +58,25 @@ export function firstView(members: readonly Member[], last: number): View {
 }
 
 /** Each of `members` starts with the backup's state. */
-export function clusterOfCopy(
+export function clusterFromBackup(
   clusterId: ClusterId,
   { at, machines, count, chunk }: SavedState,
   members: readonly Member[],
   skip: number,
 ): NewCluster {
-  const place = movedPlace(at, skip);
+  const movedAt = movedViewstamp(at, skip);
   return {
     clusterId,
     view: firstView(members, at.vid),
     // The snapshot itself records the versions of its state.
     machines: { origin: machines, promised: [] },
-    snapshot: movedSnapshot(place, { count, chunk }),
+    snapshot: movedSnapshot(movedAt, { count, chunk }),
     entries: [],
   };
 }
 
 /** Of whose data a new cluster is made, and how. */
-export interface Remains {
+export interface SalvageOptions {
   readonly clusterId: ClusterId;
   readonly found: Salvaged;
   readonly member: Member;
@@ -98,21 +98,24 @@ export interface Remains {
  *
  * Fails with `InvalidInput` if the machines that the log starts with are unknown or missing from this build.
  */
-export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { readonly isStampedAnew: boolean }>): void {
-  const { clusterId, found, member, machine } = remains;
+export function clusterFromSalvage(
+  options: SalvageOptions,
+  done: Callback<NewCluster & { readonly isRenumbered: boolean }>,
+): void {
+  const { clusterId, found, member, machine } = options;
   const { facts, base, entries, highest } = found;
   const end = entries.at(-1) ?? base;
   const last = Math.max(facts.view?.vid ?? 0, base.vid, entries.at(-1)?.vid ?? 0);
   const stored = storedChunks(found);
   const failed: Done = (error) => done(error, undefined);
   const common = { clusterId, view: firstView([member], last) };
-  const machines = machinesKnown(found) ?? (stored === undefined ? machinesGuessed(remains) : undefined);
+  const machines = machinesKnown(found) ?? (stored === undefined ? machinesGuessed(options) : undefined);
   if (machines === undefined && stored === undefined && versionsCalled(entries).size > 0)
     return failed(unknownBeginning(entries, machine));
   const given = { ...common, machines: forEntries(machines, entries, 0) };
-  if (remains.skip === 0)
-    return done(undefined, { ...given, snapshot: atPlace(base, stored), entries, isStampedAnew: false });
-  const skip = highest - end.seqno + remains.skip;
+  if (options.skip === 0)
+    return done(undefined, { ...given, snapshot: snapshotAt(base, stored), entries, isRenumbered: false });
+  const skip = highest - end.seqno + options.skip;
   // Made first, because a failed execution leaves the machine in an unusable state.
   let begun = stored;
   const lacking = errorOf(() => {
@@ -123,21 +126,21 @@ export function clusterOfRemains(remains: Remains, done: Got<NewCluster & { read
     if (chunks !== undefined)
       return done(undefined, {
         ...given,
-        snapshot: movedSnapshot(movedPlace(end, skip), chunks),
+        snapshot: movedSnapshot(movedViewstamp(end, skip), chunks),
         entries: [],
-        isStampedAnew: false,
+        isRenumbered: false,
       });
     if (begun === undefined) return failed(lacking!);
     done(undefined, {
       ...common,
       machines: forEntries(machines, entries, skip),
-      snapshot: movedSnapshot(movedPlace(base, skip), begun),
+      snapshot: movedSnapshot(movedViewstamp(base, skip), begun),
       entries: movedEntries(entries, base, skip),
-      isStampedAnew: entries.length > 0,
+      isRenumbered: entries.length > 0,
     });
   };
   if (entries.length === 0) executed(undefined, stored);
-  else executeAll(remains, machines?.origin, stored, executed);
+  else executeAll(options, machines?.origin, stored, executed);
 }
 
 /**
@@ -155,7 +158,7 @@ export function machinesKnown({ facts, snapshot, entries }: Salvaged): DurableMa
  * so the newest version called is the oldest that executes them all. The system machine's calls hide others inside
  * them, so with these the newest versions are assumed. `undefined` unless this build has every machine that is called.
  */
-function machinesGuessed({ found: { entries }, skip, machine }: Remains): DurableMachines | undefined {
+function machinesGuessed({ found: { entries }, skip, machine }: SalvageOptions): DurableMachines | undefined {
   if (skip === 0 || machine === undefined) return undefined;
   const called = versionsCalled(entries);
   const origin = called.has(SYSTEM_MACHINE)
@@ -205,16 +208,16 @@ function storedChunks({ disk, snapshot }: Salvaged): ChunkList | undefined {
   );
 }
 
-function atPlace(at: Viewstamp, chunks: ChunkList | undefined): NewSnapshot | undefined {
+function snapshotAt(at: Viewstamp, chunks: ChunkList | undefined): NewSnapshot | undefined {
   return chunks && { at, ...chunks };
 }
 
 /** The state after all entries, or `undefined` if this build cannot execute them. */
 function executeAll(
-  { found, machine }: Remains,
+  { found, machine }: SalvageOptions,
   origin: readonly MachineVersion[] | undefined,
   stored: ChunkList | undefined,
-  done: Got<ChunkList>,
+  done: Callback<ChunkList>,
 ): void {
   if (machine === undefined) return done(undefined, undefined);
   const { base, entries } = found;
@@ -260,7 +263,7 @@ export function writeNewData(storage: Storage, cluster: NewCluster, incarnation:
   const written: Step = (next) => storage.write(records, next);
   if (snapshot === undefined) return written(done);
   const based: Step = (next) => storage.write([{ kind: "base", at: snapshot.at }], next);
-  inTurn([(next) => writeSnapshot(storage, snapshot, next), based, written], done);
+  inSequence([(next) => writeSnapshot(storage, snapshot, next), based, written], done);
 }
 
 function writeSnapshot(storage: Storage, { at, count, chunk }: NewSnapshot, done: Done): void {
@@ -294,7 +297,7 @@ function forEntries(
 
 /** The same state at another place. */
 function movedSnapshot(at: Viewstamp, { count, chunk }: ChunkList): NewSnapshot {
-  const moved = (index: number, done: Got<Uint8Array>): void =>
+  const moved = (index: number, done: Callback<Uint8Array>): void =>
     chunk(index, (error, bytes) => {
       if (error !== undefined || index > 0) return done(error, bytes);
       let header: Uint8Array | undefined;

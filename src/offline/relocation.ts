@@ -9,7 +9,7 @@ import type { Entry } from "../protocol/entry.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 
 /** The viewstamp moved by `skip`. It is at least 1.1, because a learner does not install a snapshot at the origin. */
-export function movedPlace({ vid, seqno }: Viewstamp, skip: number): Viewstamp {
+export function movedViewstamp({ vid, seqno }: Viewstamp, skip: number): Viewstamp {
   return { vid: Math.max(1, vid), seqno: Math.max(1, seqno + skip) };
 }
 
@@ -21,8 +21,8 @@ export function movedEntries(entries: readonly Entry[], base: Viewstamp, skip: n
   // The fields are listed because a `LazyEntry` has getters, which a spread would not copy.
   return entries.map(({ kind, vid, seqno, time, session, number, acknowledgedThrough, body }) => {
     const isFromLog = session.seqno > base.seqno;
-    const whose = isFromLog ? { vid: session.vid, seqno: session.seqno + skip } : session;
-    const moved = { kind, vid, seqno: seqno + skip, time, session: whose, number, acknowledgedThrough, body };
+    const movedSession = isFromLog ? { vid: session.vid, seqno: session.seqno + skip } : session;
+    const moved = { kind, vid, seqno: seqno + skip, time, session: movedSession, number, acknowledgedThrough, body };
     return makeEntry(moved);
   });
 }

@@ -4,37 +4,42 @@
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
-import type { DiskReader, Got } from "../storage/disk.ts";
-import { Damage } from "../storage/faults.ts";
+import type { Callback, DiskReader } from "../storage/disk.ts";
+import { Corruption } from "../storage/errors.ts";
 import { type Inventory, snapshotName } from "../storage/names.ts";
-import type { Facts } from "../storage/records.ts";
+import type { Metadata } from "../storage/records.ts";
 import { type StoredSnapshot, verifySnapshot } from "../storage/snapshot-reader.ts";
-import { inTurn, type Step, then } from "../storage/steps.ts";
-import { areStrangers, type Mentions, type Naming, readMentions } from "./mentions.ts";
-import { readStretches, type Stretch } from "./stretches.ts";
-import { findWholeSnapshots, type PlaceOfState } from "./whole-snapshots.ts";
+import { inSequence, type Step, then } from "../storage/steps.ts";
+import { type Fragment, readFragments } from "./fragments.ts";
+import { findIntactSnapshots, type ViewstampOfState } from "./intact-snapshots.ts";
+import { areDifferentIds, type Mentions, readMentions, type SnapshotMention } from "./mentions.ts";
 
 /** A snapshot that matches a log record. */
-export type Named = StoredSnapshot & Naming;
+export type RecordedSnapshot = StoredSnapshot & SnapshotMention;
 
 export interface Remnants {
   readonly mentions: Mentions;
-  readonly stretches: readonly Stretch[];
-  readonly named: readonly Named[];
+  readonly fragments: readonly Fragment[];
+  readonly named: readonly RecordedSnapshot[];
   /** Other intact snapshots. No readable record refers to them, or the record describes a different file. */
   readonly whole: readonly StoredSnapshot[];
 }
 
 /** Fails only on an I/O error. */
-export function findRemnants(disk: DiskReader, inventory: Inventory, placeOf: PlaceOfState, done: Got<Remnants>): void {
+export function findRemnants(
+  disk: DiskReader,
+  inventory: Inventory,
+  viewstampOf: ViewstampOfState,
+  done: Callback<Remnants>,
+): void {
   const failed: Done = (error) => done(error, undefined);
-  const findRest = (mentions: Mentions, named: readonly Named[]): void => {
+  const findRest = (mentions: Mentions, named: readonly RecordedSnapshot[]): void => {
     const snapshots = inventory.snapshots.filter((number) => named.every(({ note }) => note.number !== number));
     const found = (whole: readonly StoredSnapshot[]): void =>
-      readStretches(disk, inventory, (error, stretches) =>
-        done(error, stretches && { mentions, stretches, named, whole }),
+      readFragments(disk, inventory, (error, fragments) =>
+        done(error, fragments && { mentions, fragments, named, whole }),
       );
-    findWholeSnapshots(disk, { ...inventory, snapshots }, placeOf, then(failed, found));
+    findIntactSnapshots(disk, { ...inventory, snapshots }, viewstampOf, then(failed, found));
   };
   const findNamed = (mentions: Mentions): void =>
     findNamedSnapshots(
@@ -54,9 +59,9 @@ export function findNamedSnapshots(
   disk: DiskReader,
   { bytesOf }: Inventory,
   { snapshots }: Mentions,
-  done: Got<readonly Named[]>,
+  done: Callback<readonly RecordedSnapshot[]>,
 ): void {
-  const found: Named[] = [];
+  const found: RecordedSnapshot[] = [];
   // Each segment's checkpoint repeats the newest record.
   const namings = new Map(snapshots.map((naming) => [`${naming.note.number} ${naming.note.id}`, naming]));
   const there = [...namings.values()].filter(({ note }) => bytesOf.has(snapshotName(note.number)));
@@ -65,28 +70,28 @@ export function findNamedSnapshots(
       (next) =>
         verifySnapshot(disk, note, bytesOf.get(snapshotName(note.number)), (error, snapshot) => {
           if (snapshot !== undefined) found.push({ ...snapshot, clusterId });
-          next(error instanceof Damage ? undefined : error);
+          next(error instanceof Corruption ? undefined : error);
         }),
   );
-  inTurn(steps, (error) => done(error, error === undefined ? found : undefined));
+  inSequence(steps, (error) => done(error, error === undefined ? found : undefined));
 }
 
 /** The newest snapshot that a log with this metadata may continue from. */
-export function newestFor({ identity }: Facts, named: readonly Named[]): Named | undefined {
-  return named.findLast(({ clusterId }) => !areStrangers(clusterId, identity?.clusterId));
+export function newestFor({ identity }: Metadata, named: readonly RecordedSnapshot[]): RecordedSnapshot | undefined {
+  return named.findLast(({ clusterId }) => !areDifferentIds(clusterId, identity?.clusterId));
 }
 
 /**
  * The snapshots that a fragment may continue from, least trusted first. `undefined` stands for the start of the log.
  */
-export function beginningsOf(remnants: Remnants, facts: Facts): (StoredSnapshot | undefined)[] {
-  const lone = remnants.whole.findLast((snapshot) => !isSpokenOf(remnants, snapshot));
+export function beginningsOf(remnants: Remnants, facts: Metadata): (StoredSnapshot | undefined)[] {
+  const lone = remnants.whole.findLast((snapshot) => !isMentioned(remnants, snapshot));
   const named = newestFor(facts, remnants.named);
   return [...(lone === undefined ? [] : [lone]), undefined, ...(named === undefined ? [] : [named])];
 }
 
 /** Warnings for the operator, given that the recovery uses the snapshot `taken`. */
-export function doubtsOf(remnants: Remnants, taken: StoredSnapshot | undefined): string[] {
+export function warningsOf(remnants: Remnants, taken: StoredSnapshot | undefined): string[] {
   const { clusters } = remnants.mentions;
   const mixed = `the log has files of several clusters (${[...clusters].join(", ")}). Remove the files that do not belong to this node`;
   const snapshots = remnants.whole.flatMap((snapshot) => {
@@ -94,7 +99,7 @@ export function doubtsOf(remnants: Remnants, taken: StoredSnapshot | undefined):
     const name = snapshotName(number);
     if (snapshot === taken)
       return [`no readable log record refers to ${name}. If it was copied here from elsewhere, remove it`];
-    if (!isSpokenOf(remnants, snapshot)) return [];
+    if (!isMentioned(remnants, snapshot)) return [];
     return [
       `${name} was not used: it is an intact snapshot at ${at.vid}.${at.seqno}, but not the one that the log refers to. ` +
         "If the log was copied here from elsewhere, remove the log",
@@ -103,6 +108,6 @@ export function doubtsOf(remnants: Remnants, taken: StoredSnapshot | undefined):
   return clusters.size > 1 ? [mixed, ...snapshots] : snapshots;
 }
 
-function isSpokenOf({ mentions }: Remnants, { note }: StoredSnapshot): boolean {
+function isMentioned({ mentions }: Remnants, { note }: StoredSnapshot): boolean {
   return mentions.snapshots.some((naming) => naming.note.number === note.number);
 }

@@ -5,8 +5,8 @@
  */
 import type { Done } from "../protocol/storage.ts";
 import { type FileId, type FileKind, HEAD_BYTES, ID_BYTES, ID_OFFSET } from "../storage/blocks.ts";
-import type { DiskReader, Got } from "../storage/disk.ts";
-import { Damage, OtherKind, Unreadable } from "../storage/faults.ts";
+import type { Callback, DiskReader } from "../storage/disk.ts";
+import { Corruption, OtherKind, Unreadable } from "../storage/errors.ts";
 import { type Checkpoint, type LogRecord, readRecords } from "../storage/records.ts";
 import {
   type Block,
@@ -26,7 +26,7 @@ export interface Piece {
   readonly offset: number;
   readonly bytes: number;
   readonly content: /** An intact block: its checksum, offset and file id are right. */
-    | { readonly type: "block"; readonly mark: number; readonly records: readonly LogRecord[] }
+    | { readonly type: "block"; readonly watermark: number; readonly records: readonly LogRecord[] }
     /** The first block of a segment. */
     | { readonly type: "checkpoint"; readonly checkpoint: Checkpoint }
     /** The zeros at the end of a segment whose format allows them. */
@@ -47,7 +47,7 @@ export interface Surveyed {
 export function survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) => void, done: Done): void {
   readFileHead(disk, file.name, file.kind, (error, head) => {
     if (head !== undefined) return walk(disk, file, head, visit, done);
-    if (!(error instanceof Damage)) return done(error);
+    if (!(error instanceof Corruption)) return done(error);
     if (error instanceof Unreadable) {
       visit({ offset: 0, bytes: file.bytes, content: { type: "unreadable", why: error.message } });
       return done(undefined);
@@ -60,15 +60,15 @@ export function survey(disk: DiskReader, file: Surveyed, visit: (piece: Piece) =
         return walk(disk, file, { id: known, isPadded: file.kind === "log" }, visit, done);
       }
       // Without the file id, a block cannot be distinguished from user data that looks like one.
-      const isDamage = failure === undefined || failure instanceof Damage;
-      if (isDamage) bad(file.bytes);
-      done(isDamage ? undefined : failure);
+      const isCorruption = failure === undefined || failure instanceof Corruption;
+      if (isCorruption) bad(file.bytes);
+      done(isCorruption ? undefined : failure);
     });
   });
 }
 
 /** Every block repeats the file id, so an intact first block can stand in for a corrupt header. */
-function idOfFirstBlock(disk: DiskReader, { name, bytes: limit }: Surveyed, done: Got<FileId | undefined>): void {
+function idOfFirstBlock(disk: DiskReader, { name, bytes: limit }: Surveyed, done: Callback<FileId | undefined>): void {
   disk.read(name, HEAD_BYTES + ID_OFFSET, ID_BYTES, (error, id) => {
     if (error !== undefined || id!.length < ID_BYTES) return done(error, undefined);
     readBlock(disk, { name, id: id!, from: HEAD_BYTES, limit }, (failure, block) =>
@@ -141,12 +141,12 @@ function walk(
   goOn(HEAD_BYTES);
 }
 
-function pieceOf(kind: FileKind, { offset, bytes, mark, content }: Block): Piece {
-  let read: Piece["content"] = { type: "block", mark, records: [] };
+function pieceOf(kind: FileKind, { offset, bytes, watermark, content }: Block): Piece {
+  let read: Piece["content"] = { type: "block", watermark, records: [] };
   const fault = errorOf(() => {
     if (kind !== "log") return;
     if (offset === HEAD_BYTES) read = { type: "checkpoint", checkpoint: decodeCheckpoint(content) };
-    else read = { type: "block", mark, records: [...readRecords(content)] };
+    else read = { type: "block", watermark, records: [...readRecords(content)] };
   });
   return { offset, bytes, content: fault === undefined ? read : { type: "bad", why: fault.message } };
 }

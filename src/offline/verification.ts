@@ -4,23 +4,23 @@
  */
 import type { Done, SnapshotInfo } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, Viewstamp } from "../protocol/view.ts";
-import type { DiskReader, Got } from "../storage/disk.ts";
+import type { Callback, DiskReader } from "../storage/disk.ts";
 import { examine, type Finding, hasBegun } from "../storage/examination.ts";
-import { readMark } from "../storage/mark.ts";
 import {
   type Inventory,
-  kindOfAside,
-  markName,
+  kindOfQuarantined,
   NOTE_NAME,
   RESULT_NAME,
   segmentName,
   snapshotName,
+  watermarkName,
 } from "../storage/names.ts";
-import { isOfMember } from "../storage/remembered.ts";
 import { readResult } from "../storage/result-file.ts";
 import { readSegmentHead } from "../storage/segment.ts";
 import { infoOf } from "../storage/snapshot-reader.ts";
-import { inTurn, then } from "../storage/steps.ts";
+import { inSequence, then } from "../storage/steps.ts";
+import { isOfMember } from "../storage/stored-state.ts";
+import { readWatermark } from "../storage/watermark.ts";
 import { type Piece, type Surveyed, survey } from "./survey.ts";
 
 /** A byte range that holds no valid data. */
@@ -91,23 +91,23 @@ export interface Verification {
 export type PieceVisitor = (file: string, piece: Piece) => void;
 
 /** Reads every file and changes nothing. `visit` is called for each piece. */
-export function verify(disk: DiskReader, visit: PieceVisitor, done: Got<Verification>): void {
+export function verify(disk: DiskReader, visit: PieceVisitor, done: Callback<Verification>): void {
   const failed: Done = (error) => done(error, undefined);
   examine(
     disk,
     { keepsEntries: false },
     then(failed, (finding) => {
-      boundsOf(disk, finding, (limits, marked) => {
+      boundsOf(disk, finding, (limits, durableBytes) => {
         const files: FileReport[] = [];
         const names = [...finding.files.bytesOf].sort(([a], [b]) => (a < b ? -1 : 1));
         const steps = names.map(([name, bytes]) => (next: Done) => {
-          const file = { name, bytes, limit: limits.get(name), marked: marked.get(name) ?? 0 };
+          const file = { name, bytes, limit: limits.get(name), durableBytes: durableBytes.get(name) ?? 0 };
           inspect(disk, file, finding, visit, (error, report) => {
             if (report !== undefined) files.push(report);
             next(error);
           });
         });
-        inTurn(steps, (error) => {
+        inSequence(steps, (error) => {
           if (error === undefined) done(undefined, conclude(finding, files));
           else failed(error);
         });
@@ -124,13 +124,13 @@ type Bounds = ReadonlyMap<string, number>;
 function boundsOf(
   disk: DiskReader,
   { inventory, verdict }: Finding,
-  done: (limits: Bounds, marked: Bounds) => void,
+  done: (limits: Bounds, durableBytes: Bounds) => void,
 ): void {
   limitsOf(disk, inventory, (limits) => {
     // A running node's watermark may be newer than the measured file sizes, so it is only used to locate corruption.
     if (verdict.type !== "damaged") return done(limits, new Map());
-    readMark(disk, inventory, (_, mark) => {
-      done(limits, new Map(mark === undefined ? [] : [[segmentName(mark.number), mark.bytes]]));
+    readWatermark(disk, inventory, (_, watermark) => {
+      done(limits, new Map(watermark === undefined ? [] : [[segmentName(watermark.number), watermark.bytes]]));
     });
   });
 }
@@ -144,7 +144,7 @@ function limitsOf(disk: DiskReader, { segments, bytesOf }: Inventory, done: (lim
       next(undefined);
     });
   });
-  inTurn(steps, () => done(limits));
+  inSequence(steps, () => done(limits));
 }
 
 interface Inspected {
@@ -152,7 +152,7 @@ interface Inspected {
   readonly bytes: number;
   readonly limit: number | undefined;
   /** The file is known to have been durable up to this offset. */
-  readonly marked: number;
+  readonly durableBytes: number;
 }
 
 function inspect(
@@ -160,7 +160,7 @@ function inspect(
   file: Inspected,
   finding: Finding,
   visit: PieceVisitor,
-  done: Got<FileReport>,
+  done: Callback<FileReport>,
 ): void {
   const { name, bytes } = file;
   const use = useOf(name, finding);
@@ -201,20 +201,20 @@ function useOf(name: string, { inventory, files, note, verdict }: Finding): Use 
   const before = verdict.type === "sound" ? "left over" : "sound";
   if (named(inventory.strays, segmentName)) return { kind: "log", state: before, isLast };
   if (named(inventory.snapshots, snapshotName)) {
-    const newest = verdict.type === "sound" ? verdict.replayed.remembered.facts.snapshot?.number : undefined;
+    const newest = verdict.type === "sound" ? verdict.replayed.stored.facts.snapshot?.number : undefined;
     const isNeedless = verdict.type === "sound" && (newest === undefined || name !== snapshotName(newest));
     return { kind: "snapshot", state: isNeedless ? "left over" : "sound", isLast };
   }
-  if (named(inventory.marks, markName)) return { kind: "mark", state: "sound", isLast };
+  if (named(inventory.watermarks, watermarkName)) return { kind: "mark", state: "sound", isLast };
   if (files.hasNote && name === NOTE_NAME) return { kind: "note", state: "sound", isLast };
-  const aside = kindOfAside(name);
-  if (aside !== undefined) return { kind: aside, state: "set aside", isLast };
+  const quarantinedKind = kindOfQuarantined(name);
+  if (quarantinedKind !== undefined) return { kind: quarantinedKind, state: "set aside", isLast };
   // The quarantine note covers this file, but a crash came before the file was renamed.
   if (note !== undefined && named([...files.strays, ...files.segments], segmentName))
     return { kind: "log", state: "set aside", isLast };
   if (note !== undefined && named(files.snapshots, snapshotName))
     return { kind: "snapshot", state: "set aside", isLast };
-  if (note !== undefined && named(files.marks, markName)) return { kind: "mark", state: "set aside", isLast };
+  if (note !== undefined && named(files.watermarks, watermarkName)) return { kind: "mark", state: "set aside", isLast };
   return { kind: undefined, state: files.temporary.includes(name) ? "left over" : "foreign", isLast };
 }
 
@@ -223,7 +223,7 @@ class Tally {
   #blocks = 0;
   #records = 0;
   #entries = 0;
-  #highestMark = 0;
+  #highestWatermark = 0;
   #paddingAt: number | undefined;
   readonly #bad: { readonly offset: number; readonly bytes: number; readonly why: string; isUnreadable: boolean }[] =
     [];
@@ -239,27 +239,27 @@ class Tally {
     }
     this.#blocks++;
     if (content.type === "checkpoint") return;
-    this.#highestMark = Math.max(this.#highestMark, content.mark);
+    this.#highestWatermark = Math.max(this.#highestWatermark, content.watermark);
     this.#records += content.records.length;
     for (const record of content.records) if (record.kind === "append") this.#entries += record.entries.length;
   }
 
-  report({ name, bytes, limit, marked }: Inspected, { kind, state, isLast }: Use): FileReport {
-    const highestMark = Math.max(this.#highestMark, marked);
+  report({ name, bytes, limit, durableBytes }: Inspected, { kind, state, isLast }: Use): FileReport {
+    const highestWatermark = Math.max(this.#highestWatermark, durableBytes);
     const faults = this.#bad.map(({ isUnreadable, ...bad }): Fault => {
       const isUnused = state === "left over" || kind === "mark" || (limit !== undefined && bad.offset >= limit);
       if (isUnused) return { ...bad, what: "unused" };
       return {
         ...bad,
-        what: isLast && !isUnreadable && bad.offset > 0 && highestMark <= bad.offset ? "torn" : "damaged",
+        what: isLast && !isUnreadable && bad.offset > 0 && highestWatermark <= bad.offset ? "torn" : "damaged",
       };
     });
     // The next checkpoint records a segment's length. For the last segment, the watermark does.
-    const least = isLast ? marked : (limit ?? 0);
+    const minBytes = isLast ? durableBytes : (limit ?? 0);
     const end = this.#paddingAt ?? bytes;
-    if (least > end) {
-      const why = least > bytes ? "the file is truncated" : "zeros in the place of data";
-      faults.push({ offset: end, bytes: least - end, what: "damaged", why });
+    if (minBytes > end) {
+      const why = minBytes > bytes ? "the file is truncated" : "zeros in the place of data";
+      faults.push({ offset: end, bytes: minBytes - end, what: "damaged", why });
     }
     const has = (what: Fault["what"]): boolean => faults.some((fault) => fault.what === what);
     const sound = has("torn") ? "torn" : "sound";
@@ -280,14 +280,14 @@ function judgementOf(finding: Finding, files: readonly FileReport[]): Pick<Verif
   if (note !== undefined && !hasBegun(verdict)) return { verdict: "aside", reason: note.reason };
   if (verdict.type === "empty") return { verdict: "empty", reason: "there is no data" };
   const { last, end } = verdict.replayed;
-  const isMarked = files.some(
-    ({ name, state }) => finding.inventory.marks.map(markName).includes(name) && state === "sound",
+  const hasWatermark = files.some(
+    ({ name, state }) => finding.inventory.watermarks.map(watermarkName).includes(name) && state === "sound",
   );
   const faults = files.find(({ name }) => name === last.name)?.faults ?? [];
   const torn = faults[0]?.offset === end ? faults.at(-1) : undefined;
   const tornBytes = torn === undefined ? 0 : torn.offset + torn.bytes - end;
   // Without a watermark, padding cannot be told from a last write that was zeroed.
-  const excess = last.isPadded && isMarked ? tornBytes : (finding.inventory.bytesOf.get(last.name) ?? 0) - end;
+  const excess = last.isPadded && hasWatermark ? tornBytes : (finding.inventory.bytesOf.get(last.name) ?? 0) - end;
   // Negative if a running node has grown the file since it was measured.
   if (excess <= 0) {
     // In intact data, only the watermark file or an obsolete quarantine note can be corrupt.
@@ -297,7 +297,7 @@ function judgementOf(finding: Finding, files: readonly FileReport[]): Pick<Verif
       : "the watermark file is corrupt and will be rebuilt at the next start; no data is lost";
     return { verdict: "sound", reason };
   }
-  const which = isMarked
+  const which = hasWatermark
     ? "that were never acknowledged"
     : "that may have been acknowledged (the watermark file is missing or corrupt)";
   return {
@@ -309,17 +309,17 @@ function judgementOf(finding: Finding, files: readonly FileReport[]): Pick<Verif
 function summaryOf({ verdict }: Finding): Summary | undefined {
   if (verdict.type !== "sound") return undefined;
   const { replayed, snapshot } = verdict;
-  const { remembered } = replayed;
-  const { facts } = remembered;
+  const { stored } = replayed;
+  const { facts } = stored;
   // A snapshot that replaces the log is the log's base, even before the `base` record is written.
-  const replacedAt = snapshot !== undefined && remembered.isReplacedBy(snapshot.note.at) ? snapshot.note.at : undefined;
+  const replacedAt = snapshot !== undefined && stored.isReplacedBy(snapshot.note.at) ? snapshot.note.at : undefined;
   return {
     incarnation: facts.identity?.incarnation,
     clusterId: facts.identity?.clusterId,
     vid: facts.view?.vid ?? 0,
     isMember: isOfMember(facts),
-    base: replacedAt ?? remembered.base,
-    end: replacedAt ?? remembered.end,
+    base: replacedAt ?? stored.base,
+    end: replacedAt ?? stored.end,
     snapshot: snapshot === undefined ? undefined : infoOf(snapshot),
   };
 }

@@ -10,7 +10,7 @@ import { type LogRecord, writeRecord } from "./records.ts";
 /** A block of this size takes no further record. A reader decodes a block in one step, so this bounds the pause. */
 const FULL_BYTES = 64 << 10;
 /** A buffer that has grown beyond this is released after its batch. */
-const KEPT_BYTES = 4 << 20;
+const MAX_BUFFER_BYTES = 4 << 20;
 const EMPTY_HEAD = new Uint8Array(BLOCK_HEAD_BYTES);
 
 export class Batch {
@@ -19,7 +19,7 @@ export class Batch {
   #starts: number[] = [];
 
   clear(): void {
-    if (this.#writer.capacity > KEPT_BYTES) this.#writer = new Writer();
+    if (this.#writer.capacity > MAX_BUFFER_BYTES) this.#writer = new Writer();
     this.#writer.reset();
     this.#starts = [];
   }
@@ -35,11 +35,11 @@ export class Batch {
    * The bytes to append at `offset`, valid until the next call. Without records, they are one empty block that carries
    * the watermark.
    */
-  finish(id: FileId, offset: number, mark: number): Uint8Array {
+  finish(id: FileId, offset: number, watermark: number): Uint8Array {
     if (this.#starts.length === 0) this.#beginBlock();
     const bytes = this.#writer.peek();
     this.#starts.forEach((start, index) => {
-      sealBlock(bytes, start, this.#starts[index + 1] ?? bytes.length, id, offset + start, mark);
+      sealBlock(bytes, start, this.#starts[index + 1] ?? bytes.length, id, offset + start, watermark);
     });
     return bytes;
   }

@@ -10,7 +10,7 @@
  */
 import { f64At, putF64, putU32, u32At } from "../protocol/codec/bytes.ts";
 import { crc32 } from "../util/crc32.ts";
-import { Newer } from "./faults.ts";
+import { NewerFormat } from "./errors.ts";
 
 const MAGIC = [0x56, 0x53, 0x54, 0x41, 0x4d, 0x50];
 /** Since format 2, a segment records its own number. */
@@ -59,7 +59,8 @@ export function headOf(kind: FileKind, id: FileId, isPadded = false): Uint8Array
 export function readHead(bytes: Uint8Array, kind: FileKind): FileId | undefined {
   if (!isHead(bytes)) return undefined;
   const newest = bytes[6] === KINDS.log ? PADDED_FORMAT : FORMAT;
-  if (bytes[7]! > newest) throw new Newer(`it has file format ${bytes[7]}, and this version reads format ${newest}`);
+  if (bytes[7]! > newest)
+    throw new NewerFormat(`it has file format ${bytes[7]}, and this version reads format ${newest}`);
   return bytes[6] === KINDS[kind] ? bytes.slice(8, 16) : undefined;
 }
 
@@ -86,26 +87,26 @@ export function sealBlock(
   end: number,
   id: FileId,
   offset: number,
-  mark: number,
+  watermark: number,
 ): void {
   putU32(target, start + 4, end - start - BLOCK_HEAD_BYTES);
   target.set(id, start + ID_OFFSET);
   putF64(target, start + 16, offset);
-  putF64(target, start + 24, mark);
+  putF64(target, start + 24, watermark);
   putU32(target, start, crc32(target, start + 4, end));
 }
 
 /** A single block around `content`. */
-export function blockOf(content: Uint8Array, id: FileId, offset: number, mark: number): Uint8Array {
+export function blockOf(content: Uint8Array, id: FileId, offset: number, watermark: number): Uint8Array {
   const block = new Uint8Array(BLOCK_HEAD_BYTES + content.length);
   block.set(content, BLOCK_HEAD_BYTES);
-  sealBlock(block, 0, block.length, id, offset, mark);
+  sealBlock(block, 0, block.length, id, offset, watermark);
   return block;
 }
 
 /** `more`: the block is `bytes` long, and the buffer holds only a part of it. */
 export type Parsed =
-  | { readonly type: "block"; readonly content: Uint8Array; readonly mark: number; readonly bytes: number }
+  | { readonly type: "block"; readonly content: Uint8Array; readonly watermark: number; readonly bytes: number }
   | { readonly type: "more"; readonly bytes: number }
   | { readonly type: "bad" };
 
@@ -117,10 +118,10 @@ export function parseBlock(bytes: Uint8Array, at: number, id: FileId, offset: nu
   if (at + BLOCK_HEAD_BYTES > bytes.length) return { type: "more", bytes: BLOCK_HEAD_BYTES };
   const length = u32At(bytes, at + 4);
   const size = BLOCK_HEAD_BYTES + length;
-  const mark = f64At(bytes, at + 24);
+  const watermark = f64At(bytes, at + 24);
   if (length > MAX_CONTENT_BYTES || offset + size > limit || f64At(bytes, at + 16) !== offset) return BAD;
   for (let index = 0; index < ID_BYTES; index++) if (bytes[at + ID_OFFSET + index] !== id[index]) return BAD;
   if (at + size > bytes.length) return { type: "more", bytes: size };
   if (u32At(bytes, at) !== crc32(bytes, at + 4, at + size)) return BAD;
-  return { type: "block", content: bytes.subarray(at + BLOCK_HEAD_BYTES, at + size), mark, bytes: size };
+  return { type: "block", content: bytes.subarray(at + BLOCK_HEAD_BYTES, at + size), watermark, bytes: size };
 }

@@ -10,7 +10,7 @@
 import type { Done } from "../protocol/storage.ts";
 
 /** A callback that receives either an error or a value. */
-export type Got<T> = (error: Error | undefined, value: T | undefined) => void;
+export type Callback<T> = (error: Error | undefined, value: T | undefined) => void;
 
 export interface FileInfo {
   readonly name: string;
@@ -38,12 +38,12 @@ export interface DiskReader {
   /** Shown in error messages. */
   readonly name: string;
   /** All files except lock files, in any order. */
-  list(done: Got<readonly FileInfo[]>): void;
+  list(done: Callback<readonly FileInfo[]>): void;
   /**
    * Reads `length` bytes from `offset`, or fewer at the end of the file. The caller owns the result. `Unreadable` means
    * that the disk has lost some of the bytes, which counts as corruption. Other errors say nothing about the data.
    */
-  read(name: string, offset: number, length: number, done: Got<Uint8Array>): void;
+  read(name: string, offset: number, length: number, done: Callback<Uint8Array>): void;
 }
 
 export interface Disk extends DiskReader {
@@ -56,14 +56,14 @@ export interface Disk extends DiskReader {
   readonly isSeized?: boolean;
   unlock(done: Done): void;
   /** Creates an empty file. Fails if the name is taken. */
-  create(name: string, done: Got<DiskFile>): void;
+  create(name: string, done: Callback<DiskFile>): void;
   /** Opens a file that exists. */
-  open(name: string, done: Got<DiskFile>): void;
+  open(name: string, done: Callback<DiskFile>): void;
   /** Atomically replaces `to`. An open file stays open under its new name. */
   rename(from: string, to: string, done: Done): void;
   remove(name: string, done: Done): void;
   /** Makes creations, renames and removals durable. */
   syncDirectory(done: Done): void;
   /** The free space in bytes, as far as it is known. */
-  room?(done: Got<number>): void;
+  freeBytes?(done: Callback<number>): void;
 }

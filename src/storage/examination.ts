@@ -5,14 +5,14 @@
  */
 import type { Done } from "../protocol/storage.ts";
 import type { ClusterId } from "../protocol/view.ts";
-import type { DiskReader, Got } from "./disk.ts";
-import { Damage } from "./faults.ts";
+import type { Callback, DiskReader } from "./disk.ts";
+import { Corruption } from "./errors.ts";
 import { type Inventory, snapshotName, takeInventory } from "./names.ts";
-import type { Remembered } from "./remembered.ts";
+import { type QuarantineNote, readNote } from "./quarantine.ts";
 import { Replay, type Replayed } from "./replay.ts";
-import { type Note, readNote } from "./set-aside.ts";
 import { type StoredSnapshot, verifySnapshot } from "./snapshot-reader.ts";
 import { then } from "./steps.ts";
+import type { StoredState } from "./stored-state.ts";
 
 export type Verdict =
   /** There is no data, or all of it is quarantined. */
@@ -27,7 +27,7 @@ export interface Finding {
   readonly files: Inventory;
   /** The files that the quarantine note does not cover. */
   readonly inventory: Inventory;
-  readonly note: Note | undefined;
+  readonly note: QuarantineNote | undefined;
   readonly verdict: Verdict;
 }
 
@@ -37,15 +37,15 @@ export interface ExamineOptions {
 }
 
 /** Fails on an I/O error, or if a later release wrote the data. */
-export function examine(disk: DiskReader, { keepsEntries }: ExamineOptions, done: Got<Finding>): void {
+export function examine(disk: DiskReader, { keepsEntries }: ExamineOptions, done: Callback<Finding>): void {
   const failed: Done = (error) => done(error, undefined);
   disk.list(
     then(failed, (list) => {
       const files = takeInventory(list);
       findNote(disk, files, (error, note) => {
-        const inventory = note === undefined ? files : withoutAside(files, note);
+        const inventory = note === undefined ? files : withoutQuarantined(files, note);
         const conclude = (verdict: Verdict): void => done(undefined, { files, inventory, note, verdict });
-        if (error instanceof Damage) examineWithoutNote(disk, files, error.message, keepsEntries, done);
+        if (error instanceof Corruption) examineWithoutNote(disk, files, error.message, keepsEntries, done);
         else if (error !== undefined) failed(error);
         else judge(disk, inventory, keepsEntries, then(failed, conclude));
       });
@@ -53,11 +53,11 @@ export function examine(disk: DiskReader, { keepsEntries }: ExamineOptions, done
   );
 }
 
-function findNote(disk: DiskReader, files: Inventory, done: Got<Note>): void {
+function findNote(disk: DiskReader, files: Inventory, done: Callback<QuarantineNote>): void {
   if (files.hasNote) readNote(disk, files, done);
   else
     done(
-      files.lastAside > 0 ? new Damage("the note that describes the quarantined data is missing") : undefined,
+      files.lastQuarantine > 0 ? new Corruption("the note that describes the quarantined data is missing") : undefined,
       undefined,
     );
 }
@@ -71,16 +71,16 @@ function examineWithoutNote(
   files: Inventory,
   reason: string,
   keepsEntries: boolean,
-  done: Got<Finding>,
+  done: Callback<Finding>,
 ): void {
   const failed: Done = (error) => done(error, undefined);
-  const note: Note = { clusterId: undefined, reason, from: files.lastAside };
-  const inventory = withoutAside(files, note);
+  const note: QuarantineNote = { clusterId: undefined, reason, from: files.lastQuarantine };
+  const inventory = withoutQuarantined(files, note);
   const condemn = (clusterId: ClusterId | undefined): void => {
     done(undefined, { files, inventory: files, note: undefined, verdict: { type: "damaged", reason, clusterId } });
   };
   const conclude = (verdict: Verdict): void => {
-    if (files.lastAside > 0 && hasBegun(verdict)) done(undefined, { files, inventory, note, verdict });
+    if (files.lastQuarantine > 0 && hasBegun(verdict)) done(undefined, { files, inventory, note, verdict });
     else findCluster(disk, files, then(failed, condemn));
   };
   judge(disk, inventory, keepsEntries, then(failed, conclude));
@@ -88,35 +88,35 @@ function examineWithoutNote(
 
 /** Whether the node has received state from its cluster, or become a member, since its data was created. */
 export function hasBegun(verdict: Verdict): boolean {
-  return verdict.type === "sound" && verdict.replayed.remembered.hasBegun(verdict.snapshot !== undefined);
+  return verdict.type === "sound" && verdict.replayed.stored.hasBegun(verdict.snapshot !== undefined);
 }
 
 /** Reads the cluster id from the log, for when the quarantine note is unreadable. */
-function findCluster(disk: DiskReader, files: Inventory, done: Got<ClusterId | undefined>): void {
+function findCluster(disk: DiskReader, files: Inventory, done: Callback<ClusterId | undefined>): void {
   const replay = new Replay(disk, files, false);
   replay.run((error) => {
-    if (error === undefined || error instanceof Damage) done(undefined, replay.clusterId);
+    if (error === undefined || error instanceof Corruption) done(undefined, replay.clusterId);
     else done(error, undefined);
   });
 }
 
 /** An interrupted quarantine leaves files under their old names, so they are filtered by number. */
-function withoutAside(files: Inventory, { from }: Note): Inventory {
+function withoutQuarantined(files: Inventory, { from }: QuarantineNote): Inventory {
   return {
     ...files,
     segments: files.segments.filter((number) => number >= from),
     strays: files.strays.filter((number) => number >= from),
     snapshots: files.snapshots.filter((number) => number >= from),
-    marks: files.marks.filter((number) => number >= from),
+    watermarks: files.watermarks.filter((number) => number >= from),
   };
 }
 
-function judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean, done: Got<Verdict>): void {
-  const { segments, snapshots, marks } = inventory;
-  if (segments.length + snapshots.length + marks.length === 0) return done(undefined, { type: "empty" });
+function judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean, done: Callback<Verdict>): void {
+  const { segments, snapshots, watermarks } = inventory;
+  if (segments.length + snapshots.length + watermarks.length === 0) return done(undefined, { type: "empty" });
   const replay = new Replay(disk, inventory, keepsEntries);
   const failed: Done = (error) => {
-    if (error instanceof Damage) {
+    if (error instanceof Corruption) {
       done(undefined, { type: "damaged", reason: error.message, clusterId: replay.clusterId });
     } else done(error, undefined);
   };
@@ -125,11 +125,11 @@ function judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean, do
       findSnapshot(
         disk,
         inventory,
-        replayed.remembered,
+        replayed.stored,
         then(failed, (snapshot) => {
-          const lacking = whatLacks(replayed.remembered, snapshot);
+          const lacking = whatLacks(replayed.stored, snapshot);
           if (lacking === undefined) done(undefined, { type: "sound", replayed, snapshot });
-          else failed(new Damage(lacking));
+          else failed(new Corruption(lacking));
         }),
       ),
     ),
@@ -140,19 +140,19 @@ function judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean, do
 export function findSnapshot(
   disk: DiskReader,
   inventory: Inventory,
-  remembered: Remembered,
-  done: Got<StoredSnapshot | undefined>,
+  stored: StoredState,
+  done: Callback<StoredSnapshot | undefined>,
 ): void {
-  const note = remembered.facts.snapshot;
+  const note = stored.facts.snapshot;
   if (note === undefined) return done(undefined, undefined);
   verifySnapshot(disk, note, inventory.bytesOf.get(snapshotName(note.number)), done);
 }
 
 /** What log and snapshot lack to form a complete state; `undefined` if nothing. */
-export function whatLacks(remembered: Remembered, snapshot: StoredSnapshot | undefined): string | undefined {
-  const { base } = remembered;
+export function whatLacks(stored: StoredState, snapshot: StoredSnapshot | undefined): string | undefined {
+  const { base } = stored;
   if (base.seqno > (snapshot?.note.at.seqno ?? 0))
     return `the log begins after entry ${base.seqno}, and no snapshot covers the earlier entries`;
-  const isReplaced = snapshot !== undefined && remembered.isReplacedBy(snapshot.note.at);
-  return remembered.isComplete || isReplaced ? undefined : "segments that the log needs are missing";
+  const isReplaced = snapshot !== undefined && stored.isReplacedBy(snapshot.note.at);
+  return stored.isComplete || isReplaced ? undefined : "segments that the log needs are missing";
 }

@@ -7,14 +7,14 @@ import { ViewstampError } from "../protocol/errors.ts";
 import type { RecordedResult } from "../protocol/results.ts";
 import type { Done, DurableState, SnapshotWriter, Storage, StorageRecord } from "../protocol/storage.ts";
 import { type ClusterId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
-import type { Disk, Got } from "./disk.ts";
-import { asStorageError } from "./faults.ts";
+import type { Callback, Disk } from "./disk.ts";
+import { asStorageError } from "./errors.ts";
+import { isFull } from "./exhaustion.ts";
 import { LogWriter } from "./log-writer.ts";
 import { numberAbove, snapshotName, takeInventory } from "./names.ts";
+import { quarantineFiles } from "./quarantine.ts";
 import { type Recovered, recover } from "./recovery.ts";
 import { ResultFile, readResult } from "./result-file.ts";
-import { isFull } from "./scarcity.ts";
-import { setFilesAside } from "./set-aside.ts";
 import { readChunk, type StoredSnapshot } from "./snapshot-reader.ts";
 import { SnapshotFileWriter } from "./snapshot-writer.ts";
 import { then } from "./steps.ts";
@@ -67,12 +67,12 @@ class LogStorage implements Storage {
     let lost: Error | undefined;
     const locked: Done = (error) => {
       if (error !== undefined) return refuse(error);
-      recover(disk, randomId, (damage, recovered) => {
-        const fault = damage ?? lost;
+      recover(disk, randomId, (corruption, recovered) => {
+        const fault = corruption ?? lost;
         const refused = (): void => disk.unlock(() => refuse(fault!));
         if (recovered === undefined) return refused();
-        const { segment, mark } = recovered;
-        if (fault !== undefined) return segment.file.close(() => mark.close(refused));
+        const { segment, watermark } = recovered;
+        if (fault !== undefined) return segment.file.close(() => watermark.close(refused));
         this.#begin(recovered);
         if (!recovered.hasResult) return done(undefined, recovered.state);
         readResult(disk, (result) => done(undefined, { ...recovered.state, result }));
@@ -114,7 +114,7 @@ class LogStorage implements Storage {
     return writer;
   }
 
-  readSnapshotChunk(at: Viewstamp, index: number, done: Got<Uint8Array>): void {
+  readSnapshotChunk(at: Viewstamp, index: number, done: Callback<Uint8Array>): void {
     const { disk, defer } = this.#options;
     const stored = this.#snapshot;
     const refusal = this.#refusal ?? whyNotChunk(stored, at, index);
@@ -139,7 +139,7 @@ class LogStorage implements Storage {
         then(ended, (files) => {
           const inventory = takeInventory(files);
           const note = { clusterId, reason, from: numberAbove(inventory) };
-          setFilesAside(disk, note, randomId(), inventory, ended);
+          quarantineFiles(disk, note, randomId(), inventory, ended);
         }),
       );
     });
@@ -151,14 +151,14 @@ class LogStorage implements Storage {
     this.#finish((error) => disk.unlock((failure) => done(wrapped(error ?? failure, disk.name))));
   }
 
-  #begin({ remembered, segment, mark, snapshot, nextSnapshot }: Recovered): void {
+  #begin({ stored, segment, watermark, snapshot, nextSnapshot }: Recovered): void {
     const { disk, randomId, defer, segmentBytes = SEGMENT_BYTES, paddingBytes = 0 } = this.#options;
     const failed = (error: Error): Error => this.#fail(error);
     // A former owner's pending writes may still arrive. In a new segment they cannot, and the old one ignores bytes
     // after its end.
     const isClosed = disk.isSeized === true;
     const sizes = { segmentBytes, paddingBytes };
-    this.#log = new LogWriter({ disk, remembered, segment, isClosed, mark, ...sizes, randomId, defer, failed });
+    this.#log = new LogWriter({ disk, stored, segment, isClosed, watermark, ...sizes, randomId, defer, failed });
     this.#resultFile = new ResultFile(disk, randomId);
     this.#snapshot = snapshot;
     this.#nextSnapshot = nextSnapshot;

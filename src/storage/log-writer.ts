@@ -8,14 +8,14 @@ import { featureLevel } from "../protocol/machine-versions.ts";
 import type { Done } from "../protocol/storage.ts";
 import { Batch } from "./batch.ts";
 import type { Disk } from "./disk.ts";
-import type { MarkFile } from "./mark.ts";
+import { isFull } from "./exhaustion.ts";
 import { segmentName } from "./names.ts";
 import { PaddedFile } from "./padded-file.ts";
 import type { LogRecord } from "./records.ts";
-import type { Remembered } from "./remembered.ts";
-import { isFull } from "./scarcity.ts";
 import { makeSegment, type OpenSegment } from "./segment.ts";
-import { errorOf, inTurn, then } from "./steps.ts";
+import { errorOf, inSequence, then } from "./steps.ts";
+import type { StoredState } from "./stored-state.ts";
+import type { WatermarkFile } from "./watermark.ts";
 
 /**
  * Limits a batch. After a disk stall, copying and checksumming the whole backlog at once would block the event loop.
@@ -24,11 +24,11 @@ const BATCH_BYTES = 2 << 20;
 
 export interface LogWriterOptions {
   readonly disk: Disk;
-  readonly remembered: Remembered;
+  readonly stored: StoredState;
   readonly segment: OpenSegment;
   /** If true, the first write starts a new segment. */
   readonly isClosed: boolean;
-  readonly mark: MarkFile;
+  readonly watermark: WatermarkFile;
   /** The size at which a new segment begins. */
   readonly segmentBytes: number;
   readonly paddingBytes: number;
@@ -84,7 +84,7 @@ export class LogWriter {
   /** A log that has failed is not written to again, so it keeps its padding. */
   close(done: Done): void {
     const close = (failure?: Error): void =>
-      this.#file.close((error) => this.#options.mark.close((fault) => done(failure ?? error ?? fault)));
+      this.#file.close((error) => this.#options.watermark.close((fault) => done(failure ?? error ?? fault)));
     if (this.#failure === undefined) this.#file.trim(close);
     else close();
   }
@@ -95,8 +95,8 @@ export class LogWriter {
 
   /** The first release cannot read a padded segment, so there is none while a node could still go back to that release. */
   get #mayPad(): boolean {
-    const { paddingBytes, remembered } = this.#options;
-    const { machines } = remembered.facts;
+    const { paddingBytes, stored } = this.#options;
+    const { machines } = stored.facts;
     const hasSwitched = machines !== undefined && featureLevel(machines.origin) + featureLevel(machines.promised) > 0;
     return paddingBytes > 0 && (hasSwitched || this.#segment.isPadded);
   }
@@ -123,36 +123,36 @@ export class LogWriter {
   }
 
   #commit(waiting: readonly Waiting[]): void {
-    const { remembered, mark, defer } = this.#options;
+    const { stored, watermark, defer } = this.#options;
     this.#isBusy = true;
     this.#committing = waiting.map(({ done }) => done);
     const fault = errorOf(() => {
       for (const { records } of waiting) for (const record of records) this.#take(record);
     });
     if (fault !== undefined) return defer(() => this.#fail(fault));
-    const needless = remembered.uncalledFor;
+    const obsolete = stored.obsoleteSegments;
     const { id, number } = this.#segment;
     const file = this.#file;
     const written = this.#batch.finish(id, this.#bytes, this.#bytes);
     const bytes = this.#bytes + written.length;
-    inTurn(
+    inSequence(
       [
         (next) => file.append(written, next),
         (next) => file.sync(next),
-        (next) => mark.write({ number, id, bytes }, next),
+        (next) => watermark.write({ number, id, bytes }, next),
       ],
       (error) => {
         if (error !== undefined) return this.#fail(error);
         this.#bytes = bytes;
         this.#batch.clear();
         for (const done of this.#committing.splice(0)) done(undefined);
-        this.#remove(needless, () => this.#finished());
+        this.#remove(obsolete, () => this.#finished());
       },
     );
   }
 
   #take(record: LogRecord): void {
-    this.#options.remembered.apply(record);
+    this.#options.stored.apply(record);
     this.#batch.add(record);
   }
 
@@ -161,10 +161,10 @@ export class LogWriter {
    */
   #roll(): void {
     this.#isBusy = true;
-    const { disk, remembered, randomId } = this.#options;
+    const { disk, stored, randomId } = this.#options;
     const old = this.#segment;
     const file = this.#file;
-    const checkpoint = remembered.checkpoint(old.number + 1, this.#bytes);
+    const checkpoint = stored.checkpoint(old.number + 1, this.#bytes);
     const failed: Done = (error) => this.#fail(error!);
     makeSegment(
       disk,
@@ -175,7 +175,7 @@ export class LogWriter {
       then(failed, (made) => {
         this.#batch.add({ kind: "seal", next: made.number });
         const seal = this.#batch.finish(old.id, this.#bytes, this.#bytes);
-        inTurn(
+        inSequence(
           [
             (next) => file.trim(next),
             (next) => file.append(seal, next),
@@ -192,21 +192,21 @@ export class LogWriter {
   }
 
   #begin(segment: OpenSegment): void {
-    const { remembered } = this.#options;
-    remembered.closeSegment(this.#segment.number);
+    const { stored } = this.#options;
+    stored.closeSegment(this.#segment.number);
     this.#batch.clear();
     this.#segment = segment;
     this.#file = this.#fileOf(segment);
     this.#isClosed = false;
     this.#bytes = segment.bytes;
-    this.#remove(remembered.uncalledFor, () => this.#finished());
+    this.#remove(stored.obsoleteSegments, () => this.#finished());
   }
 
   #remove(segments: readonly number[], then: () => void): void {
-    const { disk, remembered } = this.#options;
-    inTurn(
+    const { disk, stored } = this.#options;
+    inSequence(
       segments.map((number) => (next) => {
-        remembered.forgetSegment(number);
+        stored.forgetSegment(number);
         // On a full disk even a removal can fail. A later start removes the file.
         disk.remove(segmentName(number), (fault) => next(isFull(fault) ? undefined : fault));
       }),

@@ -6,7 +6,7 @@ import { ViewstampError } from "../protocol/errors.ts";
 import type { RecordedResult } from "../protocol/results.ts";
 import type { Done, DurableState, SnapshotWriter, Storage, StorageRecord } from "../protocol/storage.ts";
 import { type ClusterId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
-import { Remembered } from "./remembered.ts";
+import { StoredState } from "./stored-state.ts";
 
 /**
  * Stores a replica's data in memory. Use it for tests, and for clusters that may lose their state.
@@ -34,7 +34,7 @@ interface MemorySnapshot {
 }
 
 class MemoryStorage implements Storage {
-  #remembered: Remembered = new Remembered();
+  #stored: StoredState = new StoredState();
   #snapshot: MemorySnapshot | undefined;
   #setAside: DurableState["setAside"];
   #result: RecordedResult | undefined;
@@ -55,7 +55,7 @@ class MemoryStorage implements Storage {
 
   write(records: readonly StorageRecord[], done: Done): void {
     this.#answer(done, () => {
-      for (const record of records) this.#remembered.apply(record);
+      for (const record of records) this.#stored.apply(record);
     });
   }
 
@@ -103,7 +103,7 @@ class MemoryStorage implements Storage {
 
   setAside(reason: string, clusterId: ClusterId | undefined, done: Done): void {
     this.#answer(done, () => {
-      this.#remembered = new Remembered();
+      this.#stored = new StoredState();
       this.#snapshot = undefined;
       this.#setAside = { clusterId, reason };
       this.#isOpen = false;
@@ -118,9 +118,9 @@ class MemoryStorage implements Storage {
 
   #load(): DurableState {
     const at = this.#snapshot?.at;
-    if (at !== undefined && this.#remembered.isReplacedBy(at)) this.#remembered.apply({ kind: "base", at });
+    if (at !== undefined && this.#stored.isReplacedBy(at)) this.#stored.apply({ kind: "base", at });
     const snapshot = at === undefined ? undefined : { at, chunks: this.#snapshot!.chunks.length };
-    const state = this.#remembered.durableState(snapshot, this.#setAside);
+    const state = this.#stored.durableState(snapshot, this.#setAside);
     return { ...state, entries: [...state.entries] };
   }
 

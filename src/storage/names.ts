@@ -7,7 +7,7 @@ export const NOTE_NAME = "set-aside";
 export const RESULT_NAME = "served-result";
 const TEMPORARY = ".tmp";
 const NUMBERED = /^(log|snapshot|mark)-(\d{8,15})$/;
-const ASIDE = /^aside-(\d+)-(log|snapshot|mark)-\d{8,15}$/;
+const QUARANTINED = /^aside-(\d+)-(log|snapshot|mark)-\d{8,15}$/;
 
 /** The kinds of files that have a number. */
 type Numbered = "log" | "snapshot" | "mark";
@@ -23,12 +23,12 @@ export interface Inventory {
   readonly strays: readonly number[];
   readonly snapshots: readonly number[];
   /** Normally one, numbered after the segment that was newest when it was created. */
-  readonly marks: readonly number[];
+  readonly watermarks: readonly number[];
   /** This library's own temporary files, left by a crash. */
   readonly temporary: readonly string[];
   readonly hasNote: boolean;
   /** The highest quarantine number; 0 if no data was ever quarantined here. */
-  readonly lastAside: number;
+  readonly lastQuarantine: number;
   readonly bytesOf: ReadonlyMap<string, number>;
 }
 
@@ -40,7 +40,7 @@ export function snapshotName(number: number): string {
   return `snapshot-${String(number).padStart(8, "0")}`;
 }
 
-export function markName(number: number): string {
+export function watermarkName(number: number): string {
   return `mark-${String(number).padStart(8, "0")}`;
 }
 
@@ -48,13 +48,13 @@ export function temporaryName(name: string): string {
   return `${name}${TEMPORARY}`;
 }
 
-export function asideName(name: string, from: number): string {
+export function quarantinedName(name: string, from: number): string {
   return `aside-${from}-${name}`;
 }
 
 /** The original kind of a quarantined file; `undefined` for any other file. */
-export function kindOfAside(name: string): Numbered | undefined {
-  return ASIDE.exec(name)?.[2] as Numbered | undefined;
+export function kindOfQuarantined(name: string): Numbered | undefined {
+  return QUARANTINED.exec(name)?.[2] as Numbered | undefined;
 }
 
 /** `isUntouched` of a directory with files of these names. */
@@ -63,8 +63,8 @@ export function areUntouched(names: readonly string[]): boolean {
 }
 
 /** Whether the directory shows no sign that a replica has ever used it. */
-export function isUntouched({ segments, strays, snapshots, marks, hasNote, lastAside }: Inventory): boolean {
-  return segments.length + strays.length + snapshots.length + marks.length + lastAside === 0 && !hasNote;
+export function isUntouched({ segments, strays, snapshots, watermarks, hasNote, lastQuarantine }: Inventory): boolean {
+  return segments.length + strays.length + snapshots.length + watermarks.length + lastQuarantine === 0 && !hasNote;
 }
 
 /** Where `recover --force` keeps the data of a directory. */
@@ -83,20 +83,20 @@ export function firstBeside(directory: string): string {
 }
 
 /** The quarantine number of a file; `undefined` if it is not quarantined. */
-export function numberOfAside(name: string): number | undefined {
-  const number = ASIDE.exec(name)?.[1];
+export function quarantineNumberOf(name: string): number | undefined {
+  const number = QUARANTINED.exec(name)?.[1];
   return number === undefined ? undefined : Number(number);
 }
 
 /** A number above all that are in use, including quarantine numbers, so that no file is overwritten. */
-export function numberAbove({ segments, snapshots, marks, lastAside }: Inventory): number {
-  return Math.max(segments.at(-1) ?? 0, snapshots.at(-1) ?? 0, marks.at(-1) ?? 0, lastAside) + 1;
+export function numberAbove({ segments, snapshots, watermarks, lastQuarantine }: Inventory): number {
+  return Math.max(segments.at(-1) ?? 0, snapshots.at(-1) ?? 0, watermarks.at(-1) ?? 0, lastQuarantine) + 1;
 }
 
 const NAMES: Readonly<Record<Numbered, (number: number) => string>> = {
   log: segmentName,
   snapshot: snapshotName,
-  mark: markName,
+  mark: watermarkName,
 };
 
 /**
@@ -124,10 +124,10 @@ export function takeInventory(files: readonly { readonly name: string; readonly 
     segments: segments.slice(Math.max(0, begin)),
     strays: segments.slice(0, Math.max(0, begin)),
     snapshots: numbers("snapshot"),
-    marks: numbers("mark"),
+    watermarks: numbers("mark"),
     temporary: names.filter(isTemporary),
     hasNote: names.includes(NOTE_NAME),
-    lastAside: Math.max(0, ...names.map((name) => numberOfAside(name) ?? 0)),
+    lastQuarantine: Math.max(0, ...names.map((name) => quarantineNumberOf(name) ?? 0)),
     bytesOf: new Map(files.map(({ name, bytes }) => [name, bytes])),
   };
 }

@@ -2,18 +2,18 @@
  * Creates a small file atomically: writes it under a temporary name, syncs it, renames it and syncs the directory.
  * @module
  */
-import type { Disk, DiskFile, Got } from "./disk.ts";
+import type { Callback, Disk, DiskFile } from "./disk.ts";
 import { temporaryName } from "./names.ts";
-import { inTurn, then } from "./steps.ts";
+import { inSequence, then } from "./steps.ts";
 
 /** Gives the file still open. After an error the file is closed. */
-export function makeFile(disk: Disk, name: string, bytes: Uint8Array, done: Got<DiskFile>): void {
+export function makeFile(disk: Disk, name: string, bytes: Uint8Array, done: Callback<DiskFile>): void {
   const temporary = temporaryName(name);
   const failed = (error: Error | undefined): void => done(error, undefined);
   disk.create(
     temporary,
     then(failed, (file) =>
-      inTurn(
+      inSequence(
         [
           (next) => file.append(bytes, next),
           (next) => file.sync(next),

@@ -5,8 +5,8 @@
  */
 import type { Done } from "../protocol/storage.ts";
 import type { DiskFile } from "./disk.ts";
-import { isFull } from "./scarcity.ts";
-import { inTurn, type Step } from "./steps.ts";
+import { isFull } from "./exhaustion.ts";
+import { inSequence, type Step } from "./steps.ts";
 
 /** Padding doubles the bytes written, which pays only if it spares at least this many syncs their journal commit. */
 const MIN_APPENDS = 8;
@@ -36,7 +36,7 @@ export class PaddedFile implements Pick<DiskFile, "append" | "sync" | "close"> {
     const steps: Step[] = [(next) => file.append(bytes.subarray(room), next)];
     if (room > 0) steps.unshift((next) => file.overwrite(at, bytes.subarray(0, room), next));
     if (bytes.length * MIN_APPENDS < this.#paddingBytes) steps.push((next) => this.#pad(next));
-    inTurn(steps, done);
+    inSequence(steps, done);
   }
 
   sync(done: Done): void {

@@ -34,7 +34,7 @@ import type { DurableMachines, StorageRecord } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, View, Viewstamp } from "../protocol/view.ts";
 
 /** Refers to the newest snapshot: the file with this number and id holds the state at `at`. */
-export interface SnapshotNote {
+export interface SnapshotRef {
   readonly number: number;
   readonly id: string;
   readonly at: Viewstamp;
@@ -44,25 +44,25 @@ export interface SnapshotNote {
 
 export type LogRecord =
   | StorageRecord
-  | { readonly kind: "snapshot"; readonly note: SnapshotNote }
+  | { readonly kind: "snapshot"; readonly note: SnapshotRef }
   /** The last record of a segment. It proves that segment `next` was durable. */
   | { readonly kind: "seal"; readonly next: number };
 
 /** What a node stores besides its log entries. */
-export interface Facts {
+export interface Metadata {
   readonly identity: { readonly incarnation: Incarnation; readonly clusterId: ClusterId | undefined } | undefined;
   readonly machines: DurableMachines | undefined;
   readonly view: View | undefined;
   readonly promised: { readonly instance: number; readonly ballot: Ballot } | undefined;
   readonly accepted: { readonly instance: number; readonly accepted: AcceptedValue } | undefined;
   readonly level: { readonly vid: number; readonly through: Viewstamp } | undefined;
-  readonly snapshot: SnapshotNote | undefined;
+  readonly snapshot: SnapshotRef | undefined;
 }
 
 /** The first block of a segment: the result of replaying all earlier segments, and the length of the previous one. */
 export interface Checkpoint {
   readonly previousBytes: number;
-  readonly facts: Facts;
+  readonly facts: Metadata;
   readonly base: Viewstamp;
   readonly runs: readonly Run[];
   /** The segment's own number, which exposes a renamed copy. Format 1 does not have it. */
@@ -79,14 +79,14 @@ const machines = v.strictObject({
 const promised = v.strictObject({ instance: positive, ballot });
 const acceptedIn = v.strictObject({ instance: positive, accepted });
 const level = v.strictObject({ vid: count, through: viewstamp });
-const snapshotNote: Schema<SnapshotNote> = v.strictObject({
+const snapshotNote: Schema<SnapshotRef> = v.strictObject({
   number: positive,
   id,
   at: viewstamp,
   chunks: count,
   bytes: positive,
 });
-const facts: Schema<Facts> = v.strictObject({
+const facts: Schema<Metadata> = v.strictObject({
   identity: v.undefinedable(identity),
   machines: v.undefinedable(machines),
   view: v.undefinedable(view),

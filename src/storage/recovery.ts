@@ -6,29 +6,29 @@
 import type { Done, DurableState } from "../protocol/storage.ts";
 import { Batch } from "./batch.ts";
 import { blockOf } from "./blocks.ts";
-import type { Disk, DiskFile, Got } from "./disk.ts";
+import type { Callback, Disk, DiskFile } from "./disk.ts";
 import { examine, type Finding } from "./examination.ts";
-import { type MarkFile, makeMark } from "./mark.ts";
-import { type Inventory, markName, numberAbove, RESULT_NAME, segmentName, snapshotName } from "./names.ts";
-import { Remembered } from "./remembered.ts";
+import { isFull } from "./exhaustion.ts";
+import { type Inventory, numberAbove, RESULT_NAME, segmentName, snapshotName, watermarkName } from "./names.ts";
+import { type QuarantineNote, quarantineFiles, renameQuarantined } from "./quarantine.ts";
 import type { Replayed } from "./replay.ts";
-import { isFull } from "./scarcity.ts";
 import { makeSegment, type OpenSegment, type SegmentHead, sealSegment } from "./segment.ts";
-import { type Note, renameAside, setFilesAside } from "./set-aside.ts";
 import { infoOf, type StoredSnapshot } from "./snapshot-reader.ts";
-import { inTurn, then } from "./steps.ts";
+import { inSequence, then } from "./steps.ts";
+import { StoredState } from "./stored-state.ts";
+import { createWatermark, type WatermarkFile } from "./watermark.ts";
 
 export interface Recovered {
   readonly state: DurableState;
-  readonly remembered: Remembered;
+  readonly stored: StoredState;
   readonly segment: OpenSegment;
-  readonly mark: MarkFile;
+  readonly watermark: WatermarkFile;
   readonly snapshot: StoredSnapshot | undefined;
   readonly hasResult: boolean;
   readonly nextSnapshot: number;
 }
 
-export function recover(disk: Disk, randomId: () => string, done: Got<Recovered>): void {
+export function recover(disk: Disk, randomId: () => string, done: Callback<Recovered>): void {
   examine(
     disk,
     { keepsEntries: true },
@@ -42,12 +42,12 @@ export function recover(disk: Disk, randomId: () => string, done: Got<Recovered>
 class Recovery {
   readonly #disk: Disk;
   readonly #randomId: () => string;
-  readonly #done: Got<Recovered>;
+  readonly #done: Callback<Recovered>;
   readonly #finding: Finding;
   readonly #inventory: Inventory;
-  #note: Note | undefined;
+  #note: QuarantineNote | undefined;
 
-  constructor(disk: Disk, randomId: () => string, finding: Finding, done: Got<Recovered>) {
+  constructor(disk: Disk, randomId: () => string, finding: Finding, done: Callback<Recovered>) {
     this.#disk = disk;
     this.#randomId = randomId;
     this.#done = done;
@@ -60,12 +60,12 @@ class Recovery {
   run(): void {
     const { files, note, verdict } = this.#finding;
     const cleaning = files.temporary.map((name) => (next: Done) => this.#disk.remove(name, next));
-    const renaming = note === undefined ? [] : [(next: Done) => renameAside(this.#disk, note.from, files, next)];
-    inTurn([...cleaning, ...renaming], (error) => {
+    const renaming = note === undefined ? [] : [(next: Done) => renameQuarantined(this.#disk, note.from, files, next)];
+    inSequence([...cleaning, ...renaming], (error) => {
       if (error !== undefined) this.#fail(error);
-      else if (verdict.type === "damaged") this.#setAside(verdict.reason, verdict.clusterId);
+      else if (verdict.type === "damaged") this.#quarantine(verdict.reason, verdict.clusterId);
       else if (verdict.type === "sound") this.#continue(verdict.replayed, verdict.snapshot);
-      else this.#beginAnew();
+      else this.#startEmpty();
     });
   }
 
@@ -74,29 +74,29 @@ class Recovery {
   }
 
   /** Starts an empty log, in a directory that is empty or whose data is all quarantined. */
-  #beginAnew(): void {
-    const remembered = new Remembered();
+  #startEmpty(): void {
+    const stored = new StoredState();
     const number = Math.max(1, this.#note?.from ?? 1);
     makeSegment(
       this.#disk,
       number,
-      remembered.checkpoint(number, 0),
+      stored.checkpoint(number, 0),
       this.#randomId(),
       false,
       then(
         (error) => this.#fail(error),
-        (segment) => this.#finish(remembered, segment, undefined),
+        (segment) => this.#finish(stored, segment, undefined),
       ),
     );
   }
 
-  #setAside(reason: string, clusterId: string | undefined): void {
+  #quarantine(reason: string, clusterId: string | undefined): void {
     const from = Math.max(this.#note?.from ?? 1, numberAbove(this.#inventory));
-    const note: Note = { clusterId: clusterId ?? this.#note?.clusterId, reason, from };
-    setFilesAside(this.#disk, note, this.#randomId(), this.#inventory, (error) => {
+    const note: QuarantineNote = { clusterId: clusterId ?? this.#note?.clusterId, reason, from };
+    quarantineFiles(this.#disk, note, this.#randomId(), this.#inventory, (error) => {
       if (error !== undefined) return this.#fail(error);
       this.#note = note;
-      this.#beginAnew();
+      this.#startEmpty();
     });
   }
 
@@ -105,8 +105,8 @@ class Recovery {
    * above the watermark are rewritten first: after a failed sync they are readable, but another sync would not save
    * them.
    */
-  #continue({ remembered, last, before, end, unmarked }: Replayed, snapshot: StoredSnapshot | undefined): void {
-    const added = this.#replacement(remembered, snapshot, last, end);
+  #continue({ stored, last, before, end, aboveWatermark }: Replayed, snapshot: StoredSnapshot | undefined): void {
+    const added = this.#replacement(stored, snapshot, last, end);
     const name = segmentName(last.number);
     const failed: Done = (error) => this.#fail(error);
     this.#disk.open(
@@ -114,8 +114,8 @@ class Recovery {
       then(failed, (file) => {
         const steps = [
           ...this.#cut(file, name, end),
-          ...unmarked.map(({ offset, content, mark }) => (next: Done) => {
-            file.overwrite(offset, blockOf(content, last.id, offset, mark), next);
+          ...aboveWatermark.map(({ offset, content, watermark }) => (next: Done) => {
+            file.overwrite(offset, blockOf(content, last.id, offset, watermark), next);
           }),
           (next: Done) => file.sync(next),
           (next: Done) => this.#disk.syncDirectory(next),
@@ -126,8 +126,8 @@ class Recovery {
         ];
         const { number, id, from, isPadded } = last;
         const segment = { number, id, file, from, bytes: end + added.length, isPadded };
-        inTurn(steps, (error) => {
-          if (error === undefined) this.#finish(remembered, segment, snapshot);
+        inSequence(steps, (error) => {
+          if (error === undefined) this.#finish(stored, segment, snapshot);
           else file.close(() => failed(error));
         });
       }),
@@ -136,14 +136,14 @@ class Recovery {
 
   /** The `base` record that a crash prevented, if a snapshot was about to replace the log. */
   #replacement(
-    remembered: Remembered,
+    stored: StoredState,
     snapshot: StoredSnapshot | undefined,
     { id }: SegmentHead,
     end: number,
   ): Uint8Array {
-    if (snapshot === undefined || !remembered.isReplacedBy(snapshot.note.at)) return new Uint8Array(0);
+    if (snapshot === undefined || !stored.isReplacedBy(snapshot.note.at)) return new Uint8Array(0);
     const record = { kind: "base", at: snapshot.note.at } as const;
-    remembered.apply(record);
+    stored.apply(record);
     const batch = new Batch();
     batch.add(record);
     return batch.finish(id, end, end);
@@ -160,39 +160,44 @@ class Recovery {
   /** Removes snapshots that were replaced or never recorded, and obsolete segments. */
   #leftovers(snapshot: StoredSnapshot | undefined): ((next: Done) => void)[] {
     const { strays, snapshots } = this.#inventory;
-    const needless = snapshots.filter((number) => number !== snapshot?.note.number);
-    const names = [...strays.map(segmentName), ...needless.map(snapshotName)];
+    const obsolete = snapshots.filter((number) => number !== snapshot?.note.number);
+    const names = [...strays.map(segmentName), ...obsolete.map(snapshotName)];
     return names.map((name) => (next) => this.#disk.remove(name, (fault) => next(isFull(fault) ? undefined : fault)));
   }
 
-  #finish(remembered: Remembered, segment: OpenSegment, snapshot: StoredSnapshot | undefined): void {
+  #finish(stored: StoredState, segment: OpenSegment, snapshot: StoredSnapshot | undefined): void {
     const from = this.#note?.from ?? 0;
-    const marks = this.#inventory.marks.filter((one) => one >= from);
+    const watermarks = this.#inventory.watermarks.filter((one) => one >= from);
     // If there are several watermark files, the last is recreated and the others are removed.
-    const number = marks.pop() ?? segment.number;
-    makeMark(this.#disk, number, segment, this.#randomId(), (error, mark) => {
-      if (mark === undefined) {
+    const number = watermarks.pop() ?? segment.number;
+    createWatermark(this.#disk, number, segment, this.#randomId(), (error, watermark) => {
+      if (watermark === undefined) {
         segment.file.close(() => this.#fail(error));
         return;
       }
-      const cleaning = marks.map((one) => (next: Done) => this.#disk.remove(markName(one), next));
-      inTurn(cleaning, (fault) => {
-        if (fault === undefined) this.#give(remembered, segment, mark, snapshot);
-        else segment.file.close(() => mark.close(() => this.#fail(fault)));
+      const cleaning = watermarks.map((one) => (next: Done) => this.#disk.remove(watermarkName(one), next));
+      inSequence(cleaning, (fault) => {
+        if (fault === undefined) this.#deliver(stored, segment, watermark, snapshot);
+        else segment.file.close(() => watermark.close(() => this.#fail(fault)));
       });
     });
   }
 
-  #give(remembered: Remembered, segment: OpenSegment, mark: MarkFile, snapshot: StoredSnapshot | undefined): void {
+  #deliver(
+    stored: StoredState,
+    segment: OpenSegment,
+    watermark: WatermarkFile,
+    snapshot: StoredSnapshot | undefined,
+  ): void {
     const setAside =
       this.#note === undefined ? undefined : { clusterId: this.#note.clusterId, reason: this.#note.reason };
-    const state = remembered.durableState(snapshot === undefined ? undefined : infoOf(snapshot), setAside);
-    remembered.forgetEntries();
+    const state = stored.durableState(snapshot === undefined ? undefined : infoOf(snapshot), setAside);
+    stored.forgetEntries();
     this.#done(undefined, {
       state,
-      remembered,
+      stored,
       segment,
-      mark,
+      watermark,
       snapshot,
       hasResult: this.#inventory.bytesOf.has(RESULT_NAME),
       // Also above leftover snapshots that could not be removed.

@@ -15,8 +15,8 @@ import {
   parseBlock,
   readHead,
 } from "./blocks.ts";
-import type { DiskReader, Got } from "./disk.ts";
-import { Damage, OtherKind, Unreadable } from "./faults.ts";
+import type { Callback, DiskReader } from "./disk.ts";
+import { Corruption, OtherKind, Unreadable } from "./errors.ts";
 import { errorOf } from "./steps.ts";
 
 /**
@@ -35,7 +35,7 @@ export interface Range {
 
 export interface FoundBlock {
   readonly content: Uint8Array;
-  readonly mark: number;
+  readonly watermark: number;
   /** Includes the block's header. */
   readonly bytes: number;
 }
@@ -50,7 +50,7 @@ export interface FileHead {
 }
 
 /** Fails with `Corruption` if the file has no header of this kind, and with `NewerFormat` for a later format. */
-export function readFileHead(disk: DiskReader, name: string, kind: FileKind, done: Got<FileHead>): void {
+export function readFileHead(disk: DiskReader, name: string, kind: FileKind, done: Callback<FileHead>): void {
   disk.read(name, 0, HEAD_BYTES, (error, bytes) => {
     if (error !== undefined) return done(error, undefined);
     let id: FileId | undefined;
@@ -62,20 +62,20 @@ export function readFileHead(disk: DiskReader, name: string, kind: FileKind, don
   });
 }
 
-export function readFileId(disk: DiskReader, name: string, kind: FileKind, done: Got<FileId>): void {
+export function readFileId(disk: DiskReader, name: string, kind: FileKind, done: Callback<FileId>): void {
   readFileHead(disk, name, kind, (error, head) => done(error, head?.id));
 }
 
-function headFault(name: string, head: Uint8Array): Damage {
+function headFault(name: string, head: Uint8Array): Corruption {
   const kind = kindIn(head);
-  return kind === undefined ? new Damage(`the header of ${name} is corrupt`) : new OtherKind(name, kind);
+  return kind === undefined ? new Corruption(`the header of ${name} is corrupt`) : new OtherKind(name, kind);
 }
 
 /** Visits every block in order. Fails with `Corruption` unless intact blocks fill the range exactly. */
 export function scanWhole(disk: DiskReader, range: Range, take: (block: Block) => void, done: Done): void {
   scanBlocks(disk, range, take, (error, end) => {
     if (error !== undefined || end === range.limit) done(error);
-    else done(new Damage(`${range.name} is corrupt at byte ${end}`));
+    else done(new Corruption(`${range.name} is corrupt at byte ${end}`));
   });
 }
 
@@ -86,21 +86,21 @@ export function scanWhole(disk: DiskReader, range: Range, take: (block: Block) =
 export function scanTorn(
   disk: DiskReader,
   range: Range,
-  marked: number,
+  durableBytes: number,
   take: (block: Block) => void,
-  done: Got<number>,
+  done: Callback<number>,
 ): void {
   scanBlocks(disk, range, take, (error, end) => {
     if (error !== undefined || end === undefined || end === range.limit) return done(error, end);
-    highestMark(disk, { ...range, from: end }, marked, (failure, mark) => {
-      const rotten = failure === undefined && mark! > end;
-      if (!rotten) return done(failure, end);
+    highestWatermark(disk, { ...range, from: end }, durableBytes, (failure, watermark) => {
+      const isCorrupt = failure === undefined && watermark! > end;
+      if (!isCorrupt) return done(failure, end);
       // A running node may have overwritten its padding since this offset was read.
       readBlock(disk, { ...range, from: end }, (_, block) => {
-        const text = `${range.name} is corrupt at byte ${end}, although it was flushed through byte ${mark}`;
-        const fault = block === undefined ? new Damage(text) : errorOf(() => take({ ...block, offset: end }));
+        const text = `${range.name} is corrupt at byte ${end}, although it was flushed through byte ${watermark}`;
+        const fault = block === undefined ? new Corruption(text) : errorOf(() => take({ ...block, offset: end }));
         if (fault !== undefined) done(fault, undefined);
-        else scanTorn(disk, { ...range, from: end + block!.bytes }, mark!, take, done);
+        else scanTorn(disk, { ...range, from: end + block!.bytes }, watermark!, take, done);
       });
     });
   });
@@ -111,7 +111,7 @@ export function scanBlocks(
   disk: DiskReader,
   { name, id, from, limit }: Range,
   take: (block: Block) => void,
-  done: Got<number>,
+  done: Callback<number>,
 ): void {
   let offset = from;
   let atOnce = PIECE_BYTES;
@@ -150,14 +150,14 @@ export function scanBlocks(
  * The highest of `known` and the watermarks of the intact blocks in the range. It stops at the first one beyond
  * `range.from`, which already proves corruption.
  */
-function highestMark(disk: DiskReader, range: Range, known: number, done: Got<number>): void {
+function highestWatermark(disk: DiskReader, range: Range, known: number, done: Callback<number>): void {
   let highest = known;
 
   const next = (from: number): void => {
     if (highest > range.from) return done(undefined, highest);
     findBlock(disk, { ...range, from }, (error, found) => {
       if (error !== undefined || found === undefined) return done(error, highest);
-      highest = Math.max(highest, found.mark);
+      highest = Math.max(highest, found.watermark);
       next(found.offset + 1);
     });
   };
@@ -166,7 +166,7 @@ function highestMark(disk: DiskReader, range: Range, known: number, done: Got<nu
 }
 
 /** The first intact block in the range. It searches for the file id, because earlier length fields may be corrupt. */
-export function findBlock(disk: DiskReader, range: Range, done: Got<Block | undefined>): void {
+export function findBlock(disk: DiskReader, range: Range, done: Callback<Block | undefined>): void {
   let offset = range.from;
 
   const next = (): void => {
@@ -179,13 +179,13 @@ export function findBlock(disk: DiskReader, range: Range, done: Got<Block | unde
 
   const search = (piece: Uint8Array): void => {
     const found = indexOfId(piece, range.id);
-    if (found >= 0) return look(offset + found);
+    if (found >= 0) return tryBlock(offset + found);
     // The next block's header may straddle the end of the piece.
     offset = piece.length < BLOCK_HEAD_BYTES ? range.limit : offset + piece.length - BLOCK_HEAD_BYTES + 1;
     next();
   };
 
-  const look = (start: number): void => {
+  const tryBlock = (start: number): void => {
     readBlock(disk, { ...range, from: start }, (error, found) => {
       if (error !== undefined || found !== undefined) {
         return done(error, found === undefined ? undefined : { ...found, offset: start });
@@ -199,7 +199,7 @@ export function findBlock(disk: DiskReader, range: Range, done: Got<Block | unde
 }
 
 /** Where the zeros at the end of the range begin; its limit if it does not end in a zero. */
-export function findPadding(disk: DiskReader, range: Range, done: Got<number>): void {
+export function findPadding(disk: DiskReader, range: Range, done: Callback<number>): void {
   const from = Math.max(range.from, range.limit - PIECE_BYTES);
   if (from >= range.limit) return done(undefined, range.from);
   disk.read(range.name, from, range.limit - from, (error, piece) => {
@@ -219,7 +219,11 @@ function indexOfId(piece: Uint8Array, id: FileId): number {
 }
 
 /** The block that begins at `from`, or `undefined` if none does. */
-export function readBlock(disk: DiskReader, { name, id, from, limit }: Range, done: Got<FoundBlock | undefined>): void {
+export function readBlock(
+  disk: DiskReader,
+  { name, id, from, limit }: Range,
+  done: Callback<FoundBlock | undefined>,
+): void {
   let atOnce = PIECE_BYTES;
   const read = (bytes: number): void => {
     disk.read(name, from, bytes, (error, piece) => {

@@ -6,13 +6,13 @@ import { Reader, Writer } from "../protocol/codec/bytes.ts";
 import type { Done } from "../protocol/storage.ts";
 import { Batch } from "./batch.ts";
 import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";
-import type { Disk, DiskFile, DiskReader, Got } from "./disk.ts";
-import { Damage, Unreadable } from "./faults.ts";
+import type { Callback, Disk, DiskFile, DiskReader } from "./disk.ts";
+import { Corruption, Unreadable } from "./errors.ts";
 import { segmentName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
 import { type Checkpoint, readCheckpoint, readRecords, writeCheckpoint } from "./records.ts";
 import { type Block, readBlock, readFileHead, scanBlocks } from "./scan.ts";
-import { errorOf, inTurn, then } from "./steps.ts";
+import { errorOf, inSequence, then } from "./steps.ts";
 
 /** The segment that is being written. */
 export interface OpenSegment {
@@ -50,7 +50,7 @@ export function makeSegment(
   checkpoint: Checkpoint,
   randomId: string,
   isPadded: boolean,
-  done: Got<OpenSegment>,
+  done: Callback<OpenSegment>,
 ): void {
   const id = fileIdOf(randomId);
   const content = encodeCheckpoint(checkpoint);
@@ -77,15 +77,15 @@ export function sealSegment(disk: Disk, { name, id }: SegmentHead, limit: number
   seal.add({ kind: "seal", next: next.number });
   const bytes = seal.finish(id, from, from);
   const sealNow = (file: DiskFile): void =>
-    inTurn(
+    inSequence(
       [(then) => file.truncate(from, then), (then) => file.append(bytes, then), (then) => file.sync(then)],
       (error) => file.close((failure) => done(error ?? failure)),
     );
   let isSealed = false;
-  const look = ({ content }: Block): void => {
+  const checkSeal = ({ content }: Block): void => {
     for (const { kind } of readRecords(content)) isSealed ||= kind === "seal";
   };
-  scanBlocks(disk, { name, id, from, limit }, look, (error) => {
+  scanBlocks(disk, { name, id, from, limit }, checkSeal, (error) => {
     // An unreadable seal is rewritten, like an incomplete one.
     if (error !== undefined && !(error instanceof Unreadable)) done(error);
     else if (isSealed) done(undefined);
@@ -94,7 +94,7 @@ export function sealSegment(disk: Disk, { name, id }: SegmentHead, limit: number
 }
 
 /** Segments are created atomically, so an unreadable header is corruption and never a torn write. */
-export function readSegmentHead(disk: DiskReader, number: number, limit: number, done: Got<SegmentHead>): void {
+export function readSegmentHead(disk: DiskReader, number: number, limit: number, done: Callback<SegmentHead>): void {
   const name = segmentName(number);
   const failed: Done = (error) => done(error, undefined);
   readFileHead(
@@ -112,9 +112,9 @@ export function readSegmentHead(disk: DiskReader, number: number, limit: number,
           });
           const wasWritten = checkpoint?.number;
           if (fault !== undefined || checkpoint === undefined)
-            done(new Damage(`the header of ${name} is corrupt`), undefined);
+            done(new Corruption(`the header of ${name} is corrupt`), undefined);
           else if (wasWritten !== undefined && wasWritten !== number)
-            done(new Damage(`${name} was written as ${segmentName(wasWritten)}`), undefined);
+            done(new Corruption(`${name} was written as ${segmentName(wasWritten)}`), undefined);
           else done(undefined, { number, name, id, isPadded, checkpoint, from: HEAD_BYTES + block!.bytes });
         }),
       ),

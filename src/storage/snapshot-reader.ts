@@ -4,16 +4,16 @@
  */
 import type { Done, SnapshotInfo } from "../protocol/storage.ts";
 import { fileIdOf, HEAD_BYTES, hexOfId } from "./blocks.ts";
-import type { DiskReader, Got } from "./disk.ts";
-import { Damage } from "./faults.ts";
+import type { Callback, DiskReader } from "./disk.ts";
+import { Corruption } from "./errors.ts";
 import { snapshotName } from "./names.ts";
-import type { SnapshotNote } from "./records.ts";
+import type { SnapshotRef } from "./records.ts";
 import { readBlock, readFileId, scanWhole } from "./scan.ts";
 import { then } from "./steps.ts";
 
 /** A durable snapshot, with the offsets of its chunks. */
 export interface StoredSnapshot {
-  readonly note: SnapshotNote;
+  readonly note: SnapshotRef;
   readonly offsets: readonly number[];
 }
 
@@ -24,15 +24,15 @@ export function infoOf({ note }: StoredSnapshot): SnapshotInfo {
 /** Checks every block once, so that a corrupt snapshot is never mistaken for a valid or a missing one. */
 export function verifySnapshot(
   disk: DiskReader,
-  note: SnapshotNote,
+  note: SnapshotRef,
   bytes: number | undefined,
-  done: Got<StoredSnapshot>,
+  done: Callback<StoredSnapshot>,
 ): void {
   const name = snapshotName(note.number);
   const failed: Done = (error) => done(error, undefined);
   if (bytes !== note.bytes) {
     return failed(
-      new Damage(`${name} ${bytes === undefined ? "is missing" : `has ${bytes} bytes, not ${note.bytes}`}`),
+      new Corruption(`${name} ${bytes === undefined ? "is missing" : `has ${bytes} bytes, not ${note.bytes}`}`),
     );
   }
   const offsets: number[] = [];
@@ -41,7 +41,7 @@ export function verifySnapshot(
     name,
     "snapshot",
     then(failed, (id) => {
-      if (hexOfId(id) !== note.id) return failed(new Damage(`${name} is not the snapshot that the log refers to`));
+      if (hexOfId(id) !== note.id) return failed(new Corruption(`${name} is not the snapshot that the log refers to`));
       const range = { name, id, from: HEAD_BYTES, limit: note.bytes };
       scanWhole(
         disk,
@@ -51,7 +51,7 @@ export function verifySnapshot(
           const fault =
             offsets.length === note.chunks
               ? undefined
-              : new Damage(`${name} has ${offsets.length} chunks, not ${note.chunks}`);
+              : new Corruption(`${name} has ${offsets.length} chunks, not ${note.chunks}`);
           const problem = error ?? fault;
           done(problem, problem === undefined ? { note, offsets } : undefined);
         },
@@ -64,12 +64,12 @@ export function readChunk(
   disk: DiskReader,
   { note, offsets }: StoredSnapshot,
   index: number,
-  done: Got<Uint8Array>,
+  done: Callback<Uint8Array>,
 ): void {
   const name = snapshotName(note.number);
   const range = { name, id: fileIdOf(note.id), from: offsets[index]!, limit: offsets[index + 1] ?? note.bytes };
   readBlock(disk, range, (error, block) => {
-    const fault = error ?? (block === undefined ? new Damage(`chunk ${index} of ${name} is corrupt`) : undefined);
+    const fault = error ?? (block === undefined ? new Corruption(`chunk ${index} of ${name} is corrupt`) : undefined);
     done(fault, block?.content);
   });
 }

@@ -7,11 +7,11 @@ import type { Done, SnapshotWriter } from "../protocol/storage.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import { blockOf, type FileId, fileIdOf, headOf } from "./blocks.ts";
 import type { Disk, DiskFile } from "./disk.ts";
+import { isFull } from "./exhaustion.ts";
 import { snapshotName } from "./names.ts";
-import type { SnapshotNote } from "./records.ts";
-import { isFull } from "./scarcity.ts";
+import type { SnapshotRef } from "./records.ts";
 import type { StoredSnapshot } from "./snapshot-reader.ts";
-import { inTurn, then } from "./steps.ts";
+import { inSequence, then } from "./steps.ts";
 
 /**
  * Frequent syncs keep each one short. A file system may flush this file's new bytes before it makes the log's growth
@@ -20,7 +20,7 @@ import { inTurn, then } from "./steps.ts";
 export const SYNC_EVERY_BYTES: number = 1 << 20;
 
 /** A snapshot must leave this much disk space free, because the log is written meanwhile. */
-const LEFT_TO_LOG_BYTES = 4 << 20;
+const LOG_RESERVE_BYTES = 4 << 20;
 
 export interface SnapshotWriterOptions {
   readonly disk: Disk;
@@ -58,14 +58,14 @@ export class SnapshotFileWriter implements SnapshotWriter {
 
   write(chunk: Uint8Array, done: Done): void {
     this.#run(done, (ended) =>
-      inTurn(
+      inSequence(
         [
           (next) => this.#open(next),
           (next) => {
             this.#offsets.push(this.#bytes);
             this.#append(blockOf(chunk, this.#id, this.#bytes, 0), next);
           },
-          (next) => (this.#unsynced < SYNC_EVERY_BYTES ? next(undefined) : this.#syncAndLook(next)),
+          (next) => (this.#unsynced < SYNC_EVERY_BYTES ? next(undefined) : this.#syncAndCheckSpace(next)),
         ],
         ended,
       ),
@@ -74,7 +74,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
 
   commit(done: Done): void {
     this.#run(done, (ended) =>
-      inTurn(
+      inSequence(
         [
           (next) => this.#open(next),
           (next) => this.#sync(next),
@@ -143,8 +143,8 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.#file!.sync(next);
   }
 
-  #syncAndLook(next: Done): void {
-    this.#sync((error) => (error === undefined ? leaveRoom(this.#options.disk, next) : next(error)));
+  #syncAndCheckSpace(next: Done): void {
+    this.#sync((error) => (error === undefined ? checkFreeSpace(this.#options.disk, next) : next(error)));
   }
 
   #close(next: Done): void {
@@ -157,7 +157,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     if (this.#stage === "aborted") return next(undefined);
     this.#stage = "committing";
     const { number, at, randomId, record } = this.#options;
-    const note: SnapshotNote = { number, id: randomId, at, chunks: this.#offsets.length, bytes: this.#bytes };
+    const note: SnapshotRef = { number, id: randomId, at, chunks: this.#offsets.length, bytes: this.#bytes };
     record({ note, offsets: this.#offsets }, (error) => {
       this.#stage = "ended";
       this.#options.ended();
@@ -170,7 +170,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     const { disk, ended } = this.#options;
     const closing = this.#file === undefined ? [] : [(next: Done) => this.#close(next)];
     const removing = this.#isMade ? [(next: Done) => disk.remove(this.#name, next)] : [];
-    inTurn([...closing, ...removing], () => {
+    inSequence([...closing, ...removing], () => {
       ended();
       done();
     });
@@ -178,10 +178,10 @@ export class SnapshotFileWriter implements SnapshotWriter {
 }
 
 /** Fails with `ENOSPC` if so little space is free that a log on this disk would soon run out. */
-export function leaveRoom(disk: Disk, done: Done): void {
-  if (disk.room === undefined) return done(undefined);
-  disk.room((_, bytes) => {
-    const isEnough = bytes === undefined || bytes >= LEFT_TO_LOG_BYTES;
+export function checkFreeSpace(disk: Disk, done: Done): void {
+  if (disk.freeBytes === undefined) return done(undefined);
+  disk.freeBytes((_, bytes) => {
+    const isEnough = bytes === undefined || bytes >= LOG_RESERVE_BYTES;
     const error = new Error(
       `not enough disk space for a snapshot: ${bytes} bytes are free. Free some space; quarantined files (aside-*) can be moved to another disk`,
     );

@@ -3,12 +3,12 @@
  * @module
  */
 import type { Done } from "../protocol/storage.ts";
-import type { Got } from "./disk.ts";
+import type { Callback } from "./disk.ts";
 
 export type Step = (next: Done) => void;
 
 /** Runs the steps in order, and stops at the first error. */
-export function inTurn(steps: readonly Step[], done: Done): void {
+export function inSequence(steps: readonly Step[], done: Done): void {
   const run = (index: number): void => {
     const step = steps[index];
     if (step === undefined) done(undefined);
@@ -18,7 +18,7 @@ export function inTurn(steps: readonly Step[], done: Done): void {
 }
 
 /** Hands the value to `use`, or the error to `done`. */
-export function then<T>(done: Done, use: (value: T) => void): Got<T> {
+export function then<T>(done: Done, use: (value: T) => void): Callback<T> {
   return (error, value) => {
     if (error === undefined) use(value as T);
     else done(error);

@@ -14,8 +14,8 @@ import { encodeCall } from "../../src/protocol/calls.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { close, open, perform } from "../storage/drive.ts";
-import { life } from "../storage/life.ts";
 import { viewNumbered } from "../storage/model.ts";
+import { life } from "../storage/process-run.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-log-"));

@@ -36,7 +36,7 @@ import { fileStorage } from "../../src/storage/file.ts";
 import { crc32 } from "../../src/util/crc32.ts";
 import { entry } from "../simulation/oracle/scene.ts";
 import { close, open, perform } from "../storage/drive.ts";
-import { life } from "../storage/life.ts";
+import { life } from "../storage/process-run.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 
 const folder = realpathSync(mkdtempSync(join(tmpdir(), "viewstamp-places-")));

@@ -31,7 +31,12 @@ export const QUICK = {
   onEveryRuntime: ["transports/", "storage/", "locks/", "compat/"],
 
   /** The exceptions to `onEveryRuntime`: long random searches over code that does no I/O. */
-  onNodeOnly: ["locks/client/chaos.", "locks/client/cache-keeps-order.", "storage/damage-fuzz.", "storage/log-crash."],
+  onNodeOnly: [
+    "locks/client/chaos.",
+    "locks/client/cache-keeps-order.",
+    "storage/corruption-fuzz.",
+    "storage/log-crash.",
+  ],
 
   /** Scenarios on real processes, by the prefixes of their titles. An empty prefix selects the whole file. */
   scenarios: {

@@ -1,7 +1,7 @@
 // A real disk that can be made to hang, to be full, or to fail its syncs, as a disk under a running process does.
 
 import type { Done } from "../../src/protocol/storage.ts";
-import type { Disk, DiskFile, FileInfo, Got } from "../../src/storage/disk.ts";
+import type { Callback, Disk, DiskFile, FileInfo } from "../../src/storage/disk.ts";
 import type { DiskFault } from "./control.ts";
 
 export class FaultyDisk implements Disk {
@@ -33,22 +33,22 @@ export class FaultyDisk implements Disk {
     this.#disk.unlock(done);
   }
 
-  list(done: Got<readonly FileInfo[]>): void {
+  list(done: Callback<readonly FileInfo[]>): void {
     this.#disk.list(done);
   }
 
-  read(name: string, offset: number, length: number, done: Got<Uint8Array>): void {
+  read(name: string, offset: number, length: number, done: Callback<Uint8Array>): void {
     this.#unlessHanging(() => this.#disk.read(name, offset, length, done));
   }
 
-  create(name: string, done: Got<DiskFile>): void {
+  create(name: string, done: Callback<DiskFile>): void {
     this.#growing(
       (error) => done(error, undefined),
       () => this.#disk.create(name, (error, file) => done(error, file && this.#wrapped(file))),
     );
   }
 
-  open(name: string, done: Got<DiskFile>): void {
+  open(name: string, done: Callback<DiskFile>): void {
     this.#disk.open(name, (error, file) => done(error, file && this.#wrapped(file)));
   }
 

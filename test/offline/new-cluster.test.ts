@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { kv } from "../../src/kv/machine.ts";
 import type { AnyMachine } from "../../src/machine/definition.ts";
 import { replicated } from "../../src/machine/replicated.ts";
-import { clusterOfRemains, type NewCluster } from "../../src/offline/new-cluster.ts";
+import { clusterFromSalvage, type NewCluster } from "../../src/offline/new-cluster.ts";
 import type { Salvaged } from "../../src/offline/salvage.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
@@ -15,7 +15,7 @@ import type { MachineVersion } from "../../src/protocol/machine.ts";
 import { ORIGIN, type Viewstamp } from "../../src/protocol/view.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import { askState } from "../../src/simulator/oracle/replay.ts";
-import { ReadEntry } from "../../src/storage/read-entry.ts";
+import { LazyEntry } from "../../src/storage/lazy-entry.ts";
 import { tester, testerOf } from "../simulation/workloads/tester-machine.ts";
 
 const SESSION = { vid: 1, seqno: 1 };
@@ -35,9 +35,9 @@ const ENTRIES: readonly Entry[] = [
   entry(1, { kind: "open", body: encodeValue(1000) }),
   call(2, 1, "put", { key: "color", value: "green" }),
   call(3, 2, "compareAndSet", { key: "color", version: 2, value: "blue" }),
-].map((one) => new ReadEntry(one));
+].map((one) => new LazyEntry(one));
 
-type Made = NewCluster & { readonly isStampedAnew: boolean };
+type Made = NewCluster & { readonly isRenumbered: boolean };
 
 function recovered(
   machines: readonly AnyMachine[],
@@ -49,7 +49,7 @@ function recovered(
   const member = { id: "a", incarnation: "0123456789abcdef", url: "memory://a" };
   const machine = replicated(machines);
   let result: { made: Made | undefined; error: Error | undefined } = { made: undefined, error: undefined };
-  clusterOfRemains({ clusterId: "c1", found: found as unknown as Salvaged, member, skip, machine }, (error, made) => {
+  clusterFromSalvage({ clusterId: "c1", found: found as unknown as Salvaged, member, skip, machine }, (error, made) => {
     result = { made, error };
   });
   return result;
@@ -75,7 +75,7 @@ function stateOf({ snapshot, entries }: Made): ReplicatedState {
 for (const skip of [0, SKIP]) {
   test(`a write that was done because of a version is still there, ${skip} places later`, () => {
     const { made } = recovered([kv], skip);
-    assert.is(made?.isStampedAnew, false);
+    assert.is(made?.isRenumbered, false);
     const state = stateOf(made as Made);
     assert.is(state.applied.seqno, 3 + skip);
     assert.equal(askState(state, "kv", "get", "color"), { value: "blue", version: 3 });
@@ -87,7 +87,7 @@ test("what a program executed before it met versions that it lacks is not execut
   const [from, to] = [1, kv.version + 1].map((version) => [{ name: "kv", version }]);
   const body = encodeUpgrade({ from: from as MachineVersion[], to: to as MachineVersion[] });
   const { made } = recovered([kv], SKIP, [...ENTRIES, entry(4, { kind: "upgrade", body })]);
-  assert.is(made?.isStampedAnew, true);
+  assert.is(made?.isRenumbered, true);
   assert.is(made?.entries.length, 4);
   const begun = stateOf({ ...(made as Made), entries: [] });
   assert.is(begun.sessions.size, 0);
@@ -108,7 +108,7 @@ test("an upgrade that had failed does so in the new cluster too, and none that i
 
 test("a log whose beginning is damaged is executed in the versions that its commands name", () => {
   const { made } = recovered([kv], SKIP, ENTRIES, {});
-  assert.equal([made?.isStampedAnew, made?.machines?.origin], [false, [{ name: "kv", version: 1 }]]);
+  assert.equal([made?.isRenumbered, made?.machines?.origin], [false, [{ name: "kv", version: 1 }]]);
   assert.equal(askState(stateOf(made as Made), "kv", "get", "color"), { value: "blue", version: 3 });
 });
 

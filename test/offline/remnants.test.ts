@@ -5,8 +5,8 @@ import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
 import { placeOfState } from "../../src/rsm/state/state-chunks.ts";
 import { CrashDisk } from "../storage/crash-disk.ts";
 import { close, open, perform, setAside } from "../storage/drive.ts";
-import { at, filesOf, storageOn } from "../storage/life.ts";
 import { entriesFrom, type Happening, viewNumbered } from "../storage/model.ts";
+import { at, filesOf, storageOn } from "../storage/process-run.ts";
 
 type Files = ReadonlyMap<string, Uint8Array>;
 
@@ -56,7 +56,7 @@ test("another cluster's segment between one's own is not taken, though it fits",
   const found = await salvaged(new Map(ours).set(SECOND, theirs.get(SECOND)!));
   assert.is(throughOf(found), throughOf(await salvaged(new Map([[FIRST, ours.get(FIRST)!]]))));
   assert.is(found.facts.identity?.clusterId, "c1");
-  assert.match(found.doubts.join(), "several clusters (c1, c2)");
+  assert.match(found.warnings.join(), "several clusters (c1, c2)");
 });
 
 test("another cluster's segment behind one's own log takes nothing of that, and does not go on from its snapshot", async () => {
@@ -81,7 +81,7 @@ test("an older snapshot that is still there stands in for the newest", async () 
   const firstAppend = (await filesOf([identity, view], 1 << 20)).get(FIRST)!.length;
   files.get(FIRST)![firstAppend + 50]! ^= 1;
   const found = await salvaged(files);
-  assert.equal([found.base, throughOf(found), found.doubts], [at(1, 10), 20, []]);
+  assert.equal([found.base, throughOf(found), found.warnings], [at(1, 10), 20, []]);
 });
 
 test("a segment with the next number that is of another log cuts nothing off", async () => {
@@ -95,8 +95,8 @@ test("a segment with the next number that is of another log cuts nothing off", a
 test("what another cluster has left aside does not displace a member's log, and is named", async () => {
   const old = await filesOf(lifeOf("c1", 2, "i1", 7), 1 << 20);
   const found = await salvaged(await livedAnew(old, lifeOf("c2", 8, "i2", 3)));
-  assert.equal([found.facts.identity?.clusterId, throughOf(found), found.aside], ["c2", 40, undefined]);
-  assert.match(found.doubts.join(), "several clusters (c2, c1)");
+  assert.equal([found.facts.identity?.clusterId, throughOf(found), found.quarantine], ["c2", 40, undefined]);
+  assert.match(found.warnings.join(), "several clusters (c2, c1)");
 });
 
 test.run();

@@ -12,8 +12,8 @@ import { differenceOf } from "../protocol/arbitraries.ts";
 import { hexOf } from "../protocol/hex.ts";
 import { CrashDisk } from "../storage/crash-disk.ts";
 import { close, codeOf, open, perform, setAside, write } from "../storage/drive.ts";
-import { at, filesOf, life, SMALL_SEGMENT, storageOn } from "../storage/life.ts";
 import { after, chunkOf, EMPTY, entriesFrom, type Happening, single, viewNumbered } from "../storage/model.ts";
+import { at, filesOf, life, SMALL_SEGMENT, storageOn } from "../storage/process-run.ts";
 
 type Files = ReadonlyMap<string, Uint8Array>;
 
@@ -39,7 +39,7 @@ test("gives all of sound data", async () => {
   ] as const) {
     const expected = (happenings as readonly Happening[]).reduce(after, EMPTY);
     const found = (await salvaged(await filesOf(happenings, segmentBytes))) as Salvaged;
-    assert.is(found.damage, undefined);
+    assert.is(found.corruption, undefined);
     const base = expected.snapshot?.at ?? expected.base;
     assert.is(textOf(found.base, found.entries), textOf(base, expected.entries));
     assert.equal([found.facts.view?.vid, found.facts.identity], [expected.view?.vid, expected.identity]);
@@ -80,11 +80,18 @@ test("gives a state that was once, wherever a byte is changed, also after the da
       }
       assert.not.instance(aside, Error, context);
       given++;
-      assert.ok(states.has(textOf(direct.base, direct.entries)), `${context}: ${direct.base.seqno}, ${direct.damage}`);
-      assert.is(direct.damage !== undefined, setAside !== undefined, context);
+      assert.ok(
+        states.has(textOf(direct.base, direct.entries)),
+        `${context}: ${direct.base.seqno}, ${direct.corruption}`,
+      );
+      assert.is(direct.corruption !== undefined, setAside !== undefined, context);
       const fromAside = aside as Salvaged;
       assert.is(textOf(fromAside.base, fromAside.entries), textOf(direct.base, direct.entries), context);
-      assert.equal([fromAside.aside !== undefined, fromAside.damage], [setAside !== undefined, direct.damage], context);
+      assert.equal(
+        [fromAside.quarantine !== undefined, fromAside.corruption],
+        [setAside !== undefined, direct.corruption],
+        context,
+      );
     }
   }
   assert.ok(given > 100, `${given} could be read`);
@@ -106,7 +113,7 @@ test("gives all that stands before a segment that is damaged at its head, empty,
         );
       const found = (await salvaged(spoilt)) as Salvaged;
       assert.not.instance(found, Error, `${spoil} ${index}: ${String(found)}`);
-      assert.ok(found.damage !== undefined);
+      assert.ok(found.corruption !== undefined);
       assert.is(found.entries.length, 7, `${spoil} ${index}`);
       const before = await salvaged(new Map(logs.slice(0, index).map((name) => [name, files.get(name)!])));
       assert.equal([found.facts.view?.vid, found.entries.length], [(before as Salvaged).facts.view?.vid, 7]);
@@ -136,10 +143,10 @@ test("gives at least the snapshot where the beginning of the log is damaged, or 
       if (spoil === "missing") spoilt.delete(logs[index]!);
       else spoilt.set(logs[index]!, files.get(logs[index]!)!.slice(0, 30));
       const found = (await salvaged(spoilt)) as Salvaged;
-      const context = `${logs[index]} ${spoil}: ${found instanceof Error ? found.message : found.damage}`;
+      const context = `${logs[index]} ${spoil}: ${found instanceof Error ? found.message : found.corruption}`;
       assert.not.instance(found, Error, context);
       assert.equal(found.base, found.snapshot?.note.at ?? at(0, 0), context);
-      assert.ok(found.damage !== undefined && found.facts.identity?.clusterId === "c1", context);
+      assert.ok(found.corruption !== undefined && found.facts.identity?.clusterId === "c1", context);
       const places = found.entries.map(({ seqno }) => seqno);
       assert.equal(
         places,
@@ -197,7 +204,7 @@ test("goes on behind damage from the snapshot, and does without one that is dama
   const [fourth, twelfth, named] = await Promise.all([begun.slice(0, -1), begun, [...begun, ...saved]].map(lengthOf));
   for (let place = 0; place < bytes.length; place += 3) {
     const found = (await salvaged(new Map(files).set(log, flipped(bytes, place)))) as Salvaged;
-    const context = `at ${place} of ${bytes.length}: ${found instanceof Error ? found.message : found.damage}`;
+    const context = `at ${place} of ${bytes.length}: ${found instanceof Error ? found.message : found.corruption}`;
     assert.not.instance(found, Error, context);
     const last = (found.entries.at(-1) ?? found.base).seqno;
     // What follows the snapshot stands from the fifth entry on.
@@ -264,7 +271,7 @@ test("finds a whole snapshot though the only record that names it is damaged, an
     const ends = new Set<number>();
     for (let place = 0; place < files.get(name)!.length; place += 5) {
       const found = (await salvaged(new Map(files).set(name, flipped(files.get(name)!, place)), placeOf)) as Salvaged;
-      const context = `${name} at ${place}: ${found instanceof Error ? found.message : found.damage}`;
+      const context = `${name} at ${place}: ${found instanceof Error ? found.message : found.corruption}`;
       assert.not.instance(found, Error, context);
       assert.equal(found.base, at(1, 8), context);
       if (name !== "log-00000001") assert.is(found.facts.identity?.clusterId, "c1", context);
@@ -289,7 +296,7 @@ test("of a log with a stranger's segment behind a gap gives the log", async () =
   const other = await filesOf(life.slice(0, 3), 1 << 20);
   const found = (await salvaged(new Map(files).set("log-00000007", other.get("log-00000001")!))) as Salvaged;
   assert.is(found.entries.length, 7);
-  assert.match(found.damage ?? "", "log-00000007 was written as log-00000001");
+  assert.match(found.corruption ?? "", "log-00000007 was written as log-00000001");
 });
 
 test("gives all of data whose setting aside was interrupted, at whichever file", async () => {
@@ -308,7 +315,10 @@ test("gives all of data whose setting aside was interrupted, at whichever file",
     const found = (await salvaged(disk.contents)) as Salvaged;
     assert.not.instance(found, Error, `${spared} renamed: ${String(found)}`);
     assert.is(textOf(found.base, found.entries), textOf(whole.base, whole.entries));
-    assert.equal([found.aside, found.damage, found.snapshot?.note.at], [aside, undefined, whole.snapshot?.note.at]);
+    assert.equal(
+      [found.quarantine, found.corruption, found.snapshot?.note.at],
+      [aside, undefined, whole.snapshot?.note.at],
+    );
     const chunk = await new Promise<Uint8Array>((resolve) => {
       readChunk(found.disk, found.snapshot!, 0, (_, bytes) => resolve(bytes!));
     });
@@ -338,9 +348,9 @@ test("takes of all that was set aside what reaches furthest, also without the no
   for (const files of [disk.contents, damagedNote, withoutNote]) {
     const found = (await salvaged(files)) as Salvaged;
     assert.not.instance(found, Error, String(found));
-    assert.equal([found.aside, found.entries.length, found.facts.view?.vid], [2, 7, 1]);
+    assert.equal([found.quarantine, found.entries.length, found.facts.view?.vid], [2, 7, 1]);
     assert.equal(
-      found.others.filter(({ aside }) => aside !== undefined),
+      found.others.filter(({ quarantine }) => quarantine !== undefined),
       [{ aside: 3, vid: 0, through: { vid: 0, seqno: 0 } }],
     );
   }
@@ -352,14 +362,18 @@ test("takes what was set aside rather than a log that has not come as far, and a
   await open(third);
   await write(third, { kind: "identity", incarnation: "i3", clusterId: "c1" }, { kind: "view", view: viewNumbered(2) });
   const told = (await salvaged(disk.contents)) as Salvaged;
-  assert.equal([told.aside, told.entries.length], [2, 7], "it knows a newer view, and holds nothing");
+  assert.equal([told.quarantine, told.entries.length], [2, 7], "it knows a newer view, and holds nothing");
   await write(third, { kind: "append", entries: entriesFrom(at(0, 0), 1, 3) });
   const begun = (await salvaged(disk.contents)) as Salvaged;
-  assert.equal([begun.aside, begun.entries.length], [2, 7]);
+  assert.equal([begun.quarantine, begun.entries.length], [2, 7]);
   assert.equal(begun.others.at(-1), { aside: undefined, vid: 2, through: at(1, 3) });
   await write(third, { kind: "view", view: viewNumbered(3, "i3") });
   const member = (await salvaged(disk.contents)) as Salvaged;
-  assert.equal([member.aside, member.entries.length], [undefined, 3], "the others had dropped what was not committed");
+  assert.equal(
+    [member.quarantine, member.entries.length],
+    [undefined, 3],
+    "the others had dropped what was not committed",
+  );
 });
 
 test("gives what stands behind a missing segment, and all that stands before it, also where the log was compacted", async () => {
@@ -445,7 +459,7 @@ test("takes what a learner has come to rather than data that was set aside for w
   ]);
   await close(learner);
   const found = (await salvaged(disk.contents)) as Salvaged;
-  assert.equal([found.aside, found.entries.at(-1)?.seqno], [undefined, 20]);
+  assert.equal([found.quarantine, found.entries.at(-1)?.seqno], [undefined, 20]);
 });
 
 test("gives nothing where nothing is", async () => {

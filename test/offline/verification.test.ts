@@ -6,8 +6,8 @@ import { type Verification, verify } from "../../src/offline/verification.ts";
 import type { DiskReader } from "../../src/storage/disk.ts";
 import { CrashDisk, randomOf } from "../storage/crash-disk.ts";
 import { open, perform, save, setAside, write } from "../storage/drive.ts";
-import { at, filesOf, life, SMALL_SEGMENT, storageOn } from "../storage/life.ts";
 import { entriesFrom, viewNumbered } from "../storage/model.ts";
+import { at, filesOf, life, SMALL_SEGMENT, storageOn } from "../storage/process-run.ts";
 
 type Files = ReadonlyMap<string, Uint8Array>;
 

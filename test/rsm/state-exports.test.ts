@@ -1,7 +1,7 @@
 // Copies of the state for operators: of one moment, confirmed like a read, bounded, and gone with their client.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { movedEntries, movedPlace } from "../../src/offline/relocation.ts";
+import { movedEntries, movedViewstamp } from "../../src/offline/relocation.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import { answer, answers, bytes, open, pathCount, request, start } from "./kit.ts";
 import type { World } from "./world.ts";
@@ -113,8 +113,8 @@ test("entries move with the sessions that they open, not with those that the sta
       [12, 11 + skip],
     ],
   );
-  assert.equal(movedPlace({ vid: 0, seqno: 0 }, skip), { vid: 1, seqno: skip });
-  assert.equal(movedPlace({ vid: 0, seqno: 0 }, 0), { vid: 1, seqno: 1 }, "no learner takes a snapshot of place 0");
+  assert.equal(movedViewstamp({ vid: 0, seqno: 0 }, skip), { vid: 1, seqno: skip });
+  assert.equal(movedViewstamp({ vid: 0, seqno: 0 }, 0), { vid: 1, seqno: 1 }, "no learner takes a snapshot of place 0");
 });
 
 test.run();

@@ -5,7 +5,7 @@
  */
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import type { Done } from "../../src/protocol/storage.ts";
-import type { Disk, DiskFile, Got } from "../../src/storage/disk.ts";
+import type { Callback, Disk, DiskFile } from "../../src/storage/disk.ts";
 
 interface Inode {
   /** As a process reads them. */
@@ -135,19 +135,19 @@ export class CrashDisk implements Disk {
     });
   }
 
-  room(done: Got<number>): void {
+  freeBytes(done: Callback<number>): void {
     queueMicrotask(() => done(undefined, this.left));
   }
 
-  list(done: Got<{ name: string; bytes: number }[]>): void {
+  list(done: Callback<{ name: string; bytes: number }[]>): void {
     this.#get("list", done, () => [...this.#files].map(([name, { bytes }]) => ({ name, bytes: bytes.length })));
   }
 
-  read(name: string, offset: number, length: number, done: Got<Uint8Array>): void {
+  read(name: string, offset: number, length: number, done: Callback<Uint8Array>): void {
     this.#get("read", done, () => this.#find(name).bytes.slice(offset, offset + length));
   }
 
-  create(name: string, done: Got<DiskFile>): void {
+  create(name: string, done: Callback<DiskFile>): void {
     this.#get("create", done, () => {
       if (this.#files.has(name)) throw new Error(`${name} is there already`);
       const inode: Inode = { bytes: new Uint8Array(0), saved: new Uint8Array(0), unsaved: [] };
@@ -156,7 +156,7 @@ export class CrashDisk implements Disk {
     });
   }
 
-  open(name: string, done: Got<DiskFile>): void {
+  open(name: string, done: Callback<DiskFile>): void {
     this.#get("open", done, () => this.#handle(this.#find(name)));
   }
 
@@ -234,7 +234,7 @@ export class CrashDisk implements Disk {
   }
 
   /** Writes have happened in part when power is lost in them; syncs have not. */
-  #get<T>(operation: string, done: Got<T>, work: () => T): void {
+  #get<T>(operation: string, done: Callback<T>, work: () => T): void {
     if (this.#isDead) return;
     const isLast = ++this.operations >= this.crashAt;
     if (isLast) {

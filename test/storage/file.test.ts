@@ -16,8 +16,8 @@ import { logStorage } from "../../src/storage/log-storage.ts";
 import { getRuntime, type RuntimeName } from "../runtimes.ts";
 import { testStorage } from "./conformance.ts";
 import { close, codeOf, open, write } from "./drive.ts";
-import { at } from "./life.ts";
 import { entriesFrom } from "./model.ts";
+import { at } from "./process-run.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-storage-"));
 let made = 0;

@@ -3,8 +3,8 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, open, perform } from "./drive.ts";
-import { assertChunks, assertPrefix, live, paddedDisk, SMALL_SEGMENT, storageOn } from "./life.ts";
 import { after, type Happening, textOf, viewNumbered } from "./model.ts";
+import { assertChunks, assertPrefix, live, paddedDisk, SMALL_SEGMENT, storageOn } from "./process-run.ts";
 
 const crashes = suite("log storage after a crash");
 

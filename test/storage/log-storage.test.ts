@@ -4,8 +4,8 @@ import * as assert from "uvu/assert";
 import { testStorage } from "./conformance.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, codeOf, commit, open, readChunk, save, write, writeChunk } from "./drive.ts";
-import { at, storageOn } from "./life.ts";
 import { entriesFrom, viewNumbered } from "./model.ts";
+import { at, storageOn } from "./process-run.ts";
 
 testStorage({
   name: "log",

@@ -6,8 +6,8 @@ import { SYSTEM_MACHINE } from "../../src/protocol/machine-versions.ts";
 import type { DiskReader } from "../../src/storage/disk.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, open, write } from "./drive.ts";
-import { at, paddedDisk, storageOn } from "./life.ts";
 import { entriesFrom } from "./model.ts";
+import { at, paddedDisk, storageOn } from "./process-run.ts";
 
 const PADDING = 4000;
 const LARGE = 1 << 20;

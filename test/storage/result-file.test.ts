@@ -5,7 +5,7 @@ import type { Storage } from "../../src/protocol/storage.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, open, write } from "./drive.ts";
-import { storageOn } from "./life.ts";
+import { storageOn } from "./process-run.ts";
 
 function resultAt(seqno: number): RecordedResult {
   return {

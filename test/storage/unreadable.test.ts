@@ -9,13 +9,13 @@ import * as assert from "uvu/assert";
 import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
 import { type Verification, verify } from "../../src/offline/verification.ts";
 import { placeOfState } from "../../src/rsm/state/state-chunks.ts";
-import { Unreadable } from "../../src/storage/faults.ts";
+import { Unreadable } from "../../src/storage/errors.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, codeOf, open, perform } from "./drive.ts";
-import { filesOf, life, storageOn } from "./life.ts";
 import { after, EMPTY, textOf } from "./model.ts";
+import { filesOf, life, storageOn } from "./process-run.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-unreadable-"));
 const INTACT = textOf(life.slice(0, 5).reduce(after, EMPTY));
@@ -81,7 +81,7 @@ unreadable("leaves what stands before it to a forced recovery", async () => {
     );
   });
   assert.is(found.entries.length, 7);
-  assert.match(found.damage ?? "", "cannot be read");
+  assert.match(found.corruption ?? "", "cannot be read");
 });
 
 (process.platform === "linux" ? unreadable : unreadable.skip)("of a real disk is set aside", async () => {

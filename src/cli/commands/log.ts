@@ -6,7 +6,7 @@ import { readdir, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import { type PieceVisitor, type Verification, verify } from "../../offline/verification.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import { asStorageError } from "../../storage/faults.ts";
+import { asStorageError } from "../../storage/errors.ts";
 import { leftByRecovery } from "../../storage/file/advice.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import { holderOf } from "../../storage/file/lock.ts";

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { withSystem } from "../../gateway/system.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import { replicated } from "../../machine/replicated.ts";
-import { clusterOfRemains, machinesKnown, type NewCluster, withCalledSystem } from "../../offline/new-cluster.ts";
+import { clusterFromSalvage, machinesKnown, type NewCluster, withCalledSystem } from "../../offline/new-cluster.ts";
 import { type Salvaged, salvage } from "../../offline/salvage.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
@@ -16,12 +16,12 @@ import type { MachineVersion } from "../../protocol/machine.ts";
 import { sameVersions, versionsText, withoutSystem } from "../../protocol/machine-versions.ts";
 import { compareIds, type Member, type Viewstamp } from "../../protocol/view.ts";
 import { placeOfState } from "../../rsm/state/state-chunks.ts";
-import { asStorageError, Damage } from "../../storage/faults.ts";
+import { asStorageError, Corruption } from "../../storage/errors.ts";
 import { FILE_MODE } from "../../storage/file/calls.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import { holderOf } from "../../storage/file/lock.ts";
-import { asideName, keptBeforeRecovery } from "../../storage/names.ts";
-import { isOfMember } from "../../storage/remembered.ts";
+import { keptBeforeRecovery, quarantinedName } from "../../storage/names.ts";
+import { isOfMember } from "../../storage/stored-state.ts";
 import type { Arguments } from "../arguments.ts";
 import { builtInMachines } from "../built-in.ts";
 import { type Command, jsonOption } from "../command.ts";
@@ -156,7 +156,7 @@ async function writtenAt(directory: string): Promise<number> {
 async function survey(directory: string, skip: number, terminal: Terminal): Promise<Salvaged | undefined> {
   const found = await got<Salvaged>((read) => salvage(fileDisk(directory), placeOfState, read)).catch(
     (error: unknown) => {
-      if (!(error instanceof Damage)) throw asStorageError(error, directory);
+      if (!(error instanceof Corruption)) throw asStorageError(error, directory);
       terminal.message(`viewstamp: nothing can be recovered from ${directory}: ${error.message}`);
       return undefined;
     },
@@ -186,14 +186,14 @@ async function createCluster(
     );
   const machine = namesake === undefined ? replicated(withSystem(machines)) : undefined;
   const cluster = await got<Made>((made) =>
-    clusterOfRemains({ clusterId: newClusterId(), found, member, skip, machine }, made),
+    clusterFromSalvage({ clusterId: newClusterId(), found, member, skip, machine }, made),
   );
   if (cluster.machines !== undefined && machinesKnown(found) === undefined)
     terminal.message(
       `viewstamp: the record of the initial state machines is lost; assuming ${versionsText(cluster.machines.origin)}. ` +
         "If the cluster began with others, move the old directory back and list them in --machines",
     );
-  if (cluster.isStampedAnew) terminal.message(REINDEXED_WARNING);
+  if (cluster.isRenumbered) terminal.message(REINDEXED_WARNING);
   else if (machine !== undefined && skip > 0 && found.entries.length > 0) terminal.message(REPLAYED_WARNING);
   await interruptible((interrupted) => replaceData(directory, kept, cluster, member, interrupted, unlock));
   const { clusterId } = cluster;
@@ -203,7 +203,7 @@ async function createCluster(
   return exitCode.ok;
 }
 
-type Made = NewCluster & { readonly isStampedAnew: boolean };
+type Made = NewCluster & { readonly isRenumbered: boolean };
 
 const REINDEXED_WARNING =
   "viewstamp: the data uses custom state machines, so the entries after its snapshot will be replayed at higher log " +
@@ -266,7 +266,7 @@ interface Found {
   }[];
 }
 
-function foundIn({ facts, base, entries, damage, aside, others }: Salvaged): Found {
+function foundIn({ facts, base, entries, corruption, quarantine, others }: Salvaged): Found {
   const { view, identity } = facts;
   return {
     of: identity?.clusterId ?? null,
@@ -274,10 +274,14 @@ function foundIn({ facts, base, entries, damage, aside, others }: Salvaged): Fou
     members: view?.members.map(({ id }) => id) ?? [],
     isMember: isOfMember(facts),
     through: viewstampIn(entries.at(-1) ?? base),
-    damage: damage ?? null,
-    wasAside: aside !== undefined,
-    aside: aside ?? null,
-    others: others.map((other) => ({ aside: other.aside ?? null, vid: other.vid, through: other.through ?? null })),
+    damage: corruption ?? null,
+    wasAside: quarantine !== undefined,
+    aside: quarantine ?? null,
+    others: others.map((other) => ({
+      aside: other.quarantine ?? null,
+      vid: other.vid,
+      through: other.through ?? null,
+    })),
   };
 }
 
@@ -286,12 +290,12 @@ function viewstampIn({ vid, seqno }: Viewstamp): Viewstamp {
 }
 
 function filesOf(aside: number | null): string {
-  return aside === null ? "the files written after the quarantine" : `${asideName("", aside)}*`;
+  return aside === null ? "the files written after the quarantine" : `${quarantinedName("", aside)}*`;
 }
 
 function whatMayBeLost(found: Salvaged): string[] {
   const { of, vid, members, isMember, through: last, aside, others } = foundIn(found);
-  const { damage, doubts } = found;
+  const { corruption, warnings } = found;
   return [
     `cluster ${of ?? "not known"}: the newest view known here is ${vid}, members ${members.join(" ") || "none"}`,
     ...(aside === null ? [] : [`reading quarantined data: ${filesOf(aside)}`]),
@@ -302,14 +306,14 @@ function whatMayBeLost(found: Salvaged): string[] {
           ? "nothing can be read"
           : `view ${other.vid}, everything through ${viewstampText(other.through)}`),
     ),
-    ...(damage === undefined
+    ...(corruption === undefined
       ? []
-      : [`damaged: ${damage}; the entries after ${viewstampText(last)} in this directory are lost`]),
-    ...doubts,
+      : [`damaged: ${corruption}; the entries after ${viewstampText(last)} in this directory are lost`]),
+    ...warnings,
     last.seqno === 0
       ? "kept: only the cluster configuration, because no log entry is readable"
       : `kept: everything through ${viewstampText(last)}, including writes that were never acknowledged`,
-    isMember && damage === undefined && aside === null
+    isMember && corruption === undefined && aside === null
       ? `may be lost: writes acknowledged in views after ${vid}, if there were any`
       : `may be lost: writes acknowledged after ${viewstampText(last)}, because this is not a member's complete log`,
   ];

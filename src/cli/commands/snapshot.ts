@@ -8,12 +8,12 @@ import { basename, dirname, resolve, sep } from "node:path";
 import { type CopiedState, copyState } from "../../client/admin/backup.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import { type Backup, BackupWriter, readBackup, readBackupChunk } from "../../offline/backup.ts";
-import { clusterOfCopy, type NewCluster, type SavedState } from "../../offline/new-cluster.ts";
+import { clusterFromBackup, type NewCluster, type SavedState } from "../../offline/new-cluster.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import type { Member } from "../../protocol/view.ts";
 import type { DiskReader } from "../../storage/disk.ts";
-import { asStorageError, Damage, OtherKind } from "../../storage/faults.ts";
+import { asStorageError, Corruption, OtherKind } from "../../storage/errors.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import type { Arguments } from "../arguments.ts";
 import { type Command, jsonOption } from "../command.ts";
@@ -118,7 +118,7 @@ async function restore(file: string, args: Arguments, terminal: Terminal): Promi
   const disk = fileDisk(dirname(resolve(file)));
   const backup = await got<Backup>((read) => readBackup(disk, basename(file), bytes, read)).catch((error: unknown) => {
     if (error instanceof OtherKind) throw new ViewstampError("InvalidInput", whatElse(file, error.kind));
-    if (!(error instanceof Damage)) throw asStorageError(error, file);
+    if (!(error instanceof Corruption)) throw asStorageError(error, file);
     terminal.message(`viewstamp: ${file} is corrupt: ${error.message}`);
     return undefined;
   });
@@ -130,7 +130,7 @@ async function restore(file: string, args: Arguments, terminal: Terminal): Promi
   for (const [id, directory] of named) directories.push([id, await emptyDirectory(directory)]);
   checkApart(directories);
   const members = directories.map(([id]): Member => ({ id, incarnation: newIncarnation(), url: urls[id]! }));
-  const cluster = clusterOfCopy(newClusterId(), savedState(disk, backup), members, skip);
+  const cluster = clusterFromBackup(newClusterId(), savedState(disk, backup), members, skip);
   const wanted = directories.map(([, directory], index) => ({ directory, member: members[index]! }));
   await interruptible((interrupted) => createDirectories(cluster, wanted, interrupted));
   return printRestored(cluster, backup, directories, Object.keys(urls), args, terminal);

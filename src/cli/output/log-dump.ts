@@ -36,7 +36,7 @@ export function dumpLines(file: string, { offset, bytes, content }: Piece): stri
       if (isWatermarkFile(file)) return [`${at} durable watermark of the log`];
       if (file === NOTE_NAME) return [`${at} note that data was quarantined`];
       if (!isLog(file)) return [`${at} chunk of ${bytes} bytes`];
-      if (content.records.length === 0) return [`${at} watermark ${content.mark}`];
+      if (content.records.length === 0) return [`${at} watermark ${content.watermark}`];
       return content.records.flatMap((record) => linesOf(record).map((line) => `${at} ${line}`));
   }
 }
@@ -140,7 +140,7 @@ export function dumpObjects(file: string, { offset, bytes, content }: Piece): un
       if (isWatermarkFile(file)) return [{ file, offset, kind: "marked", bytes }];
       if (file === NOTE_NAME) return [{ file, offset, kind: "note", bytes }];
       if (!isLog(file)) return [{ file, offset, kind: "chunk", bytes }];
-      if (content.records.length === 0) return [{ file, offset, kind: "mark", mark: content.mark }];
+      if (content.records.length === 0) return [{ file, offset, kind: "mark", mark: content.watermark }];
       return content.records.flatMap((record) => objectsOf(record).map((one) => ({ file, offset, ...one })));
   }
 }

@@ -97,11 +97,11 @@ export function blockLine(file: string, { offset, bytes, content }: Piece): stri
   const counts = new Map<string, number>();
   for (const { kind } of content.records) counts.set(kind, (counts.get(kind) ?? 0) + 1);
   const held = [...counts].map(([kind, count]) => `${kind} ${count}`).join(", ");
-  return `${where} watermark ${content.mark}${held === "" ? "" : ` ${held}`}`;
+  return `${where} watermark ${content.watermark}${held === "" ? "" : ` ${held}`}`;
 }
 
 export function blockObject(file: string, { offset, bytes, content }: Piece): unknown {
   const { type } = content;
   if (type !== "block") return { file, offset, bytes, type };
-  return { file, offset, bytes, type, mark: content.mark, records: content.records.map(({ kind }) => kind) };
+  return { file, offset, bytes, type, mark: content.watermark, records: content.records.map(({ kind }) => kind) };
 }

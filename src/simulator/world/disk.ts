@@ -6,7 +6,7 @@
 
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
-import type { Disk, DiskFile, Got } from "../../storage/disk.ts";
+import type { Callback, Disk, DiskFile } from "../../storage/disk.ts";
 import { Inode } from "./inode.ts";
 import type { Death, Host, SimProcess } from "./process.ts";
 import type { Random } from "./random.ts";
@@ -38,7 +38,7 @@ export interface DiskTrigger {
 interface Task {
   readonly proc: SimProcess;
   readonly work: () => unknown;
-  readonly done: Got<unknown>;
+  readonly done: Callback<unknown>;
   readonly operation: DiskOperation | undefined;
 }
 
@@ -279,9 +279,9 @@ export class SimDisk {
     if (isFull) throw Object.assign(new Error(`${this.host.name}: no space left on device`), { code: "ENOSPC" });
   }
 
-  #do<T>(proc: SimProcess, done: Got<T>, work: () => T, operation?: DiskOperation): void {
+  #do<T>(proc: SimProcess, done: Callback<T>, work: () => T, operation?: DiskOperation): void {
     const isSync = operation === "sync" || operation === "syncDirectory";
-    if (proc.act()) this.#later({ proc, work, done: done as Got<unknown>, operation }, isSync);
+    if (proc.act()) this.#later({ proc, work, done: done as Callback<unknown>, operation }, isSync);
   }
 
   #later(task: Task, isSync: boolean): void {

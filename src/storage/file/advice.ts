@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readlinkSync, realpathSync } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import { ViewstampError } from "../../protocol/errors.ts";
-import { codeIn, messageOf } from "../faults.ts";
+import { codeIn, messageOf } from "../errors.ts";
 import { areUntouched, keptBeforeRecovery, newBeside } from "../names.ts";
 
 const ADVICE: Readonly<Record<string, string>> = {
@@ -31,16 +31,16 @@ export function unusable(directory: string, cause: unknown): ViewstampError {
  * could bootstrap an empty cluster. The sign is that both the old and the new data lie beside the directory.
  */
 export function leftByRecovery(directory: string): string | undefined {
-  const place = linkedFrom(directory);
-  const kept = keptBeforeRecovery(place);
-  if (!existsSync(kept) || !mayHaveNewBeside(place)) return undefined;
-  const rest = `and delete ${newBeside(place)}*`;
-  if (!existsSync(place))
-    return `${place} does not exist because a recovery was interrupted. Rename ${kept} to ${place}, ${rest}`;
-  if (!isWithoutData(place)) return undefined;
+  const target = linkedFrom(directory);
+  const kept = keptBeforeRecovery(target);
+  if (!existsSync(kept) || !mayHaveNewBeside(target)) return undefined;
+  const rest = `and delete ${newBeside(target)}*`;
+  if (!existsSync(target))
+    return `${target} does not exist because a recovery was interrupted. Rename ${kept} to ${target}, ${rest}`;
+  if (!isWithoutData(target)) return undefined;
   return (
-    `${place} holds no data because an interrupted recovery left the data in ${kept}. Delete ${place}, ` +
-    `rename ${kept} to ${place}, ${rest}. To start this node empty instead, move ${kept} elsewhere`
+    `${target} holds no data because an interrupted recovery left the data in ${kept}. Delete ${target}, ` +
+    `rename ${kept} to ${target}, ${rest}. To start this node empty instead, move ${kept} elsewhere`
   );
 }
 
@@ -54,9 +54,9 @@ function linkedFrom(path: string): string {
 }
 
 /** Assumes true if the parent directory cannot be listed. */
-function mayHaveNewBeside(place: string): boolean {
+function mayHaveNewBeside(target: string): boolean {
   try {
-    return readdirSync(dirname(place)).some((name) => name.startsWith(newBeside(basename(place))));
+    return readdirSync(dirname(target)).some((name) => name.startsWith(newBeside(basename(target))));
   } catch {
     return true;
   }

@@ -6,8 +6,8 @@ import * as fs from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
 import type { Done } from "../../protocol/storage.ts";
-import type { Got } from "../disk.ts";
-import { patiently } from "../scarcity.ts";
+import type { Callback } from "../disk.ts";
+import { retryingOpen } from "../exhaustion.ts";
 import { isGone } from "./lease.ts";
 
 /** Non-blocking, so that opening a named pipe fails at once instead of waiting for a writer. */
@@ -17,8 +17,8 @@ export const READ: number = fs.constants.O_RDONLY | (fs.constants.O_NONBLOCK ?? 
 export const DIRECTORY_MODE = 0o700;
 export const FILE_MODE = 0o600;
 
-export function openFile(path: string, flags: number | "r+" | "wx", done: Got<number>): void {
-  patiently(
+export function openFile(path: string, flags: number | "r+" | "wx", done: Callback<number>): void {
+  retryingOpen(
     (opened) =>
       fs.open(path, flags, FILE_MODE, (error, descriptor) =>
         opened(error ?? undefined, error === null ? descriptor : undefined),
@@ -28,7 +28,7 @@ export function openFile(path: string, flags: number | "r+" | "wx", done: Got<nu
 }
 
 /** `undefined` if the path does not exist. A dangling link has size 0: it exists but cannot be read. */
-export function sizeOf(path: string, done: Got<number>): void {
+export function sizeOf(path: string, done: Callback<number>): void {
   fs.stat(path, (error, stats) => {
     if (error === null) return done(undefined, stats.size);
     if (!isGone(error)) return done(error, undefined);
@@ -45,7 +45,7 @@ export function readFully(
   target: Uint8Array,
   had: number,
   offset: number,
-  done: Got<Uint8Array>,
+  done: Callback<Uint8Array>,
 ): void {
   if (had === target.length) return done(undefined, target);
   fs.read(descriptor, target, had, target.length - had, offset + had, (error, count) => {

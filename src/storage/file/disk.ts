@@ -7,10 +7,10 @@ import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
-import type { Disk, DiskFile, FileInfo, Got } from "../disk.ts";
-import { codeIn, Unreadable } from "../faults.ts";
+import type { Callback, Disk, DiskFile, FileInfo } from "../disk.ts";
+import { codeIn, Unreadable } from "../errors.ts";
+import { retryingOpen } from "../exhaustion.ts";
 import { areUntouched } from "../names.ts";
-import { patiently } from "../scarcity.ts";
 import { isForbidden, leftByRecovery, unusable } from "./advice.ts";
 import { DIRECTORY_MODE, openFile, READ, readFully, sizeOf, syncDirectory, syncUpwards } from "./calls.ts";
 import type { LockTimes } from "./lease.ts";
@@ -22,7 +22,7 @@ export function fileDisk(directory: string, times?: LockTimes): Disk {
 }
 
 /** Calls back once the directory lock is confirmed to be held. */
-type Sure = (done: Done) => void;
+type ConfirmLock = (done: Done) => void;
 
 class FileDisk implements Disk {
   readonly name: string;
@@ -42,7 +42,7 @@ class FileDisk implements Disk {
     }
     fs.mkdir(this.name, { recursive: true, mode: DIRECTORY_MODE }, (error, made) => {
       if (error !== null) return done(unusable(this.name, error));
-      const locked: Got<DirectoryLock> = (fault, lock) => {
+      const locked: Callback<DirectoryLock> = (fault, lock) => {
         if (fault !== undefined) return done(fault instanceof ViewstampError ? fault : unusable(this.name, fault));
         this.#lock = lock;
         lock?.onLoss(lost);
@@ -62,16 +62,16 @@ class FileDisk implements Disk {
     return this.#lock?.isSeized === true;
   }
 
-  list(done: Got<readonly FileInfo[]>): void {
-    const read = (ended: Got<string[]>): void =>
+  list(done: Callback<readonly FileInfo[]>): void {
+    const read = (ended: Callback<string[]>): void =>
       fs.readdir(this.name, (error, names) => ended(error ?? undefined, names));
-    patiently(read, (error, names) => {
+    retryingOpen(read, (error, names) => {
       if (error !== undefined) return done(error, undefined);
       this.#measure(names!.filter((name) => !isLockName(name)).sort(), [], done);
     });
   }
 
-  read(name: string, offset: number, length: number, done: Got<Uint8Array>): void {
+  read(name: string, offset: number, length: number, done: Callback<Uint8Array>): void {
     this.#readOnce(name, offset, length, (error, bytes) => {
       if (!isLost(error)) return done(error, bytes);
       // The error may be transient, as with a network disk, so the read is retried once.
@@ -80,11 +80,11 @@ class FileDisk implements Disk {
           const what = `bytes ${offset} to ${offset + length} of ${name} cannot be read`;
           done(isLost(again) ? new Unreadable(`${what}: ${again?.message}`, { cause: again }) : again, found);
         });
-      }, READ_AGAIN_MS);
+      }, READ_RETRY_MS);
     });
   }
 
-  #readOnce(name: string, offset: number, length: number, done: Got<Uint8Array>): void {
+  #readOnce(name: string, offset: number, length: number, done: Callback<Uint8Array>): void {
     openFile(this.#path(name), READ, (error, descriptor) => {
       if (descriptor === undefined) return done(error, undefined);
       readFully(descriptor, new Uint8Array(length), 0, offset, (fault, bytes) => {
@@ -96,33 +96,36 @@ class FileDisk implements Disk {
     });
   }
 
-  create(name: string, done: Got<DiskFile>): void {
-    this.#sure((lost) => {
+  create(name: string, done: Callback<DiskFile>): void {
+    this.#confirmLock((lost) => {
       if (lost !== undefined) return queueMicrotask(() => done(lost, undefined));
       openFile(this.#path(name), "wx", (error, descriptor) => {
-        done(error, descriptor === undefined ? undefined : new FileOnDisk(descriptor, 0, this.#sure));
+        done(error, descriptor === undefined ? undefined : new FileOnDisk(descriptor, 0, this.#confirmLock));
       });
     });
   }
 
-  open(name: string, done: Got<DiskFile>): void {
+  open(name: string, done: Callback<DiskFile>): void {
     openFile(this.#path(name), "r+", (error, descriptor) => {
       if (descriptor === undefined) return done(error, undefined);
       fs.fstat(descriptor, (failure, stats) => {
-        done(failure ?? undefined, failure === null ? new FileOnDisk(descriptor, stats.size, this.#sure) : undefined);
+        done(
+          failure ?? undefined,
+          failure === null ? new FileOnDisk(descriptor, stats.size, this.#confirmLock) : undefined,
+        );
       });
     });
   }
 
   rename(from: string, to: string, done: Done): void {
-    this.#sure((lost) => {
+    this.#confirmLock((lost) => {
       if (lost !== undefined) queueMicrotask(() => done(lost));
       else fs.rename(this.#path(from), this.#path(to), (error) => done(error ?? undefined));
     });
   }
 
   remove(name: string, done: Done): void {
-    this.#sure((lost) => {
+    this.#confirmLock((lost) => {
       if (lost !== undefined) queueMicrotask(() => done(lost));
       else fs.unlink(this.#path(name), (error) => done(error ?? undefined));
     });
@@ -132,7 +135,7 @@ class FileDisk implements Disk {
     syncDirectory(this.name, done);
   }
 
-  room(done: Got<number>): void {
+  freeBytes(done: Callback<number>): void {
     fs.statfs(this.name, (error, found) => {
       if (error !== null) return done(error, undefined);
       if (found.blocks === 0) return done(new Error("the file system does not report its size"), undefined);
@@ -143,9 +146,9 @@ class FileDisk implements Disk {
   }
 
   /** Offline tools write without a lock, in directories that no replica uses. */
-  readonly #sure: Sure = (done) => {
+  readonly #confirmLock: ConfirmLock = (done) => {
     if (this.#lock === undefined) done(undefined);
-    else this.#lock.sure(done);
+    else this.#lock.confirm(done);
   };
 
   /**
@@ -168,7 +171,7 @@ class FileDisk implements Disk {
     return join(this.name, name);
   }
 
-  #measure(names: readonly string[], files: readonly FileInfo[], done: Got<readonly FileInfo[]>): void {
+  #measure(names: readonly string[], files: readonly FileInfo[], done: Callback<readonly FileInfo[]>): void {
     const name = names[files.length];
     if (name === undefined) return done(undefined, files);
     sizeOf(this.#path(name), (error, bytes) => {
@@ -182,24 +185,24 @@ class FileDisk implements Disk {
 }
 
 /** The delay before a failed read is retried. */
-const READ_AGAIN_MS = 1000;
+const READ_RETRY_MS = 1000;
 
 /** Writes up to this size are synchronous. */
-const AT_ONCE_BYTES = 16 << 10;
+const MAX_SYNC_WRITE_BYTES = 16 << 10;
 
 class FileOnDisk implements DiskFile {
   readonly #descriptor: number;
-  readonly #sure: Sure;
+  readonly #confirmLock: ConfirmLock;
   #bytes: number;
 
-  constructor(descriptor: number, bytes: number, sure: Sure) {
+  constructor(descriptor: number, bytes: number, confirm: ConfirmLock) {
     this.#descriptor = descriptor;
     this.#bytes = bytes;
-    this.#sure = sure;
+    this.#confirmLock = confirm;
   }
 
   append(bytes: Uint8Array, done: Done): void {
-    this.#sure((lost) => {
+    this.#confirmLock((lost) => {
       if (lost !== undefined) return queueMicrotask(() => done(lost));
       const at = this.#bytes;
       this.#writeAt(at, bytes, (error) => {
@@ -210,7 +213,7 @@ class FileOnDisk implements DiskFile {
   }
 
   overwrite(offset: number, bytes: Uint8Array, done: Done): void {
-    this.#sure((lost) => {
+    this.#confirmLock((lost) => {
       if (lost !== undefined) queueMicrotask(() => done(lost));
       else this.#writeAt(offset, bytes, done);
     });
@@ -221,7 +224,7 @@ class FileOnDisk implements DiskFile {
   }
 
   truncate(bytes: number, done: Done): void {
-    this.#sure((lost) => {
+    this.#confirmLock((lost) => {
       if (lost !== undefined) return queueMicrotask(() => done(lost));
       fs.ftruncate(this.#descriptor, bytes, (error) => {
         if (error === null) this.#bytes = bytes;
@@ -238,7 +241,7 @@ class FileOnDisk implements DiskFile {
    * A short write reaches the page cache in microseconds. Going through the thread pool would take many times as long.
    */
   #writeAt(offset: number, bytes: Uint8Array, done: Done): void {
-    if (bytes.length > AT_ONCE_BYTES) return this.#write(offset, bytes, 0, done);
+    if (bytes.length > MAX_SYNC_WRITE_BYTES) return this.#write(offset, bytes, 0, done);
     let written = 0;
     try {
       written = fs.writeSync(this.#descriptor, bytes, 0, bytes.length, offset);

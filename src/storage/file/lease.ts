@@ -12,8 +12,8 @@ import { basename, dirname } from "node:path";
 import { clearInterval, setInterval } from "node:timers";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
-import { codeIn } from "../faults.ts";
-import { AGAIN_MS, isScarce, PATIENCE } from "../scarcity.ts";
+import { codeIn } from "../errors.ts";
+import { isOutOfDescriptors, MAX_RETRIES, RETRY_MS } from "../exhaustion.ts";
 import type { Owner } from "./owner.ts";
 
 export interface LockTimes {
@@ -46,9 +46,9 @@ export class Lease {
    * sleeps.
    */
   #trusted: Moment;
-  #looking: Done[] | undefined;
+  #renewing: Done[] | undefined;
   #lost: ViewstampError | undefined;
-  #told: ((loss: Error) => void) | undefined;
+  #onLoss: ((loss: Error) => void) | undefined;
 
   constructor(path: string, owner: Owner, id: string, times: LockTimes, isHigher: (name: string) => boolean) {
     this.#path = path;
@@ -57,27 +57,27 @@ export class Lease {
     this.#times = times;
     this.#isHigher = isHigher;
     this.#trusted = clocks();
-    this.#timer = setInterval(() => this.#look(() => {}), times.beatMs);
+    this.#timer = setInterval(() => this.#renew(() => {}), times.beatMs);
     this.#timer.unref();
   }
 
   /** Calls back when the lock is confirmed, usually at once, or with an error if it is lost. */
-  sure(done: Done): void {
+  confirm(done: Done): void {
     if (this.#lost !== undefined || this.#isTrusted()) done(this.#lost);
-    else this.#look(done);
+    else this.#renew(done);
   }
 
   /** Registers a listener for the loss of the lock, which is called even if no write is pending. */
-  onLoss(told: (loss: Error) => void): void {
-    this.#told = told;
-    if (this.#lost !== undefined) told(this.#lost);
+  onLoss(listener: (loss: Error) => void): void {
+    this.#onLoss = listener;
+    if (this.#lost !== undefined) listener(this.#lost);
   }
 
   /** Releases the lock. It waits for a renewal in progress, which could otherwise overwrite the next owner's file. */
   end(done: Done): void {
     this.#isEnding = true;
     clearInterval(this.#timer);
-    if (this.#looking !== undefined) this.#looking.push(() => this.end(done));
+    if (this.#renewing !== undefined) this.#renewing.push(() => this.end(done));
     else this.#remove(done);
   }
 
@@ -94,23 +94,23 @@ export class Lease {
     return isWithin(this.#times.trustMs, this.#trusted);
   }
 
-  #look(done: Done): void {
-    this.#looking?.push(done);
-    if (this.#looking !== undefined) return;
-    this.#looking = [done];
-    this.#lookNow();
+  #renew(done: Done): void {
+    this.#renewing?.push(done);
+    if (this.#renewing !== undefined) return;
+    this.#renewing = [done];
+    this.#renewNow();
   }
 
-  #lookNow(patience: number = PATIENCE): void {
+  #renewNow(retries: number = MAX_RETRIES): void {
     const began = clocks();
     this.#write((error) => {
       // Out of file descriptors, the lock's state is unknown. Writers wait while the renewal is retried.
-      if (isScarce(error) && patience > 0 && !this.#isEnding)
-        return void setTimeout(() => this.#lookNow(patience - 1), AGAIN_MS);
+      if (isOutOfDescriptors(error) && retries > 0 && !this.#isEnding)
+        return void setTimeout(() => this.#renewNow(retries - 1), RETRY_MS);
       // The process was paused during the renewal, so another may have taken and released the lock meanwhile.
-      if (error === undefined && !isWithin(this.#times.watchMs / 2, began)) return this.#lookNow();
-      const waiting = this.#looking ?? [];
-      this.#looking = undefined;
+      if (error === undefined && !isWithin(this.#times.watchMs / 2, began)) return this.#renewNow();
+      const waiting = this.#renewing ?? [];
+      this.#renewing = undefined;
       if (error === undefined) this.#trusted = began;
       else if (isGone(error) || error instanceof TakenOver) this.#lose(error);
       for (const one of waiting) one(this.#lost ?? error);
@@ -136,7 +136,7 @@ export class Lease {
   #lose(cause: Error): void {
     if (this.#lost !== undefined) return;
     this.#lost = this.#lostBy(cause);
-    this.#told?.(this.#lost);
+    this.#onLoss?.(this.#lost);
   }
 
   #lostBy(cause: Error): ViewstampError {

@@ -22,24 +22,24 @@ import {
 import { join } from "node:path";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
-import type { Got } from "../disk.ts";
-import { codeIn } from "../faults.ts";
+import type { Callback } from "../disk.ts";
+import { codeIn } from "../errors.ts";
 import { FILE_MODE } from "./calls.ts";
 import { isGone, Lease, LOCK_TIMES, type LockTimes, lockText } from "./lease.ts";
 import { nameOf, type Owner, thisProcess, type Verdict, verdictOn } from "./owner.ts";
 
 const NAME = /^lock-(\d{1,15})$/;
 const ATTEMPTS = 100;
-const LOOKS_PER_WATCH = 12;
+const POLLS_PER_WATCH = 12;
 
 /** A lock that is held. */
 export interface DirectoryLock {
   /** The previous owner was not seen to end, so its pending writes may still reach the directory. */
   readonly isSeized: boolean;
   /** Must precede every write. Calls back, usually at once, with `DataInUse` if the lock is lost. */
-  sure(done: Done): void;
+  confirm(done: Done): void;
   /** Calls back when the lock is found to be lost. Another process may then be acting as this node. */
-  onLoss(told: (loss: Error) => void): void;
+  onLoss(listener: (loss: Error) => void): void;
   release(done: Done): void;
 }
 
@@ -53,18 +53,18 @@ export function isLockName(name: string): boolean {
 }
 
 /** Locks an existing directory, or fails with `DataInUse`. */
-export function lockDirectory(directory: string, done: Got<DirectoryLock>, times: LockTimes = LOCK_TIMES): void {
+export function lockDirectory(directory: string, done: Callback<DirectoryLock>, times: LockTimes = LOCK_TIMES): void {
   attempt(directory, times, 0, done);
 }
 
 /** Describes the lock's holder for a message, or gives `undefined` if there is none. Changes nothing. */
-export function holderOf(directory: string, done: Got<string>, times: LockTimes = LOCK_TIMES): void {
+export function holderOf(directory: string, done: Callback<string>, times: LockTimes = LOCK_TIMES): void {
   const found = failing(() => locksIn(directory), done);
   if (found !== undefined) judge(found, times, done);
 }
 
-function attempt(directory: string, times: LockTimes, count: number, done: Got<DirectoryLock>): void {
-  const failed = (who: string): void => done(inUse(directory, who), undefined);
+function attempt(directory: string, times: LockTimes, count: number, done: Callback<DirectoryLock>): void {
+  const failed = (holder: string): void => done(inUse(directory, holder), undefined);
   if (count === ATTEMPTS) return failed("other processes that keep locking it");
   const real = failing(() => realpathSync(directory), done);
   if (real === undefined) return;
@@ -102,19 +102,19 @@ function locksIn(directory: string): FoundLock[] {
 }
 
 /** Describes the live owner of any of these locks, or gives `undefined` if all are stale. */
-function judge(locks: readonly FoundLock[], { watchMs }: LockTimes, done: Got<string>): void {
+function judge(locks: readonly FoundLock[], { watchMs }: LockTimes, done: Callback<string>): void {
   const verdicts = locks.map(({ text }) => verdictIn(text));
   const alive = locks[verdicts.indexOf("alive")];
   if (alive !== undefined) return done(undefined, nameOf(ownerIn(alive.text)));
   const doubtful = locks.filter((_, index) => verdicts[index] === "unknown");
-  const look = (looks: number): void => {
+  const poll = (polls: number): void => {
     const seen = failing(() => watched(doubtful), done);
     if (seen === undefined) return;
     if (seen.living !== undefined) done(undefined, nameOf(ownerIn(seen.living.text)));
-    else if (looks === LOOKS_PER_WATCH || !seen.isAnyLeft) done(undefined, undefined);
-    else setTimeout(() => look(looks + 1), watchMs / LOOKS_PER_WATCH);
+    else if (polls === POLLS_PER_WATCH || !seen.isAnyLeft) done(undefined, undefined);
+    else setTimeout(() => poll(polls + 1), watchMs / POLLS_PER_WATCH);
   };
-  look(0);
+  poll(0);
 }
 
 function watched(locks: readonly FoundLock[]): { living: FoundLock | undefined; isAnyLeft: boolean } {
@@ -161,8 +161,8 @@ function take(
   const lease = new Lease(path, owner, id, times, (name) => Number(NAME.exec(name)?.[1] ?? 0) > number);
   return {
     isSeized,
-    sure: (done) => lease.sure(done),
-    onLoss: (told) => lease.onLoss(told),
+    confirm: (done) => lease.confirm(done),
+    onLoss: (listener) => lease.onLoss(listener),
     release: (done) =>
       lease.end((error) => {
         held.delete(real);
@@ -246,7 +246,7 @@ function remove(path: string): void {
 }
 
 /** Returns the result of `work`, or passes its error to `done` and returns `undefined`. */
-function failing<T>(work: () => T, done: Got<never>): T | undefined {
+function failing<T>(work: () => T, done: Callback<never>): T | undefined {
   try {
     return work();
   } catch (error) {

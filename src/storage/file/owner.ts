@@ -8,7 +8,7 @@
 import { readFileSync, readlinkSync } from "node:fs";
 import { hostname } from "node:os";
 import process from "node:process";
-import { codeIn } from "../faults.ts";
+import { codeIn } from "../errors.ts";
 
 export interface Owner {
   readonly pid: number;
@@ -22,13 +22,13 @@ export interface Owner {
 export type Verdict = "alive" | "dead" | "unknown";
 
 export function thisProcess(): Owner {
-  return { pid: process.pid, began: beginningOf(process.pid), home: homeOfThis() };
+  return { pid: process.pid, began: startTimeOf(process.pid), home: ownPidScope() };
 }
 
 export function verdictOn({ pid, began, home }: Partial<Owner>): Verdict {
-  if (typeof pid !== "number" || home === undefined || home !== homeOfThis()) return "unknown";
-  if (!exists(pid) || isRemains(pid)) return "dead";
-  const beginning = beginningOf(pid);
+  if (typeof pid !== "number" || home === undefined || home !== ownPidScope()) return "unknown";
+  if (!exists(pid) || isZombie(pid)) return "dead";
+  const beginning = startTimeOf(pid);
   if (began === undefined || beginning === undefined) return "unknown";
   return began === beginning ? "alive" : "dead";
 }
@@ -36,18 +36,18 @@ export function verdictOn({ pid, began, home }: Partial<Owner>): Verdict {
 /** Describes the owner for a message. */
 export function nameOf({ pid, home }: Partial<Owner>): string {
   if (typeof pid !== "number") return "another process";
-  return home === homeOfThis() ? `process ${pid}` : `process ${pid} of another container or machine`;
+  return home === ownPidScope() ? `process ${pid}` : `process ${pid} of another container or machine`;
 }
 
-let ownHome: { readonly home: string | undefined } | undefined;
+let cachedPidScope: { readonly home: string | undefined } | undefined;
 
-function homeOfThis(): string | undefined {
-  ownHome ??= { home: attempt(linuxHome) ?? attempt(hostname) };
-  return ownHome.home;
+function ownPidScope(): string | undefined {
+  cachedPidScope ??= { home: attempt(linuxPidScope) ?? attempt(hostname) };
+  return cachedPidScope.home;
 }
 
 /** The boot id changes at each boot, and each container has its own pid namespace. */
-function linuxHome(): string {
+function linuxPidScope(): string {
   const boot = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
   return `${boot} ${readlinkSync("/proc/self/ns/pid")}`;
 }
@@ -63,13 +63,13 @@ function exists(pid: number): boolean {
 }
 
 /** All its threads have ended, but no parent has reaped it. In a container that may never happen. */
-function isRemains(pid: number): boolean {
-  const said = statOf(pid);
-  return (said?.[0] === "Z" || said?.[0] === "X") && Number(said[17]) <= 1;
+function isZombie(pid: number): boolean {
+  const fields = statOf(pid);
+  return (fields?.[0] === "Z" || fields?.[0] === "X") && Number(fields[17]) <= 1;
 }
 
 /** On Linux, field 22 of `/proc/PID/stat`; elsewhere unknown. */
-function beginningOf(pid: number): string | undefined {
+function startTimeOf(pid: number): string | undefined {
   return statOf(pid)?.[19];
 }
 
@@ -81,9 +81,9 @@ function statOf(pid: number): readonly string[] | undefined {
   });
 }
 
-function attempt<T>(look: () => T): T | undefined {
+function attempt<T>(read: () => T): T | undefined {
   try {
-    return look();
+    return read();
   } catch {
     return undefined;
   }

@@ -67,8 +67,8 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/storage/recovery.ts",
-        find: "this.#note = note;\n      this.#beginAnew();",
-        replace: "this.#beginAnew();",
+        find: "this.#note = note;\n      this.#startEmpty();",
+        replace: "this.#startEmpty();",
       },
     ],
   },
@@ -177,7 +177,7 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/offline/new-cluster.ts",
-        find: "else executeAll(remains, machines?.origin, stored, executed);",
+        find: "else executeAll(options, machines?.origin, stored, executed);",
         replace: "else executed(undefined, undefined);",
       },
     ],

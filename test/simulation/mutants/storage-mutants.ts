@@ -25,8 +25,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SCAN,
-        find: "const rotten = failure === undefined && mark! > end;",
-        replace: "const rotten = failure === undefined && mark! < 0;",
+        find: "const isCorrupt = failure === undefined && watermark! > end;",
+        replace: "const isCorrupt = failure === undefined && watermark! < 0;",
       },
     ],
   },
@@ -37,8 +37,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       {
         file: WRITER,
         find: `        (next) => file.sync(next),
-        (next) => mark.write({ number, id, bytes }, next),`,
-        replace: `        (next) => mark.write({ number, id, bytes }, next),
+        (next) => watermark.write({ number, id, bytes }, next),`,
+        replace: `        (next) => watermark.write({ number, id, bytes }, next),
         (next) => file.sync(next),`,
       },
     ],
@@ -50,15 +50,15 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: WRITER,
-        find: "        (next) => file.sync(next),\n        (next) => mark.write",
-        replace: "        (next) => mark.write",
+        find: "        (next) => file.sync(next),\n        (next) => watermark.write",
+        replace: "        (next) => watermark.write",
       },
     ],
   },
   {
     name: "a write is acknowledged without its mark",
     rules: [11],
-    patches: [{ file: WRITER, find: "        (next) => mark.write({ number, id, bytes }, next),\n", replace: "" }],
+    patches: [{ file: WRITER, find: "        (next) => watermark.write({ number, id, bytes }, next),\n", replace: "" }],
     why: "rot of the last batch is then taken for a torn write",
   },
   {
@@ -67,15 +67,21 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/storage/replay.ts",
-        find: "let marked = mark !== undefined && isOf(mark, head) ? mark.bytes : 0;",
-        replace: "let marked = 0;",
+        find: "let durableBytes = watermark !== undefined && isOf(watermark, head) ? watermark.bytes : 0;",
+        replace: "let durableBytes = 0;",
       },
     ],
   },
   {
     name: "what a failed sync has left in memory is synced once more, and not written again",
     rules: [11],
-    patches: [{ file: "src/storage/recovery.ts", find: "...unmarked.map(", replace: "...unmarked.slice(0, 0).map(" }],
+    patches: [
+      {
+        file: "src/storage/recovery.ts",
+        find: "...aboveWatermark.map(",
+        replace: "...aboveWatermark.slice(0, 0).map(",
+      },
+    ],
     why: "the disk never has it, though it was given away and marked: with the power it is gone",
   },
   {
@@ -115,7 +121,7 @@ one among forty, once in some thousand seeds`,
     rules: [3, 11],
     patches: [
       {
-        file: "src/storage/remembered.ts",
+        file: "src/storage/stored-state.ts",
         find: "this.#entries.length = Math.min(this.#entries.length, seqno - this.#floor);",
         replace: "this.#entries.length = Math.min(this.#entries.length, seqno + 1 - this.#floor);",
       },
@@ -127,7 +133,7 @@ one among forty, once in some thousand seeds`,
     rules: [1, 11],
     patches: [
       {
-        file: "src/storage/remembered.ts",
+        file: "src/storage/stored-state.ts",
         find: "return { previousBytes, facts: this.#facts,",
         replace: "return { previousBytes, facts: { ...this.#facts, accepted: undefined },",
       },
@@ -140,7 +146,7 @@ one among forty, once in some thousand seeds`,
     rules: [3, 11],
     patches: [
       {
-        file: "src/storage/remembered.ts",
+        file: "src/storage/stored-state.ts",
         find: "this.#learn({ level: { vid: record.vid, through: record.through } });",
         replace: "this.#learn({ level: undefined });",
       },

@@ -7,8 +7,8 @@
 import type { CopiedState } from "../../../src/client/admin/backup.ts";
 import {
   type ChunkList,
-  clusterOfCopy,
-  clusterOfRemains,
+  clusterFromBackup,
+  clusterFromSalvage,
   DEFAULT_SKIP,
   type NewCluster,
 } from "../../../src/offline/new-cluster.ts";
@@ -23,8 +23,8 @@ import type { Plan } from "../../../src/simulator/plan.ts";
 import type { ClusterParts, SimCluster } from "../../../src/simulator/world/cluster.ts";
 import type { SimNode } from "../../../src/simulator/world/node.ts";
 import type { Random } from "../../../src/simulator/world/random.ts";
-import type { DiskReader, Got } from "../../../src/storage/disk.ts";
-import { inTurn, type Step, then } from "../../../src/storage/steps.ts";
+import type { Callback, DiskReader } from "../../../src/storage/disk.ts";
+import { inSequence, type Step, then } from "../../../src/storage/steps.ts";
 import type { Question } from "../workloads/load.ts";
 
 import { MEMBERS, RestoredCluster, type RestoredData } from "./restored-cluster.ts";
@@ -79,7 +79,7 @@ export class RestoreCheck {
     this.#cluster.world.trace.count("restored from a copy");
     const members = MEMBERS.slice(0, this.#random.integer(1, 2));
     return {
-      cluster: clusterOfCopy(CLUSTER_ID, { at, machines, ...inMemory(chunks) }, members, DEFAULT_SKIP),
+      cluster: clusterFromBackup(CLUSTER_ID, { at, machines, ...inMemory(chunks) }, members, DEFAULT_SKIP),
       known: this.#questions.map((question) => [question, askState(state, ...question)]),
       usedThrough: this.#cluster.oracle.facts.committedThrough,
     };
@@ -112,15 +112,15 @@ export class RestoreCheck {
 }
 
 /** What `viewstamp recover --force` makes of a disk, on which nothing is damaged. */
-function readRemains(disk: DiskReader, machine: ReplicatedMachine, done: Got<NewCluster>): void {
+function readRemains(disk: DiskReader, machine: ReplicatedMachine, done: Callback<NewCluster>): void {
   const failed: Done = (error) => done(error, undefined);
   salvage(
     disk,
     placeOfState,
     then(failed, (found) => {
-      if (found.damage !== undefined) return failed(new Error(found.damage));
+      if (found.corruption !== undefined) return failed(new Error(found.corruption));
       const remains = { clusterId: CLUSTER_ID, found, member: MEMBERS[0] as Member, skip: DEFAULT_SKIP, machine };
-      clusterOfRemains(
+      clusterFromSalvage(
         remains,
         then(failed, (cluster) => readAll(cluster, done)),
       );
@@ -129,7 +129,7 @@ function readRemains(disk: DiskReader, machine: ReplicatedMachine, done: Got<New
 }
 
 /** The disk is not there any more when the chunks are wanted. */
-function readAll(cluster: NewCluster, done: Got<NewCluster>): void {
+function readAll(cluster: NewCluster, done: Callback<NewCluster>): void {
   const { snapshot } = cluster;
   if (snapshot === undefined) return done(undefined, cluster);
   const chunks: Uint8Array[] = [];
@@ -144,7 +144,7 @@ function readAll(cluster: NewCluster, done: Got<NewCluster>): void {
         then(next, (chunk) => keep(chunk, next)),
       );
   });
-  inTurn(steps, (error) => {
+  inSequence(steps, (error) => {
     done(error, error === undefined ? { ...cluster, snapshot: { at: snapshot.at, ...inMemory(chunks) } } : undefined);
   });
 }

@@ -8,9 +8,9 @@ import type { Entry } from "../protocol/entry.ts";
 import type { DurableState, SnapshotInfo } from "../protocol/storage.ts";
 import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import { LogShape } from "./log-shape.ts";
-import type { Checkpoint, Facts, LogRecord } from "./records.ts";
+import type { Checkpoint, LogRecord, Metadata } from "./records.ts";
 
-const NO_FACTS: Facts = {
+const NO_METADATA: Metadata = {
   identity: undefined,
   machines: undefined,
   view: undefined,
@@ -29,12 +29,12 @@ interface ClosedSegment {
 /**
  * Whether the node is a member of the newest view that it knows. If so, it holds everything committed before that view.
  */
-export function isOfMember({ identity, view }: Facts): boolean {
+export function isOfMember({ identity, view }: Metadata): boolean {
   return view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
 }
 
-export class Remembered {
-  #facts: Facts;
+export class StoredState {
+  #facts: Metadata;
   readonly #shape: LogShape;
   /** The entries after `#floor`; `undefined` once they are no longer kept. */
   #entries: Entry[] | undefined = [];
@@ -43,12 +43,12 @@ export class Remembered {
 
   /** With a checkpoint, the entries up to the end of its log are in earlier segments, and are not loaded. */
   constructor(checkpoint?: Checkpoint) {
-    this.#facts = checkpoint?.facts ?? NO_FACTS;
+    this.#facts = checkpoint?.facts ?? NO_METADATA;
     this.#shape = new LogShape(checkpoint?.base ?? ORIGIN, checkpoint?.runs ?? []);
     this.#floor = this.#shape.end.seqno;
   }
 
-  get facts(): Facts {
+  get facts(): Metadata {
     return this.#facts;
   }
 
@@ -134,10 +134,10 @@ export class Remembered {
   }
 
   /** The oldest closed segments that hold no needed entry. */
-  get uncalledFor(): readonly number[] {
+  get obsoleteSegments(): readonly number[] {
     const first = this.#closed.findIndex(({ holdsThrough }) => holdsThrough > this.#shape.base.seqno);
-    const needless = first < 0 ? this.#closed : this.#closed.slice(0, first);
-    return needless.map(({ number }) => number);
+    const obsolete = first < 0 ? this.#closed : this.#closed.slice(0, first);
+    return obsolete.map(({ number }) => number);
   }
 
   forgetSegment(number: number): void {
@@ -162,11 +162,11 @@ export class Remembered {
     };
   }
 
-  #learn(facts: Partial<Facts>): void {
+  #learn(facts: Partial<Metadata>): void {
     this.#facts = { ...this.#facts, ...facts };
   }
 
-  #learnView(view: NonNullable<Facts["view"]>): void {
+  #learnView(view: NonNullable<Metadata["view"]>): void {
     const { promised, accepted, level } = this.#facts;
     this.#learn({
       view,
@@ -176,7 +176,7 @@ export class Remembered {
     });
   }
 
-  #promise({ instance, ballot }: NonNullable<Facts["promised"]>): void {
+  #promise({ instance, ballot }: NonNullable<Metadata["promised"]>): void {
     const { promised } = this.#facts;
     if (promised !== undefined) {
       if (promised.instance > instance) return;

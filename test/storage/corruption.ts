@@ -9,8 +9,8 @@ import type { Viewstamp } from "../../src/protocol/view.ts";
 import { crc32 } from "../../src/util/crc32.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, open, perform, save, write } from "./drive.ts";
-import { at, life, storageOn } from "./life.ts";
 import { after, EMPTY, entriesFrom, type Happening, textOf, viewNumbered } from "./model.ts";
+import { at, life, storageOn } from "./process-run.ts";
 
 type Files = ReadonlyMap<string, Uint8Array>;
 

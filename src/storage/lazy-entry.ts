@@ -10,10 +10,10 @@ import type { Entry, EntryKind } from "../protocol/entry.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 
 /** The entry that was decoded last. A caller that reads one field usually reads others. */
-let looked: { readonly at: ReadEntry; readonly whole: Entry } | undefined;
+let lastDecoded: { readonly at: LazyEntry; readonly whole: Entry } | undefined;
 
 /** An entry whose fields are decoded on access. */
-export class ReadEntry implements Entry {
+export class LazyEntry implements Entry {
   readonly kind: EntryKind;
   readonly vid: number;
   readonly seqno: number;
@@ -53,7 +53,8 @@ export class ReadEntry implements Entry {
   }
 
   get #whole(): Entry {
-    if (looked?.at !== this) looked = { at: this, whole: readEntry(new Uint8Array(this.#source), this.#start).entry };
-    return looked.whole;
+    if (lastDecoded?.at !== this)
+      lastDecoded = { at: this, whole: readEntry(new Uint8Array(this.#source), this.#start).entry };
+    return lastDecoded.whole;
   }
 }

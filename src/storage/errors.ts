@@ -5,15 +5,15 @@
 import { ViewstampError } from "../protocol/errors.ts";
 
 /** Durable bytes differ from what was written. The storage quarantines all its data. */
-export class Damage extends Error {
+export class Corruption extends Error {
   override readonly name: string = "Damage";
 }
 
 /** A part of a file that the disk fails to read, also when retried. */
-export class Unreadable extends Damage {}
+export class Unreadable extends Corruption {}
 
 /** An intact header of another kind of file. */
-export class OtherKind extends Damage {
+export class OtherKind extends Corruption {
   readonly kind: string;
 
   constructor(name: string, kind: string) {
@@ -23,7 +23,7 @@ export class OtherKind extends Damage {
 }
 
 /** Data in the format of a later release. The storage leaves it untouched. */
-export class Newer extends Error {
+export class NewerFormat extends Error {
   override readonly name: string = "Newer";
 }
 
@@ -37,14 +37,14 @@ export function messageOf(error: unknown): string {
 }
 
 /** Converts any failure of a storage to the error that its user sees. */
-export function asStorageError(error: unknown, place: string): ViewstampError {
+export function asStorageError(error: unknown, location: string): ViewstampError {
   if (error instanceof ViewstampError) return error;
   const what = messageOf(error);
-  if (error instanceof Newer) {
+  if (error instanceof NewerFormat) {
     return new ViewstampError(
       "StorageFailed",
-      `the data in ${place} was written by a newer version of viewstamp (${what}). Upgrade viewstamp to open it`,
+      `the data in ${location} was written by a newer version of viewstamp (${what}). Upgrade viewstamp to open it`,
     );
   }
-  return new ViewstampError("StorageFailed", `cannot read or write ${place}: ${what}`, { cause: error });
+  return new ViewstampError("StorageFailed", `cannot read or write ${location}: ${what}`, { cause: error });
 }

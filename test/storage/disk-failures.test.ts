@@ -3,8 +3,8 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { Done } from "../../src/protocol/storage.ts";
 import { CrashDisk } from "./crash-disk.ts";
-import { filesOf, life, storageOn } from "./life.ts";
 import { chunkOf } from "./model.ts";
+import { filesOf, life, storageOn } from "./process-run.ts";
 
 type Files = ReadonlyMap<string, Uint8Array>;
 

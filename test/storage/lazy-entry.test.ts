@@ -4,7 +4,7 @@ import { Reader, Writer } from "../../src/protocol/codec/bytes.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
 import { readEntries, writeEntries } from "../../src/protocol/codec/log-codec.ts";
 import type { Entry } from "../../src/protocol/entry.ts";
-import { ReadEntry } from "../../src/storage/read-entry.ts";
+import { LazyEntry } from "../../src/storage/lazy-entry.ts";
 
 const ENTRIES = Array.from({ length: 20 }, (_, index) =>
   makeEntry({
@@ -23,7 +23,7 @@ test("an entry that was read says what the written one did, in whatever order it
   writeEntries(writer, ENTRIES);
   const reader = new Reader(writer.finish());
   reader.u32();
-  const read = readEntries(reader).map((entry) => new ReadEntry(entry));
+  const read = readEntries(reader).map((entry) => new LazyEntry(entry));
   assert.equal(read.map(told), ENTRIES.map(told));
   const [first, last] = [read[0] as Entry, read[19] as Entry];
   assert.equal([first.number, last.number, first.time, last.time], [1, 20, 0, 28.5]);

@@ -3,8 +3,8 @@ import * as assert from "uvu/assert";
 import type { DurableState, Storage } from "../../src/protocol/storage.ts";
 import type { Viewstamp } from "../../src/protocol/view.ts";
 import { logStorage } from "../../src/storage/log-storage.ts";
-import { Remembered } from "../../src/storage/remembered.ts";
 import { makeSegment } from "../../src/storage/segment.ts";
+import { StoredState } from "../../src/storage/stored-state.ts";
 import { differenceOf } from "../protocol/arbitraries.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, open, perform, readChunk, save, write } from "./drive.ts";
@@ -25,7 +25,7 @@ export function storageOn(disk: CrashDisk, segmentBytes: number = SMALL_SEGMENT,
 export function paddedDisk(): Promise<CrashDisk> {
   const disk = new CrashDisk();
   return new Promise((resolve) =>
-    makeSegment(disk, 1, new Remembered().checkpoint(1, 0), "0123456789abcdef", true, () =>
+    makeSegment(disk, 1, new StoredState().checkpoint(1, 0), "0123456789abcdef", true, () =>
       resolve(new CrashDisk(disk.contents)),
     ),
   );

@@ -1,4 +1,4 @@
-// A slice of the damage fuzz; `node --import tsx test/storage/damage-run.ts` runs all of it.
+// A slice of the damage fuzz; `node --import tsx test/storage/corruption-run.ts` runs all of it.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import {
@@ -10,7 +10,7 @@ import {
   randomPlaces,
   smallSubject,
   wrongFiles,
-} from "./damage.ts";
+} from "./corruption.ts";
 
 const fuzz = suite("a damaged log is set aside or whole, never taken for something else");
 

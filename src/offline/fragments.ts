@@ -6,27 +6,27 @@
 import type { Entry } from "../protocol/entry.ts";
 import { assert } from "../protocol/errors.ts";
 import { ORIGIN, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
-import type { DiskReader, Got } from "../storage/disk.ts";
+import type { Callback, DiskReader } from "../storage/disk.ts";
 import { LogShape } from "../storage/log-shape.ts";
 import { type Inventory, segmentName } from "../storage/names.ts";
-import type { Checkpoint, Facts, LogRecord } from "../storage/records.ts";
-import { Remembered } from "../storage/remembered.ts";
+import type { Checkpoint, LogRecord, Metadata } from "../storage/records.ts";
 import { readSegmentHead } from "../storage/segment.ts";
-import { errorOf, inTurn, type Step } from "../storage/steps.ts";
-import { areStrangers } from "./mentions.ts";
+import { errorOf, inSequence, type Step } from "../storage/steps.ts";
+import { StoredState } from "../storage/stored-state.ts";
+import { areDifferentIds } from "./mentions.ts";
 import { type Piece, survey } from "./survey.ts";
 
 /** Where a fragment begins. After corrupt bytes, `start` is unknown. */
 interface Beginning {
-  readonly facts: Facts | undefined;
+  readonly facts: Metadata | undefined;
   readonly start: Viewstamp | undefined;
   /** The log before `start`, whose entries are not here. */
   readonly shape?: LogShape;
 }
 
-export class Stretch {
+export class Fragment {
   /** The metadata of the whole log up to here. Corrupt bytes may hide newer records. */
-  #known: Remembered;
+  #known: StoredState;
   #entries: Entry[] = [];
   /** The viewstamp that the entries follow, if known. */
   #start: Viewstamp | undefined;
@@ -38,7 +38,7 @@ export class Stretch {
     this.#shape = shape;
   }
 
-  get facts(): Facts {
+  get facts(): Metadata {
     return this.#known.facts;
   }
 
@@ -48,7 +48,7 @@ export class Stretch {
   }
 
   /** A segment's checkpoint has all metadata up to that point, including records that corruption hides. */
-  learn(facts: Facts): void {
+  learn(facts: Metadata): void {
     this.#known = knowing(facts);
   }
 
@@ -106,46 +106,46 @@ export class Stretch {
   }
 }
 
-function knowing(facts: Facts | undefined): Remembered {
-  return new Remembered(facts && { previousBytes: 0, facts, base: ORIGIN, runs: [], number: undefined });
+function knowing(facts: Metadata | undefined): StoredState {
+  return new StoredState(facts && { previousBytes: 0, facts, base: ORIGIN, runs: [], number: undefined });
 }
 
 /** The fragments of all segments in order, including those before a missing segment. Fails only on an I/O error. */
-export function readStretches(
+export function readFragments(
   disk: DiskReader,
   { strays, segments, bytesOf }: Inventory,
-  done: Got<readonly Stretch[]>,
+  done: Callback<readonly Fragment[]>,
 ): void {
-  const stretches: Stretch[] = [];
-  let isWhole = false;
+  const fragments: Fragment[] = [];
+  let isIntact = false;
   const begin = (beginning: Beginning): void => {
-    stretches.push(new Stretch(beginning));
-    isWhole = true;
+    fragments.push(new Fragment(beginning));
+    isIntact = true;
   };
-  const isForeign = ({ identity }: Facts): boolean =>
-    areStrangers(identity?.clusterId, stretches.at(-1)?.facts.identity?.clusterId);
+  const isForeign = ({ identity }: Metadata): boolean =>
+    areDifferentIds(identity?.clusterId, fragments.at(-1)?.facts.identity?.clusterId);
   const goesOn = ({ facts, previousBytes }: Checkpoint): boolean =>
     previousBytes > 0 &&
     !isForeign(facts) &&
-    !areStrangers(facts.identity?.incarnation, stretches.at(-1)?.facts.identity?.incarnation);
+    !areDifferentIds(facts.identity?.incarnation, fragments.at(-1)?.facts.identity?.incarnation);
   const take = (records: readonly LogRecord[]): void => {
-    if (!isWhole) begin({ facts: stretches.at(-1)?.facts, start: undefined });
-    for (const record of records) stretches.at(-1)!.apply(record);
+    if (!isIntact) begin({ facts: fragments.at(-1)?.facts, start: undefined });
+    for (const record of records) fragments.at(-1)!.apply(record);
   };
   const visit = ({ content }: Piece): void => {
     if (content.type === "checkpoint") {
       const { facts, base, runs } = content.checkpoint;
       const shape = new LogShape(base, runs);
-      const end = isWhole && !isForeign(facts) ? stretches.at(-1)!.end : undefined;
+      const end = isIntact && !isForeign(facts) ? fragments.at(-1)!.end : undefined;
       // A segment that was cleanly truncated shows only in that the next checkpoint does not match its end.
-      if (end !== undefined && sameViewstamp(end, shape.end)) stretches.at(-1)!.learn(facts);
+      if (end !== undefined && sameViewstamp(end, shape.end)) fragments.at(-1)!.learn(facts);
       else begin({ facts, start: shape.end, shape });
-    } else if (content.type !== "block" || errorOf(() => take(content.records)) !== undefined) isWhole = false;
+    } else if (content.type !== "block" || errorOf(() => take(content.records)) !== undefined) isIntact = false;
   };
   const steps = [...strays, ...segments].map(
     (number, index, all): Step =>
       (next) => {
-        if (all[index - 1] !== number - 1) isWhole = false;
+        if (all[index - 1] !== number - 1) isIntact = false;
         const bytesIn = (one: number): number => bytesOf.get(segmentName(one)) ?? 0;
         readSegmentHead(disk, number + 1, bytesIn(number + 1), (_, follower) => {
           const visitBefore = (piece: Piece): void => {
@@ -153,11 +153,11 @@ export function readStretches(
             const isFollowed = follower !== undefined && goesOn(follower.checkpoint);
             const limit = isFollowed ? follower.checkpoint.previousBytes : Number.POSITIVE_INFINITY;
             if (piece.offset + piece.bytes <= limit) visit(piece);
-            else if (piece.offset < limit) isWhole = false;
+            else if (piece.offset < limit) isIntact = false;
           };
           survey(disk, { name: segmentName(number), kind: "log", bytes: bytesIn(number) }, visitBefore, next);
         });
       },
   );
-  inTurn(steps, (error) => done(error, error === undefined ? stretches : undefined));
+  inSequence(steps, (error) => done(error, error === undefined ? fragments : undefined));
 }

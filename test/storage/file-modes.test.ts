@@ -10,7 +10,7 @@ import { BackupWriter } from "../../src/offline/backup.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { close, open, perform } from "./drive.ts";
-import { life } from "./life.ts";
+import { life } from "./process-run.ts";
 
 const modes = suite("file modes");
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-modes-"));

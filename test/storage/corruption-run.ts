@@ -1,5 +1,5 @@
 /**
- * The whole damage fuzz, for hand: `node --import tsx test/storage/damage-run.ts [random places] [seed] [of a huge log]`.
+ * The whole damage fuzz, for hand: `node --import tsx test/storage/corruption-run.ts [random places] [seed] [of a huge log]`.
  * Every byte of small logs, 10,000 random places of a log of 2 MiB and as many as asked for of one of 30 MiB, and whole
  * blocks and files in wrong places. With 0 random places it is the huge log alone. It ends with the first damage that is
  * taken for data.
@@ -16,7 +16,7 @@ import {
   smallSubject,
   type Tally,
   wrongFiles,
-} from "./damage.ts";
+} from "./corruption.ts";
 
 const [places = "10000", seed = "1", hugePlaces = "1000"] = process.argv.slice(2);
 /** Places of the huge log in one go. */

@@ -5,41 +5,41 @@
 import type { Done } from "../protocol/storage.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import { HEAD_BYTES, hexOfId } from "../storage/blocks.ts";
-import type { DiskReader, Got } from "../storage/disk.ts";
-import { Damage } from "../storage/faults.ts";
+import type { Callback, DiskReader } from "../storage/disk.ts";
+import { Corruption } from "../storage/errors.ts";
 import { type Inventory, snapshotName } from "../storage/names.ts";
 import { readFileId, scanWhole } from "../storage/scan.ts";
 import type { StoredSnapshot } from "../storage/snapshot-reader.ts";
-import { inTurn, type Step, then } from "../storage/steps.ts";
+import { inSequence, type Step, then } from "../storage/steps.ts";
 
 /** Reads a state's viewstamp from its first and last chunk. `undefined` if they are not the two ends of a snapshot. */
-export type PlaceOfState = (first: Uint8Array, last: Uint8Array) => Viewstamp | undefined;
+export type ViewstampOfState = (first: Uint8Array, last: Uint8Array) => Viewstamp | undefined;
 
 /** The snapshots whose files are intact, oldest first. */
-export function findWholeSnapshots(
+export function findIntactSnapshots(
   disk: DiskReader,
   { snapshots, bytesOf }: Inventory,
-  placeOf: PlaceOfState,
-  done: Got<readonly StoredSnapshot[]>,
+  viewstampOf: ViewstampOfState,
+  done: Callback<readonly StoredSnapshot[]>,
 ): void {
   const found: StoredSnapshot[] = [];
   const steps = snapshots.map((number): Step => {
     return (next) => {
-      readWhole(disk, number, bytesOf.get(snapshotName(number)) ?? 0, placeOf, (error, snapshot) => {
+      readWhole(disk, number, bytesOf.get(snapshotName(number)) ?? 0, viewstampOf, (error, snapshot) => {
         if (snapshot !== undefined) found.push(snapshot);
-        next(error instanceof Damage ? undefined : error);
+        next(error instanceof Corruption ? undefined : error);
       });
     };
   });
-  inTurn(steps, (error) => done(error, error === undefined ? found : undefined));
+  inSequence(steps, (error) => done(error, error === undefined ? found : undefined));
 }
 
 function readWhole(
   disk: DiskReader,
   number: number,
   bytes: number,
-  placeOf: PlaceOfState,
-  done: Got<StoredSnapshot | undefined>,
+  viewstampOf: ViewstampOfState,
+  done: Callback<StoredSnapshot | undefined>,
 ): void {
   const name = snapshotName(number);
   const failed: Done = (error) => done(error, undefined);
@@ -57,7 +57,7 @@ function readWhole(
         last = content;
       };
       scanWhole(disk, { name, id, from: HEAD_BYTES, limit: bytes }, take, (error) => {
-        const at = first === undefined || last === undefined ? undefined : placeOf(first, last);
+        const at = first === undefined || last === undefined ? undefined : viewstampOf(first, last);
         if (error !== undefined || at === undefined) return done(error, undefined);
         done(undefined, { note: { number, id: hexOfId(id), at, chunks: offsets.length, bytes }, offsets });
       });

@@ -8,8 +8,8 @@ import { crc32 } from "../../src/util/crc32.ts";
 import { differenceOf } from "../protocol/arbitraries.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, open, write } from "./drive.ts";
-import { assertChunks, at, filesOf, life, SMALL_SEGMENT, storageOn } from "./life.ts";
 import { after, EMPTY, entriesFrom, type Happening, textOf } from "./model.ts";
+import { assertChunks, at, filesOf, life, SMALL_SEGMENT, storageOn } from "./process-run.ts";
 
 const rot = suite("a damaged log");
 

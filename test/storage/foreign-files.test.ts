@@ -22,14 +22,14 @@ import { blockOf, fileIdOf, headOf } from "../../src/storage/blocks.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { isLockName } from "../../src/storage/file/lock.ts";
 import { fileStorage } from "../../src/storage/file.ts";
-import { Remembered } from "../../src/storage/remembered.ts";
 import { encodeCheckpoint } from "../../src/storage/segment.ts";
+import { StoredState } from "../../src/storage/stored-state.ts";
 import { crc32 } from "../../src/util/crc32.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { CrashDisk } from "./crash-disk.ts";
 import { close, codeOf, open, perform } from "./drive.ts";
-import { at, filesOf, life, SMALL_SEGMENT, storageOn } from "./life.ts";
 import { after, EMPTY, entriesFrom, type Happening, textOf, viewNumbered } from "./model.ts";
+import { at, filesOf, life, SMALL_SEGMENT, storageOn } from "./process-run.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-strangers-"));
 /** Only Node lets its `node:fs` be replaced. */
@@ -228,7 +228,7 @@ misplaced(
   "that does not say which one it is was written by an earlier version: it is read, and gone on with",
   async () => {
     const bytes = blockOf(
-      encodeCheckpoint(new Remembered().checkpoint(undefined, 0)),
+      encodeCheckpoint(new StoredState().checkpoint(undefined, 0)),
       fileIdOf("00".repeat(8)),
       20,
       20,

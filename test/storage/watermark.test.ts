@@ -4,8 +4,8 @@ import * as assert from "uvu/assert";
 import { logStorage } from "../../src/storage/log-storage.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, codeOf, open, perform } from "./drive.ts";
-import { filesOf, life, SMALL_SEGMENT, storageOn } from "./life.ts";
 import { after, EMPTY, textOf } from "./model.ts";
+import { filesOf, life, SMALL_SEGMENT, storageOn } from "./process-run.ts";
 
 type Files = ReadonlyMap<string, Uint8Array>;
 

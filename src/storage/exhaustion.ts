@@ -2,15 +2,15 @@
  * Errors that mean a resource has run out. They say nothing about the data, so a lack of file descriptors is retried.
  * @module
  */
-import type { Got } from "./disk.ts";
-import { codeIn } from "./faults.ts";
+import type { Callback } from "./disk.ts";
+import { codeIn } from "./errors.ts";
 
 /** Between two attempts. */
-export const AGAIN_MS = 100;
+export const RETRY_MS = 100;
 /** After so many more the error counts. */
-export const PATIENCE = 100;
+export const MAX_RETRIES = 100;
 
-export function isScarce(error: unknown): boolean {
+export function isOutOfDescriptors(error: unknown): boolean {
   return ["EMFILE", "ENFILE"].includes(codeIn(error));
 }
 
@@ -20,9 +20,13 @@ export function isFull(error: unknown): boolean {
 }
 
 /** Retries while file descriptors are exhausted, for ten seconds at most. */
-export function patiently<T>(attempt: (done: Got<T>) => void, done: Got<T>, left: number = PATIENCE): void {
+export function retryingOpen<T>(
+  attempt: (done: Callback<T>) => void,
+  done: Callback<T>,
+  left: number = MAX_RETRIES,
+): void {
   attempt((error, value) => {
-    if (left === 0 || !isScarce(error)) done(error, value);
-    else setTimeout(() => patiently(attempt, done, left - 1), AGAIN_MS);
+    if (left === 0 || !isOutOfDescriptors(error)) done(error, value);
+    else setTimeout(() => retryingOpen(attempt, done, left - 1), RETRY_MS);
   });
 }

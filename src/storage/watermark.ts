@@ -12,9 +12,9 @@ import { putF64, Reader } from "../protocol/codec/bytes.ts";
 import type { Done } from "../protocol/storage.ts";
 import { BytePool } from "../util/byte-pool.ts";
 import { BLOCK_HEAD_BYTES, type FileId, fileIdOf, HEAD_BYTES, headOf, ID_BYTES, sealBlock } from "./blocks.ts";
-import type { Disk, DiskFile, DiskReader, Got } from "./disk.ts";
-import { Damage } from "./faults.ts";
-import { type Inventory, markName } from "./names.ts";
+import type { Callback, Disk, DiskFile, DiskReader } from "./disk.ts";
+import { Corruption } from "./errors.ts";
+import { type Inventory, watermarkName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
 import { type FoundBlock, readBlock, readFileId } from "./scan.ts";
 import { then } from "./steps.ts";
@@ -22,7 +22,7 @@ import { then } from "./steps.ts";
 /** Every sync of the log allocates a block, so they are pooled. */
 const pool = new BytePool();
 
-export interface Mark {
+export interface Watermark {
   /** The number and the file id of the newest segment. */
   readonly number: number;
   readonly id: FileId;
@@ -30,7 +30,7 @@ export interface Mark {
   readonly bytes: number;
 }
 
-export class MarkFile {
+export class WatermarkFile {
   readonly #file: DiskFile;
   readonly #id: FileId;
 
@@ -39,8 +39,8 @@ export class MarkFile {
     this.#id = id;
   }
 
-  write(mark: Mark, done: Done): void {
-    this.#file.overwrite(HEAD_BYTES, blockAround(mark, this.#id), done);
+  write(watermark: Watermark, done: Done): void {
+    this.#file.overwrite(HEAD_BYTES, blockAround(watermark, this.#id), done);
   }
 
   close(done: Done): void {
@@ -49,14 +49,20 @@ export class MarkFile {
 }
 
 /** Durably creates the file, replacing any of the same number. */
-export function makeMark(disk: Disk, number: number, mark: Mark, randomId: string, done: Got<MarkFile>): void {
+export function createWatermark(
+  disk: Disk,
+  number: number,
+  watermark: Watermark,
+  randomId: string,
+  done: Callback<WatermarkFile>,
+): void {
   const id = fileIdOf(randomId);
   const failed: Done = (error) => done(error, undefined);
   makeFile(
     disk,
-    markName(number),
-    Uint8Array.from([...headOf("mark", id), ...blockAround(mark, id)]),
-    then(failed, (file) => done(undefined, new MarkFile(file, id))),
+    watermarkName(number),
+    Uint8Array.from([...headOf("mark", id), ...blockAround(watermark, id)]),
+    then(failed, (file) => done(undefined, new WatermarkFile(file, id))),
   );
 }
 
@@ -64,16 +70,16 @@ export function makeMark(disk: Disk, number: number, mark: Mark, randomId: strin
  * `undefined` if there is no readable watermark: older data has none, and the file may be torn or corrupt. Several
  * exist only if one was copied here; the last readable one then counts.
  */
-export function readMark(
+export function readWatermark(
   disk: DiskReader,
-  { marks, bytesOf }: Pick<Inventory, "marks" | "bytesOf">,
-  done: Got<Mark | undefined>,
+  { watermarks, bytesOf }: Pick<Inventory, "watermarks" | "bytesOf">,
+  done: Callback<Watermark | undefined>,
 ): void {
-  const number = marks.at(-1);
+  const number = watermarks.at(-1);
   if (number === undefined) return done(undefined, undefined);
-  const name = markName(number);
-  const readAnother = (): void => readMark(disk, { marks: marks.slice(0, -1), bytesOf }, done);
-  const failed: Done = (error) => (error instanceof Damage ? readAnother() : done(error, undefined));
+  const name = watermarkName(number);
+  const readAnother = (): void => readWatermark(disk, { watermarks: watermarks.slice(0, -1), bytesOf }, done);
+  const failed: Done = (error) => (error instanceof Corruption ? readAnother() : done(error, undefined));
   readFileId(
     disk,
     name,
@@ -83,14 +89,14 @@ export function readMark(
       readBlock(
         disk,
         range,
-        then(failed, (block) => (block === undefined ? readAnother() : done(undefined, markIn(block)))),
+        then(failed, (block) => (block === undefined ? readAnother() : done(undefined, watermarkIn(block)))),
       );
     }),
   );
 }
 
 /** The block has a constant length. Its header's watermark field holds the segment's durable length. */
-function blockAround({ number, id, bytes }: Mark, fileId: FileId): Uint8Array {
+function blockAround({ number, id, bytes }: Watermark, fileId: FileId): Uint8Array {
   const block = pool.take(BLOCK_HEAD_BYTES + 8 + ID_BYTES);
   putF64(block, BLOCK_HEAD_BYTES, number);
   block.set(id, BLOCK_HEAD_BYTES + 8);
@@ -98,7 +104,7 @@ function blockAround({ number, id, bytes }: Mark, fileId: FileId): Uint8Array {
   return block;
 }
 
-function markIn({ content, mark }: FoundBlock): Mark {
+function watermarkIn({ content, watermark }: FoundBlock): Watermark {
   const reader = new Reader(content);
-  return { number: reader.f64(), id: reader.bytes(reader.left), bytes: mark };
+  return { number: reader.f64(), id: reader.bytes(reader.left), bytes: watermark };
 }
