@@ -61,6 +61,8 @@ export type ClaimState = "acquiring" | "locked" | "free" | "releasing" | "none";
 export interface ClaimKeeper {
   /** Whether the cluster cannot have given the lock to another by now. Looks at the clock. */
   isTrusted(claim: Claim): boolean;
+  /** Until when the claim's session can be relied on. Reads the clock. */
+  trustedUntil(claim: Claim): number;
   /** Ends a use that its holder has found to be lost before anyone said so. */
   distrust(use: Use): void;
   /** Ends a use that has lasted for as long as its holder wanted it at most. */
@@ -95,7 +97,7 @@ export class Claim {
   /** While it is this client's to hand out: where. Only then may it be free. */
   keeping: Keeping | undefined = undefined;
   /** Said before the grant was heard of: it is to go back, and whether somebody waits for an answer. */
-  revoked: "politely" | "with an answer" | undefined = undefined;
+  revoked: "release" | "settle" | undefined = undefined;
   /** Its uses have become claims of their own: these; the cluster is being told. */
   settledAs: readonly Claim[] = [];
   /** It came to be by a settlement: whether the cluster knows of it. */
@@ -114,6 +116,14 @@ export class Claim {
     this.session = session;
     this.xid = xid;
     this.state = state;
+  }
+
+  /** The claim must be granted, and have a token left. */
+  addUse(mode: LockMode, now: number): Use {
+    const use = new Use(this, mode, now);
+    this.uses.push(use);
+    this.state = "locked";
+    return use;
   }
 }
 

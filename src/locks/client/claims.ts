@@ -12,74 +12,42 @@ import {
   type Acquisition,
   acquireAllReplySchema,
   acquireReplySchema,
-  BYTES_PER_USE,
-  blockSchema,
-  bytesOfGrant,
-  type CachedGrantId,
   type GrantId,
   type GroupAcquisition,
-  type Listed,
-  type LockNotice,
   MAX_REQUESTS_PER_SESSION,
   noticeSchema,
   type TokenBlock,
 } from "../machine/messages.ts";
-import { Worth } from "./cache/policy.ts";
-import { Claim, type ClaimKeeper, type ClaimWaiter, Use } from "./claim.ts";
-import { ClaimBook } from "./claim-table.ts";
-import { Outbox } from "./command-queue.ts";
+import type { LockCache } from "./cache/lock-cache.ts";
+import { Claim, type ClaimKeeper, type ClaimWaiter, type Use } from "./claim.ts";
+import type { ClaimBook } from "./claim-table.ts";
+import type { Outbox } from "./command-queue.ts";
 import { closedError, type LossReason, lossOf, refusalOf } from "./errors.ts";
 import { Patience } from "./inquiry-timeouts.ts";
-import type { CacheLimits, GroupTerms, Terms, Wish } from "./options.ts";
-import { endUses, Returns, tenureOf } from "./releases.ts";
-
-/** A kept lock as its own client knows it. */
-export interface KeptLock extends CachedGrantId {
-  /** Its uses, and who waits for it here; nothing if it is free. */
-  readonly requests: readonly Listed[];
-}
-
-/** What the claims tell those that hand out kept locks, and those that stand in line. */
-export interface ClaimsObserver {
-  /** The cluster leaves this lock to the client until others want it. It has its first use already. */
-  kept(claim: Claim): void;
-  /** A use of a claim that is handed out here has ended. */
-  freed(claim: Claim): void;
-  /** It is not to be handed out any more. */
-  withdrawn(claim: Claim): void;
-  /** Another claim needs room: lets go of a kept lock that is not in use, if there is one. */
-  crowded(): boolean;
-  /** No kept lock of this client is worth anything any more; gives who waited for one. */
-  cleared(): ClaimWaiter[];
-  /** More is known of a request: perhaps those behind it may go on. */
-  answered(): void;
-}
-
-/** Within this whoever asks who uses what has read it all, mostly. */
-const SURVEY_MS = 20;
+import type { GroupTerms, Terms, Wish } from "./options.ts";
+import { type ClaimContext, endUses, type Returns } from "./releases.ts";
 
 export class Claims implements ClaimKeeper {
   readonly #core: ClientCore;
   readonly #owner: string;
   readonly #outbox: Outbox;
-  readonly #observer: ClaimsObserver;
-  readonly #book: ClaimBook = new ClaimBook();
+  readonly #book: ClaimBook;
   readonly #returns: Returns;
-  readonly #undo: readonly (() => void)[];
-  /** Until then whoever has asked what is used of the kept locks can see all of it at one moment. */
-  #keepsNothingUntil = 0;
-  /** `undefined` if the cache is off. */
-  readonly #worth: Worth | undefined;
+  readonly #cache: LockCache;
   readonly #patience: Patience;
+  readonly #onAnswer: () => void;
+  readonly #undo: readonly (() => void)[];
 
-  constructor(core: ClientCore, owner: string, cache: CacheLimits | undefined, observer: ClaimsObserver) {
+  /** `onAnswer` is called when more is known about a request, so that the requests behind it may go on. */
+  constructor({ core, owner, book, outbox, returns }: ClaimContext, cache: LockCache, onAnswer: () => void) {
     this.#core = core;
-    this.#patience = new Patience(core.environment);
     this.#owner = owner;
-    this.#worth = cache === undefined ? undefined : new Worth(core.environment, cache);
-    this.#observer = observer;
-    this.#outbox = new Outbox(core);
-    this.#returns = new Returns(this.#book, this.#outbox);
+    this.#book = book;
+    this.#outbox = outbox;
+    this.#returns = returns;
+    this.#cache = cache;
+    this.#patience = new Patience(core.environment);
+    this.#onAnswer = onAnswer;
     this.#undo = [
       core.onSession((change) => this.#onSession(change)),
       // In its order among the replies, which come a step later through the outbox.
@@ -125,7 +93,7 @@ export class Claims implements ClaimKeeper {
     this.#makeRoom(1);
     const claim = this.#ask(session, terms.name, terms, waiter);
     const { name, mode, how, permits, lockDelayMs, owner = this.#owner } = terms;
-    const keep = permits === 0 && this.#mayKeep(terms) && this.#worth?.mayKeep(name) === true;
+    const keep = permits === 0 && this.#cache.mayKeep([name], terms);
     let input: Acquisition = { name, xid: claim.xid, mode, owner, how, ageMs, keep };
     if (lockDelayMs > 0) input = { ...input, delayMs: lockDelayMs };
     if (permits > 0) input = { ...input, permits };
@@ -143,8 +111,7 @@ export class Claims implements ClaimKeeper {
     const { names, mode, how, lockDelayMs, owner = this.#owner } = terms;
     this.#makeRoom(names.length);
     const claims = waiters.map((waiter, index) => this.#ask(session, names[index] as string, terms, waiter));
-    // Each is counted.
-    const keep = this.#mayKeep(terms) && names.filter((name) => !this.#worth?.mayKeep(name)).length === 0;
+    const keep = this.#cache.mayKeep(names, terms);
     let input: GroupAcquisition = { names, xid: claims[0]!.xid, mode, owner, how, ageMs, keep };
     if (lockDelayMs > 0) input = { ...input, delayMs: lockDelayMs };
     this.#outbox
@@ -160,7 +127,7 @@ export class Claims implements ClaimKeeper {
 
   /** What is only kept must not be why the cluster refuses a request: it goes back before. */
   #makeRoom(count: number): void {
-    while (this.#book.size + count > MAX_REQUESTS_PER_SESSION && this.#observer.crowded());
+    while (this.#book.size + count > MAX_REQUESTS_PER_SESSION && this.#cache.evict());
   }
 
   #ask(session: SessionId, name: string, { mode }: Wish, waiter: ClaimWaiter): Claim {
@@ -169,28 +136,6 @@ export class Claims implements ClaimKeeper {
     claim.place = waiter.place;
     this.#book.ask(claim);
     return claim;
-  }
-
-  /**
-   * A lock that nobody gets for a while when the session of its user is lost is not kept: when the session is lost of a
-   * client that keeps one, nobody could say whether it had a user. Nor is one with an owner of its own, which its next use has not.
-   */
-  #mayKeep({ lockDelayMs, owner }: Wish): boolean {
-    return lockDelayMs === 0 && owner === undefined && this.#core.environment.now() >= this.#keepsNothingUntil;
-  }
-
-  /** A kept claim with more uses at a time could not be settled. */
-  mostUses({ name }: Claim): number {
-    const { maxBodyBytes = 0 } = this.#core.session ?? {};
-    return Math.max(1, Math.floor((maxBodyBytes - bytesOfGrant(name)) / BYTES_PER_USE));
-  }
-
-  /** One use more of a granted claim, which must have a token left for it. */
-  use(claim: Claim, mode: Claim["mode"], now: number): Use {
-    const use = new Use(claim, mode, now);
-    claim.uses.push(use);
-    claim.state = "locked";
-    return use;
   }
 
   giveBack(use: Use): Promise<void> | undefined {
@@ -215,10 +160,10 @@ export class Claims implements ClaimKeeper {
     const { uses } = claim;
     if (uses.length === 1) uses.pop();
     else uses.splice(uses.indexOf(use), 1);
-    if (claim.keeping !== undefined) this.#observer.freed(claim);
+    if (claim.keeping !== undefined) this.#cache.freed(claim.keeping);
     else if (uses.length === 0) {
       const returned = this.#returns.give(claim);
-      this.#worth?.released(claim.name, returned);
+      this.#cache.released(claim.name, returned);
       return returned;
     }
     return claim.returned;
@@ -234,35 +179,6 @@ export class Claims implements ClaimKeeper {
     if (claim.state !== "acquiring") return;
     void this.#returns.give(claim);
     this.#answered(claim);
-  }
-
-  /**
-   * A kept claim that is not handed out any more: it goes back now or after its last use. Where that is shared the cluster
-   * learns of it before this client asks for anything more: others can have the lock beside it.
-   */
-  giveUp(claim: Claim): void {
-    if (claim.uses.length === 0 && (claim.state === "locked" || claim.state === "free")) void this.#returns.give(claim);
-    else if (claim.keep > 0 && claim.uses.every(({ mode }) => mode === "shared")) this.#returns.settle(claim, this);
-  }
-
-  /** Has the cluster know what is used of the kept locks; gives all of them as they are now. */
-  tellUses(isMeant: (name: string) => boolean): KeptLock[] {
-    const kept = this.#book
-      .all()
-      .filter(({ name, keep, state }) => keep > 0 && (state === "free" || state === "locked") && isMeant(name));
-    const told = kept.map((claim): KeptLock => {
-      const { name, session, xid, uses, keeping } = claim;
-      const base = { name, session, owner: this.#owner };
-      const held = uses.map(({ mode, token, age }) => ({ ...base, mode, token, ageMs: age }));
-      const pending = (keeping?.waiting ?? []).map(({ terms, ageMs }) => ({ ...base, mode: terms.mode, ageMs }));
-      return { name, session, xid, requests: [...held, ...pending] };
-    });
-    for (const claim of kept) {
-      if (claim.state !== "locked") continue;
-      this.#observer.withdrawn(claim);
-      this.#returns.settle(claim, this);
-    }
-    return told;
   }
 
   now(): number {
@@ -289,23 +205,6 @@ export class Claims implements ClaimKeeper {
     this.#lose(use.claim, "session");
   }
 
-  /** Asks for more tokens, ahead of need; if it fails the lock goes back when they are used up. */
-  refill(claim: Claim, done: () => void): void {
-    this.#outbox
-      .post(claim.session, "refill", tenureOf(claim))
-      .then((reply) => v.parse(blockSchema, reply))
-      .then(
-        (block) => {
-          if (block === null || claim.keeping === undefined) return;
-          claim.block = block.token;
-          claim.keep = block.keep;
-          claim.taken = 0;
-          done();
-        },
-        () => {},
-      );
-  }
-
   /** The client is closing: nobody may rely on any claim from here on. */
   close(): void {
     for (const undo of this.#undo) undo();
@@ -326,7 +225,7 @@ export class Claims implements ClaimKeeper {
     else if (!output.isOpen) this.#answered(claim);
     else {
       this.#book.open(claim);
-      this.#observer.answered();
+      this.#onAnswer();
     }
   }
 
@@ -371,7 +270,7 @@ export class Claims implements ClaimKeeper {
 
   #grant(claim: Claim, { token, keep }: TokenBlock): void {
     const trusted = this.isTrusted(claim);
-    const { waiter, revoked } = claim;
+    const { waiter } = claim;
     // It was told before; or looking at the clock has ended the session, and the claim with it.
     if (claim.state !== "acquiring") return;
     if (!trusted) {
@@ -386,13 +285,10 @@ export class Claims implements ClaimKeeper {
     claim.block = token;
     claim.keep = keep;
     this.#book.acquired(claim);
-    const use = this.use(claim, claim.mode, this.#core.environment.now());
-    // Another of this client waits for it at the cluster: the revoke is on its way.
-    const isWanted = revoked !== undefined || this.#book.isAcquiring(claim.name);
-    if (keep > 0 && !isWanted) this.#observer.kept(claim);
+    const use = claim.addUse(claim.mode, this.#core.environment.now());
+    const isWanted = this.#cache.granted(claim);
     waiter?.granted(use);
-    if (revoked === "with an answer") this.#returns.settle(claim, this);
-    else if (isWanted) this.giveUp(claim);
+    if (isWanted) this.#cache.surrender(claim);
     this.#answered(claim);
   }
 
@@ -407,7 +303,7 @@ export class Claims implements ClaimKeeper {
       // This one stays outstanding until its client says that it has heard it.
       if (notice.type === "declined" && claim === undefined) this.#returns.receipt(session, notice);
     } else if (notice.type === "stolen") this.#onStolen(claim, notice);
-    else if (notice.type === "revoke") this.#onRevoke(claim, notice);
+    else if (notice.type === "revoke") this.#cache.revoked(claim, notice);
     else if (notice.type === "granted") this.#grant(claim, notice);
     else if (notice.type === "waiting") this.#answered(claim);
     else if (claim.state === "acquiring") {
@@ -423,31 +319,15 @@ export class Claims implements ClaimKeeper {
     if (claim.state === "releasing") {
       this.#book.forget(claim);
       this.#returns.receipt(claim.session, claim);
-      this.#returns.endSettled(claim);
+      this.#cache.endSettled(claim);
     } else this.#lose(claim, "stolen");
-  }
-
-  /** The cluster wants it back: at once if it is free, else after its uses; what those are, if that matters, now. */
-  #onRevoke(claim: Claim, { token, answer, isWanted }: Extract<LockNotice, { type: "revoke" }>): void {
-    if (answer) this.#keepsNothingUntil = this.#core.environment.now() + SURVEY_MS;
-    if (claim.state === "acquiring") {
-      if (claim.revoked !== "with an answer") claim.revoked = answer ? "with an answer" : "politely";
-      return;
-    }
-    if (claim.token !== token || claim.state === "releasing") return;
-    // Another request of this very client is no other.
-    if (claim.keeping !== undefined && isWanted && !this.#book.isAcquiring(claim.name))
-      this.#worth?.revoked(claim.name, claim.taken > 1 || claim.token !== claim.block);
-    if (claim.keeping !== undefined) this.#observer.withdrawn(claim);
-    else this.giveUp(claim);
-    if (claim.keep > 0 && answer) this.#returns.settle(claim, this);
   }
 
   /** A granted claim is nobody's to rely on any more. */
   #lose(claim: Claim, reason: LossReason): void {
     // The cluster is not told any more what it is used for.
     claim.keep = 0;
-    if (claim.keeping !== undefined) this.#observer.withdrawn(claim);
+    if (claim.keeping !== undefined) this.#cache.withdraw(claim.keeping);
     // Its return is also the receipt of a steal: the cluster repeats the notice until then.
     if (claim.state === "locked" || claim.state === "free") void this.#returns.give(claim);
     endUses([claim], reason);
@@ -469,17 +349,17 @@ export class Claims implements ClaimKeeper {
       this.#book.forget(claim);
       this.#book.answered(claim);
     }
-    for (const waiter of this.#observer.cleared()) waiting.push(waiter);
+    for (const waiter of this.#cache.clear()) waiting.push(waiter);
     endUses(claims, reason);
     for (const waiter of waiting) {
       if (reason === "closed") waiter.failed(closedError());
       else waiter.again();
     }
-    this.#observer.answered();
+    this.#onAnswer();
   }
 
   /** To be called after the request's own waiter was told. */
   #answered(claim: Claim): void {
-    if (this.#book.answered(claim)) this.#observer.answered();
+    if (this.#book.answered(claim)) this.#onAnswer();
   }
 }

@@ -3,10 +3,12 @@
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
-import { Cache } from "./cache/cache.ts";
+import { CachedLocks } from "./cache/cached-locks.ts";
 import { callingUnder, type Ending, endingOfThief, requested } from "./callback.ts";
 import type { Use } from "./claim.ts";
+import { ClaimBook } from "./claim-table.ts";
 import { Claims } from "./claims.ts";
+import { Outbox } from "./command-queue.ts";
 import { closedError, isOfEndedSession } from "./errors.ts";
 import { GroupRequest } from "./group.ts";
 import { HeldLocks } from "./held-locks.ts";
@@ -24,6 +26,7 @@ import {
   warnOfUnknownOptions,
 } from "./options.ts";
 import { querySnapshot } from "./query.ts";
+import { Returns } from "./releases.ts";
 import { type Desk, LockRequest, type Outcome } from "./request.ts";
 import { Line } from "./scheduler.ts";
 import { Semaphore } from "./semaphore.ts";
@@ -90,15 +93,11 @@ export class LockClient {
   constructor(core: ClientCore, options: LockClientOptions = {}) {
     const { owner, cache: limits } = readClientOptions(options);
     this.#core = core;
-    const claims: Claims = new Claims(core, owner, limits, {
-      kept: (claim) => cache.keep(claim),
-      freed: ({ keeping }) => keeping !== undefined && cache.freed(keeping),
-      withdrawn: ({ keeping }) => keeping !== undefined && cache.withdraw(keeping),
-      crowded: () => cache.evict(),
-      cleared: () => cache.clear(),
-      answered: () => line.answered(),
-    });
-    const cache = new Cache(core.environment, claims, limits ?? { size: 0, idleMs: 0, minReuses: 0 });
+    const book = new ClaimBook();
+    const outbox = new Outbox(core);
+    const context = { core, owner, book, outbox, returns: new Returns(book, outbox) };
+    const cache = new CachedLocks(context, limits);
+    const claims: Claims = new Claims(context, cache, () => line.answered());
     const line = new Line(core, claims, cache);
     this.#desk = { environment: core.environment, claims, cache, line };
   }
@@ -291,11 +290,11 @@ export class LockClient {
    * @throws {ViewstampError} `Timeout`, `Closed`, `Unauthorized`, `Forbidden`, `InvalidOptions`
    */
   async query(options?: LockQueryOptions): Promise<LockSnapshot> {
-    const { claims, line } = this.#desk;
+    const { cache, line } = this.#desk;
     return await querySnapshot(this.#core, readQueryOptions(options), {
       // What is free and asked for has its user before the answer comes.
       tellUses: (isMeant) =>
-        claims.tellUses(isMeant).filter(({ name, requests }) => requests.length > 0 || !line.isWanted([name])),
+        cache.tellUses(isMeant).filter(({ name, requests }) => requests.length > 0 || !line.isWanted([name])),
       backlog: () => line.backlog(),
     });
   }

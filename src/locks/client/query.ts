@@ -21,7 +21,7 @@ import {
 } from "../machine/messages.ts";
 import { NameSet } from "../machine/name-map.ts";
 import { semaphoreName, shownName } from "../machine/names.ts";
-import type { KeptLock } from "./claims.ts";
+import type { KeptLock } from "./cache/lock-cache.ts";
 import { withJson } from "./inspect.ts";
 import type { LockInfo, LockQueryOptions, LockSnapshot } from "./types.ts";
 

@@ -2,13 +2,23 @@
  * How claims go back to the cluster, and how a kept one becomes the claims of its uses.
  * @module
  */
+import type { ClientCore } from "../../client/contract.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import type { GrantId, Request, Settlement } from "../machine/messages.ts";
-import { Claim, type ClaimKeeper, type Use } from "./claim.ts";
+import type { GrantId, Request } from "../machine/messages.ts";
+import type { Claim } from "./claim.ts";
 import type { ClaimBook } from "./claim-table.ts";
 import type { Outbox } from "./command-queue.ts";
 import { isOver, type LossReason, lossOf } from "./errors.ts";
 import { InOrder } from "./ordered-list.ts";
+
+/** The parts that track a client's claims and send its commands. `Claims` and the cache share them. */
+export interface ClaimContext {
+  readonly core: ClientCore;
+  readonly owner: string;
+  readonly book: ClaimBook;
+  readonly outbox: Outbox;
+  readonly returns: Returns;
+}
 
 export class Returns {
   readonly #book: ClaimBook;
@@ -69,58 +79,6 @@ export class Returns {
   /** Tells the cluster that it need not say again what became of a request. */
   receipt(session: SessionId, { name, xid }: Request): void {
     this.#outbox.post(session, "cancel", { name, xid }).catch(() => {});
-  }
-
-  /** Makes each use a claim of its own, as it would be if nothing were kept, and says so. */
-  settle(claim: Claim, keeper: ClaimKeeper): void {
-    const { uses, session } = claim;
-    if (uses.length === 0) return;
-    claim.uses = [];
-    claim.state = "releasing";
-    claim.settledAs = uses.map((use) => this.#ownClaim(claim, use, keeper));
-    const said = uses.map((use) => {
-      const { xid, token, mode } = use.claim;
-      return { xid, token, mode, ageMs: use.age };
-    });
-    const settlement: Settlement = { ...tenureOf(claim), uses: said };
-    const settled = this.#outbox.post(session, "settle", settlement).then(
-      (done) => this.#onSettled(claim, done === true),
-      (error: unknown) => {
-        if (isOver(error)) throw error;
-        return this.#onSettled(claim, false);
-      },
-    );
-    // Its claims hear of the session's end by themselves, but for those that wait for this to be released.
-    settled.catch(() => {});
-    for (const own of claim.settledAs) own.settled = settled;
-  }
-
-  /** The cluster never came to know of the claims that this one was settled as; or of one less, if it was asked twice. */
-  endSettled({ settledAs }: Claim): void {
-    for (const own of settledAs) {
-      if (!this.#book.has(own)) continue;
-      endUses([own], "stolen");
-      void this.give(own);
-    }
-  }
-
-  #ownClaim({ name, session }: Claim, use: Use, keeper: ClaimKeeper): Claim {
-    const own = new Claim(keeper, name, use.mode, session, this.#book.nextXid(), "locked");
-    own.token = use.token;
-    own.uses = [use];
-    use.moveTo(own);
-    this.#book.add(own);
-    return own;
-  }
-
-  /** If the cluster knew nothing of the tenure any more, it was stolen before. */
-  #onSettled(claim: Claim, isDone: boolean): boolean {
-    if (!this.#book.has(claim)) return isDone;
-    this.#book.forget(claim);
-    if (isDone) return true;
-    this.receipt(claim.session, claim);
-    this.endSettled(claim);
-    return false;
   }
 }
 

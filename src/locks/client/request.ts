@@ -6,7 +6,7 @@ import { offAbort, onAbort } from "../../client/aborts.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import type { Cache } from "./cache/cache.ts";
+import type { LockCache } from "./cache/lock-cache.ts";
 import type { Claim, Keeping, LocalWaiter, Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
 import { closedError, isOfEndedSession, isStolen, titled } from "./errors.ts";
@@ -33,7 +33,7 @@ interface Grant {
 export interface Desk {
   readonly environment: Environment;
   readonly line: Line;
-  readonly cache: Cache;
+  readonly cache: LockCache;
   readonly claims: Claims;
 }
 

@@ -13,7 +13,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { LockMode } from "../machine/messages.ts";
 import { NameSet } from "../machine/name-map.ts";
-import type { Cache } from "./cache/cache.ts";
+import type { LockCache } from "./cache/lock-cache.ts";
 import type { Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
 import { isPassing } from "./command-queue.ts";
@@ -24,7 +24,7 @@ import { type QueuedRequest, RequestQueue } from "./queue.ts";
 export class Line {
   readonly #core: ClientCore;
   readonly #claims: Claims;
-  readonly #cache: Cache;
+  readonly #cache: LockCache;
   readonly #backoff: Backoff;
   readonly #waiting: RequestQueue = new RequestQueue();
   /** The requests without `ifAvailable` that still wait: here, for a cached lock, or at the cluster. */
@@ -38,7 +38,7 @@ export class Line {
   isClosed = false;
   #trouble: ViewstampError | undefined;
 
-  constructor(core: ClientCore, claims: Claims, cache: Cache) {
+  constructor(core: ClientCore, claims: Claims, cache: LockCache) {
     this.#core = core;
     this.#claims = claims;
     this.#cache = cache;

@@ -6,8 +6,7 @@ import type { Mutant } from "./mutant.ts";
 
 const LINE = "src/locks/machine/granting.ts";
 const KEEPING = "src/locks/machine/cached-grants.ts";
-const CLAIMS = "src/locks/client/claims.ts";
-const CACHE = "src/locks/client/cache/cache.ts";
+const CACHE = "src/locks/client/cache/cached-locks.ts";
 
 export const CACHE_MUTANTS: readonly Mutant[] = [
   {
@@ -69,9 +68,9 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [12, 13],
     patches: [
       {
-        file: CLAIMS,
-        find: "if (claim.keep > 0 && answer) this.#returns.settle(claim, this);",
-        replace: "if (claim.keep > 0 && answer && claim.uses.length > 0) void this.#returns.give(claim);",
+        file: CACHE,
+        find: "if (claim.keep > 0 && answer) this.#settlements.settle(claim);",
+        replace: "if (claim.keep > 0 && answer && claim.uses.length > 0) void this.#context.returns.give(claim);",
       },
     ],
   },
@@ -80,9 +79,9 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     rules: [12, 13],
     patches: [
       {
-        file: CLAIMS,
-        find: "if (claim.uses.length === 0 && (claim.state ===",
-        replace: "if ((claim.state ===",
+        file: CACHE,
+        find: "claim.uses.length === 0 && (claim.state ===",
+        replace: "(claim.state ===",
       },
     ],
   },
@@ -92,8 +91,8 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: CACHE,
-        find: "    this.#remove(keeping);\n    this.#claims.giveUp(claim);",
-        replace: "    this.#claims.giveUp(claim);",
+        find: "    this.#remove(keeping);\n    this.#giveUp(claim);",
+        replace: "    this.#giveUp(claim);",
       },
     ],
   },

@@ -4,15 +4,27 @@
  * @module
  */
 
+import * as v from "valibot";
 import type { Environment, Timer } from "../../../protocol/environment.ts";
-import type { LockMode } from "../../machine/messages.ts";
-import { MAX_REQUESTS_PER_SESSION } from "../../machine/messages.ts";
+import {
+  BYTES_PER_USE,
+  blockSchema,
+  bytesOfGrant,
+  type LockMode,
+  type LockNotice,
+  MAX_REQUESTS_PER_SESSION,
+} from "../../machine/messages.ts";
 import { NameMap } from "../../machine/name-map.ts";
 import type { Claim, Keeping, LocalWaiter, Use } from "../claim.ts";
-import type { Claims } from "../claims.ts";
 import { crowdedError } from "../errors.ts";
-import type { CacheLimits, GroupTerms, Terms } from "../options.ts";
+import type { CacheLimits, GroupTerms, Terms, Wish } from "../options.ts";
+import { type ClaimContext, tenureOf } from "../releases.ts";
+import type { KeptLock, LockCache } from "./lock-cache.ts";
+import { Worth } from "./policy.ts";
+import { Settlements } from "./settlements.ts";
 
+/** After a survey nothing is cached for this long, which is usually enough for the surveyor to read a complete listing. */
+const SURVEY_MS = 20;
 /** The idle clock goes round so often in `idleMs`. */
 const ROUNDS = 4;
 /**
@@ -21,9 +33,11 @@ const ROUNDS = 4;
  */
 const CHECK_EVERY_MS = 1;
 
-export class Cache {
+export class CachedLocks implements LockCache {
   readonly #environment: Environment;
-  readonly #claims: Claims;
+  readonly #context: ClaimContext;
+  readonly #worth: Worth | undefined;
+  readonly #settlements: Settlements;
   readonly #limits: CacheLimits;
   readonly #keepings: NameMap<Keeping> = new NameMap();
   /** The one that was taken last, if it is still there: who takes a lock often takes the same one again. */
@@ -38,32 +52,31 @@ export class Cache {
   /** So many wait here, for all locks together. */
   #waiters = 0;
   #timer: Timer | undefined;
+  #surveyEndsAt = 0;
 
-  constructor(environment: Environment, claims: Claims, limits: CacheLimits) {
-    this.#environment = environment;
-    this.#claims = claims;
-    this.#limits = limits;
+  /** Without `limits` nothing is ever cached. */
+  constructor(context: ClaimContext, limits: CacheLimits | undefined) {
+    const { core, book, outbox, returns } = context;
+    this.#context = context;
+    this.#environment = core.environment;
+    this.#limits = limits ?? { size: 0, idleMs: 0, minReuses: 0 };
+    this.#worth = limits && new Worth(core.environment, limits);
+    this.#settlements = new Settlements(book, outbox, returns);
   }
 
   get isEmpty(): boolean {
     return this.#keepings.size === 0;
   }
 
-  /** Whether the lock is in service here. */
   has(name: string): boolean {
     return this.#keepings.has(name);
   }
 
-  /**
-   * This turn has lasted for a while. A task that does nothing but take locks and give them back, or try to, would not let
-   * it end: no revoke would be heard, no keep-alive sent. The next request waits for its end. Looks at the clock.
-   */
   get isLongTurn(): boolean {
     if (this.#environment.now() >= this.#trustedUntil) this.#isNewTurn();
     return this.#isLongTurn;
   }
 
-  /** A use of a lock that is kept and free; most locks are taken here. */
   take(name: string, mode: LockMode): Use | undefined {
     const keeping = this.#recent?.claim.name === name ? this.#recent : this.#keepings.get(name);
     if (keeping === undefined || !isFree(keeping.claim, mode)) return undefined;
@@ -73,7 +86,6 @@ export class Cache {
     return isSure ? this.#use(keeping, mode, now) : undefined;
   }
 
-  /** Whether a use of the lock here, or somebody who waits for its end, excludes another one. */
   isInUse(name: string, mode: LockMode): boolean {
     const keeping = this.#keepings.get(name);
     if (keeping === undefined) return false;
@@ -81,10 +93,6 @@ export class Cache {
     return isExcluded && this.#isTrusted(keeping);
   }
 
-  /**
-   * Whether the request is to be decided here, by `join`. If not, the lock is not in service afterwards, so that what
-   * the request is told and what is handed out here cannot contradict each other.
-   */
   decides({ name, mode, how, lockDelayMs, owner }: Terms): boolean {
     const keeping = this.#keepings.get(name);
     if (keeping === undefined) return false;
@@ -96,7 +104,6 @@ export class Cache {
     return false;
   }
 
-  /** Whether all of these locks are kept, and free. */
   areFree({ names, mode, lockDelayMs, owner }: GroupTerms): boolean {
     if (lockDelayMs > 0 || owner !== undefined) return false;
     return names.every((name) => {
@@ -106,17 +113,15 @@ export class Cache {
     });
   }
 
-  /** A use of each, or of none if they are not all there any more. */
   takeAll(terms: GroupTerms): Use[] | undefined {
     if (!this.areFree(terms)) return undefined;
     const now = this.#environment.now();
     const keepings = terms.names.map((name) => this.#keepings.get(name) as Keeping);
-    const uses = keepings.map(({ claim }) => this.#claims.use(claim, terms.mode, now));
+    const uses = keepings.map(({ claim }) => claim.addUse(terms.mode, now));
     for (const keeping of keepings) this.#refillInTime(keeping);
     return uses;
   }
 
-  /** Hands none of these out any more. */
   withdrawAll(names: Iterable<string>): void {
     for (const name of names) {
       const keeping = this.#keepings.get(name);
@@ -124,7 +129,6 @@ export class Cache {
     }
   }
 
-  /** Decides a request: it has the lock now, or when those before it are done, or not at all. */
   join(request: LocalWaiter): void {
     const { name, mode, how } = request.terms;
     const keeping = this.#keepings.get(name);
@@ -150,7 +154,6 @@ export class Cache {
     }
   }
 
-  /** It waits no more, and lets in who stood behind it. */
   leave(request: LocalWaiter): void {
     const { keeping } = request;
     if (keeping === undefined) return;
@@ -160,8 +163,83 @@ export class Cache {
     this.#letIn(keeping);
   }
 
-  /** The cluster leaves this lock to us. */
-  keep(claim: Claim): void {
+  /**
+   * A lock with a lock delay is not cached: if the session were lost, the cluster could not know whether the lock was in use.
+   * Nor is a lock with its own owner label, which the next use would not share.
+   */
+  mayKeep(names: readonly string[], { lockDelayMs, owner }: Wish): boolean {
+    if (lockDelayMs > 0 || owner !== undefined || this.#environment.now() < this.#surveyEndsAt) return false;
+    let mayKeep = true;
+    for (const name of names) if (!this.#worth?.mayKeep(name)) mayKeep = false;
+    return mayKeep;
+  }
+
+  granted(claim: Claim): boolean {
+    // If another request of this client waits at the cluster, the revocation is on its way.
+    const isWanted = claim.revoked !== undefined || this.#context.book.isAcquiring(claim.name);
+    if (claim.keep > 0 && !isWanted) this.#keep(claim);
+    return isWanted;
+  }
+
+  surrender(claim: Claim): void {
+    if (claim.revoked === "settle") this.#settlements.settle(claim);
+    else this.#giveUp(claim);
+  }
+
+  /** An idle lock goes back at once, and a busy one after its uses. With `answer`, the cluster needs to know those uses now. */
+  revoked(claim: Claim, { token, answer, isWanted }: Extract<LockNotice, { type: "revoke" }>): void {
+    if (answer) this.#surveyEndsAt = this.#environment.now() + SURVEY_MS;
+    if (claim.state === "acquiring") {
+      if (claim.revoked !== "settle") claim.revoked = answer ? "settle" : "release";
+      return;
+    }
+    if (claim.token !== token || claim.state === "releasing") return;
+    // A revocation that this client's own request caused is no sign of contention.
+    if (claim.keeping !== undefined && isWanted && !this.#context.book.isAcquiring(claim.name))
+      this.#worth?.revoked(claim.name, claim.taken > 1 || claim.token !== claim.block);
+    if (claim.keeping !== undefined) this.withdraw(claim.keeping);
+    else this.#giveUp(claim);
+    if (claim.keep > 0 && answer) this.#settlements.settle(claim);
+  }
+
+  released(name: string, returned: Promise<void>): void {
+    this.#worth?.released(name, returned);
+  }
+
+  endSettled(claim: Claim): void {
+    this.#settlements.endSettled(claim);
+  }
+
+  tellUses(isMeant: (name: string) => boolean): KeptLock[] {
+    const { book, owner } = this.#context;
+    const cached = book
+      .all()
+      .filter(({ name, keep, state }) => keep > 0 && (state === "free" || state === "locked") && isMeant(name));
+    const listed = cached.map(({ name, session, xid, uses, keeping }): KeptLock => {
+      const base = { name, session, owner };
+      const held = uses.map(({ mode, token, age }) => ({ ...base, mode, token, ageMs: age }));
+      const pending = (keeping?.waiting ?? []).map(({ terms, ageMs }) => ({ ...base, mode: terms.mode, ageMs }));
+      return { name, session, xid, requests: [...held, ...pending] };
+    });
+    for (const claim of cached) {
+      if (claim.state !== "locked") continue;
+      if (claim.keeping !== undefined) this.withdraw(claim.keeping);
+      this.#settlements.settle(claim);
+    }
+    return listed;
+  }
+
+  /**
+   * Releases an idle claim now, and leaves a busy one to be released after its last use. Shared uses are settled before this
+   * client sends anything else, so that other clients can hold the lock beside them.
+   */
+  #giveUp(claim: Claim): void {
+    const isIdle = claim.uses.length === 0 && (claim.state === "locked" || claim.state === "free");
+    if (isIdle) void this.#context.returns.give(claim);
+    else if (claim.keep > 0 && claim.uses.every(({ mode }) => mode === "shared")) this.#settlements.settle(claim);
+  }
+
+  #keep(claim: Claim): void {
     if (this.#keepings.has(claim.name)) return;
     if (this.#keepings.size >= this.#limits.size && !this.evict()) return;
     // To give another back is to look at the clock: the session may be found over, and this claim with it.
@@ -172,7 +250,6 @@ export class Cache {
     this.#timer ??= this.#nextRound();
   }
 
-  /** One use has ended: the next one's turn, or it is free. */
   freed(keeping: Keeping): void {
     if (keeping.waiting.length > 0) this.#letIn(keeping);
     const { claim } = keeping;
@@ -181,18 +258,16 @@ export class Cache {
     keeping.usedIn = this.#round;
   }
 
-  /** Hands it out no more: it goes back after the uses it has, and those that wait for it go to the cluster. */
   withdraw(keeping: Keeping): void {
     const { claim, waiting } = keeping;
     if (claim.keeping !== keeping) return;
     this.#remove(keeping);
-    this.#claims.giveUp(claim);
+    this.#giveUp(claim);
     this.#waiters -= waiting.length;
     for (const request of waiting) request.keeping = undefined;
     for (const request of waiting) request.again();
   }
 
-  /** The session is over; gives who waited. */
   clear(): LocalWaiter[] {
     const keepings = [...this.#keepings.values()];
     this.#trustedUntil = Number.NEGATIVE_INFINITY;
@@ -213,11 +288,14 @@ export class Cache {
 
   /** The cluster can be told of one use more, all in one message. */
   #hasRoom(claim: Claim): boolean {
-    return hasTokens(claim) && claim.uses.length < this.#claims.mostUses(claim);
+    if (!hasTokens(claim)) return false;
+    const { maxBodyBytes = 0 } = this.#context.core.session ?? {};
+    const maxUses = Math.max(1, Math.floor((maxBodyBytes - bytesOfGrant(claim.name)) / BYTES_PER_USE));
+    return claim.uses.length < maxUses;
   }
 
   #use(keeping: Keeping, mode: LockMode, now: number): Use {
-    const use = this.#claims.use(keeping.claim, mode, now);
+    const use = keeping.claim.addUse(mode, now);
     this.#refillInTime(keeping);
     return use;
   }
@@ -227,9 +305,20 @@ export class Cache {
     const { claim, isRefilling } = keeping;
     if (claim.taken <= claim.keep / 2 || isRefilling) return;
     keeping.isRefilling = true;
-    this.#claims.refill(keeping.claim, () => {
-      keeping.isRefilling = false;
-    });
+    this.#context.outbox
+      .post(claim.session, "refill", tenureOf(claim))
+      .then((reply) => v.parse(blockSchema, reply))
+      .then(
+        (block) => {
+          if (block === null || claim.keeping === undefined) return;
+          claim.block = block.token;
+          claim.keep = block.keep;
+          claim.taken = 0;
+          keeping.isRefilling = false;
+        },
+        // Without new tokens, the lock goes back to the cluster when the old ones are used up.
+        () => {},
+      );
   }
 
   #letIn(keeping: Keeping): void {
@@ -276,7 +365,7 @@ export class Cache {
 
   /** Looks at the clocks, which may end the session and clear everything here. */
   #isTrusted({ claim }: Keeping): boolean {
-    const until = this.#claims.trustedUntil(claim);
+    const until = claim.keeper.trustedUntil(claim);
     const now = this.#environment.now();
     // Whoever looks again before that does not put off the moment at which the turn is a long one.
     const isDue = now >= this.#trustedUntil;
@@ -288,7 +377,6 @@ export class Cache {
     return now < until && claim.keeping !== undefined;
   }
 
-  /** Makes room, at the cost of one that was idle longest, as far as the rounds tell; `false`: all that is kept is in use. */
   evict(): boolean {
     let oldest: Keeping | undefined;
     for (const keeping of this.#keepings.values()) {
