@@ -23,6 +23,7 @@
 
 export { type CredentialOptions, issueCredential } from "./src/auth/credentials.ts";
 export { generateSecret } from "./src/auth/secrets.ts";
+export { type CheckedController, checkedController } from "./src/client/checked-signal.ts";
 export type {
   Caller,
   CallsOf,
@@ -34,7 +35,14 @@ export type {
   MethodsOf,
   QueryCaller,
 } from "./src/client/connect.ts";
-export type { CallOptions, LiveOptions, LiveSession, QueryOptions, SessionChange } from "./src/client/contract.ts";
+export type {
+  CallOptions,
+  CommandOptions,
+  LiveOptions,
+  LiveSession,
+  QueryOptions,
+  SessionChange,
+} from "./src/client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "./src/client/options.ts";
 export { type ClusterConnection, type ConnectManyOptions, type ConnectOptions, connect } from "./src/entry/client.ts";
 export {
@@ -48,6 +56,7 @@ export { type Replica, type ReplicaOptions, startReplica } from "./src/entry/rep
 export { combine } from "./src/machine/combine.ts";
 export { command, defineMachine, query } from "./src/machine/define.ts";
 export type * from "./src/machine/definition.ts";
+export { encodedLength } from "./src/machine/encoded-length.ts";
 export type {
   IsIdentifier,
   KnownKeys,

@@ -10,7 +10,7 @@ import type { Environment } from "../protocol/environment.ts";
 import { invalidOption, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Transport } from "../protocol/transport.ts";
-import type { CallOptions, ClientCore, LiveOptions, QueryOptions, SessionChange } from "./contract.ts";
+import type { CallOptions, ClientCore, CommandOptions, LiveOptions, QueryOptions, SessionChange } from "./contract.ts";
 import { connectCore } from "./core.ts";
 import { liveQuery } from "./live.ts";
 import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "./options.ts";
@@ -21,7 +21,7 @@ export type Caller<Input, Options, Output> = undefined extends Input
   : (input: Input, options?: Options) => Promise<Output>;
 
 /** How a client calls a command. */
-export type CommandCaller<Of extends AnyCommand> = Caller<InputOf<Of>, CallOptions, OutputOf<Of>>;
+export type CommandCaller<Of extends AnyCommand> = Caller<InputOf<Of>, CommandOptions, OutputOf<Of>>;
 
 /** How a client calls a query. */
 export type QueryCaller<Of extends AnyQuery> = Caller<InputOf<Of>, QueryOptions, OutputOf<Of>> & {

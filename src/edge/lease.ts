@@ -2,7 +2,7 @@
  * Holds a granted lock: renews its lease, and knows of its loss before the cluster can grant the lock again.
  * @module
  */
-import { checkedController } from "../locks/client/checked-signal.ts";
+import { checkedController } from "../client/checked-signal.ts";
 import { withJson } from "../locks/client/inspect.ts";
 import type { LockMode } from "../locks/client/types.ts";
 import type { Timer } from "../protocol/environment.ts";

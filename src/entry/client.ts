@@ -74,6 +74,7 @@ export async function connect(options: ClusterConnection): Promise<ClientMembers
   return connectClient(complete as MachineClientOptions<AnyMachine>);
 }
 
+export { type CheckedController, checkedController } from "../client/checked-signal.ts";
 export type {
   Caller,
   CallsOf,
@@ -85,7 +86,14 @@ export type {
   MethodsOf,
   QueryCaller,
 } from "../client/connect.ts";
-export type { CallOptions, LiveOptions, LiveSession, QueryOptions, SessionChange } from "../client/contract.ts";
+export type {
+  CallOptions,
+  CommandOptions,
+  LiveOptions,
+  LiveSession,
+  QueryOptions,
+  SessionChange,
+} from "../client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
 export type * from "../machine/definition.ts";
 export type {

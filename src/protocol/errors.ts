@@ -42,6 +42,12 @@ export type ErrorCode =
   | "SessionExpired"
   /** The lock is lost. */
   | "LockLost"
+  /** The job's last attempt has failed. `data.error` says why. */
+  | "JobFailed"
+  /** The job was cancelled. */
+  | "JobCancelled"
+  /** The queue has no job with this id. It was never added, or is no longer retained. */
+  | "JobNotFound"
   /** The caller that ran a `singleFlight` threw or died, and `retry` is false. */
   | "FlightFailed"
   /** The resource has seen a greater fencing token, so the writer no longer holds the lock. */

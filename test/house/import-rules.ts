@@ -15,12 +15,13 @@ const law: Readonly<Record<string, readonly string[]>> = {
   locks: ["protocol", "machine", "client"],
   kv: ["protocol", "machine", "client"],
   gateway: ["protocol", "machine", "locks"],
+  jobs: ["protocol", "machine", "client"],
   auth: ["protocol"],
   adapters: ["client", "locks", "kv"],
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],
-  http: ["protocol", "machine", "gateway", "client", "locks", "kv", "auth", "replica"],
+  http: ["protocol", "machine", "gateway", "client", "locks", "kv", "jobs", "auth", "replica"],
   offline: ["protocol", "rsm", "storage"],
-  edge: ["protocol", "machine", "client", "kv", "locks"],
+  edge: ["protocol", "machine", "client", "kv", "jobs", "locks"],
 };
 
 /** Folders that may import everything except the listed ones. */

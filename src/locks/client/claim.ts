@@ -2,12 +2,13 @@
  * A client's claim to a lock, and the uses that are made of it.
  * @module
  */
+
+import { type CheckedController, checkedController } from "../../client/checked-signal.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { LockMode } from "../machine/messages.ts";
 import { shownName } from "../machine/names.ts";
-import { type CheckedController, checkedController } from "./checked-signal.ts";
 import { releasedError } from "./errors.ts";
 import { showFacts } from "./inspect.ts";
 import type { Terms } from "./options.ts";

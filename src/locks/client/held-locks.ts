@@ -2,8 +2,9 @@
  * Several locks in the hands of one holder.
  * @module
  */
+
+import { type CheckedController, checkedController } from "../../client/checked-signal.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
-import { type CheckedController, checkedController } from "./checked-signal.ts";
 import type { Use } from "./claim.ts";
 import { showFacts } from "./inspect.ts";
 import type { AcquiredLocks, Lock } from "./types.ts";

@@ -5,9 +5,9 @@
  */
 
 import { firstOf, type LinkedSignal, sleep } from "../../client/aborts.ts";
+import { type CheckedController, checkedController } from "../../client/checked-signal.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
-import { type CheckedController, checkedController } from "../client/checked-signal.ts";
 import { releasedError } from "../client/errors.ts";
 import { showFacts } from "../client/inspect.ts";
 import type { AcquiredLock } from "../client/types.ts";

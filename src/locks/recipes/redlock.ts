@@ -3,6 +3,7 @@
  * @module
  */
 
+import { type CheckedController, checkedController } from "../../client/checked-signal.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import {
@@ -13,7 +14,6 @@ import {
   refuseUnknown,
   shownValue,
 } from "../../protocol/option-checks.ts";
-import { type CheckedController, checkedController } from "../client/checked-signal.ts";
 import { whenReturned } from "../client/client.ts";
 import { stolenError, titled } from "../client/errors.ts";
 import { robbedOf } from "../client/held-locks.ts";

@@ -65,8 +65,8 @@ export function encodeValue(value: unknown, levels: number = MAX_DEPTH): Uint8Ar
 }
 
 /** Like `encodeValue`, but faster. The result keeps a larger shared buffer alive, so it must not be retained. */
-export function encodeShortLived(value: unknown): Uint8Array<ArrayBuffer> {
-  return encode(value, MAX_DEPTH, shortLived);
+export function encodeShortLived(value: unknown, levels: number = MAX_DEPTH): Uint8Array<ArrayBuffer> {
+  return encode(value, levels, shortLived);
 }
 
 function encode(value: unknown, levels: number, pool: BytePool | undefined): Uint8Array<ArrayBuffer> {

@@ -7,7 +7,17 @@
 /** What aborts such a signal, once. */
 export type CheckedController = Pick<AbortController, "signal" | "abort">;
 
-/** Of a signal whose `aborted` and `throwIfAborted` have `check` called first, which may abort it. */
+/**
+ * A controller whose signal calls `check` before it answers `aborted` or `throwIfAborted`. After a pause of the process, a timer
+ * that would abort the signal has not run yet, but `check` can read the clock and abort it.
+ *
+ * @example
+ * ```ts
+ * // Reading `client.session` reports a session that has run out.
+ * const held = checkedController(() => void client.session);
+ * client.onSession(({ type }) => type === "lost" && held.abort(new Error("the ticket is lost")));
+ * ```
+ */
 export function checkedController(check: () => void): CheckedController {
   const controller = new AbortController();
   const { signal } = controller;

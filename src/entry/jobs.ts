@@ -1,0 +1,51 @@
+/**
+ * Durable jobs and schedules, for every runtime.
+ *
+ * @example
+ * ```ts
+ * import { connectJobs } from "viewstamp/jobs";
+ *
+ * const jobs = await connectJobs<{ mail: { to: string } }>({ cluster: "ws://127.0.0.1:7001" });
+ * jobs.work("mail", async ({ data, signal }) => send(data.to, signal), { concurrency: 8 });
+ * await jobs.add("mail", { to: "ada@example.com" });
+ * await jobs.schedule("digest", { queue: "mail", data: { to: "all@example.com" }, cron: "0 9 * * *" });
+ * ```
+ * @module
+ */
+import { TUNING_NAMES } from "../client/options.ts";
+import { JobClient } from "../jobs/client/client.ts";
+import type { UntypedQueues } from "../jobs/client/types.ts";
+import { viewstampJobs } from "../jobs/machine/machine.ts";
+import { refuseUnknown } from "../protocol/option-checks.ts";
+import { type ClusterConnection, connect } from "./client.ts";
+import { systemEnvironment } from "./environment.ts";
+
+/** Options of `connectJobs`. `sessionTtlMs` is how long the jobs of a dead worker wait for their next attempt. */
+export type ConnectJobsOptions = ClusterConnection;
+
+/**
+ * Connects to a cluster that runs `viewstampJobs`, as `viewstamp serve` does. The client keeps the process alive until it is
+ * closed. `Queues` maps each queue's name to the type of its data, and `Returns` to what its handlers return.
+ *
+ * @example
+ * ```ts
+ * const jobs = await connectJobs<{ resize: { url: string } }, { resize: number }>({ cluster, lazy: true });
+ * ```
+ *
+ * @throws {ViewstampError} what `connect` throws
+ */
+export async function connectJobs<Queues extends object = UntypedQueues, Returns extends object = Record<never, never>>(
+  options: ConnectJobsOptions,
+): Promise<JobClient<Queues, Returns>> {
+  refuseUnknown(options, ["cluster", "transport", ...TUNING_NAMES], "connectJobs");
+  return new JobClient(await connect({ ...options, machine: viewstampJobs }), systemEnvironment);
+}
+
+export type { CallOptions, QueryOptions } from "../client/contract.ts";
+export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
+export type { JobClient } from "../jobs/client/client.ts";
+export type * from "../jobs/client/types.ts";
+export type * from "../jobs/machine/calls.ts";
+export { type JobsCommands, type JobsMachine, type JobsQueries, viewstampJobs } from "../jobs/machine/machine.ts";
+export { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
+export type { ClusterConnection } from "./client.ts";

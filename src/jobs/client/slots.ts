@@ -1,0 +1,57 @@
+/**
+ * The slots of cron expressions.
+ * @module
+ */
+import { Cron } from "croner";
+import { checkOption, invalidOption } from "../../protocol/option-checks.ts";
+import type { DueSchedule, Timing } from "../machine/calls.ts";
+
+/** `fire` needs a slot that is still in the future when it executes. These cover a delay of as many seconds. */
+const SLOTS_AHEAD = 8;
+
+/**
+ * The first slot after `date`.
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function firstSlot(timing: Timing, date: number): number {
+  return slotAfter(parse(timing), date);
+}
+
+/** The input of `fire`: the latest slot that has come, and some that follow. The machine computes those of `everyMs` itself. */
+export function slotsToFire(schedule: DueSchedule, date: number): number[] {
+  if (schedule.cron === undefined) return [];
+  const cron = parse(schedule);
+  const slots = [schedule.nextAt];
+  // After a long gap, jump to its end instead of visiting every slot.
+  if (slotAfter(cron, schedule.nextAt) <= date) {
+    const latest = cron.previousRuns(1, new Date(date))[0]?.getTime() ?? 0;
+    if (latest > schedule.nextAt && latest <= date) slots[0] = latest;
+  }
+  while (slots.length <= SLOTS_AHEAD) slots.push(slotAfter(cron, slots.at(-1) as number));
+  return slots;
+}
+
+function slotAfter(cron: Cron, date: number): number {
+  const slot = cron.nextRun(new Date(date))?.getTime() ?? 0;
+  checkOption(slot > date, "cron", "an expression that matches a future date", cron.getPattern());
+  return slot;
+}
+
+function parse({ cron, timeZone = "UTC" }: Timing): Cron {
+  // croner would take a text with a colon for a single date.
+  checkOption(typeof cron === "string" && !cron.includes(":"), "cron", 'an expression such as "0 9 * * *"', cron);
+  checkOption(isTimeZone(timeZone), "timeZone", 'an IANA time zone such as "Europe/Paris"', timeZone);
+  try {
+    return new Cron(cron, { timezone: timeZone, mode: "5-or-6-parts" });
+  } catch (error) {
+    throw invalidOption("cron", `cron ${JSON.stringify(cron.slice(0, 100))} is invalid: ${(error as Error).message}`);
+  }
+}
+
+function isTimeZone(timeZone: unknown): boolean {
+  try {
+    return typeof timeZone === "string" && new Intl.DateTimeFormat("en", { timeZone }) !== undefined;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,301 @@
+/**
+ * The inputs, replies and notices of the jobs machine. Dates are milliseconds since the epoch, by the cluster's calendar.
+ * @module
+ */
+
+/** The states in which a job has its outcome. */
+export type FinishedState = "done" | "failed" | "cancelled";
+
+/** A `waiting` job needs only a worker. A `delayed` job waits for its time, and a `blocked` job for an earlier job of its key. */
+export type JobState = "waiting" | "delayed" | "blocked" | "running" | FinishedState;
+
+/** Names one job. */
+export interface JobRef {
+  /** The name of its queue. */
+  readonly queue: string;
+  /** Its id, which is unique in the queue. */
+  readonly id: string;
+}
+
+/** How a job is run. */
+export interface RunOptions {
+  /** The jobs of a queue that have the same key run one at a time, in the order in which they were added. */
+  readonly key?: string | undefined;
+  /** The job fails after this many attempts. Default 3. */
+  readonly attempts?: number | undefined;
+  /** The delay after the first failed attempt. It doubles with each further attempt, up to an hour. Default 1000. */
+  readonly backoffMs?: number | undefined;
+}
+
+/** Input of `add`. */
+export interface AddInput extends RunOptions {
+  /** The name of the queue, which needs no setup. */
+  readonly queue: string;
+  /** What the handler receives: up to 128 KiB of plain data. */
+  readonly data?: unknown;
+  /** An id is added once while its job is retained. Default: a new id that begins with `~`. */
+  readonly id?: string | undefined;
+  /** The job is due after this many milliseconds. */
+  readonly delayMs?: number | undefined;
+  /** The job is due at this date. Excludes `delayMs`. */
+  readonly at?: number | undefined;
+}
+
+/** The result of `add`. */
+export interface Added {
+  /** The job's id. */
+  readonly id: string;
+  /** False if the queue already has a job with this id. That job is unchanged. */
+  readonly added: boolean;
+}
+
+/** A job, as `get` and `list` show it. */
+export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
+  /** Where the job stands. */
+  readonly state: JobState;
+  /** What the handler receives. */
+  readonly data: Data;
+  /** The key that orders it, if any. */
+  readonly key: string | undefined;
+  /** The number of attempts that have begun. */
+  readonly attempt: number;
+  /** The number of attempts after which it fails. */
+  readonly attempts: number;
+  /** When it was added. */
+  readonly addedAt: number;
+  /** When an unfinished job is or was due, when a running job began, or when a finished job ended. */
+  readonly at: number;
+  /** The slot that the job was made for, if a schedule added it. */
+  readonly slot: number | undefined;
+  /** What the handler of a `done` job returned. */
+  readonly result: Result | undefined;
+  /** Why the last attempt failed. For a `done` job, why its result could not be stored. */
+  readonly error: string | undefined;
+}
+
+/** Selects a page of jobs. */
+export interface ListOptions {
+  /** Only jobs in this state. Default: one state after the other. */
+  readonly state?: JobState | undefined;
+  /** The `next` of the previous page. */
+  readonly after?: string | undefined;
+  /** The most jobs in the page, up to 1024. Default 100. A page of large jobs has fewer. */
+  readonly limit?: number | undefined;
+}
+
+/** Input of `list`. */
+export interface ListInput extends ListOptions {
+  /** The name of the queue. */
+  readonly queue: string;
+}
+
+/** A page of jobs. Within a state they are sorted by `at`. */
+export interface JobPage<Data = unknown, Result = unknown> {
+  /** The jobs. */
+  readonly jobs: readonly JobInfo<Data, Result>[];
+  /** Pass this as `after` for the next page. It is `undefined` on the last page. */
+  readonly next: string | undefined;
+}
+
+/** The number of a queue's jobs in each state. Finished jobs count while they are retained. */
+export type JobCounts = Readonly<Record<JobState, number>>;
+
+/** A summary of one queue. */
+export interface QueueInfo {
+  /** The name of the queue. */
+  readonly name: string;
+  /** Its jobs by state. */
+  readonly counts: JobCounts;
+  /** The number of its workers. */
+  readonly workers: number;
+  /** For how long its oldest waiting job or unfired slot has been due, or 0. */
+  readonly oldestDueMs: number;
+}
+
+/** Selects a page of queues or schedules, in the order of their names. */
+export interface NamePageInput {
+  /** The `next` of the previous page. */
+  readonly after?: string | undefined;
+}
+
+/** A page of queues or schedules. */
+export interface NamePage<Item> {
+  /** Those that the caller may read. */
+  readonly items: readonly Item[];
+  /** Pass this as `after` for the next page. It is `undefined` on the last page. */
+  readonly next: string | undefined;
+}
+
+/** When the slots of a schedule are. It has either `cron` or `everyMs`. */
+export interface Timing {
+  /** A cron expression of five fields, or of six with the seconds first. */
+  readonly cron?: string | undefined;
+  /** The IANA time zone of `cron`. Default `"UTC"`. */
+  readonly timeZone?: string | undefined;
+  /** The slots are the multiples of this many milliseconds since the epoch. At least 100. */
+  readonly everyMs?: number | undefined;
+}
+
+/** What a schedule adds, and when. */
+export interface ScheduleSpec extends Timing, RunOptions {
+  /** The queue of its jobs. */
+  readonly queue: string;
+  /** The data of each job. */
+  readonly data?: unknown;
+  /** After a gap without a worker or a cluster, `"once"` adds one job for all missed slots, and `"skip"` adds none. Default `"once"`. */
+  readonly missed?: "once" | "skip" | undefined;
+}
+
+/** A schedule that has been declared. */
+export interface ScheduleInfo extends ScheduleSpec {
+  /** Its name, which is unique in the cluster. */
+  readonly name: string;
+  /** The first slot that has not been fired. */
+  readonly nextAt: number;
+  /** The last slot that gave a job. */
+  readonly lastSlot: number | undefined;
+}
+
+/** Input of `schedule`. */
+export interface ScheduleInput extends ScheduleSpec {
+  /** The name of the schedule. */
+  readonly name: string;
+  /** The first slot of `cron`. A schedule whose timing is unchanged keeps its own next slot. */
+  readonly nextAt?: number | undefined;
+  /** The queue of the existing schedule of this name. The caller needs the right to that queue too. */
+  readonly replaces?: string | undefined;
+  /** Promises that the existing schedule's data is no smaller, so that the call works at the quota. */
+  readonly fits?: boolean | undefined;
+}
+
+/** Names one schedule, with the queue that the caller's rights are checked against. */
+export interface ScheduleRef {
+  /** The name of the schedule. */
+  readonly name: string;
+  /** Its queue. */
+  readonly queue: string;
+}
+
+/** The result of `getSchedule`. */
+export interface FoundSchedule {
+  /** The cluster's date. */
+  readonly date: number;
+  /** The schedule, if it exists and the caller may read its queue. */
+  readonly schedule: ScheduleInfo | undefined;
+}
+
+/** A schedule whose next slot has come. */
+export interface DueSchedule extends Timing {
+  /** The name of the schedule. */
+  readonly name: string;
+  /** Changes whenever the schedule is fired or gets another timing. */
+  readonly revision: number;
+  /** The first slot that has not been fired. */
+  readonly nextAt: number;
+}
+
+/** Input of `fire`. */
+export interface FireInput extends ScheduleRef {
+  /** The `revision` from which the slots were computed. */
+  readonly revision: number;
+  /** Consecutive slots of a cron expression, beginning with one that has come. */
+  readonly slots: readonly number[];
+}
+
+/** How an attempt ended. */
+export interface AttemptOutcome {
+  /** The job's id. */
+  readonly id: string;
+  /** The attempt's token. */
+  readonly token: bigint;
+  /** Whether the handler returned. */
+  readonly ok: boolean;
+  /** What the handler returned. */
+  readonly result?: unknown;
+  /** What the handler threw. With `ok`, why the result is missing. */
+  readonly error?: string | undefined;
+}
+
+/** Input of `work`, with which a worker reports outcomes and takes jobs. */
+export interface WorkInput {
+  /** The worker's queue. */
+  readonly queue: string;
+  /** Distinguishes the workers of one session. */
+  readonly worker: number;
+  /** The attempts that have ended. */
+  readonly outcomes: readonly AttemptOutcome[];
+  /** The most jobs to take. A worker that gets fewer is woken when there are more. */
+  readonly take: number;
+  /** The size at which the reply stops growing. Default 192 KiB. */
+  readonly maxBytes?: number | undefined;
+  /** The tokens of all attempts that the worker is running. Its other attempts count as lost. Sent after a lost reply. */
+  readonly running?: readonly bigint[] | undefined;
+  /** Removes the worker. Its remaining attempts count as lost. */
+  readonly leave?: boolean | undefined;
+}
+
+/** An attempt that a worker has been given. */
+export interface TakenJob<Data = unknown> {
+  /** The job's id. */
+  readonly id: string;
+  /** The job's data. */
+  readonly data: Data;
+  /** The key that orders the job, if any. */
+  readonly key: string | undefined;
+  /** The number of this attempt, from 1. */
+  readonly attempt: number;
+  /** A fencing token. It is greater than that of every earlier attempt of any job. */
+  readonly token: bigint;
+  /** The slot that the job was made for, if a schedule added it. */
+  readonly slot: number | undefined;
+}
+
+/** The result of `work`. */
+export interface WorkReply {
+  /** The attempts that have begun. */
+  readonly jobs: readonly TakenJob[];
+  /** Whether the worker will be woken for the next job. Otherwise it must call again when it has room. */
+  readonly isIdle: boolean;
+  /** The tokens of the outcomes that were refused, because their attempts had ended already. */
+  readonly stale: readonly bigint[];
+  /** The tokens of the worker's attempts whose jobs have been cancelled. */
+  readonly cancelled: readonly bigint[];
+  /** Some schedules of the queue that are to be fired. */
+  readonly due: readonly DueSchedule[];
+  /** The cluster's date. */
+  readonly date: number;
+}
+
+/** The outcome of a job. */
+export interface JobOutcome {
+  /** How it ended. */
+  readonly state: FinishedState;
+  /** The number of attempts that it had. */
+  readonly attempt: number;
+  /** What the handler returned. */
+  readonly result: unknown;
+  /** As in `JobInfo`. */
+  readonly error: string | undefined;
+}
+
+/** Input of `follow`. */
+export interface FollowInput {
+  /** The name of the queue. */
+  readonly queue: string;
+  /** The jobs whose outcomes the session wants. */
+  readonly ids: readonly string[];
+  /** The size at which the reply stops growing. Default 192 KiB. */
+  readonly maxBytes?: number | undefined;
+}
+
+/** The answer for one id of `follow`. A `followed` job is unfinished, and a notice will bring its outcome. */
+export type FollowAnswer = JobOutcome | "followed" | "missing" | "tooManyFollowers";
+
+/** What the machine sends to a session. */
+export type JobsNotice =
+  /** The worker should call `work`. */
+  | { readonly type: "wake"; readonly worker: number }
+  /** A followed job has ended. A large outcome is left out, and `follow` returns it. */
+  | ({ readonly type: "finished"; readonly outcome: JobOutcome | undefined } & JobRef)
+  /** Notices may have been lost. Every worker should call `work`, and every job should be followed again. */
+  | { readonly type: "resync" };

@@ -1,0 +1,55 @@
+/**
+ * The limits and defaults of the jobs machine. They decide what commands do, so a change needs a new machine version.
+ * @module
+ */
+import type { FinishedState } from "./calls.ts";
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+const HOUR_MS = 3_600_000;
+
+export const MAX_NAME_LENGTH = 256;
+export const MAX_ID_LENGTH = 512;
+export const MAX_ERROR_LENGTH = 1000;
+export const MAX_DATA_BYTES: number = 128 * KIB;
+export const MAX_RESULT_BYTES: number = 64 * KIB;
+/** Replies wrap data and results in further levels, and must stay within the 64 that can be encoded. */
+export const MAX_VALUE_DEPTH = 32;
+/** A reply stops growing at this size, which leaves room below the default `maxBodyBytes`. */
+export const MAX_REPLY_BYTES: number = 192 * KIB;
+/** A larger result is left out of the notice, and the client asks for it. */
+export const MAX_NOTICE_RESULT_BYTES: number = 4 * KIB;
+
+export const MAX_QUEUES = 4096;
+export const MAX_SCHEDULES = 10_000;
+export const MAX_WORKERS_PER_SESSION = 256;
+export const MAX_CONCURRENCY = 1024;
+/** The most outcomes or ids in one command, rows in one page, and timers in one tick. */
+export const MAX_BATCH = 1024;
+export const MAX_FOLLOWERS_PER_JOB = 256;
+export const MAX_FOLLOWS_PER_SESSION = 50_000;
+export const MAX_FOLLOWS = 250_000;
+
+export const DEFAULT_ATTEMPTS = 3;
+export const MAX_ATTEMPTS = 1_000_000;
+export const DEFAULT_BACKOFF_MS = 1000;
+/** The backoff doubles until it reaches this. */
+export const MAX_DOUBLED_BACKOFF_MS: number = HOUR_MS;
+/** The last millisecond of the year 9999. */
+export const MAX_DATE = 253_402_300_799_999;
+export const MAX_DELAY_MS: number = 100 * 366 * 24 * HOUR_MS;
+export const MIN_EVERY_MS = 100;
+
+/** A slot that no worker has fired for this long is missed. */
+export const MISSED_AFTER_MS = 60_000;
+/** A woken worker has this long to take its jobs. Then it may be dead, and all idle workers are woken. */
+export const WAKE_TIMEOUT_MS = 100;
+
+/** Each queue retains its finished jobs of each state up to these bounds, and deletes the oldest first. */
+export const RETAINED_JOBS = 10_000;
+export const RETAINED_BYTES: number = 16 * MIB;
+export const RETAINED_MS: Readonly<Record<FinishedState, number>> = {
+  done: 24 * HOUR_MS,
+  cancelled: 24 * HOUR_MS,
+  failed: 14 * 24 * HOUR_MS,
+};

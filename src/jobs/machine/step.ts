@@ -1,0 +1,24 @@
+/**
+ * What the machine's functions need of a log entry.
+ * @module
+ */
+import type { StepContext } from "../../machine/definition.ts";
+import type { SessionId } from "../../protocol/session.ts";
+import type { JobsNotice } from "./calls.ts";
+import type { Tables } from "./tables.ts";
+
+export interface Step {
+  readonly tables: Tables;
+  /** A whole number. It may be lower than in an earlier step. */
+  readonly date: number;
+  readonly seqno: number;
+  readonly notify: (session: SessionId, notice: JobsNotice) => void;
+}
+
+export function stepOf(tables: Tables, ctx: StepContext): Step {
+  return { tables, date: wholeDateOf(ctx), seqno: ctx.viewstamp.seqno, notify: ctx.notify };
+}
+
+export function wholeDateOf(ctx: { readonly now: number; readonly date?: number }): number {
+  return Math.floor(ctx.date ?? ctx.now);
+}

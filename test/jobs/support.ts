@@ -1,0 +1,96 @@
+// The jobs machine, stepped by hand with a date that the test sets.
+import * as assert from "uvu/assert";
+import { viewstampJobs } from "../../src/entry/jobs.ts";
+import { checkInput } from "../../src/machine/input.ts";
+import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
+import { ViewstampError } from "../../src/protocol/errors.ts";
+
+// biome-ignore lint/suspicious/noExplicitAny: tests read decoded replies and pass bad input
+export type Loose = any;
+
+const machine: Loose = viewstampJobs;
+const sent = (value) => decodeValue(encodeValue(value)) as Loose;
+
+export class Replica {
+  state = machine.init();
+  date = Date.parse("2030-01-01T00:00:00Z");
+  seqno = 0;
+  notices: Loose[] = [];
+
+  #context(more = {}) {
+    const notify = (session, notice) => this.notices.push({ session, ...sent(notice) });
+    return { now: 0, date: this.date, viewstamp: { vid: 1, seqno: ++this.seqno }, notify, ...more };
+  }
+
+  run(name: string, input: unknown, session = "1.1") {
+    checkInput(machine, "command", name, input);
+    const reply = encodeValue(machine.commands[name](this.state, sent(input), this.#context({ session })));
+    assert.ok(reply.length < 250 * 1024, "the reply fits the default maxBodyBytes");
+    return decodeValue(reply) as Loose;
+  }
+
+  ask(name: string, input?: unknown, mayRead?: (name: string) => boolean) {
+    checkInput(machine, "query", name, input);
+    return sent(machine.queries[name](this.state, input, { now: 0, date: this.date, mayRead }));
+  }
+
+  add(id: string, options = {}) {
+    return this.run("add", { queue: "q", id, ...options });
+  }
+
+  work(session: string, take: number, outcomes: unknown[] = [], more = {}) {
+    return this.run("work", { queue: "q", worker: 1, take, outcomes, ...more }, session);
+  }
+
+  stateOf(id: string) {
+    return this.ask("get", { queue: "q", id })?.state;
+  }
+
+  endSession(session: string, isLost = true) {
+    machine.sessionEnded(this.state, session, this.#context({ isLost }));
+  }
+
+  get deadline() {
+    return (machine.calendarDeadline ?? machine.deadline)(this.state);
+  }
+
+  /** Moves the date, and runs the ticks that are due. */
+  advance(ms: number) {
+    this.date += ms;
+    while (this.deadline <= this.date) machine.tick(this.state, this.#context());
+  }
+
+  /** The sessions that were woken since the last call. */
+  woken() {
+    return this.notices.splice(0).flatMap(({ type, session }) => (type === "wake" ? [session] : []));
+  }
+
+  snapshot() {
+    return Array.from(machine.snapshot(this.state), sent);
+  }
+
+  restored() {
+    const restoration = machine.restore();
+    for (const slice of this.snapshot()) restoration.chunk(slice);
+    return Object.assign(new Replica(), { state: restoration.finish(), date: this.date, seqno: this.seqno });
+  }
+}
+
+export const done = ({ id, token }, result?: unknown) => ({ id, token, ok: true, result });
+export const failed = ({ id, token }, error = "boom") => ({ id, token, ok: false, error });
+export const ids = ({ jobs }) => jobs.map(({ id }) => id);
+
+export async function rejection(call: Promise<unknown>, code: string): Promise<ViewstampError> {
+  const error = await call.then(
+    (value) => assert.unreachable(`resolved to ${String(value)} instead of ${code}`),
+    (error) => error,
+  );
+  assert.instance(error, ViewstampError);
+  assert.is(error.code, code, error.message);
+  return error;
+}
+
+export function gate<Value = void>() {
+  let open!: (value: Value) => void;
+  return Object.assign(new Promise<Value>((resolve) => (open = resolve)), { open });
+}
