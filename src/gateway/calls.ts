@@ -15,7 +15,21 @@ export interface RetryKey {
   readonly fingerprint: string;
   /** How long the answer is stored. */
   readonly ttlMs: number;
+  /** Version 2: the budget for all stored answers. It travels in the command, because nodes differ in their quotas. */
+  readonly budgetBytes?: number | undefined;
+  /** Version 2: earlier keys of the same subject whose answers the caller has received. */
+  readonly acks?: readonly AnswerAck[] | undefined;
 }
+
+export interface AnswerAck {
+  /** The idempotency key. */
+  readonly name: string;
+  /** Whether only one attempt was sent. Otherwise a late attempt may still arrive, and the key must stay to refuse it. */
+  readonly isOnlyAttempt: boolean;
+}
+
+/** The limit on the acknowledgements in one command. */
+export const MAX_ACKS = 64;
 
 /** The HTTP caller, as the node has authenticated it. */
 export interface Origin {
@@ -40,8 +54,10 @@ export interface LeaseRequest extends Origin {
 }
 
 export type GatewayCommand =
-  /** Runs an encoded command in a session that ends with it. */
-  | (Origin & { readonly type: "call"; readonly body: Uint8Array })
+  /** Runs an encoded command in a session that ends with it, or (version 2) in the session of a lease. */
+  | (Origin & { readonly type: "call"; readonly body: Uint8Array; readonly lease?: string | undefined })
+  /** Version 2: creates a lease without a lock. */
+  | (Origin & { readonly type: "create" } & Pick<LeaseRequest, "ticket" | "ttlMs" | "maxLeases">)
   /** Repeating it is harmless. It is repeated after each notice, to collect the outcome. */
   | LeaseRequest
   /** The caller of an `acquire` has gone. */
@@ -63,11 +79,19 @@ export function acquireCall({ name, mode, how, owner }: Pick<LeaseRequest, "name
   return { machine: LOCK_MACHINE.name, name: "acquire", input, version: 1 };
 }
 
+/** The lowest version of the system machine that has a command. */
+export function lowestVersionOf(command: GatewayCommand): 1 | 2 {
+  const usesPlainLeases = command.type === "create" || (command.type === "call" && "lease" in command);
+  const usesBudget = command.key !== undefined && ("budgetBytes" in command.key || "acks" in command.key);
+  return usesPlainLeases || usesBudget ? 2 : 1;
+}
+
 /** The name of the one command and of the one query. */
 export const GATEWAY_CALL = "gateway";
 
 /** The codes of the gateway's own refusals. The prefix separates them from those of the machine that was called. */
-export type GatewayRefusal = `~${"KeyReused" | "TooManyKeys" | "TooManyLeases" | "NoLease" | "OtherSubject"}`;
+export type GatewayRefusal =
+  `~${"KeyReused" | "Acknowledged" | "TooManyKeys" | "TooManyLeases" | "NoLease" | "OtherSubject"}`;
 
 export interface GatewaySchemas {
   readonly command: v.GenericSchema<GatewayCommand>;
@@ -79,9 +103,18 @@ export function gatewaySchemas(): GatewaySchemas {
   const text = v.pipe(v.string(), v.maxLength(256));
   const count = v.pipe(v.number(), v.safeInteger(), v.minValue(1));
   const body = v.custom<Uint8Array>((value) => value instanceof Uint8Array);
-  const origin = { subject: text, key: v.optional(v.strictObject({ name: text, fingerprint: text, ttlMs: count })) };
+  const acks = v.pipe(v.array(v.strictObject({ name: text, isOnlyAttempt: v.boolean() })), v.maxLength(MAX_ACKS));
+  const key = v.strictObject({
+    name: text,
+    fingerprint: text,
+    ttlMs: count,
+    budgetBytes: v.optional(count),
+    acks: v.optional(acks),
+  });
+  const origin = { subject: text, key: v.optional(key) };
   const command = v.variant("type", [
-    v.strictObject({ type: v.literal("call"), ...origin, body }),
+    v.strictObject({ type: v.literal("call"), ...origin, body, lease: v.optional(text) }),
+    v.strictObject({ type: v.literal("create"), ...origin, ticket: text, ttlMs: count, maxLeases: count }),
     v.strictObject({
       type: v.literal("acquire"),
       ...origin,

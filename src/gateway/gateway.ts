@@ -11,7 +11,7 @@ import { type Call, encodeNotice, encodeReply } from "../protocol/calls.ts";
 import type { Applied, EntryContext, Notice } from "../protocol/machine.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
-import { GATEWAY_CALL, type GatewayCommand, type GatewaySchemas, gatewaySchemas } from "./calls.ts";
+import { GATEWAY_CALL, type GatewayCommand, type GatewaySchemas, gatewaySchemas, lowestVersionOf } from "./calls.ts";
 import { answerId, type GatewayState } from "./state.ts";
 import { GatewayStep } from "./step.ts";
 
@@ -34,7 +34,8 @@ export class Gateway implements Executor {
   }
 
   query(call: Call | undefined, request: QueryRequest): Uint8Array {
-    if (!isGatewayCall(call) || !v.is(this.#schemas.query, call.input)) return this.#inner.query(call, request);
+    if (!isGatewayCall(call) || call.version !== 1 || !v.is(this.#schemas.query, call.input))
+      return this.#inner.query(call, request);
     const { body, readable } = call.input;
     return this.#inner.query(tryDecodeCall(body), readable ? { ...request, scope: () => readable } : request);
   }
@@ -73,7 +74,8 @@ export class Gateway implements Executor {
 
   #applyOwn(call: Call, node: SessionId, context: EntryContext): Applied {
     const system = this.#system();
-    if (system === undefined) return this.#inner.apply(call, node, context);
+    // The generic refusal of a machine or version that does not run is what older releases answer.
+    if (system === undefined || call.version > system.version) return this.#inner.apply(call, node, context);
     const command = this.#commandIn(call);
     if (command !== undefined) return new GatewayStep(system.state, this.#inner, context).execute(command, node);
     return { reply: encodeReply({ type: "failed", code: "InvalidInput", text: "not a gateway command" }), notices: [] };
@@ -94,14 +96,15 @@ export class Gateway implements Executor {
     const state = this.#system()?.state;
     if (command.key !== undefined && state?.answers.has(answerId(command)) === true) return false;
     if (command.type === "call") return this.#inner.access("command", tryDecodeCall(command.body)).grows;
-    return command.type === "acquire" && state?.leases.has(command.ticket) !== true;
+    return (command.type === "acquire" || command.type === "create") && state?.leases.has(command.ticket) !== true;
   }
 
-  #commandIn({ input }: Call): GatewayCommand | undefined {
-    return v.is(this.#schemas.command, input) ? input : undefined;
+  /** A call of version 1 with a field of version 2 is invalid, as it is for nodes that have only version 1. */
+  #commandIn({ input, version }: Call): GatewayCommand | undefined {
+    return v.is(this.#schemas.command, input) && lowestVersionOf(input) <= version ? input : undefined;
   }
 }
 
 function isGatewayCall(call: Call | undefined): call is Call & { readonly name: typeof GATEWAY_CALL } {
-  return call?.machine === SYSTEM_MACHINE && call.name === GATEWAY_CALL && call.version === 1;
+  return call?.machine === SYSTEM_MACHINE && call.name === GATEWAY_CALL;
 }

@@ -7,7 +7,6 @@
 import type { StateRestoration } from "../machine/definition.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { VersionedMap } from "../util/versioned-map.ts";
-import type { Origin } from "./calls.ts";
 
 /** An HTTP request that waits for a lease, and the session of the node that serves it. */
 export interface Waiter {
@@ -18,13 +17,13 @@ export interface Waiter {
 /** A lease has waiters until one of them collects the grant. Invariant: it has waiters or `expiresAt`, so it always ends. */
 export interface Lease {
   readonly id: string;
-  /** The session under which the lock machine knows the lease. It is not in the session table. */
+  /** The session under which the other machines know the lease. It is not in the session table. */
   readonly session: SessionId;
   readonly subject: string;
   readonly ttlMs: number;
   /** Whether the request queues until the lock is free. */
   readonly waits: boolean;
-  /** Set once the lock is granted. */
+  /** Set once the lock is granted. A lease without a lock has none. */
   readonly token?: bigint | undefined;
   /** Its session has ended before a waiter collected a grant. The record stays until the waiters have been notified. */
   readonly hasFailed?: boolean | undefined;
@@ -46,8 +45,11 @@ export interface Answer {
 
 type Due = readonly [time: number, kind: "lease" | "answer", id: string];
 
+/** The fixed limits for keys without a budget, which is all keys in version 1. */
 const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
 const MAX_SUBJECT_BYTES = 32 * 1024 * 1024;
+/** Subjects below their share may take the total to this many budgets. That takes eleven greedy subjects in a row. */
+const MAX_BUDGETS = 3;
 const ANSWER_OVERHEAD_BYTES = 320;
 const SLICE_BYTES = 32 * 1024;
 
@@ -78,8 +80,12 @@ export class GatewayState {
     return [...(this.#awaited.get(session) ?? [])].sort();
   }
 
-  hasRoomFor(subject: string): boolean {
-    return this.#answerBytes < MAX_ANSWER_BYTES && (this.#subjectBytes.get(subject) ?? 0) < MAX_SUBJECT_BYTES;
+  /** Once the budget is used up, only a subject that holds less than an equal share of it may store more. */
+  hasRoomFor(subject: string, budgetBytes: number | undefined): boolean {
+    const total = this.#answerBytes;
+    const own = this.#subjectBytes.get(subject) ?? 0;
+    if (budgetBytes === undefined) return total < MAX_ANSWER_BYTES && own < MAX_SUBJECT_BYTES;
+    return total < budgetBytes || (own * this.#subjectBytes.size < budgetBytes && total < MAX_BUDGETS * budgetBytes);
   }
 
   putLease(lease: Lease): void {
@@ -134,7 +140,13 @@ export class GatewayState {
   }
 }
 
-export function answerId({ subject, key }: Origin): string {
+export function answerId({
+  subject,
+  key,
+}: {
+  readonly subject: string;
+  readonly key?: { readonly name: string } | undefined;
+}): string {
   return `${subject.length}:${subject}${key?.name}`;
 }
 

@@ -10,6 +10,7 @@ import type { Applied, EntryContext, Exception, Notice } from "../protocol/machi
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import { type SessionId, sessionIdOf } from "../protocol/session.ts";
 import {
+  type AnswerAck,
   acquireCall,
   type GatewayCommand,
   type GatewayRefusal,
@@ -24,6 +25,8 @@ const MAX_WAITERS = 16;
 const MAX_EXPIRIES_PER_TICK = 1024;
 /** Answers expire in batches, so that they cost at most one tick a second. */
 const EXPIRY_STEP_MS = 1000;
+
+const ACKNOWLEDGED = refused("~Acknowledged");
 
 export class GatewayStep {
   /** The notices for real sessions, as opposed to those of leases. */
@@ -41,6 +44,7 @@ export class GatewayStep {
 
   /** `node` is the session of the node that sent the command. */
   execute(command: GatewayCommand, node: SessionId): Applied {
+    for (const ack of command.key?.acks ?? []) this.#acknowledge(command.subject, ack);
     const reply = command.type === "leave" ? this.#leave(command) : (this.#known(command) ?? this.#run(command, node));
     return { reply, notices: this.notices, ...(this.#thrown && { thrown: this.#thrown }) };
   }
@@ -68,22 +72,33 @@ export class GatewayStep {
     }
   }
 
+  /** Drops a reply that its caller has received. A late attempt under a key that stays is refused, and does not run. */
+  #acknowledge(subject: string, ack: AnswerAck): void {
+    const answer = this.#state.answers.get(answerId({ subject, key: ack }));
+    if (answer?.reply === undefined) return;
+    if (ack.isOnlyAttempt) this.#state.deleteAnswer(answer.id);
+    else this.#state.putAnswer({ ...answer, reply: ACKNOWLEDGED });
+  }
+
   /** The reply, if the idempotency key already decides it. */
   #known(origin: Origin): Uint8Array | undefined {
     if (origin.key === undefined) return undefined;
     const answer = this.#state.answers.get(answerId(origin));
-    if (answer === undefined) return this.#state.hasRoomFor(origin.subject) ? undefined : refused("~TooManyKeys");
+    if (answer === undefined)
+      return this.#state.hasRoomFor(origin.subject, origin.key.budgetBytes) ? undefined : refused("~TooManyKeys");
     return answer.fingerprint === origin.key.fingerprint ? answer.reply : refused("~KeyReused");
   }
 
   #run(command: Exclude<GatewayCommand, { readonly type: "leave" }>, node: SessionId): Uint8Array {
     if (command.type === "acquire") return this.#acquire(command, node);
-    if (command.type === "call") return this.#call(command, command.body);
-    const lease = this.#state.leases.get(command.lease);
+    if (command.type === "create") return this.#create(command);
+    if (command.type === "call" && command.lease === undefined) return this.#call(command, command.body, undefined);
+    const lease = this.#state.leases.get(command.lease!);
     // The tick that ends an expired lease may be yet to come.
     if (lease?.waiters.length !== 0 || (lease.expiresAt ?? 0) <= this.#context.now) return refused("~NoLease");
     if (lease.subject !== command.subject && lease.subject !== "" && command.subject !== "")
       return refused("~OtherSubject");
+    if (command.type === "call") return this.#call(command, command.body, lease);
     if (command.type === "release") {
       this.#end(lease.id, false);
       return this.#stored(command, ok(true));
@@ -92,14 +107,25 @@ export class GatewayStep {
     return ok({ token: lease.token, ttlMs: lease.ttlMs });
   }
 
-  /** The command runs in a session named after this entry, so callers share nothing through the session of the node. */
-  #call(origin: Origin, body: Uint8Array): Uint8Array {
-    const session = sessionIdOf(this.#context.viewstamp);
+  /** Without a lease the command runs in a session named after this entry, so callers share no session. */
+  #call(origin: Origin, body: Uint8Array, lease: Lease | undefined): Uint8Array {
+    const session = lease?.session ?? sessionIdOf(this.#context.viewstamp);
     const { reply, notices, thrown } = this.#machines.apply(tryDecodeCall(body), session, this.#context);
     this.#thrown = thrown;
     this.route(notices);
-    this.route(this.#machines.endSession(session, false, this.#context));
+    if (lease === undefined) this.route(this.#machines.endSession(session, false, this.#context));
     return origin.key !== undefined && hasRun(reply) ? this.#stored(origin, reply) : reply;
+  }
+
+  #create(request: Extract<GatewayCommand, { readonly type: "create" }>): Uint8Array {
+    const { ticket: id, subject, ttlMs, maxLeases } = request;
+    if (!this.#state.leases.has(id)) {
+      if (this.#state.leases.size >= maxLeases) return refused("~TooManyLeases");
+      const { viewstamp, now } = this.#context;
+      const session = sessionIdOf(viewstamp);
+      this.#state.putLease({ id, session, subject, ttlMs, waits: false, waiters: [], expiresAt: now + ttlMs });
+    }
+    return this.#stored(request, ok({ lease: id }));
   }
 
   #acquire(request: LeaseRequest, node: SessionId): Uint8Array {

@@ -25,6 +25,7 @@ export const FEATURE_LEVELS = {
   calendarTime: 2,
   handOver: 2,
   plainLeases: 2,
+  answerBudget: 2,
 } as const;
 
 export type Feature = keyof typeof FEATURE_LEVELS;

@@ -19,8 +19,8 @@ class Replica {
   notices: Notice[] = [];
   #seqno = 10;
 
-  send(command: object, node = NODE) {
-    const body = encodeCall("~system", "gateway", { subject: "s", ...command });
+  send(command: object, node = NODE, version = 2) {
+    const body = encodeCall("~system", "gateway", { subject: "s", ...command }, version);
     const { reply, notices } = this.machine.apply(body, node, this.#next());
     this.notices.push(...notices);
     const outcome = decodeReply(reply);
@@ -30,6 +30,11 @@ class Replica {
   acquire(ticket: string, more: object = {}, node = NODE) {
     const usual = { name: "x", mode: "exclusive", how: "wait", owner: "", ttlMs: 1000, maxLeases: 100, isLast: false };
     return this.send({ type: "acquire", ticket, ...usual, ...more }, node);
+  }
+
+  read(key: string): unknown {
+    const reply = decodeReply(this.machine.query(encodeCall("kv", "get", key), this.now));
+    return reply.type === "ok" ? (reply.value as { value: unknown } | undefined)?.value : reply.code;
   }
 
   advance(ms: number): void {
@@ -114,6 +119,80 @@ test("an answer is kept for its time and then forgotten, and one subject cannot 
   assert.is(typeof replica.send({ ...increment, ...key("new"), subject: "other" }), "object");
   replica.advance(5000);
   assert.is(typeof replica.send({ ...increment, ...key("new") }), "object");
+});
+
+const budgeted = (name: string, more: object = {}) => ({ key: { ...key(name).key, budgetBytes: 100_000, ...more } });
+
+/** Stores answers until the subject is refused, and returns how many. */
+function fill(replica: Replica, subject: string): number {
+  let count = 0;
+  while (replica.send({ ...increment, ...budgeted(`${1000 + count}`), subject }) !== "~TooManyKeys") count++;
+  return count;
+}
+
+test("with a budget, each further subject still gets an equal share, up to three budgets in all", () => {
+  const replica = new Replica();
+  const counts = Array.from({ length: 20 }, (_, index) => fill(replica, `${10 + index}`));
+  for (const index of [1, 2, 3, 9]) assert.ok(Math.abs(counts[index]! - counts[0]! / (index + 1)) <= 2, `${counts}`);
+  assert.ok(counts.reduce((sum, count) => sum + count) <= 3 * counts[0]! + 3);
+  assert.is(typeof replica.send({ ...increment, ...budgeted("1000"), subject: "10" }), "object");
+});
+
+test("an acknowledgement frees the key of a single attempt, and otherwise refuses late attempts", () => {
+  const replica = new Replica();
+  for (const name of ["single", "retried"]) replica.send({ ...increment, ...budgeted(name) });
+  const acks = [
+    { name: "single", isOnlyAttempt: true },
+    { name: "retried", isOnlyAttempt: false },
+  ];
+  replica.send({ ...increment, ...budgeted("foreign", { acks }), subject: "other" });
+  assert.is(typeof replica.send({ ...increment, ...budgeted("retried") }), "object");
+  replica.send({ ...increment, ...budgeted("next", { acks }) });
+  replica.restart();
+  assert.is(replica.send({ ...increment, ...budgeted("retried") }), "~Acknowledged");
+  assert.is(replica.send({ ...increment, ...key("retried") }, NODE, 1), "~Acknowledged");
+  assert.is(replica.read("n"), "4");
+  replica.send({ ...increment, ...budgeted("single") });
+  assert.is(replica.read("n"), "5");
+});
+
+test("a subject at its share makes room with the acknowledgements of the same request", () => {
+  const replica = new Replica();
+  fill(replica, "s");
+  const acks = ["1000", "1001"].map((name) => ({ name, isOnlyAttempt: true }));
+  assert.is(typeof replica.send({ ...increment, ...budgeted("new", { acks }) }), "object");
+});
+
+const create = (ticket: string) => ({ type: "create", ticket, ttlMs: 1000, maxLeases: 2 });
+const putUnder = (lease: string) => ({
+  type: "call",
+  lease,
+  body: encodeCall("kv", "put", { key: lease, value: "up", ephemeral: true }, 2),
+});
+
+test("a key under a lease ends with that lease, also after a restore", () => {
+  const replica = new Replica();
+  for (const id of ["expires", "released"]) replica.send(putUnder(replica.send(create(id)).lease));
+  assert.is(replica.send(create("third")), "~TooManyLeases");
+  assert.is(replica.send({ ...putUnder("expires"), subject: "other" }), "~OtherSubject");
+  replica.restart();
+  replica.advance(999);
+  replica.send({ type: "renew", lease: "expires" });
+  replica.send({ type: "release", lease: "released" });
+  replica.advance(999);
+  assert.equal([replica.read("expires"), replica.read("released")], ["up", undefined]);
+  replica.advance(1);
+  assert.is(replica.send(putUnder("expires")), "~NoLease");
+  assert.is(replica.read("expires"), undefined);
+});
+
+test("nothing of version 2 runs at feature level 1, or in a call of version 1", () => {
+  const replica = new Replica();
+  const additions = [create("a"), putUnder("a"), { ...increment, ...budgeted("k") }];
+  for (const command of additions) assert.is(replica.send(command, NODE, 1), "InvalidInput");
+  replica.machine.begin(replica.machine.versions.map((one) => (one.name === "~system" ? { ...one, version: 1 } : one)));
+  for (const command of additions) assert.is(replica.send(command), "WrongMachine");
+  assert.is(replica.read("n"), undefined);
 });
 
 test("under random requests, a replica that keeps restarting from snapshots stays equal, tokens rise, and nothing is left", () => {
