@@ -7,9 +7,9 @@ import type { ErrorCode } from "./errors.ts";
 import type { MachineAbility } from "./machine.ts";
 import type { ClusterId, Identity, NodeId } from "./view.ts";
 
-/** The protocol versions this code speaks. Version 2 adds client messages; peer messages are the same in both. */
+/** The protocol versions this code speaks. Versions 2 and 3 add client messages. New peer messages depend on the feature level. */
 export const PROTOCOL_OLDEST = 1;
-export const PROTOCOL_NEWEST = 2;
+export const PROTOCOL_NEWEST = 3;
 
 /** Options that must be the same on all nodes of a cluster. */
 export interface AgreedOptions {

@@ -47,7 +47,7 @@ test("a client of another version is let in: each of its calls says of which ver
 for (const [what, changes, code, text] of [
   ["of another cluster", { clusterId: "c2" }, "WrongCluster", "this client to cluster c2.* connect a new client"],
   ["of another machine", { machines: [{ name: "stock", versions: [1] }] }, "WrongMachine", "stock"],
-  ["of a later protocol", { protocol: { least: 3, newest: 3 } }, "WrongProtocol", "speaks protocol 3 to 3"],
+  ["of a later protocol", { protocol: { least: 9, newest: 9 } }, "WrongProtocol", "speaks protocol 9 to 9"],
 ] as const) {
   test(`a client ${what} is refused`, async () => {
     const stage = new Stage();

@@ -2,6 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { RefusalCode, ServerMessage } from "../../../src/protocol/client-messages.ts";
+import { VERSION } from "../../../src/protocol/release.ts";
 import { helloOfClient, Stage, status, visit } from "../stories.ts";
 
 const session = { vid: 1, seqno: 1 };
@@ -57,7 +58,9 @@ test("a status has the newer fields for protocol 2 only", async () => {
   const newer = { ...status(1).status, gauges: [{ name: "kv.keys", value: 3 }], lag: [] };
   assert.equal(await delivered(1, [{ ...status(1), status: newer }]), [status(1)]);
   const gauges = [...newer.gauges, { name: "clients", value: 1, limit: 10_000 }];
-  assert.equal(await delivered(2, [{ ...status(1), status: newer }]), [{ ...status(1), status: { ...newer, gauges } }]);
+  assert.equal(await delivered(2, [{ ...status(1), status: newer }]), [
+    { ...status(1), status: { ...newer, gauges, release: VERSION } },
+  ]);
 });
 
 test.run();

@@ -13,7 +13,7 @@ test("a node dials the others of its cluster and says who it is", async () => {
     stage.net.dials.map(({ url }) => url),
     [bUrl],
   );
-  assert.equal(b.hellos(), [helloFrom("a", "a1", { protocol: { least: 1, newest: 2 } })]);
+  assert.equal(b.hellos(), [helloFrom("a", "a1", { protocol: { least: 1, newest: 3 } })]);
   assert.equal(stage.core.of("linkUp"), [{ type: "linkUp", peer: { id: "b", incarnation: "b1" } }]);
 });
 
@@ -358,7 +358,7 @@ test("peers whose machines have a version in common are let in, whatever else ea
 });
 
 for (const [what, changes, code, says] of [
-  ["protocols", { protocol: { least: 3, newest: 4 } }, "WrongProtocol", "upgrade this node"],
+  ["protocols", { protocol: { least: 8, newest: 9 } }, "WrongProtocol", "upgrade this node"],
   ["machines", { machines: [{ name: "kv", versions: [2] }] }, "WrongMachine", '"kv" version 2'],
   ["options", { options: { ...AGREED, driftPercent: 5 } }, "OptionsDisagree", "driftPercent is 5 there and 1 here"],
   [
