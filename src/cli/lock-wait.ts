@@ -4,7 +4,7 @@
  */
 
 import type { ClusterLocks, LockInfo, LockSnapshot } from "../entry/locks.ts";
-import { quoted, titled } from "../locks/client/errors.ts";
+import { describeLocks, quoted } from "../locks/client/errors.ts";
 import { ageText, inLine } from "./output/locks-report.ts";
 import type { Terminal } from "./output/terminal.ts";
 
@@ -19,7 +19,7 @@ export function reportLongWait(locks: ClusterLocks, names: readonly string[], te
     const query = locks.query({ names, showsKept: true, timeoutMs: ANSWER_MS });
     const why = await query.then((snapshot) => holdersText(names, snapshot), failureText);
     if (isOver) return;
-    const what = names.length > 1 ? `${names.length} locks` : titled(names);
+    const what = names.length > 1 ? `${names.length} locks` : describeLocks(names);
     terminal.message(`viewstamp: waiting for ${what}${why}`);
   };
   const timer = setTimeout(() => void report(), REPORT_AFTER_MS);

@@ -55,7 +55,7 @@ export function startCore(options: ClientOptions): AdminCore {
   refuseUnknown(options, optionNames, "a client");
   const { transport } = options;
   checkOption(typeof transport?.dial === "function", "transport", "a transport such as webSocket()", transport);
-  return new Core(options, settingsOf(options.cluster, options));
+  return new PromiseClient(options, settingsOf(options.cluster, options));
 }
 
 /**
@@ -76,7 +76,7 @@ export async function connectCore(options: ClientOptions): Promise<ClientCore> {
   }
 }
 
-class Core implements AdminCore, EngineObserver {
+class PromiseClient implements AdminCore, EngineObserver {
   readonly environment: Environment;
   readonly #engine: Engine;
   readonly #sessionHandlers: Handlers<[SessionChange]>;
@@ -214,7 +214,7 @@ class Core implements AdminCore, EngineObserver {
     this.#sessionHandlers.call(change);
   }
 
-  noticed(body: Uint8Array, session: SessionId): void {
+  notified(body: Uint8Array, session: SessionId): void {
     const notice = readNotice(body);
     if (notice === undefined) return;
     // Whoever awaits a reply hears it a step after this: what the cluster said before a notice is heard before it.

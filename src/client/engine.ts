@@ -18,8 +18,8 @@ import { MAX_FRAME_BYTES } from "../protocol/transport.ts";
 import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import { Addresses } from "./connection/addresses.ts";
 import { Authentication, type AuthenticationOwner } from "./connection/authentication.ts";
-import { Hold } from "./connection/backoff.ts";
-import type { Link } from "./connection/link.ts";
+import { SendPause } from "./connection/backoff.ts";
+import type { ClientLink } from "./connection/link.ts";
 import { OutageWatch } from "./connection/outage-watch.ts";
 import { PrimaryFinder, type PrimaryFinderOwner } from "./connection/primary-finder.ts";
 import { ReplyWindow } from "./connection/reply-window.ts";
@@ -39,16 +39,16 @@ import {
 } from "./errors.ts";
 import type { ClientOptions, ClientSettings } from "./options.ts";
 import { type AnswerOwner, Answers } from "./session/answers.ts";
-import { Call, type CallDesk, type Resolve, WaitingCalls } from "./session/call.ts";
+import { Call, type CallOwner, type Resolve, WaitingCalls } from "./session/call.ts";
 import { Deadlines } from "./session/deadlines.ts";
 import { Questions } from "./session/questions.ts";
 import { SessionKeeper } from "./session/session-keeper.ts";
-import { type Pull, Subscriptions } from "./session/subscriptions.ts";
+import { ClientSubscriptions, type Pull } from "./session/subscriptions.ts";
 
 export interface EngineObserver {
   /** A loss is told before anything else is done because of it. */
   sessionChanged(change: SessionChange): void;
-  noticed(body: Uint8Array, session: SessionId): void;
+  notified(body: Uint8Array, session: SessionId): void;
 }
 
 /** What is left to do after `close`: end the session in good order. */
@@ -63,7 +63,7 @@ interface Ending {
 /** A body and what is around it fit into one frame. */
 const MAX_BODY_BYTES = MAX_FRAME_BYTES - 1024;
 
-export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOwner, CallDesk {
+export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOwner, CallOwner {
   readonly #environment: Environment;
   readonly #settings: ClientSettings;
   readonly #addresses: Addresses;
@@ -71,9 +71,9 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   readonly #authentication: Authentication;
   readonly #keeper: SessionKeeper;
   readonly #deadlines: Deadlines;
-  readonly #hold: Hold;
+  readonly #pause: SendPause;
   readonly #questions: Questions = new Questions();
-  readonly #subscriptions: Subscriptions;
+  readonly #subscriptions: ClientSubscriptions;
   readonly #connecting: WaitingCalls = new WaitingCalls();
   readonly #opening: WaitingCalls = new WaitingCalls();
   readonly #window: ReplyWindow = new ReplyWindow();
@@ -88,7 +88,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   /** The session has been checked since this frame began. */
   #inFrame = false;
   /** The connection on which the session's ticket has been presented or received. */
-  #ticketedLink: Link | undefined;
+  #ticketedLink: ClientLink | undefined;
 
   constructor(options: ClientOptions, settings: ClientSettings, observer: EngineObserver) {
     const { environment, machines, transport } = options;
@@ -108,13 +108,13 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
       ttlMs,
       nextXid: this.#nextXid,
       changed: (change) => observer.sessionChanged(change),
-      due: () => this.#pump(),
+      due: () => this.#sendPending(),
     });
-    this.#subscriptions = new Subscriptions({
+    this.#subscriptions = new ClientSubscriptions({
       environment,
       silenceMs,
       nextXid: this.#nextXid,
-      due: () => this.#pump(),
+      due: () => this.#sendPending(),
       trouble: () => this.trouble ?? this.unanswered(),
       timeout: (what, timeoutMs) => timeoutError(what, timeoutMs, false, this.#situation),
     });
@@ -123,7 +123,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
       this.#keeper.check();
       this.#deadlines.expire();
     });
-    this.#hold = new Hold(environment, () => this.#tryAgain());
+    this.#pause = new SendPause(environment, () => this.#tryAgain());
     this.#send = (message) => this.#finder.link?.send(message);
     this.#outages = options.onTrouble && new OutageWatch(environment, () => this.trouble, options.onTrouble);
   }
@@ -176,7 +176,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
       return;
     }
     this.#opening.add(call);
-    this.#pump();
+    this.#sendPending();
   }
 
   /** `session`: in no other. */
@@ -188,25 +188,25 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     }
     const { requests, at } = this.#keeper.want();
     if (requests.outstanding >= this.#settings.maxOutstanding) {
-      if (at === undefined) requests.forgetGivenUp();
+      if (at === undefined) requests.dropAbandoned();
       if (requests.outstanding >= this.#settings.maxOutstanding) {
         call.failed(this.#overloaded());
         return;
       }
     }
     requests.add(body, call);
-    this.#pump();
+    this.#sendPending();
   }
 
   query(call: Call, body: Uint8Array, consistency: Query["consistency"]): void {
     if (this.#isTooLarge(call, body)) return;
     this.#questions.add({ type: "query", xid: this.#nextXid(), consistency, body }, call);
-    this.#pump();
+    this.#sendPending();
   }
 
   change(call: Call, action: Change["action"], id: string, url: string): void {
     this.#questions.add({ type: "change", xid: this.#nextXid(), action, id, url }, call);
-    this.#pump();
+    this.#sendPending();
   }
 
   /** Pulls do not count towards `maxOutstanding`, because they may wait for ever. */
@@ -215,7 +215,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     if (pull.signal?.aborted === true) return pull.reject(pull.signal.reason);
     if (refusal !== undefined) return pull.reject(refusal);
     this.#subscriptions.add(pull);
-    this.#pump();
+    this.#sendPending();
   }
 
   /** Ends the session in good order, then every connection; `done` is called within `closeMs`. Only once. */
@@ -223,17 +223,17 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#keeper.check();
     this.#closed = true;
     this.#outages?.stop();
-    const session = this.#keeper.let("the client was closed");
+    const session = this.#keeper.detach("the client was closed");
     session?.requests.failAll(closedError);
     this.#failOthers(closedError);
     const timer = this.#environment.setTimer(this.#settings.closeMs, () => this.#finish());
     this.#ending = { session: session?.at ?? ORIGIN, timer, done, xid: undefined };
     if (session?.at === undefined) this.#finish();
-    else this.#pump();
+    else this.#sendPending();
   }
 
-  noticed(body: Uint8Array, session: SessionId): void {
-    this.#observer.noticed(body, session);
+  notified(body: Uint8Array, session: SessionId): void {
+    this.#observer.notified(body, session);
   }
 
   ended(call: Call): void {
@@ -266,14 +266,14 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#authentication.renew();
   }
 
-  arrived(): void {
+  connectionGained(): void {
     this.#keeper.check();
-    this.#hold.lift();
+    this.#pause.cancel();
     for (const call of this.#connecting.takeAll()) call.answered(undefined);
     this.#tryAgain();
   }
 
-  left(): void {
+  connectionLost(): void {
     this.#keeper.check();
     this.#keeper.current?.resendAll();
     this.#questions.resendAll();
@@ -281,10 +281,10 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     if (this.#ending !== undefined) this.#ending.xid = undefined;
   }
 
-  woken(): void {
+  primaryConfirmed(): void {
     this.#keeper.check();
     this.#keeper.current?.attachAgain();
-    this.#hold.lift();
+    this.#pause.cancel();
     this.#tryAgain();
   }
 
@@ -301,7 +301,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   #failAll(error: ViewstampError): void {
     this.#keeper.check();
     const again = (outcomeUnknown: boolean): ViewstampError => sameError(error, outcomeUnknown);
-    const session = this.#keeper.live === undefined ? this.#keeper.let(error.message) : this.#keeper.current;
+    const session = this.#keeper.live === undefined ? this.#keeper.detach(error.message) : this.#keeper.current;
     session?.requests.failAll(again);
     this.#failOthers(again);
   }
@@ -322,13 +322,13 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   frameDone(): void {
     this.#inFrame = false;
     this.#keeper.acknowledgeWhenIdle();
-    this.#pump();
+    this.#sendPending();
     this.#outages?.checkRecovery();
   }
 
   progress(): void {
     this.#refusal = undefined;
-    this.#hold.progress();
+    this.#pause.progress();
     this.#finder.progress();
   }
 
@@ -339,7 +339,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
       url: this.#finder.link?.url ?? "",
       since: this.#refusal?.since ?? this.#environment.now(),
     };
-    this.#hold.start();
+    this.#pause.start();
     if (code === "BUSY") this.#finder.busy();
     if (code === "NOTPRIMARY") this.#finder.deposed();
   }
@@ -372,17 +372,17 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   }
 
   #sizeError(what: string, body: Uint8Array): ViewstampError | undefined {
-    const most = Math.min(MAX_BODY_BYTES, this.#finder.link?.welcome?.maxBodyBytes ?? MAX_BODY_BYTES);
-    if (body.length <= most) return undefined;
-    const message = `${what} is ${body.length} bytes when encoded, and the limit is ${most}; send less, or raise maxBodyBytes on all nodes`;
-    return new ViewstampError("InvalidInput", message, { data: { bytes: body.length, most } });
+    const maxBytes = Math.min(MAX_BODY_BYTES, this.#finder.link?.welcome?.maxBodyBytes ?? MAX_BODY_BYTES);
+    if (body.length <= maxBytes) return undefined;
+    const message = `${what} is ${body.length} bytes when encoded, and the limit is ${maxBytes}; send less, or raise maxBodyBytes on all nodes`;
+    return new ViewstampError("InvalidInput", message, { data: { bytes: body.length, most: maxBytes } });
   }
 
   /** Sends what can be sent. It leaves at the end of this turn, in one frame. */
-  #pump(): void {
+  #sendPending(): void {
     const { link } = this.#finder;
     if (link === undefined || this.#finder.isMoving || !this.#authentication.prepareSend()) return;
-    const isServed = !this.#hold.isHeld && this.#finder.isAtPrimary;
+    const isServed = !this.#pause.isPaused && this.#finder.isAtPrimary;
     if (isServed && link !== this.#ticketedLink) this.#presentTicket(link);
     const maxInFlight = link.welcome?.relayedBy === undefined ? Number.POSITIVE_INFINITY : this.#window.size;
     this.#questions.sendToAny(this.#send, maxInFlight);
@@ -400,7 +400,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   }
 
   /** A ticket gets no answer. It leaves together with the first keep-alive, so the connection does not look silent. */
-  #presentTicket(link: Link): void {
+  #presentTicket(link: ClientLink): void {
     this.#ticketedLink = link;
     const session = this.#ending?.session ?? this.#keeper.current?.at;
     const ticket = session === undefined ? undefined : this.#keeper.ticketFor(session);
@@ -410,7 +410,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   #tryAgain(): void {
     this.#keeper.check();
     this.#questions.release();
-    this.#pump();
+    this.#sendPending();
   }
 
   #endDeclined(ending: Ending, { code, text }: Declined): void {
@@ -433,7 +433,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   #finish(): void {
     const { timer, done } = this.#ending as Ending;
     timer.cancel();
-    this.#hold.lift();
+    this.#pause.cancel();
     this.#deadlines.stop();
     this.#authentication.close();
     this.#finder.close("the client was closed");

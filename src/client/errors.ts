@@ -75,8 +75,8 @@ export function causeOf(situation: Situation): ViewstampError | undefined {
   const urls = missing.map(({ url }) => url);
   if (refusal !== undefined && connection !== "none") {
     const { code, text, url, since } = refusal;
-    const said = text === "" ? code : `${code} (${text})`;
-    const message = `${url} has answered ${said} for ${Math.round(now - since)} ms${alsoMissing(missing)}`;
+    const answer = text === "" ? code : `${code} (${text})`;
+    const message = `${url} has answered ${answer} for ${Math.round(now - since)} ms${alsoMissing(missing)}`;
     return new ViewstampError(FINAL_REFUSALS[code] ?? (code === "OVERLOADED" ? "Overloaded" : "Busy"), message, {
       data: { missing: urls },
     });

@@ -10,7 +10,7 @@ import { refuseUnknown } from "../protocol/option-checks.ts";
 import { requested } from "./client/callback.ts";
 import { endWaits, LockClient, whenReturned } from "./client/client.ts";
 import { isClosed } from "./client/errors.ts";
-import { type LockClientOptions, readTerms } from "./client/options.ts";
+import { type LockClientOptions, readLockSpec } from "./client/options.ts";
 import { Changes, type ChangesOptions } from "./recipes/changes.ts";
 import { Election, type ElectOptions } from "./recipes/election.ts";
 import type { FlightRun } from "./recipes/flight-client.ts";
@@ -77,15 +77,15 @@ export class ClusterLocks extends LockClient {
     refuseUnknown(options, ["signal", "maxHoldMs", "lockDelayMs", "owner"], "elect");
     const { environment } = this.#core;
     const { signal, ...rest } = options;
-    const terms = readTerms(name, signal === undefined || signal.aborted === true ? rest : { ...rest, signal });
-    const { name: text, maxHoldMs, lockDelayMs, owner } = terms;
-    const wishes = {
+    const spec = readLockSpec(name, signal === undefined || signal.aborted === true ? rest : { ...rest, signal });
+    const { name: text, maxHoldMs, lockDelayMs, owner } = spec;
+    const lockOptions = {
       lockDelayMs,
       ...(maxHoldMs !== undefined && { maxHoldMs }),
       ...(owner !== undefined && { owner }),
     };
     const acquire = (wanted: string, how: { readonly signal: AbortSignal }) =>
-      this.acquire(wanted, { ...wishes, ...how });
+      this.acquire(wanted, { ...lockOptions, ...how });
     const trouble = () => this.#core.trouble;
     const returned = () => whenReturned(this, text);
     return new Election({ environment, ended: this.#end.signal, acquire, returned, trouble }, text, options);
@@ -105,7 +105,7 @@ export class ClusterLocks extends LockClient {
    * @throws the errors of `elect`
    */
   observe(name: string, options: ObserveOptions = {}): AsyncGenerator<Leader | undefined, void, undefined> {
-    return observeLeader(this.#core, this.#end.signal, readTerms(name, undefined).name, options);
+    return observeLeader(this.#core, this.#end.signal, readLockSpec(name, undefined).name, options);
   }
 
   /**
@@ -175,11 +175,11 @@ export class ClusterLocks extends LockClient {
  * method that was detached from its client rejects instead of throwing.
  */
 function quietOnClose<T>(start: () => readonly [call: Promise<T>, closing: AbortSignal]): Promise<T> {
-  return requested(({ resolve, reject, excuse }) => {
+  return requested(({ resolve, reject, markHandled }) => {
     const [call, closing] = start();
     call.then(resolve, (error: unknown) => {
       const isClosing = error instanceof ViewstampError && (error.code === "Closed" || isClosed(error));
-      if (closing.aborted && isClosing) excuse();
+      if (closing.aborted && isClosing) markHandled();
       reject(error);
     });
   });

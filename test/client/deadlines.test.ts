@@ -1,11 +1,11 @@
 // The heap of time limits.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { Deadlines, type Limited } from "../../src/client/session/deadlines.ts";
+import { Deadlines, type HasDeadline } from "../../src/client/session/deadlines.ts";
 import { World } from "./world.ts";
 
-class Item implements Limited {
-  place = -1;
+class Item implements HasDeadline {
+  heapIndex = -1;
   readonly dueAt: number;
   readonly #log: number[];
 
@@ -78,8 +78,8 @@ test("what is added while limits pass has its own time", async () => {
   const { world, deadlines } = made();
   const log: number[] = [];
   const next = new Item(3000, log);
-  const first: Limited = {
-    place: -1,
+  const first: HasDeadline = {
+    heapIndex: -1,
     dueAt: 2000,
     expired: () => deadlines.add(next),
   };

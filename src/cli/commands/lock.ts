@@ -4,8 +4,8 @@
  */
 
 import type { AcquiredLocks, ClusterLocks, GroupOptions } from "../../entry/locks.ts";
-import { titled } from "../../locks/client/errors.ts";
-import { robbedOf } from "../../locks/client/held-locks.ts";
+import { describeLocks } from "../../locks/client/errors.ts";
+import { stolenNameOf } from "../../locks/client/held-locks.ts";
 import type { Arguments } from "../arguments.ts";
 import { runChild } from "../child/run.ts";
 import type { Command } from "../command.ts";
@@ -74,7 +74,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     const held = await waitFor(locks, names, { ...others, ...left }, terminal);
     if (typeof held === "number") return held;
     if (held !== null) return await runHolding(locks, held, command, times, terminal);
-    terminal.message(`viewstamp: ${titled(names)} is held, or others are waiting for it`);
+    terminal.message(`viewstamp: ${describeLocks(names)} is held, or others are waiting for it`);
     return exitCode.notAvailable;
   });
 }
@@ -136,7 +136,7 @@ export async function runHolding(
   stop.release();
   if (outcome.startError !== "") terminal.message(`viewstamp: cannot run ${command[0]}: ${outcome.startError}`);
   if (signal.aborted) {
-    terminal.message(lossText(titled(held.names), signal));
+    terminal.message(lossText(describeLocks(held.names), signal));
     return exitCode.lockLost;
   }
   // If the cluster does not answer in time, exit anyway. The lock is released when the session expires.
@@ -147,9 +147,9 @@ export async function runHolding(
     clearTimeout(late);
     stopWatching();
   });
-  const stolen = robbedOf(held);
-  if (stolen !== undefined) terminal.message(`viewstamp: ${titled([stolen])} was stolen while the command ran`);
-  else if (stop.isTimeUp) terminal.message(timeUpText(titled(held.names)));
+  const stolen = stolenNameOf(held);
+  if (stolen !== undefined) terminal.message(`viewstamp: ${describeLocks([stolen])} was stolen while the command ran`);
+  else if (stop.isTimeUp) terminal.message(timeUpText(describeLocks(held.names)));
   return stolen !== undefined || stop.isTimeUp ? exitCode.lockLost : outcome.code;
 }
 

@@ -64,17 +64,17 @@ export async function copyState(options: CopyOptions): Promise<CopiedState> {
     try {
       return await copyFrom(answers, { ...options, credential, take });
     } catch (error) {
-      const isPassing = error instanceof ViewstampError && (error.code === "NoQuorum" || error.code === "Busy");
+      const isTransient = error instanceof ViewstampError && (error.code === "NoQuorum" || error.code === "Busy");
       // Nodes that took too long may be far away: they get more time.
       const isSilent = answers.every(({ error }) => error !== undefined && error.code !== "Timeout");
-      if (isBegun || !isPassing) throw error;
+      if (isBegun || !isTransient) throw error;
       // A round that was cut short says only that.
-      if (isSilent || environment.now() + AGAIN_MS > end) throw left < statusMs ? (before ?? error) : error;
+      if (isSilent || environment.now() + RETRY_MS > end) throw left < statusMs ? (before ?? error) : error;
       before = error;
       // Who is only busy is near enough.
-      if (isPassing && error.code === "NoQuorum") failures++;
+      if (isTransient && error.code === "NoQuorum") failures++;
     }
-    await unlessAborted(sleep(environment, AGAIN_MS, signal), signal);
+    await unlessAborted(sleep(environment, RETRY_MS, signal), signal);
   }
 }
 
@@ -86,9 +86,11 @@ async function copyFrom(answers: readonly StatusAnswer[], options: Resolved): Pr
   const primary = view?.members.find(({ id }) => id === view.primary);
   if (view === undefined || primary === undefined) throw noPrimary(answers);
   // Prefer the address at which the primary answered. Any other node that knows it can relay, unless it is too old for that.
-  const met = answers.find(({ status }) => status?.id === primary.id && status.incarnation === primary.incarnation);
+  const answered = answers.find(
+    ({ status }) => status?.id === primary.id && status.incarnation === primary.incarnation,
+  );
   const relay = answers.find(({ status }) => status === view && status.gauges !== undefined);
-  const node = new NodeRequester(met?.url ?? relay?.url ?? primary.url, { ...options, relay: true });
+  const node = new NodeRequester(answered?.url ?? relay?.url ?? primary.url, { ...options, relay: true });
   try {
     return { ...(await unlessAborted(copyOver(node, options), options.signal)), clusterId: view.clusterId };
   } finally {
@@ -113,10 +115,10 @@ type Taken = Omit<CopiedState, "clusterId">;
 const STATUS_MS = 2000;
 
 /** A primary that is busy is asked again after this long, and so is the cluster where there is none. */
-const AGAIN_MS = 100;
+const RETRY_MS = 100;
 
 /** After so many refusals in a row all nodes are asked anew who leads. */
-const MOST_REFUSALS = 5;
+const MAX_REFUSALS = 5;
 
 /**
  * Copies the state over one connection, so the copy fails if that connection ends. The primary reports its machine versions
@@ -140,10 +142,10 @@ async function copyOver(node: NodeRequester, { environment, timeoutMs, take, sig
       const final = FINAL_REFUSALS[code];
       if (final !== undefined) throw new ViewstampError(final, `${node.url} refused the backup: ${text}`);
       // A primary that stays busy may have been replaced without knowing it.
-      if (chunks > 0 || code === "INVALID" || code === "NOTPRIMARY" || ++refusals > MOST_REFUSALS)
+      if (chunks > 0 || code === "INVALID" || code === "NOTPRIMARY" || ++refusals > MAX_REFUSALS)
         throw new ViewstampError(code === "INVALID" ? "InvalidInput" : "Busy", `${node.url}: ${text}`);
       lastRefusal = `: it answers ${code} (${text})`;
-      await sleep(environment, Math.min(AGAIN_MS, leftMs), signal);
+      await sleep(environment, Math.min(RETRY_MS, leftMs), signal);
     }
   };
   const askMachines = async (): Promise<MachineVersion[]> =>

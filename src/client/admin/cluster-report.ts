@@ -25,12 +25,12 @@ export interface NodeAnswer {
 
 /** `id` is the node that is expected at the address, if that is known. */
 export function nodeAnswer({ url, status, error }: StatusAnswer, id: NodeId | undefined): NodeAnswer {
-  const trouble = error === undefined ? "" : (TROUBLES[error.code] ?? error.message);
+  const trouble = error === undefined ? "" : (FAILURE_TEXTS[error.code] ?? error.message);
   const reason = error === undefined || error.message === trouble ? "" : error.message;
   return { url, id: status?.id ?? id, status, trouble, reason };
 }
 
-const TROUBLES: Partial<Record<ErrorCode, string>> = {
+const FAILURE_TEXTS: Partial<Record<ErrorCode, string>> = {
   NoQuorum: "unreachable",
   Timeout: "no answer",
   Unauthorized: ACCESS_DENIED,
@@ -58,7 +58,7 @@ export function reportOf(nodes: readonly NodeAnswer[]): ClusterReport {
   const statuses = nodes.flatMap(({ status }) => status ?? []);
   const newest = newestStatus(statuses);
   const ids = (list: readonly { readonly id: NodeId }[] = []): NodeId[] => list.map(({ id }) => id);
-  const picture: Picture = {
+  const findings: Findings = {
     serving: statuses.some(
       ({ role, active, vid, clusterId }) =>
         role === "primary" && active && vid === newest?.vid && clusterId === newest.clusterId,
@@ -72,14 +72,14 @@ export function reportOf(nodes: readonly NodeAnswer[]): ClusterReport {
     diverged: statuses.flatMap(({ id, divergence }) => (divergence === undefined ? [] : [{ id, ...divergence }])),
     nodes,
   };
-  return { problems: problemsOf(picture), ...picture };
+  return { problems: problemsOf(findings), ...findings };
 }
 
-type Picture = Omit<ClusterReport, "problems">;
+type Findings = Omit<ClusterReport, "problems">;
 
-function problemsOf(picture: Picture): string[] {
-  const { vid, members, barred, nodes, serving } = picture;
-  const stuck = serving ? [] : [whyNoView(picture)?.text ?? `view ${vid}: ${membersText(picture)}, not serving`];
+function problemsOf(findings: Findings): string[] {
+  const { vid, members, barred, nodes, serving } = findings;
+  const stuck = serving ? [] : [whyNoView(findings)?.text ?? `view ${vid}: ${membersText(findings)}, not serving`];
   const missing = nodes.flatMap(({ id, url, status, trouble }) => {
     if (id !== undefined && barred.includes(id)) return [];
     const isOutside = vid > 0 && (id === undefined || !members.includes(id));
@@ -88,16 +88,16 @@ function problemsOf(picture: Picture): string[] {
   });
   return [
     ...stuck,
-    ...clusters(picture),
-    ...lostMajority(picture),
+    ...clusters(findings),
+    ...lostMajority(findings),
     ...missing,
-    ...repairs(picture),
-    ...limitsReached(picture),
+    ...repairs(findings),
+    ...limitsReached(findings),
   ];
 }
 
 /** A node that is not repaired yet says so in its `trouble`. */
-export function repairs({ diverged }: Picture): string[] {
+export function repairs({ diverged }: Findings): string[] {
   return diverged.flatMap(({ id, seqno, runtime, expectedRuntime, repaired }) => {
     const served = expectedRuntime === "" ? "" : ` on ${expectedRuntime}`;
     const text = `${id}: computed other results on ${runtime} than were served${served}, at or before log index ${seqno}, and was repaired; run the same build and runtime on all nodes`;
@@ -105,12 +105,15 @@ export function repairs({ diverged }: Picture): string[] {
   });
 }
 
-export function membersText({ members, primary }: Picture): string {
+export function membersText({ members, primary }: Findings): string {
   return `members ${members.join(" ")}, primary ${primary}`;
 }
 
 /** Why no view is known; `undefined` if one is. */
-export function whyNoView({ vid, nodes }: Picture): { readonly text: string; readonly isFailure: boolean } | undefined {
+export function whyNoView({
+  vid,
+  nodes,
+}: Findings): { readonly text: string; readonly isFailure: boolean } | undefined {
   if (vid > 0) return undefined;
   if (nodes.some(({ status }) => (status?.trouble ?? "") !== ""))
     return {
@@ -130,7 +133,7 @@ export function whyNoView({ vid, nodes }: Picture): { readonly text: string; rea
 }
 
 /** Each restored by itself, or one with old data: they refuse each other, and the headline is about one of them only. */
-export function clusters({ nodes }: Picture): string[] {
+export function clusters({ nodes }: Findings): string[] {
   const statuses = nodes.flatMap(({ status }) => status ?? []);
   const known = [...new Set(statuses.map(({ clusterId }) => clusterId))].filter((clusterId) => clusterId !== "");
   if (known.length < 2) return [];
@@ -141,7 +144,7 @@ export function clusters({ nodes }: Picture): string[] {
 }
 
 /** Acceptors that have come back without their data do not count: with too many of them nobody can choose a next view. */
-export function lostMajority({ serving, nodes }: Picture): string[] {
+export function lostMajority({ serving, nodes }: Findings): string[] {
   const all = nodes.flatMap(({ status }) => status ?? []);
   const { acceptors = [], clusterId } = newestStatus(all) ?? {};
   // Who has data of another cluster has lost none of this one's.
@@ -166,7 +169,7 @@ const atLimit: Readonly<Record<string, string>> = {
   "locks.once_claims": "new runOnce keys are refused until older claims expire",
 };
 
-export function limitsReached({ nodes }: Picture): string[] {
+export function limitsReached({ nodes }: Findings): string[] {
   return nodes.flatMap(({ id, status }) =>
     (status?.gauges ?? []).flatMap(({ name, value, limit }) => {
       if (limit === undefined || value < limit) return [];

@@ -9,7 +9,7 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { Transport } from "../../protocol/transport.ts";
-import { Link, type LinkEnd, type LinkOwner } from "../connection/link.ts";
+import { ClientLink, type LinkEnd, type LinkOwner } from "../connection/link.ts";
 import { FINAL_REFUSALS } from "../errors.ts";
 
 export interface NodeAccess {
@@ -33,7 +33,7 @@ export function isDeclined(answer: ServerMessage): answer is Declined {
 export class NodeRequester implements LinkOwner {
   readonly url: string;
   readonly #environment: Environment;
-  readonly #link: Link;
+  readonly #link: ClientLink;
   readonly #waiting: Map<number, (answer: ServerMessage | ViewstampError) => void> = new Map();
   /** The requests that wait for the handshake. */
   readonly #unsent: (() => void)[] = [];
@@ -47,7 +47,7 @@ export class NodeRequester implements LinkOwner {
     this.#environment = environment;
     // Each request has its own deadline, so the link needs none.
     const limits = { helloMs: MAX_TIMEOUT_MS, silenceMs: MAX_TIMEOUT_MS };
-    this.#link = new Link(transport, environment, { url, greeting: { credential, relay }, ...limits }, this);
+    this.#link = new ClientLink(transport, environment, { url, greeting: { credential, relay }, ...limits }, this);
   }
 
   /** Resolves with the answer, which must have the given type. Rejects if the node declines. */
@@ -107,16 +107,16 @@ export class NodeRequester implements LinkOwner {
     this.#fail(new ViewstampError("Closed", `the connection to ${this.url} is closed`));
   }
 
-  welcomed(link: Link): void {
+  welcomed(link: ClientLink): void {
     link.settled();
     for (const send of this.#unsent.splice(0)) send();
   }
 
-  received(_link: Link, message: ServerMessage): void {
+  received(_link: ClientLink, message: ServerMessage): void {
     if ("xid" in message) this.#waiting.get(message.xid)?.(message);
   }
 
-  ended({ url }: Link, { reason, rejection }: LinkEnd): void {
+  ended({ url }: ClientLink, { reason, rejection }: LinkEnd): void {
     this.#fail(rejection ?? new ViewstampError("NoQuorum", `${url}: ${reason}`, { data: { missing: [url] } }));
   }
 

@@ -17,7 +17,7 @@ interface Known {
 }
 
 /** News that name more addresses than this are cut: a client's memory is not theirs to fill. */
-const MAX_LEARNED = 128;
+const MAX_ADVERTISED = 128;
 
 export class Addresses {
   /** By canonical url: the given ones, then those of the newest news. */
@@ -50,41 +50,42 @@ export class Addresses {
   }
 
   /** The addresses at which the primary may be reachable: where it was given or met, and the one that it advertises. */
-  routesTo(news: News): string[] {
-    const names = new Set([this.#byId.get(news.primary), canonicalUrl(news.primaryUrl)]);
+  routesTo(info: News): string[] {
+    const names = new Set([this.#byId.get(info.primary), canonicalUrl(info.primaryUrl)]);
     return [...names].flatMap((name) => this.#known.get(name ?? "")?.url ?? []);
   }
 
   /** Every address in turn, with those that failed last at the end. It does not advance the turn. */
   byPreference(start: number): string[] {
     const all = [...this.#known.values()];
-    const inTurn = [...all.splice(start % all.length), ...all];
-    return inTurn
+    const rotated = [...all.splice(start % all.length), ...all];
+    return rotated
       .sort((a, b) => Number(a.failure !== undefined) - Number(b.failure !== undefined))
       .map(({ url }) => url);
   }
 
   /** Where the primary is to be found, as far as the news tell; `undefined` while nobody knows one. */
-  ofPrimary(news: News): string | undefined {
-    const met = this.#known.get(this.#byId.get(news.primary) ?? "");
-    const told = this.#known.get(canonicalUrl(news.primaryUrl) ?? "");
+  ofPrimary(info: News): string | undefined {
+    const seen = this.#known.get(this.#byId.get(info.primary) ?? "");
+    const advertised = this.#known.get(canonicalUrl(info.primaryUrl) ?? "");
     // Behind a gateway what they tell is of no use; where a node has moved, what was met is.
-    const isMoved = met?.failure !== undefined && told !== undefined && told.failure === undefined;
-    const best = isMoved ? told : (met ?? told);
+    const isMoved = seen?.failure !== undefined && advertised !== undefined && advertised.failure === undefined;
+    const best = isMoved ? advertised : (seen ?? advertised);
     return best?.rejection === undefined ? best?.url : undefined;
   }
 
   /** Takes the addresses of newer news, beside those given, in place of those of older news. */
-  learn(news: News): void {
-    const told = new Map<string, string>();
-    for (const url of [news.primaryUrl, ...news.urls]) {
+  learn(info: News): void {
+    const advertised = new Map<string, string>();
+    for (const url of [info.primaryUrl, ...info.urls]) {
       const name = canonicalUrl(url);
-      if (name !== undefined && told.size < MAX_LEARNED && !leavesTls([...this.#given], name)) told.set(name, url);
+      if (name !== undefined && advertised.size < MAX_ADVERTISED && !leavesTls([...this.#given], name))
+        advertised.set(name, url);
     }
     for (const name of [...this.#known.keys()]) {
-      if (!this.#given.has(name) && !told.has(name)) this.#known.delete(name);
+      if (!this.#given.has(name) && !advertised.has(name)) this.#known.delete(name);
     }
-    for (const [name, url] of told) {
+    for (const [name, url] of advertised) {
       if (!this.#known.has(name)) this.#known.set(name, { url, failure: undefined, rejection: undefined });
     }
   }

@@ -9,9 +9,9 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import type { ClientCredential } from "../options.ts";
-import { WakefulClock } from "../session/trust.ts";
+import { SuspendAwareClock } from "../session/trust.ts";
 import { credentialText, fetchCredential } from "./credential.ts";
-import type { Link } from "./link.ts";
+import type { ClientLink } from "./link.ts";
 
 export interface AuthenticationOwner {
   /** Whatever waited for a credential can go on. */
@@ -42,7 +42,7 @@ type Renewal =
 
 export class Authentication {
   readonly #environment: Environment;
-  readonly #clock: WakefulClock;
+  readonly #clock: SuspendAwareClock;
   readonly #source: Exclude<ClientCredential, string> | undefined;
   readonly #nextXid: () => number;
   readonly #owner: AuthenticationOwner;
@@ -52,7 +52,7 @@ export class Authentication {
   #expiresAt: number = NEVER;
   #fetchedAt = 0;
   /** The connection that is in use. */
-  #link: Link | undefined;
+  #link: ClientLink | undefined;
   /** Failed renewals since a node last accepted a credential. */
   #failures = 0;
   #hasReplaced = false;
@@ -64,7 +64,7 @@ export class Authentication {
     owner: AuthenticationOwner,
   ) {
     this.#environment = environment;
-    this.#clock = WakefulClock.of(environment);
+    this.#clock = SuspendAwareClock.of(environment);
     this.#nextXid = nextXid;
     this.#owner = owner;
     if (typeof given === "function") this.#source = given;
@@ -90,7 +90,7 @@ export class Authentication {
   /** Whether a node can be dialed now. If not, the owner is told when that changes. */
   prepareDial(): boolean {
     if (!this.#lacksCredential) return true;
-    this.#hurry();
+    this.#fetchNow();
     return false;
   }
 
@@ -100,12 +100,12 @@ export class Authentication {
    */
   prepareSend(): boolean {
     if (!this.#isLinkExpired) return true;
-    this.#hurry();
+    this.#fetchNow();
     return false;
   }
 
   /** The client now uses this connection, or none. */
-  attach(link: Link | undefined): void {
+  attach(link: ClientLink | undefined): void {
     this.#link = link;
     if (this.#source === undefined) return;
     if (this.#renewal.state === "offered") this.#enter({ state: "idle" });
@@ -119,12 +119,12 @@ export class Authentication {
     if (message.type !== "authenticated" && message.type !== "declined") return false;
     const renewal = this.#renewal;
     if (renewal.state !== "offered" || renewal.xid !== message.xid) return false;
-    this.#answered(this.#link as Link, renewal.credential, message);
+    this.#answered(this.#link as ClientLink, renewal.credential, message);
     return true;
   }
 
   /** A node refused the hello of this link. Returns whether one more attempt with a newer credential may succeed. */
-  replaceRejected(link: Link): boolean {
+  replaceRejected(link: ClientLink): boolean {
     if (this.#source === undefined) return false;
     if (link.credential !== this.#credential) return true;
     if (this.#hasReplaced || this.#clock.latest() - this.#fetchedAt < FRESH_MS) return false;
@@ -140,7 +140,7 @@ export class Authentication {
 
   /** Renews ahead of schedule, because the node has refused a call for the credential. */
   renew(): void {
-    if (this.#source !== undefined) this.#hurry();
+    if (this.#source !== undefined) this.#fetchNow();
   }
 
   close(): void {
@@ -165,7 +165,7 @@ export class Authentication {
     else if ("timer" in renewal) renewal.timer.cancel();
   }
 
-  #hurry(): void {
+  #fetchNow(): void {
     if (this.#renewal.state === "idle" || this.#renewal.state === "scheduled") this.#fetch();
   }
 
@@ -203,14 +203,14 @@ export class Authentication {
     this.#owner.credentialReady();
   }
 
-  #offer(link: Link): void {
+  #offer(link: ClientLink): void {
     if (!link.speaks(2) || this.#credential === undefined) return;
     const xid = this.#nextXid();
     this.#enter({ state: "offered", xid, credential: this.#credential });
     link.send({ type: "authenticate", xid, credential: this.#credential });
   }
 
-  #answered(link: Link, credential: string, message: Authenticated | Declined): void {
+  #answered(link: ClientLink, credential: string, message: Authenticated | Declined): void {
     if (message.type === "authenticated") {
       this.#enter({ state: "idle" });
       link.authenticated(credential, message.expiresInMs);
@@ -224,7 +224,7 @@ export class Authentication {
     this.#failed(new ViewstampError("Unauthorized", text), message.code === "UNAUTHORIZED");
   }
 
-  #accepted(link: Link): void {
+  #accepted(link: ClientLink): void {
     this.#expiresAt = link.credentialExpiresAt;
     this.#failures = 0;
     this.#hasReplaced = false;

@@ -38,11 +38,11 @@ export class Backoff {
 }
 
 /** Holds everything back after a refusal, for as long as the back-off says. */
-export class Hold {
+export class SendPause {
   readonly #environment: Environment;
   readonly #over: () => void;
   readonly #backoff: Backoff;
-  #held = false;
+  #paused = false;
   #timer: Timer | undefined;
 
   constructor(environment: Environment, over: () => void) {
@@ -51,14 +51,14 @@ export class Hold {
     this.#backoff = new Backoff(environment);
   }
 
-  get isHeld(): boolean {
-    return this.#held;
+  get isPaused(): boolean {
+    return this.#paused;
   }
 
   /** There was a refusal. Several in one turn count as one. */
   start(): void {
-    if (this.#held) return;
-    this.#held = true;
+    if (this.#paused) return;
+    this.#paused = true;
     const wait = this.#backoff.delay();
     this.#backoff.tried();
     if (wait === 0) this.#environment.afterIteration(() => this.#end());
@@ -66,8 +66,8 @@ export class Hold {
   }
 
   /** Ends it without a word. */
-  lift(): void {
-    this.#held = false;
+  cancel(): void {
+    this.#paused = false;
     this.#timer?.cancel();
     this.#timer = undefined;
   }
@@ -78,8 +78,8 @@ export class Hold {
   }
 
   #end(): void {
-    if (!this.#held) return;
-    this.lift();
+    if (!this.#paused) return;
+    this.cancel();
     this.#over();
   }
 }

@@ -4,9 +4,9 @@
  */
 import type { News } from "../../protocol/client-messages.ts";
 import type { Timer } from "../../protocol/environment.ts";
-import type { Link } from "./link.ts";
+import type { ClientLink } from "./link.ts";
 
-export type Candidate = { readonly link: Link } & (
+export type Candidate = { readonly link: ClientLink } & (
   | /** Asks a node for the primary. When the timer fires, the probe becomes `slow`. */
   { readonly purpose: "probe"; readonly timer: Timer | undefined }
   /** A probe that stays open while other addresses are dialed. The first to answer counts. */
@@ -22,9 +22,9 @@ type Purpose = Candidate["purpose"];
 
 /** Holds at most one candidate of each purpose but `slow`. */
 export class Candidates {
-  readonly #byLink: Map<Link, Candidate> = new Map();
+  readonly #byLink: Map<ClientLink, Candidate> = new Map();
 
-  get(link: Link): Candidate | undefined {
+  get(link: ClientLink): Candidate | undefined {
     return this.#byLink.get(link);
   }
 
@@ -35,7 +35,7 @@ export class Candidates {
   }
 
   /** The link that has this purpose. The client asks on each send, so the usual empty case allocates nothing. */
-  find(purpose: Purpose): Link | undefined {
+  find(purpose: Purpose): ClientLink | undefined {
     return this.#byLink.size === 0 ? undefined : this.all(purpose)[0]?.link;
   }
 
@@ -46,7 +46,7 @@ export class Candidates {
   }
 
   /** Leaves the link open. Returns whether it was a candidate. */
-  remove(link: Link): boolean {
+  remove(link: ClientLink): boolean {
     const candidate = this.#byLink.get(link);
     if (candidate?.purpose === "probe") candidate.timer?.cancel();
     return this.#byLink.delete(link);

@@ -7,7 +7,7 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 /** A timer that is so late says that the process stood still, and is given as long to read. */
 const LATE_MS = 50;
 
-export function patientTimer(environment: Environment, ms: number, callback: () => void): Timer {
+export function ioTimer(environment: Environment, ms: number, callback: () => void): Timer {
   const due = environment.now() + ms;
   let timer = environment.setTimer(ms, () => {
     if (environment.now() - due > LATE_MS) timer = environment.setTimer(LATE_MS, callback);

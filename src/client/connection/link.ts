@@ -9,9 +9,9 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { HelloReply, Welcome } from "../../protocol/hello.ts";
 import type { Closed, Connection, ConnectionHandler, Transport } from "../../protocol/transport.ts";
-import { WakefulClock } from "../session/trust.ts";
+import { SuspendAwareClock } from "../session/trust.ts";
 import { clientHello, type Greeting } from "./hello.ts";
-import { patientTimer } from "./io-timer.ts";
+import { ioTimer } from "./io-timer.ts";
 
 /** Why a link came to its end. `rejection`: the node refuses this client for good. */
 export interface LinkEnd {
@@ -23,16 +23,16 @@ export interface LinkEnd {
 
 export interface LinkOwner {
   /** The hello was accepted. */
-  welcomed?(link: Link, welcome: Welcome): void;
-  received(link: Link, message: ServerMessage): void;
+  welcomed?(link: ClientLink, welcome: Welcome): void;
+  received(link: ClientLink, message: ServerMessage): void;
   /** All messages of one frame have been handed over. */
-  frameDone?(link: Link): void;
+  frameDone?(link: ClientLink): void;
   /** Once, and nothing after it; never after `drop`. */
-  ended(link: Link, end: LinkEnd): void;
+  ended(link: ClientLink, end: LinkEnd): void;
   /** Whether something sent on this link has no answer yet. */
-  isWaiting?(link: Link): boolean;
+  isWaiting?(link: ClientLink): boolean;
   /** The node has owed an answer and sent nothing for half of `silenceMs`. */
-  overdue?(link: Link): void;
+  overdue?(link: ClientLink): void;
 }
 
 export interface LinkOptions {
@@ -44,9 +44,9 @@ export interface LinkOptions {
 }
 
 /** Refusals that pass: the node is only asked again later. */
-const passing: ReadonlySet<string> = new Set(["Busy", "Overloaded", "Closed", "NoQuorum", "Timeout"]);
+const TRANSIENT_CODES: ReadonlySet<string> = new Set(["Busy", "Overloaded", "Closed", "NoQuorum", "Timeout"]);
 
-export class Link implements ConnectionHandler {
+export class ClientLink implements ConnectionHandler {
   readonly url: string;
   hasOpened = false;
   welcome: Welcome | undefined;
@@ -57,7 +57,7 @@ export class Link implements ConnectionHandler {
   readonly #owner: LinkOwner;
   readonly #options: LinkOptions;
   readonly #connection: Connection;
-  #outbox: (ClientMessage | ConnectionMessage)[] = [];
+  #unsent: (ClientMessage | ConnectionMessage)[] = [];
   #flushing = false;
   #over = false;
   /** The transport bounds the dial itself, so the hello deadline starts again when the connection opens. */
@@ -98,7 +98,7 @@ export class Link implements ConnectionHandler {
   authenticated(credential: string | undefined, expiresInMs: number | undefined): void {
     this.credential = credential;
     this.credentialExpiresAt =
-      WakefulClock.of(this.#environment).earliest() + (expiresInMs ?? Number.POSITIVE_INFINITY);
+      SuspendAwareClock.of(this.#environment).earliest() + (expiresInMs ?? Number.POSITIVE_INFINITY);
   }
 
   /** The first exchange is complete; from now on only unanswered questions make silence suspicious. */
@@ -110,7 +110,7 @@ export class Link implements ConnectionHandler {
   /** Leaves at the end of this turn, together with all others of the turn. */
   send(message: ClientMessage | ConnectionMessage): void {
     if (this.#over) return;
-    this.#outbox.push(message);
+    this.#unsent.push(message);
     if (this.#flushing) return;
     this.#flushing = true;
     this.#environment.afterIteration(() => this.#flush());
@@ -133,10 +133,10 @@ export class Link implements ConnectionHandler {
   received(frame: Uint8Array): void {
     if (this.#over) return;
     if (this.welcome === undefined) {
-      const reply = this.#understand(frame, decodeHelloReply);
-      if (reply !== undefined) this.#greeted(reply);
+      const reply = this.#decode(frame, decodeHelloReply);
+      if (reply !== undefined) this.#onHelloReply(reply);
     } else {
-      const messages = this.#understand(frame, decodeServerFrame);
+      const messages = this.#decode(frame, decodeServerFrame);
       if (messages !== undefined) this.#deliver(messages);
     }
   }
@@ -149,12 +149,12 @@ export class Link implements ConnectionHandler {
   #awaitHello(): void {
     const { helloMs } = this.#options;
     this.#helloTimer?.cancel();
-    this.#helloTimer = patientTimer(this.#environment, helloMs, () => {
+    this.#helloTimer = ioTimer(this.#environment, helloMs, () => {
       if (this.dialing === undefined) this.#silent(helloMs);
     });
   }
 
-  #understand<T>(frame: Uint8Array, decode: (frame: Uint8Array) => T): T | undefined {
+  #decode<T>(frame: Uint8Array, decode: (frame: Uint8Array) => T): T | undefined {
     try {
       return decode(frame);
     } catch (error) {
@@ -164,7 +164,7 @@ export class Link implements ConnectionHandler {
     }
   }
 
-  #greeted(reply: HelloReply): void {
+  #onHelloReply(reply: HelloReply): void {
     if (reply.accepted) {
       this.welcome = reply;
       this.#owner.welcomed?.(this, reply);
@@ -173,7 +173,7 @@ export class Link implements ConnectionHandler {
     const reason = `refuses this client: ${reply.text}`;
     const error = new ViewstampError(reply.code, `${this.url} ${reason}`, { data: { url: this.url } });
     const kind = reply.code === "Overloaded" ? "full" : "rejected";
-    this.#end({ kind, reason, rejection: passing.has(reply.code) ? undefined : error });
+    this.#end({ kind, reason, rejection: TRANSIENT_CODES.has(reply.code) ? undefined : error });
   }
 
   #deliver(messages: readonly ServerMessage[]): void {
@@ -193,9 +193,9 @@ export class Link implements ConnectionHandler {
   #flush(): void {
     this.#flushing = false;
     if (this.#over) return;
-    const messages = this.#outbox;
+    const messages = this.#unsent;
     if (messages.length === 0) return;
-    this.#outbox = [];
+    this.#unsent = [];
     // From here on, not from `send`: the turn may have been a long one.
     if (messages.some(isAnsweredAtOnce)) this.#quietSince ??= this.#environment.now();
     if (this.#silenceTimer === undefined) this.#watch(this.#options.silenceMs / 2);
@@ -204,7 +204,7 @@ export class Link implements ConnectionHandler {
 
   #watch(ms: number): void {
     // Rounding can leave a remainder too small to advance a virtual clock.
-    this.#silenceTimer = patientTimer(this.#environment, Math.max(1, ms), () => {
+    this.#silenceTimer = ioTimer(this.#environment, Math.max(1, ms), () => {
       this.#silenceTimer = undefined;
       if (this.#quietSince === undefined) return;
       const { silenceMs } = this.#options;
@@ -230,7 +230,7 @@ export class Link implements ConnectionHandler {
 
   #stop(): void {
     this.#over = true;
-    this.#outbox = [];
+    this.#unsent = [];
     this.settled();
     this.#silenceTimer?.cancel();
     this.#silenceTimer = undefined;

@@ -17,18 +17,18 @@ import type { Authentication } from "./authentication.ts";
 import { Candidates } from "./candidates.ts";
 import { canonicalUrl } from "./cluster-list.ts";
 import { DialTimer } from "./dial-timer.ts";
-import { patientTimer } from "./io-timer.ts";
-import { Link, type LinkEnd, type LinkOwner } from "./link.ts";
+import { ioTimer } from "./io-timer.ts";
+import { ClientLink, type LinkEnd, type LinkOwner } from "./link.ts";
 import { type DialHistory, type DialState, nextDial, REDIAL_MS, type Route, wayToPrimary } from "./next-dial.ts";
 import type { SilenceLimit } from "./silence-limit.ts";
 
 export interface PrimaryFinderOwner {
   /** There is a new current connection. Nothing has been sent on it yet. */
-  arrived(): void;
+  connectionGained(): void;
   /** The current connection is gone, so unanswered messages must be sent again. */
-  left(): void;
+  connectionLost(): void;
   /** The current node is the primary and worth another try, even if it refused a moment ago. */
-  woken(): void;
+  primaryConfirmed(): void;
   /** Receives the messages of the current connection, except cluster info. */
   received(message: ServerMessage): void;
   frameDone(): void;
@@ -64,7 +64,7 @@ const NEVER: number = Number.NEGATIVE_INFINITY;
 
 /** The connection in use, and everything that ends with it. */
 interface Current {
-  readonly link: Link;
+  readonly link: ClientLink;
   readonly welcome: Welcome;
   /** The newest cluster info that this node has sent, and when. */
   info: News;
@@ -107,7 +107,7 @@ export class PrimaryFinder implements LinkOwner {
   }
 
   /** The current connection, which may lead to any node. */
-  get link(): Link | undefined {
+  get link(): ClientLink | undefined {
     return this.#current?.link;
   }
 
@@ -185,7 +185,7 @@ export class PrimaryFinder implements LinkOwner {
     this.#search();
   }
 
-  welcomed(link: Link, welcome: Welcome): void {
+  welcomed(link: ClientLink, welcome: Welcome): void {
     const purpose = this.#candidates.get(link)?.purpose;
     if (purpose === "failover") return;
     if (purpose === "direct") {
@@ -198,7 +198,7 @@ export class PrimaryFinder implements LinkOwner {
     this.#options.addresses.welcomed(link.url, welcome.relayedBy ?? welcome.node.id);
   }
 
-  received(link: Link, message: ServerMessage): void {
+  received(link: ClientLink, message: ServerMessage): void {
     if (message.type !== "news") {
       if (link === this.link) this.#owner.received(message);
       return;
@@ -218,14 +218,14 @@ export class PrimaryFinder implements LinkOwner {
     }
   }
 
-  frameDone(link: Link): void {
+  frameDone(link: ClientLink): void {
     if (link !== this.link) return;
     this.#candidates.drop("failover");
     this.#owner.frameDone();
     this.#moveIfDrained();
   }
 
-  isWaiting(link: Link): boolean {
+  isWaiting(link: ClientLink): boolean {
     return link === this.link && this.#owner.isWaiting();
   }
 
@@ -233,7 +233,7 @@ export class PrimaryFinder implements LinkOwner {
    * Listens at another node while the primary is slow to answer. Nodes push each new view to their clients, so the client
    * learns of a fail-over as it happens, and keeps its connection to a primary that is only slow.
    */
-  overdue(link: Link): void {
+  overdue(link: ClientLink): void {
     const { addresses, environment } = this.#options;
     const info = this.#info;
     // A relay closes the connection by itself when the primary changes.
@@ -248,7 +248,7 @@ export class PrimaryFinder implements LinkOwner {
     this.#dialFailover(info, urls);
   }
 
-  ended(link: Link, end: LinkEnd): void {
+  ended(link: ClientLink, end: LinkEnd): void {
     if (this.#phase === "closed") return;
     const candidate = this.#candidates.get(link);
     this.#candidates.remove(link);
@@ -263,7 +263,7 @@ export class PrimaryFinder implements LinkOwner {
     }
   }
 
-  get #probe(): Link | undefined {
+  get #probe(): ClientLink | undefined {
     return this.#candidates.find("probe");
   }
 
@@ -301,7 +301,7 @@ export class PrimaryFinder implements LinkOwner {
     }
     if (this.#current?.standing === "busy") this.#timer.busyProbes++;
     const link = this.#connect(url, relay);
-    const timer = patientTimer(environment, SLOW_PROBE_MS, () => this.#onSlowProbe(link));
+    const timer = ioTimer(environment, SLOW_PROBE_MS, () => this.#onSlowProbe(link));
     this.#candidates.set({ link, purpose: "probe", timer });
   }
 
@@ -331,10 +331,10 @@ export class PrimaryFinder implements LinkOwner {
     };
   }
 
-  #connect(url: string, relay = false): Link {
+  #connect(url: string, relay = false): ClientLink {
     const { authentication, environment, machines, silence, transport } = this.#options;
     const greeting = { credential: authentication.credential, machines, clusterId: this.#clusterId, relay };
-    return new Link(transport, environment, { url, greeting, helloMs: HELLO_MS, silenceMs: silence.ms }, this);
+    return new ClientLink(transport, environment, { url, greeting, helloMs: HELLO_MS, silenceMs: silence.ms }, this);
   }
 
   get #primaryUrl(): string | undefined {
@@ -348,7 +348,7 @@ export class PrimaryFinder implements LinkOwner {
     return isPrimary;
   }
 
-  #onSlowProbe(link: Link): void {
+  #onSlowProbe(link: ClientLink): void {
     const { addresses, environment } = this.#options;
     this.#candidates.set({ link, purpose: "slow", since: environment.now() });
     this.#avoidIfPrimary(link.url);
@@ -359,7 +359,7 @@ export class PrimaryFinder implements LinkOwner {
   }
 
   /** A probe or the current connection has ended. */
-  #onFailure(link: Link, end: LinkEnd): void {
+  #onFailure(link: ClientLink, end: LinkEnd): void {
     const { addresses, authentication, silence } = this.#options;
     const timer = this.#timer;
     const isUnauthorized = end.rejection?.code === "Unauthorized";
@@ -373,7 +373,7 @@ export class PrimaryFinder implements LinkOwner {
       this.#setCurrent(undefined);
       // The timer may have been set far ahead for a busy primary.
       timer.cancel();
-      this.#owner.left();
+      this.#owner.connectionLost();
     } else if (!link.hasOpened) timer.failedDials++;
     // If the primary refuses the credential, it does not help that another node has accepted it.
     const isFinal = isUnauthorized && !this.isAtPrimary && (isPrimary || link.url === this.link?.url);
@@ -393,7 +393,7 @@ export class PrimaryFinder implements LinkOwner {
   }
 
   /** Ends a link to another cluster than the one that has served this client. Returns whether it did. */
-  #dropIfForeign(link: Link, clusterId: ClusterId | undefined): boolean {
+  #dropIfForeign(link: ClientLink, clusterId: ClusterId | undefined): boolean {
     if (clusterId === undefined || this.#clusterId === undefined || clusterId === this.#clusterId) return false;
     const reason = `${link.url} belongs to cluster ${clusterId}, but this client first connected to cluster ${this.#clusterId}; correct the addresses, or connect a new client`;
     const rejection = new ViewstampError("WrongCluster", reason, { data: { url: link.url } });
@@ -403,7 +403,7 @@ export class PrimaryFinder implements LinkOwner {
   }
 
   /** Handles cluster info from a probe or from the current connection. */
-  #onInfo(link: Link, info: News): void {
+  #onInfo(link: ClientLink, info: News): void {
     // The cluster may not have existed yet at the time of the handshake.
     if (this.#dropIfForeign(link, info.clusterId || undefined)) return;
     const current = this.#current;
@@ -426,13 +426,13 @@ export class PrimaryFinder implements LinkOwner {
       current.info = info;
       current.infoAt = this.#options.environment.now();
       if (isPrimary && (current.standing === "deposed" || info.active)) current.standing = "good";
-      if (this.isAtPrimary) this.#owner.woken();
+      if (this.isAtPrimary) this.#owner.primaryConfirmed();
     }
     this.#search();
   }
 
   /** Moves to the probed node if it is the primary, or knows a newer view than the current node. */
-  #onProbeAnswer(link: Link, info: News, isPrimary: boolean): void {
+  #onProbeAnswer(link: ClientLink, info: News, isPrimary: boolean): void {
     const current = this.#current;
     if (isPrimary) this.#timer.fullRefusals = 0;
     if (isPrimary || current === undefined || current.link.url === link.url || info.vid > current.info.vid)
@@ -449,10 +449,10 @@ export class PrimaryFinder implements LinkOwner {
   #retryDeposed(): void {
     if (this.#current?.standing !== "deposed") return;
     this.#current.standing = "busy";
-    this.#owner.woken();
+    this.#owner.primaryConfirmed();
   }
 
-  #moveTo(link: Link, info: News): void {
+  #moveTo(link: ClientLink, info: News): void {
     const { addresses, environment } = this.#options;
     const former = this.link;
     const current: Current = {
@@ -474,10 +474,10 @@ export class PrimaryFinder implements LinkOwner {
       if (current.direct.urls.length > 0) this.#dialDirect(current);
     } else if (this.isAtPrimary && canonicalUrl(link.url) === canonicalUrl(info.primaryUrl)) this.#route = "direct";
     if (former !== undefined) {
-      this.#owner.left();
+      this.#owner.connectionLost();
       former.drop("moving to another node");
     }
-    this.#owner.arrived();
+    this.#owner.connectionGained();
   }
 
   /** Also ends the candidates that exist only for the former connection. */
@@ -495,7 +495,7 @@ export class PrimaryFinder implements LinkOwner {
   }
 
   /** If the new view replaces the primary, the link becomes a probe that has just answered. */
-  #onFailoverInfo(link: Link, known: News, info: News): void {
+  #onFailoverInfo(link: ClientLink, known: News, info: News): void {
     link.settled();
     if (info.clusterId !== known.clusterId || info.vid <= known.vid || info.primary === known.primary) return;
     this.#candidates.drop("probe", "the primary is elsewhere");

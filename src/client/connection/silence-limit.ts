@@ -2,7 +2,7 @@
  * How long a client waits for a node that owes it an answer. The limit adapts to slow networks.
  * @module
  */
-import type { Link, LinkEnd } from "./link.ts";
+import type { ClientLink, LinkEnd } from "./link.ts";
 
 const MAX_SILENCE_MS = 8000;
 
@@ -25,7 +25,7 @@ export class SilenceLimit {
    * Learns from a connection that has ended. The limit doubles if the node never answered in time, or timed out twice in a
    * row, because the node may just be far away. Otherwise the limit is twice the slowest answer.
    */
-  learn({ slowestMs, url }: Link, { kind }: LinkEnd): void {
+  learn({ slowestMs, url }: ClientLink, { kind }: LinkEnd): void {
     const isTooShort = kind === "silent" && (slowestMs === undefined || url === this.#silentUrl);
     this.#silentUrl = kind === "silent" ? url : undefined;
     this.ms = Math.max(this.minMs, Math.min(this.#maxMs, 2 * (isTooShort ? this.ms : (slowestMs ?? 0))));

@@ -10,7 +10,7 @@ import { FINAL_REFUSALS, refusedError } from "../errors.ts";
 import type { WaitingCalls } from "./call.ts";
 import type { Questions } from "./questions.ts";
 import type { SessionKeeper } from "./session-keeper.ts";
-import type { Subscriptions } from "./subscriptions.ts";
+import type { ClientSubscriptions } from "./subscriptions.ts";
 
 export interface AnswerOwner {
   /** The primary did what it was asked. */
@@ -19,13 +19,13 @@ export interface AnswerOwner {
   refused(code: RefusalCode, text: string): void;
   /** The node does not accept the credential of the connection any more. */
   unauthorized(): void;
-  noticed(body: Uint8Array, session: SessionId): void;
+  notified(body: Uint8Array, session: SessionId): void;
 }
 
 export class Answers {
   readonly #keeper: SessionKeeper;
   readonly #questions: Questions;
-  readonly #subscriptions: Subscriptions;
+  readonly #subscriptions: ClientSubscriptions;
   readonly #opening: WaitingCalls;
   readonly #owner: AnswerOwner;
   /** Belongs to the message that directly follows it. */
@@ -34,7 +34,7 @@ export class Answers {
   constructor(
     keeper: SessionKeeper,
     questions: Questions,
-    subscriptions: Subscriptions,
+    subscriptions: ClientSubscriptions,
     opening: WaitingCalls,
     owner: AnswerOwner,
   ) {
@@ -85,7 +85,7 @@ export class Answers {
         else this.#questionDeclined(message);
         return;
       case "notice":
-        if (this.#isOwn(message.session)) this.#owner.noticed(message.body, this.#keeper.live?.id as SessionId);
+        if (this.#isOwn(message.session)) this.#owner.notified(message.body, this.#keeper.live?.id as SessionId);
         return;
       case "sessionTicket":
         this.#keeper.ticketReceived(message);
@@ -157,7 +157,7 @@ export class Answers {
     const final = code === "INVALID" ? "InvalidOptions" : FINAL_REFUSALS[code];
     if (session?.live === undefined && final !== undefined) {
       const refused = (): Error => refusedError(final, "opening a session", text);
-      this.#keeper.let(text)?.requests.failAll(refused);
+      this.#keeper.detach(text)?.requests.failAll(refused);
       this.#opening.failAll(refused);
     } else if (session?.live !== undefined && code === "SESSION_EXPIRED") {
       this.#keeper.lose("the cluster has ended it");

@@ -4,7 +4,7 @@
  */
 import type { Thrown } from "../../protocol/client-messages.ts";
 import { offAbort, onAbort } from "../aborts.ts";
-import type { Limited } from "./deadlines.ts";
+import type { HasDeadline } from "./deadlines.ts";
 
 /** Whoever will bring the call's answer. */
 export interface Holder {
@@ -13,7 +13,7 @@ export interface Holder {
 }
 
 /** What a call needs from its client. */
-export interface CallDesk {
+export interface CallOwner {
   /** Takes the call out of the time limits. */
   ended(call: Call): void;
   /** The error for a call whose time is up. */
@@ -26,14 +26,14 @@ export type CallAnswer = Uint8Array | number | undefined;
 /** `thrown` is what the machine threw, if the node has reported it. */
 export type Resolve = (answer: CallAnswer, thrown: Thrown | undefined) => void;
 
-export class Call implements Limited {
+export class Call implements HasDeadline {
   dueAt: number;
-  place = -1;
+  heapIndex = -1;
   /** `stock.add`, for messages. */
   readonly what: string;
   readonly timeoutMs: number;
   holder: Holder | undefined;
-  readonly #desk: CallDesk;
+  readonly #owner: CallOwner;
   readonly #signal: AbortSignal | undefined;
   readonly #resolve: Resolve;
   readonly #reject: (reason: unknown) => void;
@@ -46,14 +46,14 @@ export class Call implements Limited {
     now: number,
     timeoutMs: number,
     signal: AbortSignal | undefined,
-    desk: CallDesk,
+    owner: CallOwner,
     resolve: Resolve,
     reject: (reason: unknown) => void,
   ) {
     this.what = what;
     this.timeoutMs = timeoutMs;
     this.dueAt = now + timeoutMs;
-    this.#desk = desk;
+    this.#owner = owner;
     this.#resolve = resolve;
     this.#reject = reject;
     this.#signal = signal;
@@ -79,7 +79,7 @@ export class Call implements Limited {
   }
 
   expired(): void {
-    this.failed(this.#desk.timeout(this, this.#abandon()));
+    this.failed(this.#owner.timeout(this, this.#abandon()));
   }
 
   #abandon(): boolean {
@@ -91,7 +91,7 @@ export class Call implements Limited {
     this.#over = true;
     this.holder = undefined;
     if (this.#signal !== undefined && this.#aborted !== undefined) offAbort(this.#signal, this.#aborted);
-    this.#desk.ended(this);
+    this.#owner.ended(this);
     return true;
   }
 }

@@ -7,9 +7,9 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 
 /** Something with a time limit. `place` is its index in the heap, -1 while it is not there. */
-export interface Limited {
+export interface HasDeadline {
   dueAt: number;
-  place: number;
+  heapIndex: number;
   /** The limit has passed; it is no longer in the heap. */
   expired(): void;
 }
@@ -18,7 +18,7 @@ export interface Limited {
 export class Deadlines {
   readonly #environment: Environment;
   readonly #wake: () => void;
-  readonly #heap: Limited[] = [];
+  readonly #heap: HasDeadline[] = [];
   #timer: Timer | undefined;
   #timerAt = Number.POSITIVE_INFINITY;
 
@@ -32,22 +32,22 @@ export class Deadlines {
     return this.#heap.length;
   }
 
-  add(item: Limited): void {
-    item.place = this.#heap.length;
+  add(item: HasDeadline): void {
+    item.heapIndex = this.#heap.length;
     this.#heap.push(item);
     this.#rise(item);
     if (item.dueAt < this.#timerAt) this.#arm();
   }
 
   /** Does nothing for an item that is not there. The timer stays: one that comes too early costs little. */
-  remove(item: Limited): void {
-    const { place } = item;
-    if (place < 0) return;
-    item.place = -1;
-    const last = this.#heap.pop() as Limited;
+  remove(item: HasDeadline): void {
+    const { heapIndex } = item;
+    if (heapIndex < 0) return;
+    item.heapIndex = -1;
+    const last = this.#heap.pop() as HasDeadline;
     if (last === item) return;
-    this.#heap[place] = last;
-    last.place = place;
+    this.#heap[heapIndex] = last;
+    last.heapIndex = heapIndex;
     this.#rise(last);
     this.#sink(last);
   }
@@ -83,29 +83,29 @@ export class Deadlines {
     });
   }
 
-  #rise(item: Limited): void {
-    while (item.place > 0) {
-      const parent = this.#heap[(item.place - 1) >> 1] as Limited;
+  #rise(item: HasDeadline): void {
+    while (item.heapIndex > 0) {
+      const parent = this.#heap[(item.heapIndex - 1) >> 1] as HasDeadline;
       if (parent.dueAt <= item.dueAt) return;
       this.#swap(item, parent);
     }
   }
 
-  #sink(item: Limited): void {
+  #sink(item: HasDeadline): void {
     for (;;) {
-      const left = this.#heap[2 * item.place + 1];
-      const right = this.#heap[2 * item.place + 2];
+      const left = this.#heap[2 * item.heapIndex + 1];
+      const right = this.#heap[2 * item.heapIndex + 2];
       const child = right !== undefined && left !== undefined && right.dueAt < left.dueAt ? right : left;
       if (child === undefined || child.dueAt >= item.dueAt) return;
       this.#swap(item, child);
     }
   }
 
-  #swap(a: Limited, b: Limited): void {
-    const place = a.place;
-    a.place = b.place;
-    b.place = place;
-    this.#heap[a.place] = a;
-    this.#heap[b.place] = b;
+  #swap(a: HasDeadline, b: HasDeadline): void {
+    const heapIndex = a.heapIndex;
+    a.heapIndex = b.heapIndex;
+    b.heapIndex = heapIndex;
+    this.#heap[a.heapIndex] = a;
+    this.#heap[b.heapIndex] = b;
   }
 }

@@ -9,7 +9,7 @@ import type { Call, Holder } from "./call.ts";
 const NOTHING: Uint8Array = new Uint8Array(0);
 
 /** More waits here for answers: a keep-alive behind all of a large batch could come too late, over a slow connection. */
-const MOST_BYTES_IN_FLIGHT = 512 * 1024;
+const MAX_BYTES_IN_FLIGHT = 512 * 1024;
 
 /** An idle client acknowledges its replies once the cluster retains this much. Less is not worth a log entry. */
 const ACKNOWLEDGE_BYTES = 4 * 1024;
@@ -119,7 +119,7 @@ export class Requests {
   }
 
   /** Nobody has been told of a number yet: those that were given up are taken by others. */
-  forgetGivenUp(): void {
+  dropAbandoned(): void {
     const left = this.unanswered().filter(({ call }) => call !== undefined);
     this.#ring.fill(undefined);
     this.#next = this.#oldest;
@@ -132,11 +132,7 @@ export class Requests {
   /** Hands over what is to be sent, in the order of the numbers; the rest when there are answers. */
   sendUnsent(session: Viewstamp, send: (request: Request) => void, maxInFlight: number): void {
     let number = this.#firstUnsent;
-    for (
-      ;
-      number < this.#next && this.#bytesInFlight < MOST_BYTES_IN_FLIGHT && this.#inFlight < maxInFlight;
-      number++
-    ) {
+    for (; number < this.#next && this.#bytesInFlight < MAX_BYTES_IN_FLIGHT && this.#inFlight < maxInFlight; number++) {
       const pending = this.find(number);
       if (pending?.state !== "unsent") continue;
       pending.state = "sent";
@@ -150,7 +146,7 @@ export class Requests {
     this.#firstUnsent = number;
   }
 
-  #isBack({ state, sentBytes }: Pending): void {
+  #endFlight({ state, sentBytes }: Pending): void {
     if (state !== "sent") return;
     this.#inFlight--;
     this.#bytesInFlight -= sentBytes;
@@ -168,7 +164,7 @@ export class Requests {
     const pending = this.find(number);
     if (pending === undefined) return undefined;
     const { call } = pending;
-    this.#isBack(pending);
+    this.#endFlight(pending);
     pending.state = "answered";
     pending.replyBytes = replyBytes + REPLY_OVERHEAD_BYTES;
     pending.call = undefined;
@@ -178,9 +174,9 @@ export class Requests {
   }
 
   /** It was refused and is to be sent again. */
-  refused(pending: Pending, mayBeStamped: boolean): void {
-    this.#isBack(pending);
-    pending.unsend(mayBeStamped);
+  refused(pending: Pending, mayBeLogged: boolean): void {
+    this.#endFlight(pending);
+    pending.unsend(mayBeLogged);
     if (pending.number < this.#firstUnsent) this.#firstUnsent = pending.number;
   }
 

@@ -8,10 +8,10 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 import { sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
 import type { LiveSession, SessionChange } from "../contract.ts";
 import { expiredError } from "../errors.ts";
-import { Session } from "./session.ts";
+import { ClientSession } from "./session.ts";
 
 /** Timers stand still while the machine sleeps: so soon after it has woken up it is seen that the session is over. */
-const LOOK_EVERY_MS = 1000;
+const CHECK_EVERY_MS = 1000;
 
 /** An idle client waits this long for a command that would acknowledge its replies at no cost. */
 const ACKNOWLEDGE_AFTER_MS = 250;
@@ -28,7 +28,7 @@ export interface SessionKeeperOptions {
 
 export class SessionKeeper {
   readonly #options: SessionKeeperOptions;
-  #session: Session | undefined;
+  #session: ClientSession | undefined;
   #timer: Timer | undefined;
   #timerAt = 0;
   #acknowledgeTimer: Timer | undefined;
@@ -40,7 +40,7 @@ export class SessionKeeper {
   }
 
   /** Open or to be opened. */
-  get current(): Session | undefined {
+  get current(): ClientSession | undefined {
     return this.#session;
   }
 
@@ -49,8 +49,8 @@ export class SessionKeeper {
   }
 
   /** The current session, a new one if there is none. */
-  want(): Session {
-    this.#session ??= new Session(this.#options.environment, this.#options.ttlMs);
+  want(): ClientSession {
+    this.#session ??= new ClientSession(this.#options.environment, this.#options.ttlMs);
     return this.#session;
   }
 
@@ -103,13 +103,13 @@ export class SessionKeeper {
 
   /** The session is over: its unanswered commands reject. */
   lose(reason: string): void {
-    const session = this.let(reason);
+    const session = this.detach(reason);
     const id = session?.live?.id ?? "";
     session?.requests.failAll((outcomeUnknown) => expiredError(id, reason, outcomeUnknown));
   }
 
   /** Lets go of the session, says so, and leaves its commands to the caller. */
-  let(reason: string): Session | undefined {
+  detach(reason: string): ClientSession | undefined {
     const session = this.#session;
     this.#session = undefined;
     this.#timer?.cancel();
@@ -125,7 +125,7 @@ export class SessionKeeper {
     const { wakeAt } = this.#session ?? {};
     if (wakeAt === undefined) return;
     const now = environment.now();
-    const at = Math.min(wakeAt, now + LOOK_EVERY_MS);
+    const at = Math.min(wakeAt, now + CHECK_EVERY_MS);
     if (this.#timer !== undefined && this.#timerAt <= at) return;
     this.#timer?.cancel();
     this.#timerAt = at;

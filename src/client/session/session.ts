@@ -8,7 +8,7 @@ import { sessionIdOf } from "../../protocol/session.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
 import type { LiveSession } from "../contract.ts";
 import { Requests } from "./requests.ts";
-import { Trust, WakefulClock } from "./trust.ts";
+import { SuspendAwareClock, Trust } from "./trust.ts";
 
 /** Keep-alives leave at least so often in a TTL: two may be lost. */
 const KEEP_ALIVES_PER_TTL = 3;
@@ -40,11 +40,11 @@ class Live implements LiveSession {
   }
 }
 
-export class Session {
+export class ClientSession {
   readonly requests: Requests = new Requests();
   /** Why the cluster refused the last keep-alive, if that was for the credential. */
   refusal: string | undefined;
-  readonly #clock: WakefulClock;
+  readonly #clock: SuspendAwareClock;
   readonly #ttlMs: number;
   #live: Live | undefined;
   /** The open or keep-alive under way, and the moment before it left. */
@@ -55,7 +55,7 @@ export class Session {
   #nextKeepAliveAt = 0;
 
   constructor(environment: Environment, ttlMs: number) {
-    this.#clock = WakefulClock.of(environment);
+    this.#clock = SuspendAwareClock.of(environment);
     this.#ttlMs = ttlMs;
   }
 
@@ -82,7 +82,7 @@ export class Session {
   get wakeAt(): number | undefined {
     if (this.#live === undefined) return undefined;
     const { until } = this.#live.trust;
-    return this.#due ? until : Math.min(until, this.#clock.shown(this.#nextKeepAliveAt));
+    return this.#due ? until : Math.min(until, this.#clock.toMonotonic(this.#nextKeepAliveAt));
   }
 
   wake(): void {

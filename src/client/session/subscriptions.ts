@@ -7,7 +7,7 @@ import type { Declined, Pong, Published, Thrown } from "../../protocol/client-me
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { offAbort, onAbort } from "../aborts.ts";
-import type { Link } from "../connection/link.ts";
+import type { ClientLink } from "../connection/link.ts";
 import type { PullOptions } from "../contract.ts";
 import { FINAL_REFUSALS, refusedError } from "../errors.ts";
 
@@ -45,7 +45,7 @@ interface Waiting {
   silentBeats: number;
 }
 
-export class Subscriptions {
+export class ClientSubscriptions {
   readonly #owner: SubscriptionsOwner;
   readonly #heartbeatMs: number;
   readonly #all: Map<number, Waiting> = new Map();
@@ -72,7 +72,7 @@ export class Subscriptions {
 
   /** The signal must not be aborted yet. */
   add(pull: Pull): void {
-    const aborted = (): void => this.#giveUp(waiting, pull.signal?.reason);
+    const aborted = (): void => this.#cancel(waiting, pull.signal?.reason);
     const waiting: Waiting = { xid: this.#owner.nextXid(), pull, aborted, silentBeats: 0 };
     this.#all.set(waiting.xid, waiting);
     this.#unsent.add(waiting);
@@ -81,7 +81,7 @@ export class Subscriptions {
   }
 
   /** Sends what is due to the primary. */
-  send(link: Link, maxInFlight: number): void {
+  send(link: ClientLink, maxInFlight: number): void {
     if (this.#all.size === 0 && this.#withdrawn.length === 0) return;
     if (!link.speaks(2)) return this.#failEach(({ what }) => tooOldError(what, link.url));
     for (const xid of this.#withdrawn.splice(0)) link.send({ type: "unsubscribe", xid });
@@ -102,14 +102,14 @@ export class Subscriptions {
     const waiting = this.#all.get(message.xid);
     if (waiting === undefined) return;
     this.#remove(waiting);
-    this.#heard(waiting);
+    this.#primaryAnswered(waiting);
     waiting.pull.resolve(message, thrown);
   }
 
   pong({ xid, at, intervalMs = 0, unchanged }: Pong): void {
     this.#skippedBeats = Math.floor(Math.min(intervalMs, MAX_HEARTBEAT_MS) / this.#heartbeatMs) - 1;
     if (xid === this.#ping) this.#ping = undefined;
-    for (const waiting of this.#all.values()) if (!this.#unsent.has(waiting)) this.#heard(waiting);
+    for (const waiting of this.#all.values()) if (!this.#unsent.has(waiting)) this.#primaryAnswered(waiting);
     for (const one of unchanged) this.#all.get(one)?.pull.onUnchanged?.(at);
   }
 
@@ -168,13 +168,13 @@ export class Subscriptions {
     this.#owner.due();
   }
 
-  #heard(waiting: Waiting): void {
+  #primaryAnswered(waiting: Waiting): void {
     const wasInTrouble = waiting.silentBeats >= TROUBLE_BEATS;
     waiting.silentBeats = 0;
     if (wasInTrouble) waiting.pull.onTrouble?.(undefined);
   }
 
-  #giveUp(waiting: Waiting, reason: unknown): void {
+  #cancel(waiting: Waiting, reason: unknown): void {
     this.#fail(waiting, reason);
     this.#owner.due();
   }

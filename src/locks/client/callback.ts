@@ -12,16 +12,16 @@ export interface Holding {
   /** Why it is lost. */
   readonly loss: ViewstampError | undefined;
   /** Known when it is back: which lock was stolen before that, though nobody had heard of it. */
-  readonly robbed: string | undefined;
+  readonly stolenName: string | undefined;
   /** Has this called when it is lost before it was given back. */
-  onLoss(told: (loss: ViewstampError) => void): void;
+  onLoss(listener: (loss: ViewstampError) => void): void;
   /** Finds out whether it is lost: its timer may not have had its turn yet. */
-  lookAtClock(): void;
+  checkExpiry(): void;
   /** Gives it back; a promise if others cannot have it at once. */
   letGo(): Promise<void> | undefined;
 }
 
-type Turns = Pick<Environment, "afterIteration">;
+type Iterations = Pick<Environment, "afterIteration">;
 
 /** As it was here first: a program may put a library's promises in its place. */
 const HostPromise = Promise;
@@ -34,19 +34,19 @@ export interface Ending<T> {
   readonly resolve: (result: T | Promise<T>) => void;
   readonly reject: (error: unknown) => void;
   /** From here on it is no crime if nobody hears how it ends. */
-  readonly excuse: () => void;
+  readonly markHandled: () => void;
 }
 
 /** Who holds a lock for as long as he lives does not wait for the promise: when he ends, that must not end his process. */
 export function requested<T>(begin: (ending: Ending<T>) => void): Promise<T> {
-  let ending: Omit<Ending<T>, "excuse"> | undefined;
+  let ending: Omit<Ending<T>, "markHandled"> | undefined;
   const promise = new Promise<T>((resolve, reject) => {
     ending = { resolve, reject };
   });
   const { resolve, reject } = ending!;
-  const excuse = (): void => void promise.catch(() => {});
+  const markHandled = (): void => void promise.catch(() => {});
   try {
-    begin({ resolve, reject, excuse });
+    begin({ resolve, reject, markHandled });
   } catch (error) {
     reject(error);
   }
@@ -60,7 +60,7 @@ export function requested<T>(begin: (ending: Ending<T>) => void): Promise<T> {
  */
 export function callingUnder<T, Held extends Holding>(
   callback: LockCallback<T, Held | null>,
-  environment: Turns,
+  environment: Iterations,
   ending: Ending<Awaited<T>>,
 ): (held: Held | undefined) => void {
   let held: Held | undefined;
@@ -73,7 +73,7 @@ export function callingUnder<T, Held extends Holding>(
   });
   return (given) => {
     held = given;
-    if (held !== undefined) sayLoss(held, environment, ending);
+    if (held !== undefined) reportLoss(held, environment, ending);
     call();
   };
 }
@@ -88,64 +88,64 @@ function callWithNone<T>(callback: LockCallback<T, null>, { resolve, reject }: E
 }
 
 /** In the standard whoever steals a lock is called back before the robbed one's promise rejects. */
-function afterTheft(environment: Turns, say: () => void): void {
-  environment.afterIteration(() => environment.afterIteration(say));
+function afterSteal(environment: Iterations, report: () => void): void {
+  environment.afterIteration(() => environment.afterIteration(report));
 }
 
 /** And hears what came of his callback only after that. */
-export function endingOfThief<T>(environment: Turns, { resolve, reject, excuse }: Ending<T>): Ending<T> {
+export function endingAfterSteal<T>(environment: Iterations, { resolve, reject, markHandled }: Ending<T>): Ending<T> {
   return {
-    resolve: (result) => afterTheft(environment, () => resolve(result)),
-    reject: (error) => afterTheft(environment, () => reject(error)),
-    excuse,
+    resolve: (result) => afterSteal(environment, () => resolve(result)),
+    reject: (error) => afterSteal(environment, () => reject(error)),
+    markHandled,
   };
 }
 
-function rejectedLate(environment: Turns, error: unknown): Promise<never> {
-  const rejected = new Promise<never>((_, reject) => afterTheft(environment, () => reject(error)));
+function rejectedLate(environment: Iterations, error: unknown): Promise<never> {
+  const rejected = new Promise<never>((_, reject) => afterSteal(environment, () => reject(error)));
   // Of several locks that are lost the first one counts; nobody hears of the others, which is no crime.
   rejected.catch(() => {});
   return rejected;
 }
 
 /** Whatever the callback comes to after that is of no interest. */
-function sayLoss(held: Holding, environment: Turns, { resolve, reject, excuse }: Ending<never>): void {
-  const say = (loss: ViewstampError): void => {
-    excuse();
+function reportLoss(held: Holding, environment: Iterations, { resolve, reject, markHandled }: Ending<never>): void {
+  const report = (loss: ViewstampError): void => {
+    markHandled();
     if (isStolen(loss)) resolve(rejectedLate(environment, stolenError(`${loss.data["name"]}`)));
     else reject(loss);
   };
   const { loss } = held;
-  if (loss === undefined) held.onLoss(say);
+  if (loss === undefined) held.onLoss(report);
   // Whose client is closed before he is called has had nothing: he is told what all that wait are told.
-  else say(isClosed(loss) ? closedError() : loss);
+  else report(isClosed(loss) ? closedError() : loss);
 }
 
 function callUnder<T, Held extends Holding>(
   held: Held,
   callback: LockCallback<T, Held>,
-  { resolve, reject, excuse }: Ending<Awaited<T>>,
+  { resolve, reject, markHandled }: Ending<Awaited<T>>,
 ): void {
-  const robbedOf = (name: string): void => {
-    excuse();
+  const stolenNameOf = (name: string): void => {
+    markHandled();
     reject(stolenError(name));
   };
-  const end = (say: () => void, notReturned: (error: unknown) => void): void => {
+  const end = (report: () => void, notReturned: (error: unknown) => void): void => {
     const returned = held.letGo();
-    if (returned === undefined) say();
-    else returned.then(() => (held.robbed === undefined ? say() : robbedOf(held.robbed)), notReturned);
+    if (returned === undefined) report();
+    else returned.then(() => (held.stolenName === undefined ? report() : stolenNameOf(held.stolenName)), notReturned);
   };
   then.call(
     resultOf(held, callback),
     (result: Awaited<T>) => {
       // In a process that has just woken up a callback may be done before anybody says that its lock was lost meanwhile.
-      held.lookAtClock();
+      held.checkExpiry();
       end(() => resolve(result), reject);
     },
     (error: unknown) => {
       // What the callback throws is what counts.
-      const say = (): void => reject(error);
-      end(say, say);
+      const report = (): void => reject(error);
+      end(report, report);
     },
   );
 }

@@ -4,15 +4,15 @@
  */
 import type { Claim } from "./claim.ts";
 import { NameCounts } from "./name-counts.ts";
-import { InOrder } from "./ordered-list.ts";
+import { OrderedList } from "./ordered-list.ts";
 
-export class ClaimBook {
+export class ClaimTable {
   /** All but those that are back, or on their way and of no interest. By xid. */
   readonly #claims: Map<number, Claim> = new Map();
   /** Those of which the cluster has said nothing yet. */
-  readonly #unheard: InOrder<Claim> = new InOrder();
+  readonly #unreplied: OrderedList<Claim> = new OrderedList();
   /** Those of which it has not said yet whether they have to wait. */
-  readonly #unanswered: InOrder<Claim> = new InOrder();
+  readonly #unanswered: OrderedList<Claim> = new OrderedList();
   /** Those of them that the cluster can tell more about if it inquires, and has not been asked to. */
   readonly #open: Set<Claim> = new Set();
   /** By name, how many are asked for and neither granted nor given up. */
@@ -29,13 +29,13 @@ export class ClaimBook {
   }
 
   /** Whether a claim of somebody who asked before this place is not answered yet. */
-  hasUnansweredBefore(place: number): boolean {
-    return this.#unanswered.hasBefore(place);
+  hasUnansweredBefore(position: number): boolean {
+    return this.#unanswered.hasBefore(position);
   }
 
   /** Whether the cluster has not said anything yet to somebody who asked before this place. */
-  hasUnheardBefore(place: number): boolean {
-    return this.#unheard.hasBefore(place);
+  hasUnrepliedBefore(position: number): boolean {
+    return this.#unreplied.hasBefore(position);
   }
 
   nextXid(): number {
@@ -49,7 +49,7 @@ export class ClaimBook {
   /** Adds one that waits for the cluster's answer. */
   ask(claim: Claim): void {
     this.add(claim);
-    this.#unheard.add(claim);
+    this.#unreplied.add(claim);
     this.#unanswered.add(claim);
     this.#acquiring.add(claim.name);
   }
@@ -66,22 +66,22 @@ export class ClaimBook {
 
   /** It is in line, and perhaps nobody uses the lock. */
   open(claim: Claim): void {
-    this.#unheard.remove(claim);
+    this.#unreplied.remove(claim);
     this.#open.add(claim);
   }
 
   /** Those that are so, of whoever asked before this place; each is given once. */
-  takeOpenBefore(place: number): Claim[] {
-    const open = [...this.#open].filter((claim) => claim.place < place);
+  takeOpenBefore(position: number): Claim[] {
+    const open = [...this.#open].filter((claim) => claim.position < position);
     for (const claim of open) this.#open.delete(claim);
     return open;
   }
 
   /** Says whether it was waited for. */
   answered(claim: Claim): boolean {
-    claim.patience?.cancel();
+    claim.inquiryTimer?.cancel();
     this.#open.delete(claim);
-    this.#unheard.remove(claim);
+    this.#unreplied.remove(claim);
     return this.#unanswered.remove(claim);
   }
 

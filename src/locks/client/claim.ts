@@ -10,14 +10,14 @@ import type { SessionId } from "../../protocol/session.ts";
 import type { LockMode } from "../machine/messages.ts";
 import { shownName } from "../machine/names.ts";
 import { releasedError } from "./errors.ts";
-import { showFacts } from "./inspect.ts";
-import type { Terms } from "./options.ts";
+import { showFields } from "./inspect.ts";
+import type { LockSpec } from "./options.ts";
 import type { AcquiredLock } from "./types.ts";
 
 /** Whoever waits for a lock; told one of these once. */
 export interface ClaimWaiter {
   /** Among those of the same client, in the order they asked. */
-  readonly place: number;
+  readonly position: number;
   granted(use: Use): void;
   /** The lock was not free, and the request asked not to wait. */
   unavailable(): void;
@@ -27,7 +27,7 @@ export interface ClaimWaiter {
 }
 
 /** A kept lock in service, and those of this client that wait for it: they need no server for that. */
-export interface Keeping {
+export interface CacheEntry {
   readonly claim: Claim;
   readonly waiting: LocalWaiter[];
   /** In which round of the idle clock it was used last. */
@@ -35,18 +35,18 @@ export interface Keeping {
   /** More tokens are on their way. */
   isRefilling: boolean;
   /** One after the other is let in: whoever gives the lock back at once does not let in the next himself. */
-  isLettingIn: boolean;
+  isGranting: boolean;
 }
 
 /** A request that can wait for a kept lock. */
 export interface LocalWaiter extends ClaimWaiter {
-  readonly terms: Terms;
+  readonly spec: LockSpec;
   /** For how long it has waited. */
   readonly ageMs: number;
   /** Where it waits. */
-  keeping: Keeping | undefined;
+  cacheEntry: CacheEntry | undefined;
   /** It has waited for a use to end, and its turn has come. */
-  letIn(use: Use): void;
+  grantedAfterWait(use: Use): void;
 }
 
 /**
@@ -59,7 +59,7 @@ export interface LocalWaiter extends ClaimWaiter {
 export type ClaimState = "acquiring" | "locked" | "free" | "releasing" | "none";
 
 /** Whoever speaks with the cluster about claims. */
-export interface ClaimKeeper {
+export interface ClaimOwner {
   /** Whether the cluster cannot have given the lock to another by now. Looks at the clock. */
   isTrusted(claim: Claim): boolean;
   /** Until when the claim's session can be relied on. Reads the clock. */
@@ -78,7 +78,7 @@ export interface ClaimKeeper {
 
 /** One request at the cluster, and the tenure that it becomes. */
 export class Claim {
-  readonly keeper: ClaimKeeper;
+  readonly keeper: ClaimOwner;
   readonly name: string;
   readonly mode: LockMode;
   readonly session: SessionId;
@@ -87,7 +87,7 @@ export class Claim {
   /** Who waits for it; nobody once it is granted. */
   waiter: ClaimWaiter | undefined;
   /** Of whoever asked for it. */
-  place = 0;
+  position = 0;
   /** Names the tenure, once it is granted. */
   token = 0n;
   /** Tokens for its uses: the first of them, how many there are, and how many are taken. */
@@ -96,7 +96,7 @@ export class Claim {
   taken = 0;
   uses: Use[] = [];
   /** While it is this client's to hand out: where. Only then may it be free. */
-  keeping: Keeping | undefined = undefined;
+  cacheEntry: CacheEntry | undefined = undefined;
   /** Said before the grant was heard of: it is to go back, and whether somebody waits for an answer. */
   revoked: "release" | "settle" | undefined = undefined;
   /** Its uses have become claims of their own: these; the cluster is being told. */
@@ -104,13 +104,13 @@ export class Claim {
   /** It came to be by a settlement: whether the cluster knows of it. */
   settled: Promise<boolean> | undefined = undefined;
   /** The cluster was asked whether somebody does; that is not waited for any longer than this. */
-  patience: Timer | undefined = undefined;
+  inquiryTimer: Timer | undefined = undefined;
   /** It was stolen before it was back. */
-  isRobbed = false;
+  wasStolen = false;
   /** Settles when a claim that is let go is back. */
   returned: Promise<void> | undefined = undefined;
 
-  constructor(keeper: ClaimKeeper, name: string, mode: LockMode, session: SessionId, xid: number, state: ClaimState) {
+  constructor(keeper: ClaimOwner, name: string, mode: LockMode, session: SessionId, xid: number, state: ClaimState) {
     this.keeper = keeper;
     this.name = name;
     this.mode = mode;
@@ -130,7 +130,7 @@ export class Claim {
 
 const DONE: Promise<void> = Promise.resolve();
 
-type Told = (loss: ViewstampError) => void;
+type LossListener = (loss: ViewstampError) => void;
 
 /** For how long a use may last. */
 interface Limit {
@@ -144,17 +144,17 @@ interface Limit {
  */
 export class Use implements AcquiredLock {
   static {
-    showFacts(Use, ({ name, mode, token }) => ({ name, mode, token }));
+    showFields(Use, ({ name, mode, token }) => ({ name, mode, token }));
   }
 
   #claim: Claim;
   readonly #mode: LockMode;
   #since: number;
   readonly #block: bigint;
-  readonly #place: number;
+  readonly #tokenOffset: number;
   #end: "released" | ViewstampError | undefined = undefined;
   #controller: CheckedController | undefined = undefined;
-  #told: Told | undefined = undefined;
+  #lossListener: LossListener | undefined = undefined;
   #limit: Limit | undefined = undefined;
 
   /** Takes one of the claim's tokens. `now` by `environment.now()`; whole milliseconds are kept. */
@@ -163,7 +163,7 @@ export class Use implements AcquiredLock {
     this.#mode = mode;
     this.#since = Math.floor(now);
     this.#block = claim.block;
-    this.#place = claim.taken++;
+    this.#tokenOffset = claim.taken++;
   }
 
   get name(): string {
@@ -175,7 +175,7 @@ export class Use implements AcquiredLock {
   }
 
   get token(): bigint {
-    return this.#block + BigInt(this.#place);
+    return this.#block + BigInt(this.#tokenOffset);
   }
 
   get signal(): AbortSignal {
@@ -198,8 +198,8 @@ export class Use implements AcquiredLock {
     return this.#end !== undefined;
   }
 
-  get robbed(): string | undefined {
-    return this.#claim.isRobbed ? this.name : undefined;
+  get stolenName(): string | undefined {
+    return this.#claim.wasStolen ? this.name : undefined;
   }
 
   /** Why it is lost. */
@@ -213,7 +213,7 @@ export class Use implements AcquiredLock {
   }
 
   assertHeld(): void {
-    this.lookAtClock();
+    this.checkExpiry();
     if (this.loss !== undefined) throw this.loss;
     if (this.isOver) throw releasedError(this.#claim.name, this.token);
   }
@@ -232,15 +232,15 @@ export class Use implements AcquiredLock {
   }
 
   /** Finds out whether it is lost: its timer may not have had its turn yet. */
-  lookAtClock(): void {
+  checkExpiry(): void {
     const { keeper } = this.#claim;
     if (!this.isOver && !keeper.isTrusted(this.#claim)) keeper.distrust(this);
     if (this.#limit !== undefined && keeper.now() >= this.#limit.until) this.expire();
   }
 
   /** Has this called when the lock is lost before it was released, after its signal is aborted. */
-  onLoss(told: Told): void {
-    this.#told = told;
+  onLoss(listener: LossListener): void {
+    this.#lossListener = listener;
   }
 
   /** It begins now, and is lost after so long. */
@@ -265,10 +265,10 @@ export class Use implements AcquiredLock {
     this.#limit?.timer.cancel();
   }
 
-  tellLoss(): void {
+  notifyLoss(): void {
     if (this.loss === undefined) return;
     this.#controller?.abort(this.loss);
-    this.#told?.(this.loss);
+    this.#lossListener?.(this.loss);
   }
 
   moveTo(claim: Claim): void {
@@ -277,7 +277,7 @@ export class Use implements AcquiredLock {
 
   /** Of several that are lost together each is over before one is told: whoever looks at another then is told at once. */
   #check(): void {
-    this.lookAtClock();
+    this.checkExpiry();
     if (this.loss !== undefined) this.#controller?.abort(this.loss);
   }
 }

@@ -19,34 +19,34 @@ import {
   type TokenBlock,
 } from "../machine/messages.ts";
 import type { LockCache } from "./cache/lock-cache.ts";
-import { Claim, type ClaimKeeper, type ClaimWaiter, type Use } from "./claim.ts";
-import type { ClaimBook } from "./claim-table.ts";
-import type { Outbox } from "./command-queue.ts";
+import { Claim, type ClaimOwner, type ClaimWaiter, type Use } from "./claim.ts";
+import type { ClaimTable } from "./claim-table.ts";
+import type { CommandQueue } from "./command-queue.ts";
 import { closedError, type LossReason, lossOf, refusalOf } from "./errors.ts";
-import { Patience } from "./inquiry-timeouts.ts";
-import type { GroupTerms, Terms, Wish } from "./options.ts";
-import { type ClaimContext, endUses, type Returns } from "./releases.ts";
+import { InquiryTimeouts } from "./inquiry-timeouts.ts";
+import type { CommonOptions, GroupSpec, LockSpec } from "./options.ts";
+import { type ClaimContext, endUses, type Releases } from "./releases.ts";
 
-export class Claims implements ClaimKeeper {
+export class Claims implements ClaimOwner {
   readonly #core: ClientCore;
   readonly #owner: string;
-  readonly #outbox: Outbox;
-  readonly #book: ClaimBook;
-  readonly #returns: Returns;
+  readonly #commands: CommandQueue;
+  readonly #table: ClaimTable;
+  readonly #releases: Releases;
   readonly #cache: LockCache;
-  readonly #patience: Patience;
+  readonly #inquiryTimeouts: InquiryTimeouts;
   readonly #onAnswer: () => void;
   readonly #undo: readonly (() => void)[];
 
   /** `onAnswer` is called when more is known about a request, so that the requests behind it may go on. */
-  constructor({ core, owner, book, outbox, returns }: ClaimContext, cache: LockCache, onAnswer: () => void) {
+  constructor({ core, owner, table, commands, releases }: ClaimContext, cache: LockCache, onAnswer: () => void) {
     this.#core = core;
     this.#owner = owner;
-    this.#book = book;
-    this.#outbox = outbox;
-    this.#returns = returns;
+    this.#table = table;
+    this.#commands = commands;
+    this.#releases = releases;
     this.#cache = cache;
-    this.#patience = new Patience(core.environment);
+    this.#inquiryTimeouts = new InquiryTimeouts(core.environment);
     this.#onAnswer = onAnswer;
     this.#undo = [
       core.onSession((change) => this.#onSession(change)),
@@ -61,43 +61,43 @@ export class Claims implements ClaimKeeper {
   }
 
   get hasUnanswered(): boolean {
-    return this.#book.hasUnanswered;
+    return this.#table.hasUnanswered;
   }
 
   /** Whether a claim of somebody who asked before this place is not answered yet. */
-  hasUnansweredBefore(place: number): boolean {
-    return this.#book.hasUnansweredBefore(place);
+  hasUnansweredBefore(position: number): boolean {
+    return this.#table.hasUnansweredBefore(position);
   }
 
   /** Whether the cluster has said nothing yet to somebody who asked before this place. */
-  hasUnheardBefore(place: number): boolean {
-    return this.#book.hasUnheardBefore(place);
+  hasUnrepliedBefore(position: number): boolean {
+    return this.#table.hasUnrepliedBefore(position);
   }
 
   /** Somebody in this place can go on when it is known of all who asked before whether they wait for a use of their locks. */
-  inquire(place: number): void {
-    for (const claim of this.#book.takeOpenBefore(place)) {
+  inquire(position: number): void {
+    for (const claim of this.#table.takeOpenBefore(position)) {
       const { session, name, xid } = claim;
-      const asked = this.#outbox.post(session, "inquire", { name, xid }, () => claim.state === "acquiring");
-      this.#patience.begin(claim, asked, () => this.#answered(claim));
+      const asked = this.#commands.post(session, "inquire", { name, xid }, () => claim.state === "acquiring");
+      this.#inquiryTimeouts.begin(claim, asked, () => this.#answered(claim));
     }
   }
 
   /** Tells whether the cluster has still to answer something of what it was told before this moment. */
   backlog(): () => boolean {
-    return this.#outbox.backlog();
+    return this.#commands.backlog();
   }
 
   /** Asks the cluster for a lock; only while there is a session. */
-  open(session: SessionId, terms: Terms, ageMs: number, waiter: ClaimWaiter): Claim {
+  open(session: SessionId, spec: LockSpec, ageMs: number, waiter: ClaimWaiter): Claim {
     this.#makeRoom(1);
-    const claim = this.#ask(session, terms.name, terms, waiter);
-    const { name, mode, how, permits, lockDelayMs, owner = this.#owner } = terms;
-    const keep = permits === 0 && this.#cache.mayKeep([name], terms);
+    const claim = this.#ask(session, spec.name, spec, waiter);
+    const { name, mode, how, permits, lockDelayMs, owner = this.#owner } = spec;
+    const keep = permits === 0 && this.#cache.mayCache([name], spec);
     let input: Acquisition = { name, xid: claim.xid, mode, owner, how, ageMs, keep };
     if (lockDelayMs > 0) input = { ...input, delayMs: lockDelayMs };
     if (permits > 0) input = { ...input, permits };
-    this.#outbox
+    this.#commands
       .post(session, "acquire", input, () => claim.state === "acquiring")
       .then(
         (reply) => this.#onReply(claim, reply),
@@ -107,14 +107,14 @@ export class Claims implements ClaimKeeper {
   }
 
   /** Asks for several locks at once. */
-  openAll(session: SessionId, terms: GroupTerms, ageMs: number, waiters: readonly ClaimWaiter[]): Claim[] {
-    const { names, mode, how, lockDelayMs, owner = this.#owner } = terms;
+  openAll(session: SessionId, spec: GroupSpec, ageMs: number, waiters: readonly ClaimWaiter[]): Claim[] {
+    const { names, mode, how, lockDelayMs, owner = this.#owner } = spec;
     this.#makeRoom(names.length);
-    const claims = waiters.map((waiter, index) => this.#ask(session, names[index] as string, terms, waiter));
-    const keep = this.#cache.mayKeep(names, terms);
+    const claims = waiters.map((waiter, index) => this.#ask(session, names[index] as string, spec, waiter));
+    const keep = this.#cache.mayCache(names, spec);
     let input: GroupAcquisition = { names, xid: claims[0]!.xid, mode, owner, how, ageMs, keep };
     if (lockDelayMs > 0) input = { ...input, delayMs: lockDelayMs };
-    this.#outbox
+    this.#commands
       .post(session, "acquireAll", input, () => claims.some(({ state }) => state === "acquiring"))
       .then(
         (reply) => this.#onGroupReply(claims, reply),
@@ -127,14 +127,14 @@ export class Claims implements ClaimKeeper {
 
   /** What is only kept must not be why the cluster refuses a request: it goes back before. */
   #makeRoom(count: number): void {
-    while (this.#book.size + count > MAX_REQUESTS_PER_SESSION && this.#cache.evict());
+    while (this.#table.size + count > MAX_REQUESTS_PER_SESSION && this.#cache.evict());
   }
 
-  #ask(session: SessionId, name: string, { mode }: Wish, waiter: ClaimWaiter): Claim {
-    const claim = new Claim(this, name, mode, session, this.#book.nextXid(), "acquiring");
+  #ask(session: SessionId, name: string, { mode }: CommonOptions, waiter: ClaimWaiter): Claim {
+    const claim = new Claim(this, name, mode, session, this.#table.nextXid(), "acquiring");
     claim.waiter = waiter;
-    claim.place = waiter.place;
-    this.#book.ask(claim);
+    claim.position = waiter.position;
+    this.#table.ask(claim);
     return claim;
   }
 
@@ -149,7 +149,7 @@ export class Claims implements ClaimKeeper {
   overdue(use: Use): void {
     if (use.isOver) return;
     use.end(lossOf(use.claim.name, use.token, "maxHoldMs"));
-    use.tellLoss();
+    use.notifyLoss();
     // Whoever was told may have closed the client.
     if (use.claim.uses.includes(use)) void this.#leave(use);
   }
@@ -160,9 +160,9 @@ export class Claims implements ClaimKeeper {
     const { uses } = claim;
     if (uses.length === 1) uses.pop();
     else uses.splice(uses.indexOf(use), 1);
-    if (claim.keeping !== undefined) this.#cache.freed(claim.keeping);
+    if (claim.cacheEntry !== undefined) this.#cache.freed(claim.cacheEntry);
     else if (uses.length === 0) {
-      const returned = this.#returns.give(claim);
+      const returned = this.#releases.release(claim);
       this.#cache.released(claim.name, returned);
       return returned;
     }
@@ -171,13 +171,13 @@ export class Claims implements ClaimKeeper {
 
   /** Resolves when all of this lock that is on its way back now is back, or its session over. */
   returned(name: string): Promise<void> {
-    return this.#returns.arrived(name);
+    return this.#releases.arrived(name);
   }
 
   /** Gives up a claim that is waited for. */
   letGo(claim: Claim): void {
     if (claim.state !== "acquiring") return;
-    void this.#returns.give(claim);
+    void this.#releases.release(claim);
     this.#answered(claim);
   }
 
@@ -208,8 +208,8 @@ export class Claims implements ClaimKeeper {
   /** The client is closing: nobody may rely on any claim from here on. */
   close(): void {
     for (const undo of this.#undo) undo();
-    this.#endAll(this.#book.all(), "closed");
-    this.#outbox.close();
+    this.#endAll(this.#table.all(), "closed");
+    this.#commands.close();
   }
 
   #onReply(claim: Claim, reply: unknown): void {
@@ -224,7 +224,7 @@ export class Claims implements ClaimKeeper {
     else if (output.status === "unavailable") this.#decline(claim);
     else if (!output.isOpen) this.#answered(claim);
     else {
-      this.#book.open(claim);
+      this.#table.open(claim);
       this.#onAnswer();
     }
   }
@@ -248,7 +248,7 @@ export class Claims implements ClaimKeeper {
       return;
     }
     const { waiter } = claim;
-    this.#book.forget(claim);
+    this.#table.forget(claim);
     waiter?.again();
     this.#answered(claim);
   }
@@ -256,14 +256,14 @@ export class Claims implements ClaimKeeper {
   #fail(claim: Claim, error: unknown): void {
     const { waiter } = claim;
     // Whatever was refused, a claim that nobody waits for must not come to hold the lock.
-    void this.#returns.give(claim);
+    void this.#releases.release(claim);
     waiter?.failed(error);
     this.#answered(claim);
   }
 
   #decline(claim: Claim): void {
     const { waiter } = claim;
-    this.#book.forget(claim);
+    this.#table.forget(claim);
     waiter?.unavailable();
     this.#answered(claim);
   }
@@ -275,7 +275,7 @@ export class Claims implements ClaimKeeper {
     if (claim.state !== "acquiring") return;
     if (!trusted) {
       // The news is older than the session's trust: it may be somebody else's by now.
-      void this.#returns.give(claim);
+      void this.#releases.release(claim);
       waiter?.again();
       this.#answered(claim);
       return;
@@ -284,7 +284,7 @@ export class Claims implements ClaimKeeper {
     claim.token = token;
     claim.block = token;
     claim.keep = keep;
-    this.#book.acquired(claim);
+    this.#table.acquired(claim);
     const use = claim.addUse(claim.mode, this.#core.environment.now());
     const isWanted = this.#cache.granted(claim);
     waiter?.granted(use);
@@ -296,19 +296,19 @@ export class Claims implements ClaimKeeper {
     const parsed = v.safeParse(noticeSchema, value);
     if (!parsed.success) return;
     const notice = parsed.output;
-    const claim = this.#book.get(notice.xid);
+    const claim = this.#table.get(notice.xid);
     // Notices repeat and come late: one about a claim that was let go, or of an earlier session, finds none, for a
     // client never uses an xid again.
     if (claim === undefined || claim.name !== notice.name || claim.session !== session) {
       // This one stays outstanding until its client says that it has heard it.
-      if (notice.type === "declined" && claim === undefined) this.#returns.receipt(session, notice);
+      if (notice.type === "declined" && claim === undefined) this.#releases.acknowledge(session, notice);
     } else if (notice.type === "stolen") this.#onStolen(claim, notice);
     else if (notice.type === "revoke") this.#cache.revoked(claim, notice);
     else if (notice.type === "granted") this.#grant(claim, notice);
     else if (notice.type === "waiting") this.#answered(claim);
     else if (claim.state === "acquiring") {
       this.#decline(claim);
-      this.#returns.receipt(session, notice);
+      this.#releases.acknowledge(session, notice);
     }
   }
 
@@ -317,8 +317,8 @@ export class Claims implements ClaimKeeper {
     if (claim.state === "acquiring") this.#grant(claim, { token, keep: 0 });
     if (claim.token !== token) return;
     if (claim.state === "releasing") {
-      this.#book.forget(claim);
-      this.#returns.receipt(claim.session, claim);
+      this.#table.forget(claim);
+      this.#releases.acknowledge(claim.session, claim);
       this.#cache.endSettled(claim);
     } else this.#lose(claim, "stolen");
   }
@@ -327,27 +327,27 @@ export class Claims implements ClaimKeeper {
   #lose(claim: Claim, reason: LossReason): void {
     // The cluster is not told any more what it is used for.
     claim.keep = 0;
-    if (claim.keeping !== undefined) this.#cache.withdraw(claim.keeping);
+    if (claim.cacheEntry !== undefined) this.#cache.withdraw(claim.cacheEntry);
     // Its return is also the receipt of a steal: the cluster repeats the notice until then.
-    if (claim.state === "locked" || claim.state === "free") void this.#returns.give(claim);
+    if (claim.state === "locked" || claim.state === "free") void this.#releases.release(claim);
     endUses([claim], reason);
   }
 
   #onSession(change: SessionChange): void {
     if (change.type !== "lost") return;
     this.#endAll(
-      this.#book.all().filter(({ session }) => session === change.id),
+      this.#table.all().filter(({ session }) => session === change.id),
       "session",
     );
-    this.#outbox.endSession(change.id);
+    this.#commands.endSession(change.id);
   }
 
   /** Locks are lost first, all of them before anyone is told; then those that wait are sent to claim anew. */
   #endAll(claims: readonly Claim[], reason: LossReason): void {
     const waiting = claims.flatMap(({ waiter }) => waiter ?? []);
     for (const claim of claims) {
-      this.#book.forget(claim);
-      this.#book.answered(claim);
+      this.#table.forget(claim);
+      this.#table.answered(claim);
     }
     for (const waiter of this.#cache.clear()) waiting.push(waiter);
     endUses(claims, reason);
@@ -360,6 +360,6 @@ export class Claims implements ClaimKeeper {
 
   /** To be called after the request's own waiter was told. */
   #answered(claim: Claim): void {
-    if (this.#book.answered(claim)) this.#onAnswer();
+    if (this.#table.answered(claim)) this.#onAnswer();
   }
 }

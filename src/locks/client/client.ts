@@ -4,31 +4,31 @@
  */
 import type { ClientCore } from "../../client/contract.ts";
 import { CachedLocks } from "./cache/cached-locks.ts";
-import { callingUnder, type Ending, endingOfThief, requested } from "./callback.ts";
+import { callingUnder, type Ending, endingAfterSteal, requested } from "./callback.ts";
 import type { Use } from "./claim.ts";
-import { ClaimBook } from "./claim-table.ts";
+import { ClaimTable } from "./claim-table.ts";
 import { Claims } from "./claims.ts";
-import { Outbox } from "./command-queue.ts";
+import { CommandQueue } from "./command-queue.ts";
 import { closedError, isOfEndedSession } from "./errors.ts";
 import { GroupRequest } from "./group.ts";
 import { HeldLocks } from "./held-locks.ts";
 import {
   type LockClientOptions,
+  type LockSpec,
   readCallback,
   readClientOptions,
-  readGroupTerms,
-  readPermitTerms,
+  readGroupSpec,
+  readLockSpec,
+  readPermitSpec,
   readQueryOptions,
   readSemaphore,
-  readTerms,
   refuseUnknownOptions,
-  type Terms,
   warnOfUnknownOptions,
 } from "./options.ts";
 import { querySnapshot } from "./query.ts";
-import { Returns } from "./releases.ts";
-import { type Desk, LockRequest, type Outcome } from "./request.ts";
-import { Line } from "./scheduler.ts";
+import { Releases } from "./releases.ts";
+import { LockRequest, type Outcome, type RequestContext } from "./request.ts";
+import { Scheduler } from "./scheduler.ts";
 import { Semaphore } from "./semaphore.ts";
 import type {
   AcquiredLock,
@@ -71,19 +71,19 @@ let endWaitsIn: (locks: LockClient) => void;
 export class LockClient {
   static {
     returnedIn = (locks, name) => {
-      const { cache, claims } = locks.#desk;
+      const { cache, claims } = locks.#context;
       cache.withdrawAll([name]);
       return claims.returned(name);
     };
     endWaitsIn = (locks) => {
-      const { cache, line } = locks.#desk;
-      line.close();
+      const { cache, scheduler } = locks.#context;
+      scheduler.close();
       for (const request of cache.clear()) request.failed(closedError());
     };
   }
 
   readonly #core: ClientCore;
-  readonly #desk: Desk;
+  readonly #context: RequestContext;
   #closed: Promise<void> | undefined;
 
   /**
@@ -93,13 +93,13 @@ export class LockClient {
   constructor(core: ClientCore, options: LockClientOptions = {}) {
     const { owner, cache: limits } = readClientOptions(options);
     this.#core = core;
-    const book = new ClaimBook();
-    const outbox = new Outbox(core);
-    const context = { core, owner, book, outbox, returns: new Returns(book, outbox) };
+    const table = new ClaimTable();
+    const commands = new CommandQueue(core);
+    const context = { core, owner, table, commands, releases: new Releases(table, commands) };
     const cache = new CachedLocks(context, limits);
-    const claims: Claims = new Claims(context, cache, () => line.answered());
-    const line = new Line(core, claims, cache);
-    this.#desk = { environment: core.environment, claims, cache, line };
+    const claims: Claims = new Claims(context, cache, () => scheduler.answered());
+    const scheduler = new Scheduler(core, claims, cache);
+    this.#context = { environment: core.environment, claims, cache, scheduler };
   }
 
   /**
@@ -144,7 +144,7 @@ export class LockClient {
     // As in Web IDL the number of arguments decides what they are, not their types.
     const isBare = rest.length === 0;
     const callback = (isBare ? options : rest[0]) as LockCallback<T, Lock | null>;
-    const read = (): Terms => readTerms(name, isBare ? undefined : options, () => readCallback(callback));
+    const read = (): LockSpec => readLockSpec(name, isBare ? undefined : options, () => readCallback(callback));
     try {
       if (!isBare) warnOfUnknownOptions(options);
       return this.#request(callback, read);
@@ -217,7 +217,7 @@ export class LockClient {
     return requested((ending) => {
       const run = readCallback(callback) as LockCallback<T, LockGroup | null>;
       refuseUnknownOptions(given, "requestAll");
-      const granted = callingUnder<T, HeldLocks>(run, this.#desk.environment, ending);
+      const granted = callingUnder<T, HeldLocks>(run, this.#context.environment, ending);
       this.#takeAll(names, given, { granted, failed: this.#failing(ending), isCallback: true });
     });
   }
@@ -262,11 +262,11 @@ export class LockClient {
     const which = readSemaphore(name, permits);
     return new Semaphore(
       {
-        acquire: (options) => this.#acquire(() => readPermitTerms(which, options)),
+        acquire: (options) => this.#acquire(() => readPermitSpec(which, options)),
         request: (options, callback) =>
           this.#request(callback, () => {
             readCallback(callback);
-            return readPermitTerms(which, options);
+            return readPermitSpec(which, options);
           }),
       },
       `${name}`,
@@ -290,12 +290,12 @@ export class LockClient {
    * @throws {ViewstampError} `Timeout`, `Closed`, `Unauthorized`, `Forbidden`, `InvalidOptions`
    */
   async query(options?: LockQueryOptions): Promise<LockSnapshot> {
-    const { cache, line } = this.#desk;
+    const { cache, scheduler } = this.#context;
     return await querySnapshot(this.#core, readQueryOptions(options), {
       // What is free and asked for has its user before the answer comes.
-      tellUses: (isMeant) =>
-        cache.tellUses(isMeant).filter(({ name, requests }) => requests.length > 0 || !line.isWanted([name])),
-      backlog: () => line.backlog(),
+      reportUses: (isSelected) =>
+        cache.reportUses(isSelected).filter(({ name, requests }) => requests.length > 0 || !scheduler.isWanted([name])),
+      backlog: () => scheduler.backlog(),
     });
   }
 
@@ -314,8 +314,8 @@ export class LockClient {
   }
 
   #close(): Promise<void> {
-    this.#desk.line.close();
-    this.#desk.claims.close();
+    this.#context.scheduler.close();
+    this.#context.claims.close();
     return this.#core.close();
   }
 
@@ -324,92 +324,92 @@ export class LockClient {
    * is made on this way that is not needed, closures least of all: half of its cost would be the collecting of garbage.
    */
   #takePlain(name: unknown): Use | undefined {
-    return typeof name === "string" ? this.#desk.line.take(name, "exclusive", false) : undefined;
+    return typeof name === "string" ? this.#context.scheduler.take(name, "exclusive", false) : undefined;
   }
 
   #acquireAs(name: unknown, options: unknown): Promise<AcquiredLock | null> {
     return this.#acquire(() => {
       refuseUnknownOptions(options, "acquire");
-      return readTerms(name, options);
+      return readLockSpec(name, options);
     });
   }
 
   /** `read` refuses before anything is asked for. */
-  #request<T>(run: LockCallback<T, Lock | null>, read: () => Terms): Promise<Awaited<T>> {
+  #request<T>(run: LockCallback<T, Lock | null>, read: () => LockSpec): Promise<Awaited<T>> {
     return requested((ending) => {
-      const terms = read();
-      const use = this.#take(terms, true);
-      const { environment } = this.#desk;
-      const told = terms.how === "steal" ? endingOfThief(environment, ending) : ending;
-      const granted = callingUnder<T, Use>(run, environment, told);
-      this.#give(use, terms, { granted, failed: this.#failing(ending), isCallback: true });
+      const spec = read();
+      const use = this.#take(spec, true);
+      const { environment } = this.#context;
+      const outcome = spec.how === "steal" ? endingAfterSteal(environment, ending) : ending;
+      const granted = callingUnder<T, Use>(run, environment, outcome);
+      this.#give(use, spec, { granted, failed: this.#failing(ending), isCallback: true });
     });
   }
 
   /** That the client was closed is what its owner wanted. */
-  #failing({ reject, excuse }: Pick<Ending<never>, "reject" | "excuse">): (error: unknown) => void {
+  #failing({ reject, markHandled }: Pick<Ending<never>, "reject" | "markHandled">): (error: unknown) => void {
     return (error) => {
-      if (this.#desk.line.isClosed) excuse();
+      if (this.#context.scheduler.isClosed) markHandled();
       reject(error);
     };
   }
 
-  #acquire(read: () => Terms): Promise<AcquiredLock | null> {
+  #acquire(read: () => LockSpec): Promise<AcquiredLock | null> {
     return new Promise((resolve, reject) => {
-      const terms = read();
-      const use = this.#take(terms, false);
+      const spec = read();
+      const use = this.#take(spec, false);
       if (use !== undefined) {
-        if (terms.maxHoldMs !== undefined) use.limit(terms.maxHoldMs);
+        if (spec.maxHoldMs !== undefined) use.limit(spec.maxHoldMs);
         resolve(use);
-      } else this.#give(use, terms, { granted: (later) => resolve(later ?? null), failed: reject, isCallback: false });
+      } else this.#give(use, spec, { granted: (later) => resolve(later ?? null), failed: reject, isCallback: false });
     });
   }
 
   #takeAll(names: readonly string[], options: unknown, { granted, failed, isCallback }: Outcome<HeldLocks>): void {
-    const terms = readGroupTerms(names, options);
+    const spec = readGroupSpec(names, options);
     if (this.#closed !== undefined) throw closedError();
-    const { names: wanted, ...wish } = terms;
+    const { names: wanted, ...common } = spec;
     const give = (uses?: readonly Use[]): void => granted(uses === undefined ? undefined : new HeldLocks(uses));
     if (wanted.length > 1) {
-      this.#desk.line.join(new GroupRequest(terms, this.#desk, { granted: give, failed, isCallback }));
+      this.#context.scheduler.join(new GroupRequest(spec, this.#context, { granted: give, failed, isCallback }));
       return;
     }
     // One alone can be waited for here, as any other lock that this client keeps.
-    const alone = { ...wish, name: wanted[0] as string, permits: 0 };
+    const alone = { ...common, name: wanted[0] as string, permits: 0 };
     const giveIt = (use: Use | undefined): void => give(use === undefined ? undefined : [use]);
     this.#give(this.#take(alone, isCallback), alone, { granted: giveIt, failed, isCallback });
   }
 
   /** A kept lock that it can have on the spot. */
-  #take(terms: Terms, isLate: boolean): Use | undefined {
+  #take(spec: LockSpec, isLate: boolean): Use | undefined {
     if (this.#closed !== undefined) throw closedError();
-    return isPlain(terms) ? this.#desk.line.take(terms.name, terms.mode, isLate) : undefined;
+    return isPlain(spec) ? this.#context.scheduler.take(spec.name, spec.mode, isLate) : undefined;
   }
 
   /** Hands over what it could take on the spot, or waits. */
-  #give(use: Use | undefined, terms: Terms, outcome: Outcome): void {
-    const { line, environment } = this.#desk;
+  #give(use: Use | undefined, spec: LockSpec, outcome: Outcome): void {
+    const { scheduler, environment } = this.#context;
     if (use === undefined) {
-      line.join(new LockRequest(terms, this.#desk, outcome));
+      scheduler.join(new LockRequest(spec, this.#context, outcome));
       return;
     }
-    const place = line.newPlace();
+    const position = scheduler.nextPosition();
     const since = environment.now();
-    line.handOver(outcome.isCallback, [use], () => {
+    scheduler.handOver(outcome.isCallback, [use], () => {
       if (!(outcome.isCallback && isOfEndedSession(use.loss))) {
-        if (terms.maxHoldMs !== undefined) use.limit(terms.maxHoldMs);
+        if (spec.maxHoldMs !== undefined) use.limit(spec.maxHoldMs);
         return outcome.granted(use);
       }
       // It has had nothing.
-      const request = new LockRequest(terms, this.#desk, outcome, since);
-      request.place = place;
-      line.joinAgain(request);
+      const request = new LockRequest(spec, this.#context, outcome, since);
+      request.position = position;
+      scheduler.joinAgain(request);
     });
   }
 }
 
 /** Whether it can have a kept lock on the spot. */
-function isPlain({ how, signal, permits, lockDelayMs, owner }: Terms): boolean {
+function isPlain({ how, signal, permits, lockDelayMs, owner }: LockSpec): boolean {
   return how !== "steal" && signal === undefined && permits === 0 && lockDelayMs === 0 && owner === undefined;
 }
 

@@ -10,21 +10,21 @@ import type { Timer } from "../../protocol/environment.ts";
 import { type ErrorCode, ViewstampError } from "../../protocol/errors.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import { InOrder } from "./ordered-list.ts";
+import { OrderedList } from "./ordered-list.ts";
 
 type LockCommand = "acquire" | "acquireAll" | "cancel" | "inquire" | "refill" | "release" | "settle";
 
 /** Beyond this, commands wait here: the session's own bound is an error, and shared with its other calls. */
-const MOST_UNDER_WAY = 256;
+const MAX_IN_FLIGHT = 256;
 
 /** Trying again may help. All commands of the lock machine may be repeated in the session they were made for. */
-const passing: readonly ErrorCode[] = ["Busy", "NoQuorum", "Overloaded", "Timeout"];
+const TRANSIENT_CODES: readonly ErrorCode[] = ["Busy", "NoQuorum", "Overloaded", "Timeout"];
 
 /** Until these are done, or the session is over, nobody else can have the lock. */
-const returning: readonly LockCommand[] = ["cancel", "release", "settle"];
+const RELEASING_COMMANDS: readonly LockCommand[] = ["cancel", "release", "settle"];
 
-interface Post {
-  readonly place: number;
+interface Command {
+  readonly position: number;
   readonly session: SessionId;
   readonly command: LockCommand;
   readonly input: unknown;
@@ -33,13 +33,13 @@ interface Post {
   readonly reject: (error: unknown) => void;
 }
 
-export class Outbox {
+export class CommandQueue {
   readonly #core: ClientCore;
   readonly #backoff: Backoff;
   /** In the order of posting. */
-  #waiting: Post[] = [];
+  #waiting: Command[] = [];
   #posted = 0;
-  readonly #underWay: InOrder<Post> = new InOrder();
+  readonly #inFlight: OrderedList<Command> = new OrderedList();
   #pause: Timer | undefined;
 
   constructor(core: ClientCore) {
@@ -58,7 +58,7 @@ export class Outbox {
     isWanted: () => boolean = () => true,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ place: this.#posted++, session, command, input, isWanted, resolve, reject });
+      this.#waiting.push({ position: this.#posted++, session, command, input, isWanted, resolve, reject });
       this.#send();
     });
   }
@@ -66,7 +66,7 @@ export class Outbox {
   /** Tells, whenever it is asked, whether a command that was posted before this moment is still without an answer. */
   backlog(): () => boolean {
     const end = this.#posted;
-    return () => [...this.#underWay, ...this.#waiting].some(({ place }) => place < end);
+    return () => [...this.#inFlight, ...this.#waiting].some(({ position }) => position < end);
   }
 
   /** The session is over: its commands are answered so. */
@@ -84,7 +84,7 @@ export class Outbox {
   }
 
   #send(): void {
-    while (this.#pause === undefined && this.#underWay.size < MOST_UNDER_WAY) {
+    while (this.#pause === undefined && this.#inFlight.size < MAX_IN_FLIGHT) {
       const post = this.#waiting.shift();
       if (post === undefined) return;
       if (!post.isWanted()) continue;
@@ -94,19 +94,20 @@ export class Outbox {
     }
   }
 
-  #execute(post: Post): void {
-    this.#underWay.add(post);
+  #execute(post: Command): void {
+    this.#inFlight.add(post);
     const { session, command, input } = post;
     this.#core.execute("locks", command, input, { timeoutMs: MAX_TIMEOUT_MS, session }).then(
       (reply) => {
-        this.#underWay.remove(post);
+        this.#inFlight.remove(post);
         this.#backoff.reset();
         post.resolve(reply);
         this.#send();
       },
       (error: unknown) => {
-        this.#underWay.remove(post);
-        if (isPassing(error) || (returning.includes(post.command) && isRefusal(error))) this.#sendLater(post);
+        this.#inFlight.remove(post);
+        if (isTransient(error) || (RELEASING_COMMANDS.includes(post.command) && isRefusal(error)))
+          this.#sendLater(post);
         else post.reject(error);
         this.#send();
       },
@@ -114,8 +115,8 @@ export class Outbox {
   }
 
   /** Puts the post back where it was, and waits with all of them, so that their order is kept. */
-  #sendLater(post: Post): void {
-    const index = this.#waiting.findIndex((other) => other.place > post.place);
+  #sendLater(post: Command): void {
+    const index = this.#waiting.findIndex((other) => other.position > post.position);
     this.#waiting.splice(index === -1 ? this.#waiting.length : index, 0, post);
     if (this.#pause !== undefined) return;
     this.#backoff.tried();
@@ -127,8 +128,8 @@ export class Outbox {
 }
 
 /** Whether the same may succeed a little later. */
-export function isPassing(error: unknown): boolean {
-  return error instanceof ViewstampError && passing.includes(error.code);
+export function isTransient(error: unknown): boolean {
+  return error instanceof ViewstampError && TRANSIENT_CODES.includes(error.code);
 }
 
 /**

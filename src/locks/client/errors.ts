@@ -24,7 +24,7 @@ export function whyLost(loss: unknown): string | undefined {
 }
 
 export function lossOf(name: string, token: bigint, reason: LossReason): ViewstampError {
-  return new ViewstampError("LockLost", `${titled([name])} is lost: ${reasons[reason]}`, {
+  return new ViewstampError("LockLost", `${describeLocks([name])} is lost: ${reasons[reason]}`, {
     data: withJson({ reason, name: shownName(name), token }),
   });
 }
@@ -45,13 +45,13 @@ export function isClosed(loss: ViewstampError): boolean {
 }
 
 export function releasedError(name: string, token: bigint): ViewstampError {
-  return new ViewstampError("LockLost", `${titled([name])} is not held: it was released`, {
+  return new ViewstampError("LockLost", `${describeLocks([name])} is not held: it was released`, {
     data: withJson({ reason: "released", name: shownName(name), token }),
   });
 }
 
 /** What it is, for people: escaped, and not longer than they care to read. */
-export function titled(names: readonly string[]): string {
+export function describeLocks(names: readonly string[]): string {
   const [name = "", ...others] = names;
   if (others.length > 0) return `one of the locks ${quoted(name)} … (${names.length})`;
   return semaphoreIn(name) === undefined ? `the lock ${quoted(name)}` : `the semaphore ${quoted(shownName(name))}`;
@@ -63,14 +63,14 @@ export function quoted(name: string): string {
 
 /** What the Web Locks API rejects with when a lock is stolen. */
 export function stolenError(name: string): DOMException {
-  return new DOMException(`${titled([name])} was stolen by another request`, "AbortError");
+  return new DOMException(`${describeLocks([name])} was stolen by another request`, "AbortError");
 }
 
 export function closedError(): ViewstampError {
   return new ViewstampError("Closed", "the lock client is closed; call connectLocks() to create a new one");
 }
 
-export function crowdedError(cause?: MachineError): ViewstampError {
+export function tooManyRequestsError(cause?: MachineError): ViewstampError {
   const { limit = MAX_REQUESTS_PER_SESSION } = (cause?.data ?? {}) as { readonly limit?: number };
   // The machine uses one code for two limits.
   const text =
@@ -83,13 +83,13 @@ export function crowdedError(cause?: MachineError): ViewstampError {
 /** What a lock request is refused with, for those who asked. */
 export function refusalOf(error: unknown, name: string): unknown {
   if (!(error instanceof MachineError)) return error;
-  if (error.code === "TooManyRequests") return crowdedError(error);
+  if (error.code === "TooManyRequests") return tooManyRequestsError(error);
   return error.code === "OtherPermits" ? permitsError(error, name) : error;
 }
 
 function permitsError(cause: MachineError, name: string): ViewstampError {
   const { permits } = cause.data as { readonly permits: number };
-  const text = `${titled([name])} is in use with ${permits} permits; all clients must use that number while any permit is held or requested`;
+  const text = `${describeLocks([name])} is in use with ${permits} permits; all clients must use that number while any permit is held or requested`;
   return new ViewstampError("InvalidOptions", text, { cause, data: { name: shownName(name), permits } });
 }
 

@@ -5,52 +5,52 @@
  */
 import type { SessionId } from "../../protocol/session.ts";
 import type { Claim, ClaimWaiter, Use } from "./claim.ts";
-import type { GroupTerms } from "./options.ts";
-import { type Desk, LineRequest, type Outcome, releaseAll } from "./request.ts";
+import type { GroupSpec } from "./options.ts";
+import { type Outcome, type RequestContext, releaseAll, ScheduledRequest } from "./request.ts";
 
-export class GroupRequest extends LineRequest {
-  readonly #terms: GroupTerms;
+export class GroupRequest extends ScheduledRequest {
+  readonly #spec: GroupSpec;
   readonly #outcome: Outcome<readonly Use[]>;
   #attempt: Attempt | undefined;
 
-  constructor(terms: GroupTerms, desk: Desk, outcome: Outcome<readonly Use[]>) {
-    super(terms, desk, outcome.isCallback);
-    this.#terms = terms;
+  constructor(spec: GroupSpec, context: RequestContext, outcome: Outcome<readonly Use[]>) {
+    super(spec, context, outcome.isCallback);
+    this.#spec = spec;
     this.#outcome = outcome;
   }
 
   get names(): readonly string[] {
-    return this.#terms.names;
+    return this.#spec.names;
   }
 
-  protected get how(): GroupTerms["how"] {
-    return this.#terms.how;
+  protected get how(): GroupSpec["how"] {
+    return this.#spec.how;
   }
 
   /** Only what it can have at once: whoever waits for several locks holds none of them meanwhile. */
   isDecidedHere(): boolean {
-    const { cache } = this.desk;
-    if (cache.areFree(this.#terms)) return true;
+    const { cache } = this.context;
+    if (cache.areFree(this.#spec)) return true;
     cache.withdrawAll(this.names);
     return false;
   }
 
   decideHere(): void {
-    const uses = this.desk.cache.takeAll(this.#terms);
-    if (uses === undefined) this.desk.line.rejoin(this);
+    const uses = this.context.cache.takeAll(this.#spec);
+    if (uses === undefined) this.context.scheduler.rejoin(this);
     else this.#granted(uses);
   }
 
   claim(session: SessionId): void {
     if (this.isOver) return;
-    const attempt = new Attempt(this.names.length, this.place, {
+    const attempt = new Attempt(this.names.length, this.position, {
       granted: (uses) => this.#granted(uses),
       unavailable: () => this.unavailable(),
       failed: (error) => this.#failed(attempt, error),
       again: () => this.#again(attempt),
     });
     this.#attempt = attempt;
-    attempt.claims = this.desk.claims.openAll(session, this.#terms, this.ageMs, attempt.waiters);
+    attempt.claims = this.context.claims.openAll(session, this.#spec, this.ageMs, attempt.waiters);
   }
 
   failed(error: unknown): void {
@@ -58,7 +58,7 @@ export class GroupRequest extends LineRequest {
     this.#outcome.failed(error);
   }
 
-  protected tellUnavailable(): void {
+  protected reportUnavailable(): void {
     this.#outcome.granted(undefined);
   }
 
@@ -77,14 +77,14 @@ export class GroupRequest extends LineRequest {
 
   #again(attempt: Attempt): void {
     this.#letGoOf(attempt);
-    this.desk.line.rejoin(this);
+    this.context.scheduler.rejoin(this);
   }
 
   #letGoOf(attempt: Attempt | undefined): void {
     if (attempt === undefined) return;
     this.#attempt = undefined;
     attempt.isOver = true;
-    for (const claim of attempt.claims) this.desk.claims.letGo(claim);
+    for (const claim of attempt.claims) this.context.claims.letGo(claim);
     releaseAll(attempt.uses);
   }
 }
@@ -105,15 +105,15 @@ class Attempt {
   isOver = false;
   readonly #outcome: AttemptOutcome;
 
-  constructor(size: number, place: number, outcome: AttemptOutcome) {
+  constructor(size: number, position: number, outcome: AttemptOutcome) {
     this.#outcome = outcome;
     this.uses = Array.from({ length: size });
-    this.waiters = Array.from({ length: size }, (_, index) => this.#waiter(index, place));
+    this.waiters = Array.from({ length: size }, (_, index) => this.#waiter(index, position));
   }
 
-  #waiter(index: number, place: number): ClaimWaiter {
+  #waiter(index: number, position: number): ClaimWaiter {
     return {
-      place,
+      position,
       granted: (use) => this.#granted(index, use),
       unavailable: () => this.#end(() => this.#outcome.unavailable()),
       failed: (error) => this.#end(() => this.#outcome.failed(error)),
@@ -129,9 +129,9 @@ class Attempt {
     if (uses.length === this.uses.length) this.#end(() => this.#outcome.granted(uses));
   }
 
-  #end(tell: () => void): void {
+  #end(deliver: () => void): void {
     if (this.isOver) return;
     this.isOver = true;
-    tell();
+    deliver();
   }
 }

@@ -6,23 +6,23 @@
 import { type CheckedController, checkedController } from "../../client/checked-signal.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { Use } from "./claim.ts";
-import { showFacts } from "./inspect.ts";
+import { showFields } from "./inspect.ts";
 import type { AcquiredLocks, Lock } from "./types.ts";
 
 /** Of locks that were released, one that was stolen before: the news may come with the answer only. */
-export function robbedOf(held: AcquiredLocks): string | undefined {
-  return held instanceof HeldLocks ? held.robbed : undefined;
+export function stolenNameOf(held: AcquiredLocks): string | undefined {
+  return held instanceof HeldLocks ? held.stolenName : undefined;
 }
 
 /** Held as long as each of them is. */
 export class HeldLocks implements AcquiredLocks {
   static {
-    showFacts(HeldLocks, ({ locks }) => ({ locks }));
+    showFields(HeldLocks, ({ locks }) => ({ locks }));
   }
 
   readonly #uses: readonly Use[];
   #controller: CheckedController | undefined;
-  #told: ((loss: ViewstampError) => void) | undefined;
+  #lossListener: ((loss: ViewstampError) => void) | undefined;
 
   constructor(uses: readonly Use[]) {
     this.#uses = uses;
@@ -52,8 +52,8 @@ export class HeldLocks implements AcquiredLocks {
     return this.#uses.find(({ loss }) => loss !== undefined)?.loss;
   }
 
-  get robbed(): string | undefined {
-    return this.#uses.find(({ robbed }) => robbed !== undefined)?.robbed;
+  get stolenName(): string | undefined {
+    return this.#uses.find(({ stolenName }) => stolenName !== undefined)?.stolenName;
   }
 
   get(name: string): Lock | undefined {
@@ -76,8 +76,8 @@ export class HeldLocks implements AcquiredLocks {
   }
 
   /** Finds out whether one is lost. */
-  lookAtClock(): void {
-    for (const use of this.#uses) use.lookAtClock();
+  checkExpiry(): void {
+    for (const use of this.#uses) use.checkExpiry();
   }
 
   /** Releases all of them; a promise if others cannot have one at once. */
@@ -87,18 +87,18 @@ export class HeldLocks implements AcquiredLocks {
   }
 
   /** Has this called when the first of them is lost before it was released. */
-  onLoss(told: (loss: ViewstampError) => void): void {
-    this.#told = told;
+  onLoss(listener: (loss: ViewstampError) => void): void {
+    this.#lossListener = listener;
   }
 
   #check(): void {
-    this.lookAtClock();
+    this.checkExpiry();
     if (this.loss !== undefined) this.#controller?.abort(this.loss);
   }
 
   #lost(loss: ViewstampError): void {
     this.#controller?.abort(loss);
-    this.#told?.(loss);
+    this.#lossListener?.(loss);
     // They have one limit: whoever hears that it is over finds none of them in use any more.
     if (loss.data["reason"] === "maxHoldMs") for (const use of this.#uses) use.expire();
   }

@@ -9,14 +9,14 @@ import type { Claim } from "./claim.ts";
 const ANSWER_MS = 1000;
 
 /** Then he may keep more, and what this client asks for besides is not to stand still for each: for so long others have less time. */
-const DOUBT_MS = 10_000;
+const SHORTENED_FOR_MS = 10_000;
 
 /** But so long at least after the cluster has passed the question on, and twice what that took: the answer comes the same way. */
-const LEAST_MS = 20;
+const MIN_ANSWER_MS = 20;
 
-export class Patience {
+export class InquiryTimeouts {
   readonly #environment: Environment;
-  #doubtsUntil = 0;
+  #shortenedUntil = 0;
 
   constructor(environment: Environment) {
     this.#environment = environment;
@@ -25,18 +25,18 @@ export class Patience {
   /** Calls back when `claim` is not to be waited for any longer; `isOpen` resolves to `true` once others are asked, and may answer. */
   begin(claim: Claim, isOpen: Promise<unknown>, end: () => void): void {
     const since = this.#environment.now();
-    claim.patience = this.#environment.setTimer(ANSWER_MS, () => {
-      this.#doubtsUntil = this.#environment.now() + DOUBT_MS;
+    claim.inquiryTimer = this.#environment.setTimer(ANSWER_MS, () => {
+      this.#shortenedUntil = this.#environment.now() + SHORTENED_FOR_MS;
       end();
     });
     isOpen.then((answer) => {
       if (answer !== true) return end();
       const now = this.#environment.now();
-      if (now >= this.#doubtsUntil || claim.state !== "acquiring") return;
+      if (now >= this.#shortenedUntil || claim.state !== "acquiring") return;
       const took = now - since;
-      const ms = Math.min(Math.max(LEAST_MS, 2 * took), ANSWER_MS - took);
-      claim.patience?.cancel();
-      claim.patience = this.#environment.setTimer(Math.max(0, ms), end);
+      const ms = Math.min(Math.max(MIN_ANSWER_MS, 2 * took), ANSWER_MS - took);
+      claim.inquiryTimer?.cancel();
+      claim.inquiryTimer = this.#environment.setTimer(Math.max(0, ms), end);
     }, end);
   }
 }

@@ -7,16 +7,16 @@
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 
 /** `console.log` and `JSON.stringify` show these facts; the second refuses a bigint, which is a string there. */
-export function showFacts<T extends object>(type: { readonly prototype: T }, factsOf: (shown: T) => object): void {
+export function showFields<T extends object>(type: { readonly prototype: T }, fieldsOf: (shown: T) => object): void {
   const show = (name: string | symbol, value: (this: T) => object): void => {
     Object.defineProperty(type.prototype, name, { value, configurable: true, writable: true });
   };
   show(INSPECT, function () {
-    return factsOf(this);
+    return fieldsOf(this);
   });
   show("toJSON", function () {
-    const facts = Object.entries(factsOf(this));
-    return Object.fromEntries(facts.map(([fact, value]) => [fact, typeof value === "bigint" ? String(value) : value]));
+    const fields = Object.entries(fieldsOf(this));
+    return Object.fromEntries(fields.map(([fact, value]) => [fact, typeof value === "bigint" ? String(value) : value]));
   });
 }
 

@@ -65,14 +65,14 @@ export interface CacheLimits {
 const MAX_CACHE_SIZE = 1_000_000;
 
 /** The same, checked and with its defaults. */
-export interface LockClientTerms {
+export interface LockClientSettings {
   readonly owner: string;
   /** `undefined`: nothing is kept. */
   readonly cache: CacheLimits | undefined;
 }
 
 /** @throws {ViewstampError} `InvalidOptions` */
-export function readClientOptions({ owner = "", cache = {} }: LockClientOptions): LockClientTerms {
+export function readClientOptions({ owner = "", cache = {} }: LockClientOptions): LockClientSettings {
   if (!isOwner(owner)) throw invalidOption("owner", ownerRule(owner));
   if (cache === false) return { owner, cache: undefined };
   checkOption(typeof cache === "object" && cache !== null, "cache", "false or an object", cache);
@@ -113,7 +113,7 @@ function lengthOrValue(value: unknown): string {
 }
 
 /** What is the same for requests of every kind. */
-export interface Wish {
+export interface CommonOptions {
   readonly mode: LockMode;
   readonly signal: AbortSignal | undefined;
   readonly timeoutMs: number | undefined;
@@ -124,7 +124,7 @@ export interface Wish {
 }
 
 /** A request's arguments, checked. */
-export interface Terms extends Wish {
+export interface LockSpec extends CommonOptions {
   /** As the cluster knows it. */
   readonly name: string;
   readonly how: Acquisition["how"];
@@ -133,7 +133,7 @@ export interface Terms extends Wish {
 }
 
 /** Those of a request for several locks. */
-export interface GroupTerms extends Wish {
+export interface GroupSpec extends CommonOptions {
   /** Each once. */
   readonly names: readonly string[];
   readonly how: GroupAcquisition["how"];
@@ -148,12 +148,12 @@ export interface GroupTerms extends Wish {
  * @throws {ViewstampError} `InvalidInput` for a name that is too long, which the standard does not know
  * @throws the reason of a signal that is aborted already
  */
-export function readTerms(name: unknown, options: unknown, convertLast: () => void = () => {}): Terms {
+export function readLockSpec(name: unknown, options: unknown, convertLast: () => void = () => {}): LockSpec {
   const text = textOf(name);
   const given = readOptions(options);
   convertLast();
   checkName(text);
-  checkTogether(given);
+  checkCombination(given);
   // Each by its name: to copy an object of any shape would cost more than all else that a kept lock does.
   const { ifAvailable, steal, mode, signal, timeoutMs, maxHoldMs, lockDelayMs, owner } = given;
   const how = steal ? "steal" : ifAvailable ? "ifAvailable" : "wait";
@@ -161,14 +161,14 @@ export function readTerms(name: unknown, options: unknown, convertLast: () => vo
 }
 
 /** The same of a request for several locks, each of which is asked for once. */
-export function readGroupTerms(names: unknown, options: unknown): GroupTerms {
+export function readGroupSpec(names: unknown, options: unknown): GroupSpec {
   if (!Array.isArray(names) || names.length === 0)
     throw new TypeError(
       `names must be an array of at least one lock name, not ${Array.isArray(names) ? "an empty array" : shownValue(names)}`,
     );
   const texts = [...new Set(names.map(textOf))];
   const given = readOptions(options);
-  const { ifAvailable, steal, ...wish } = given;
+  const { ifAvailable, steal, ...common } = given;
   for (const text of texts) checkName(text);
   if (texts.length > MAX_GROUP) {
     throw new ViewstampError(
@@ -177,8 +177,8 @@ export function readGroupTerms(names: unknown, options: unknown): GroupTerms {
     );
   }
   if (steal) throw unsupported("steal cannot be used with several locks; steal them one at a time");
-  checkTogether(given);
-  return { names: texts, how: ifAvailable ? "ifAvailable" : "wait", ...wish };
+  checkCombination(given);
+  return { names: texts, how: ifAvailable ? "ifAvailable" : "wait", ...common };
 }
 
 const LOCK_OPTIONS = ["mode", "ifAvailable", "steal", "signal", "timeoutMs", "maxHoldMs", "lockDelayMs", "owner"];
@@ -223,10 +223,10 @@ export function readSemaphore(name: unknown, permits: unknown): { readonly name:
 }
 
 /** @throws {ViewstampError} `InvalidOptions` for an option that permits have not; and as `readTerms` */
-export function readPermitTerms(
+export function readPermitSpec(
   semaphore: { readonly name: string; readonly permits: number },
   options: unknown,
-): Terms {
+): LockSpec {
   if (options !== undefined && options !== null) {
     refuseUnknown(
       options as object,
@@ -235,9 +235,9 @@ export function readPermitTerms(
     );
   }
   const given = { ...readOptions(options), steal: false };
-  const { ifAvailable, steal: _, ...wish } = given;
-  checkTogether(given);
-  return { ...wish, ...semaphore, mode: "shared", how: ifAvailable ? "ifAvailable" : "wait" };
+  const { ifAvailable, steal: _, ...common } = given;
+  checkCombination(given);
+  return { ...common, ...semaphore, mode: "shared", how: ifAvailable ? "ifAvailable" : "wait" };
 }
 
 /** A template, not String(): a symbol is no string. */
@@ -256,7 +256,7 @@ function checkName(text: string, kind = "lock", maxLength: number = MAX_NAME_LEN
     throw unsupported(`${quoted(text)} cannot be a ${kind} name: names that begin with "-" are reserved`);
 }
 
-function checkTogether({ mode, signal, lockDelayMs, ifAvailable, steal }: Options): void {
+function checkCombination({ mode, signal, lockDelayMs, ifAvailable, steal }: Options): void {
   if (steal && ifAvailable) throw unsupported("steal and ifAvailable cannot be used together");
   if (steal && mode !== "exclusive") throw unsupported('steal requires mode "exclusive"');
   if (signal !== undefined && (steal || ifAvailable)) {
@@ -273,7 +273,7 @@ export function readCallback<Callback>(callback: Callback, method = "a lock requ
   return callback;
 }
 
-interface Options extends Wish {
+interface Options extends CommonOptions {
   readonly ifAvailable: boolean;
   readonly steal: boolean;
 }

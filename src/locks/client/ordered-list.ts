@@ -5,7 +5,7 @@
  * @module
  */
 
-export class InOrder<One extends { readonly place: number }> implements Iterable<One> {
+export class OrderedList<One extends { readonly position: number }> implements Iterable<One> {
   readonly #all: One[] = [];
 
   get size(): number {
@@ -27,8 +27,8 @@ export class InOrder<One extends { readonly place: number }> implements Iterable
   /** Behind those of the same place. */
   add(one: One): void {
     const { last } = this;
-    if (last === undefined || last.place <= one.place) this.#all.push(one);
-    else this.#all.splice(this.#indexOf(one.place + 1), 0, one);
+    if (last === undefined || last.position <= one.position) this.#all.push(one);
+    else this.#all.splice(this.#indexOf(one.position + 1), 0, one);
   }
 
   /** Whether it was there. */
@@ -37,7 +37,7 @@ export class InOrder<One extends { readonly place: number }> implements Iterable
       this.#all.shift();
       return true;
     }
-    for (let index = this.#indexOf(one.place); this.#all[index]?.place === one.place; index++) {
+    for (let index = this.#indexOf(one.position); this.#all[index]?.position === one.position; index++) {
       if (this.#all[index] !== one) continue;
       this.#all.splice(index, 1);
       return true;
@@ -46,18 +46,18 @@ export class InOrder<One extends { readonly place: number }> implements Iterable
   }
 
   /** Whether there is one before this place. */
-  hasBefore(place: number): boolean {
+  hasBefore(position: number): boolean {
     const { first } = this;
-    return first !== undefined && first.place < place;
+    return first !== undefined && first.position < position;
   }
 
   /** The first that is not before this place. */
-  #indexOf(place: number): number {
+  #indexOf(position: number): number {
     let low = 0;
     let high = this.#all.length;
     while (low < high) {
       const middle = (low + high) >> 1;
-      if (this.#all[middle]!.place < place) low = middle + 1;
+      if (this.#all[middle]!.position < position) low = middle + 1;
       else high = middle;
     }
     return low;

@@ -21,7 +21,7 @@ import {
 } from "../machine/messages.ts";
 import { NameSet } from "../machine/name-map.ts";
 import { semaphoreName, shownName } from "../machine/names.ts";
-import type { KeptLock } from "./cache/lock-cache.ts";
+import type { CachedLock } from "./cache/lock-cache.ts";
 import { withJson } from "./inspect.ts";
 import type { LockInfo, LockQueryOptions, LockSnapshot } from "./types.ts";
 
@@ -37,15 +37,15 @@ const FULL_PAGE = 1024;
 const SMALL_PAGE = 8;
 
 /** What the client that asks knows of its own. */
-export interface Own {
+export interface OwnClient {
   /** Has the cluster know what is used of its kept locks; gives all of them as they are now. */
-  tellUses(isMeant: (name: string) => boolean): readonly KeptLock[];
+  reportUses(isSelected: (name: string) => boolean): readonly CachedLock[];
   /** Tells whether the cluster has still to hear of something that came before this moment. */
   backlog(): () => boolean;
 }
 
 /** By `keyOf`, what this client kept when it asked. */
-type Kept = ReadonlyMap<string, KeptLock>;
+type CachedLocks = ReadonlyMap<string, CachedLock>;
 
 /**
  * What this client uses is shown as it was at the call, but not before the cluster knows of it: nobody is to be shown an older
@@ -54,7 +54,7 @@ type Kept = ReadonlyMap<string, KeptLock>;
 export async function querySnapshot(
   core: ClientCore,
   { showsKept = false, names, ...options }: LockQueryOptions,
-  own: Own,
+  own: OwnClient,
 ): Promise<LockSnapshot> {
   checkQueryOptions(options);
   const stored = names === undefined ? undefined : new NameSet(names.flatMap((name) => [name, semaphoreName(name)]));
@@ -66,33 +66,37 @@ export async function querySnapshot(
     await survey.catchUp(isBehind);
     return snapshotOf(await survey.list());
   }
-  const mine = new Map(own.tellUses((name) => stored?.has(name) ?? true).map((lock) => [keyOf(lock), lock]));
-  const isUntold = own.backlog();
+  const mine = new Map(own.reportUses((name) => stored?.has(name) ?? true).map((lock) => [keyOf(lock), lock]));
+  const isUnreported = own.backlog();
   await survey.catchUp(isBehind);
-  const [listed] = await Promise.all([survey.list(), survey.catchUp(isUntold)]);
+  const [listed] = await Promise.all([survey.list(), survey.catchUp(isUnreported)]);
   // What it never came to know of is not shown either.
-  if (isUntold() || core.session?.id !== session) mine.clear();
+  if (isUnreported() || core.session?.id !== session) mine.clear();
   const end = core.environment.now() + ANSWER_MS;
   let requests = withOwn(listed, mine);
   // Whoever was asked keeps nothing for a moment: what is kept anew then is mostly that of clients that were not.
-  for (let kept = keptIn(requests); kept.length > 0 && core.environment.now() < end; kept = keptIn(requests)) {
-    await survey.ask(kept);
-    requests = withOwn(await survey.answered(kept, mine), mine);
+  for (
+    let cached = cachedIn(requests);
+    cached.length > 0 && core.environment.now() < end;
+    cached = cachedIn(requests)
+  ) {
+    await survey.ask(cached);
+    requests = withOwn(await survey.answered(cached, mine), mine);
   }
   return snapshotOf(requests);
 }
 
 /** With what this client kept as it was: what was free is there for all, unless somebody has come to wait for it since. */
-function withOwn(requests: readonly Listed[], mine: Kept): readonly Listed[] {
+function withOwn(requests: readonly Listed[], mine: CachedLocks): readonly Listed[] {
   if (mine.size === 0) return requests;
-  const ownOf = (one: Listed): KeptLock | undefined =>
+  const ownOf = (one: Listed): CachedLock | undefined =>
     one.kept === undefined ? undefined : mine.get(keyOf({ ...one, xid: one.kept }));
   const wanted = new NameSet(requests.filter(isWaiting).map(({ name }) => name));
   // Those that waited here may have come to the cluster meanwhile.
-  const moved = new NameSet(requests.flatMap((one) => ownOf(one)?.requests.filter(isWaiting) ?? []).map(lineOf));
+  const moved = new NameSet(requests.flatMap((one) => ownOf(one)?.requests.filter(isWaiting) ?? []).map(queueKeyOf));
   return requests.flatMap((one) => {
     const own = ownOf(one);
-    if (own === undefined) return isWaiting(one) && moved.has(lineOf(one)) ? [] : one;
+    if (own === undefined) return isWaiting(one) && moved.has(queueKeyOf(one)) ? [] : one;
     return own.requests.length === 0 && wanted.has(one.name) ? one : own.requests;
   });
 }
@@ -102,7 +106,7 @@ function isWaiting({ token }: Listed): boolean {
 }
 
 /** Where requests of one client for one lock stand. */
-function lineOf({ session, name }: Listed): string {
+function queueKeyOf({ session, name }: Listed): string {
   return `${session} ${name}`;
 }
 
@@ -138,19 +142,19 @@ class Survey {
   }
 
   /** Has the clients of these tenures say what they use. */
-  async ask(kept: readonly CachedGrantId[]): Promise<void> {
-    const { maxBodyBytes } = await this.#patiently(() => this.#core.openSession(this.#callInTime()));
-    for (const part of partsOf(kept, maxBodyBytes)) await this.#ask(part);
+  async ask(cached: readonly CachedGrantId[]): Promise<void> {
+    const { maxBodyBytes } = await this.#retryingOverload(() => this.#core.openSession(this.#remainingCallOptions()));
+    for (const part of partsOf(cached, maxBodyBytes)) await this.#ask(part);
   }
 
   /** Lists them as far as their clients have answered in time; others may be kept by now. */
-  answered(kept: readonly CachedGrantId[], mine: Kept): Promise<Listed[]> {
+  answered(cached: readonly CachedGrantId[], mine: CachedLocks): Promise<Listed[]> {
     const { environment } = this.#core;
-    const asked = new Set([...mine.keys(), ...kept.map(keyOf)]);
+    const asked = new Set([...mine.keys(), ...cached.map(keyOf)]);
     return this.#all(async (from) => {
       for (let attempts = 0; ; attempts++) {
         const page = await this.#page(from);
-        const isAnswered = !keptIn(withOwn(page.requests, mine)).some((tenure) => asked.has(keyOf(tenure)));
+        const isAnswered = !cachedIn(withOwn(page.requests, mine)).some((grant) => asked.has(keyOf(grant)));
         if (isAnswered || environment.now() >= this.#answersUntil) return page;
         await this.#pause(backoffMs(MIN_PAUSE_MS, attempts, { maxMs: MAX_PAUSE_MS }));
       }
@@ -175,7 +179,9 @@ class Survey {
     for (;;) {
       const part = { ...from, limit: Math.min(this.#limit, from.limit ?? FULL_PAGE) };
       try {
-        const reply = await this.#patiently(() => this.#core.ask("locks", "list", part, this.#inTime()));
+        const reply = await this.#retryingOverload(() =>
+          this.#core.ask("locks", "list", part, this.#remainingOptions()),
+        );
         const page = v.parse(pageSchema, reply);
         return this.#names === undefined ? page : onlyOf(from.name, page);
       } catch (error) {
@@ -187,24 +193,24 @@ class Survey {
   }
 
   /** What this client tells of its kept locks counts among its calls, and is none of the asker's doing. */
-  async #patiently<T>(call: () => Promise<T>): Promise<T> {
+  async #retryingOverload<T>(call: () => Promise<T>): Promise<T> {
     const end = this.#core.environment.now() + ANSWER_MS;
     for (;;) {
       try {
         return await call();
       } catch (error) {
-        const isPassing = error instanceof ViewstampError && error.code === "Overloaded";
-        if (!isPassing || this.#core.environment.now() >= end) throw error;
+        const isTransient = error instanceof ViewstampError && error.code === "Overloaded";
+        if (!isTransient || this.#core.environment.now() >= end) throw error;
         await this.#pause(MIN_PAUSE_MS);
       }
     }
   }
 
-  async #ask(kept: readonly CachedGrantId[]): Promise<void> {
+  async #ask(cached: readonly CachedGrantId[]): Promise<void> {
     for (;;) {
-      await this.#patiently(() => this.#core.openSession(this.#callInTime()));
+      await this.#retryingOverload(() => this.#core.openSession(this.#remainingCallOptions()));
       try {
-        await this.#patiently(() => this.#core.execute("locks", "survey", kept, this.#callInTime()));
+        await this.#retryingOverload(() => this.#core.execute("locks", "survey", cached, this.#remainingCallOptions()));
         break;
       } catch (error) {
         // Asking twice is asking once.
@@ -215,12 +221,12 @@ class Survey {
   }
 
   #pause(ms: number): Promise<void> {
-    const { timeoutMs = ms } = this.#inTime();
+    const { timeoutMs = ms } = this.#remainingOptions();
     return sleep(this.#core.environment, Math.min(ms, timeoutMs));
   }
 
   /** The options of one step of several: all of them have to be done within the time limit. */
-  #inTime(): QueryOptions {
+  #remainingOptions(): QueryOptions {
     const { timeoutMs } = this.#options;
     if (timeoutMs === undefined) return this.#options;
     const left = this.#since + timeoutMs - this.#core.environment.now();
@@ -230,8 +236,8 @@ class Survey {
     throw new ViewstampError("Timeout", why, { data: { timeoutMs }, ...(cause !== undefined && { cause }) });
   }
 
-  #callInTime(): CallOptions {
-    const { consistency: _, ...options } = this.#inTime();
+  #remainingCallOptions(): CallOptions {
+    const { consistency: _, ...options } = this.#remainingOptions();
     return options;
   }
 }
@@ -241,23 +247,23 @@ function onlyOf(name: string, { requests, next }: ListPage): ListPage {
 }
 
 /** Each fits into one command. */
-function* partsOf(kept: readonly CachedGrantId[], maxBytes: number): Generator<readonly CachedGrantId[], void> {
+function* partsOf(cached: readonly CachedGrantId[], maxBytes: number): Generator<readonly CachedGrantId[], void> {
   let part: CachedGrantId[] = [];
   let bytes = 0;
-  for (const tenure of kept) {
-    const more = bytesOfGrant(tenure.name);
+  for (const grant of cached) {
+    const more = bytesOfGrant(grant.name);
     if (part.length === MAX_SURVEYED || (part.length > 0 && bytes + more > maxBytes)) {
       yield part;
       part = [];
       bytes = 0;
     }
-    part.push(tenure);
+    part.push(grant);
     bytes += more;
   }
   yield part;
 }
 
-function keptIn(requests: readonly Listed[]): CachedGrantId[] {
+function cachedIn(requests: readonly Listed[]): CachedGrantId[] {
   return requests.flatMap(({ name, session, kept }) => (kept === undefined ? [] : { name, session, xid: kept }));
 }
 

@@ -6,33 +6,33 @@
 import type { SessionId } from "../../protocol/session.ts";
 import type { LockMode } from "../machine/messages.ts";
 import { NameCounts } from "./name-counts.ts";
-import { InOrder } from "./ordered-list.ts";
+import { OrderedList } from "./ordered-list.ts";
 
 /** What the client's queue needs from a request. `LineRequest` implements and documents the members. */
 export interface QueuedRequest {
-  place: number;
-  isFresh: boolean;
+  position: number;
+  isDeferred: boolean;
   isDeclined: boolean;
   isCounted: boolean;
   readonly names: readonly string[];
   readonly mode: LockMode;
   readonly isOver: boolean;
   readonly isDecided: boolean;
-  readonly isLasting: boolean;
+  readonly canWait: boolean;
   readonly isExcluded: boolean;
-  readonly isRevocable: boolean;
+  readonly hasSignal: boolean;
   readonly findsInUse: boolean;
   isDecidedHere(): boolean;
   decideHere(): void;
   claim(session: SessionId): void;
-  tell(): void;
+  deliver(): void;
   failed(error: unknown): void;
 }
 
 export class RequestQueue {
-  readonly #all: InOrder<QueuedRequest> = new InOrder();
+  readonly #all: OrderedList<QueuedRequest> = new OrderedList();
   /** Of them, those of which it is not known what they come to. None changes that while it stands here. */
-  readonly #undecided: InOrder<QueuedRequest> = new InOrder();
+  readonly #undecided: OrderedList<QueuedRequest> = new OrderedList();
   /** How many of those ask for each name: nobody looks through all of them for what most do not ask for. */
   readonly #counts: NameCounts = new NameCounts();
 
@@ -44,7 +44,7 @@ export class RequestQueue {
     return this.#all.last;
   }
 
-  get undecided(): InOrder<QueuedRequest> {
+  get undecided(): OrderedList<QueuedRequest> {
     return this.#undecided;
   }
 

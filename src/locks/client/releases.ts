@@ -6,45 +6,45 @@ import type { ClientCore } from "../../client/contract.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { GrantId, Request } from "../machine/messages.ts";
 import type { Claim } from "./claim.ts";
-import type { ClaimBook } from "./claim-table.ts";
-import type { Outbox } from "./command-queue.ts";
+import type { ClaimTable } from "./claim-table.ts";
+import type { CommandQueue } from "./command-queue.ts";
 import { isOver, type LossReason, lossOf } from "./errors.ts";
-import { InOrder } from "./ordered-list.ts";
+import { OrderedList } from "./ordered-list.ts";
 
 /** The parts that track a client's claims and send its commands. `Claims` and the cache share them. */
 export interface ClaimContext {
   readonly core: ClientCore;
   readonly owner: string;
-  readonly book: ClaimBook;
-  readonly outbox: Outbox;
-  readonly returns: Returns;
+  readonly table: ClaimTable;
+  readonly commands: CommandQueue;
+  readonly releases: Releases;
 }
 
-export class Returns {
-  readonly #book: ClaimBook;
-  readonly #outbox: Outbox;
-  readonly #underWay: InOrder<Claim> = new InOrder();
+export class Releases {
+  readonly #table: ClaimTable;
+  readonly #commands: CommandQueue;
+  readonly #inFlight: OrderedList<Claim> = new OrderedList();
 
-  constructor(book: ClaimBook, outbox: Outbox) {
-    this.#book = book;
-    this.#outbox = outbox;
+  constructor(table: ClaimTable, commands: CommandQueue) {
+    this.#table = table;
+    this.#commands = commands;
   }
 
   /** Gives a claim back, whatever it was. Resolves when others can have the lock. */
-  give(claim: Claim): Promise<void> {
+  release(claim: Claim): Promise<void> {
     const { session, name, xid, settled } = claim;
-    const tenure = tenureOf(claim);
+    const grant = grantIdOf(claim);
     const wasAcquiring = claim.state === "acquiring";
-    this.#book.forget(claim);
+    this.#table.forget(claim);
     claim.state = "releasing";
     const post = (): Promise<unknown> =>
       wasAcquiring
-        ? this.#outbox.post(session, "cancel", { name, xid })
-        : this.#outbox.post(session, "release", tenure);
+        ? this.#commands.post(session, "cancel", { name, xid })
+        : this.#commands.post(session, "release", grant);
     const sent = settled === undefined ? post() : this.#afterSettling(settled, post);
     claim.returned = sent.then(
       (reply) => {
-        claim.isRobbed = reply === "stolen";
+        claim.wasStolen = reply === "stolen";
         claim.state = "none";
       },
       (error: unknown) => {
@@ -52,8 +52,8 @@ export class Returns {
         if (!isOver(error)) throw error;
       },
     );
-    this.#underWay.add(claim);
-    const ended = (): unknown => this.#underWay.remove(claim);
+    this.#inFlight.add(claim);
+    const ended = (): unknown => this.#inFlight.remove(claim);
     // Whoever asks for the promise sees its rejection; nobody has to ask.
     claim.returned.then(ended, ended);
     return claim.returned;
@@ -72,17 +72,17 @@ export class Returns {
   /** Resolves when all claims to this lock that are on their way back now have arrived, or cannot any more. */
   async arrived(name: string): Promise<void> {
     await Promise.allSettled(
-      [...this.#underWay].filter((claim) => claim.name === name).map(({ returned }) => returned),
+      [...this.#inFlight].filter((claim) => claim.name === name).map(({ returned }) => returned),
     );
   }
 
   /** Tells the cluster that it need not say again what became of a request. */
-  receipt(session: SessionId, { name, xid }: Request): void {
-    this.#outbox.post(session, "cancel", { name, xid }).catch(() => {});
+  acknowledge(session: SessionId, { name, xid }: Request): void {
+    this.#commands.post(session, "cancel", { name, xid }).catch(() => {});
   }
 }
 
-export function tenureOf({ name, xid, token }: Claim): GrantId {
+export function grantIdOf({ name, xid, token }: Claim): GrantId {
   return { name, xid, token };
 }
 
@@ -90,5 +90,5 @@ export function tenureOf({ name, xid, token }: Claim): GrantId {
 export function endUses(claims: readonly Claim[], reason: LossReason): void {
   const uses = claims.flatMap((claim) => claim.uses.splice(0));
   for (const use of uses) use.end(lossOf(use.claim.name, use.token, reason));
-  for (const use of uses) use.tellLoss();
+  for (const use of uses) use.notifyLoss();
 }

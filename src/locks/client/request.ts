@@ -7,12 +7,12 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { LockCache } from "./cache/lock-cache.ts";
-import type { Claim, Keeping, LocalWaiter, Use } from "./claim.ts";
+import type { CacheEntry, Claim, LocalWaiter, Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
-import { closedError, isOfEndedSession, isStolen, titled } from "./errors.ts";
-import type { Terms, Wish } from "./options.ts";
+import { closedError, describeLocks, isOfEndedSession, isStolen } from "./errors.ts";
+import type { CommonOptions, LockSpec } from "./options.ts";
 import type { QueuedRequest } from "./queue.ts";
-import type { Line } from "./scheduler.ts";
+import type { Scheduler } from "./scheduler.ts";
 
 /** How a request ends: one of the two is called, once. */
 export interface Outcome<Given = Use> {
@@ -30,27 +30,27 @@ interface Grant {
 }
 
 /** Where requests stand. */
-export interface Desk {
+export interface RequestContext {
   readonly environment: Environment;
-  readonly line: Line;
+  readonly scheduler: Scheduler;
   readonly cache: LockCache;
   readonly claims: Claims;
 }
 
 /** What stands in a client's line: a request for one lock, or for several at once. */
-export abstract class LineRequest implements QueuedRequest {
+export abstract class ScheduledRequest implements QueuedRequest {
   /** Among this client's requests, in the order they were made; given by the line. */
-  place = 0;
+  position = 0;
   /** Where it stood before it was let in to a kept lock. */
-  protected formerPlace: number | undefined;
+  protected formerPosition: number | undefined;
   /** It was made in this turn, and gets no kept lock before its end. */
-  isFresh = false;
+  isDeferred = false;
   /** It does not wait, and cannot have what it asks for: it is told so in its turn. */
   isDeclined = false;
   /** Whether the line counts it among the requests that an `ifAvailable` request must not pass. */
   isCounted = false;
-  protected readonly desk: Desk;
-  readonly #wish: Wish;
+  protected readonly context: RequestContext;
+  readonly #options: CommonOptions;
   readonly #isCallback: boolean;
   readonly #since: number;
   #timer: Timer | undefined;
@@ -60,34 +60,39 @@ export abstract class LineRequest implements QueuedRequest {
   #isOver = false;
 
   /** `since`: by `environment.now()`. */
-  constructor(wish: Wish, desk: Desk, isCallback: boolean, since: number = desk.environment.now()) {
-    this.desk = desk;
-    this.#wish = wish;
+  constructor(
+    options: CommonOptions,
+    context: RequestContext,
+    isCallback: boolean,
+    since: number = context.environment.now(),
+  ) {
+    this.context = context;
+    this.#options = options;
     this.#isCallback = isCallback;
     this.#since = since;
     this.#watch();
   }
 
   /** Its session ended before it was told of its lock: it has had nothing, and waits on, from where it stood. */
-  waitOn(): void {
+  waitAgain(): void {
     this.#isOver = false;
     this.#goBack();
     this.#watch();
-    this.desk.line.joinAgain(this);
+    this.context.scheduler.joinAgain(this);
   }
 
   #goBack(): void {
-    this.place = this.formerPlace ?? this.place;
-    this.formerPlace = undefined;
+    this.position = this.formerPosition ?? this.position;
+    this.formerPosition = undefined;
   }
 
   /** Whatever may end the wait. */
   #watch(): void {
-    const { signal, timeoutMs } = this.#wish;
+    const { signal, timeoutMs } = this.#options;
     if (signal !== undefined) onAbort(signal, this.#aborted);
     if (timeoutMs === undefined) return;
     const left = Math.max(0, timeoutMs - this.ageMs);
-    this.#timer = this.desk.environment.setTimer(left, () => this.#timedOut(timeoutMs));
+    this.#timer = this.context.environment.setTimer(left, () => this.#timedOut(timeoutMs));
   }
 
   get isOver(): boolean {
@@ -100,33 +105,33 @@ export abstract class LineRequest implements QueuedRequest {
   }
 
   /** It waits for as long as it takes, or robs: whoever comes after it finds the lock in use, or somebody in line. */
-  get isLasting(): boolean {
+  get canWait(): boolean {
     return this.how !== "ifAvailable";
   }
 
   /** Whether it does not wait, and what it asks for is in use here, or waited for. */
   get isExcluded(): boolean {
-    return !this.isLasting && (this.findsInUse || this.desk.line.isBarred(this));
+    return !this.canWait && (this.findsInUse || this.context.scheduler.isBehindWaiter(this));
   }
 
   /** Whether somebody here uses what it asks for. */
   get findsInUse(): boolean {
-    return this.names.some((name) => this.desk.cache.isInUse(name, this.#wish.mode));
+    return this.names.some((name) => this.context.cache.isInUse(name, this.#options.mode));
   }
 
-  get mode(): Wish["mode"] {
-    return this.#wish.mode;
+  get mode(): CommonOptions["mode"] {
+    return this.#options.mode;
   }
 
   /** Whoever made it may take it back. */
-  get isRevocable(): boolean {
-    return this.#wish.signal !== undefined;
+  get hasSignal(): boolean {
+    return this.#options.signal !== undefined;
   }
 
   /** What it asks for. */
   abstract get names(): readonly string[];
   /** What it does when it cannot have that at once. */
-  protected abstract get how(): Terms["how"];
+  protected abstract get how(): LockSpec["how"];
   /** Whether kept locks are there for it. If not, none of what it asks for is in service here afterwards. */
   abstract isDecidedHere(): boolean;
   /** Its turn has come, and kept locks are there for it. */
@@ -137,64 +142,66 @@ export abstract class LineRequest implements QueuedRequest {
   /** It waits nowhere any more. */
   protected abstract letGo(): void;
   /** Tells whoever made it that he cannot have what he asks for. */
-  protected abstract tellUnavailable(): void;
+  protected abstract reportUnavailable(): void;
 
   unavailable(): void {
     this.isDeclined = true;
-    this.#tellInTurn();
+    this.#deliverInOrder();
   }
 
   /** Its turn has come to be told what was decided. */
-  tell(): void {
+  deliver(): void {
     if (this.#grant !== undefined) {
       this.#handOver(this.#grant);
       return;
     }
     this.settle();
-    const { line } = this.desk;
-    line.handOver(this.#isCallback, [], () => (line.isClosed ? this.failed(closedError()) : this.tellUnavailable()));
+    const { scheduler } = this.context;
+    scheduler.handOver(this.#isCallback, [], () =>
+      scheduler.isClosed ? this.failed(closedError()) : this.reportUnavailable(),
+    );
   }
 
   /** For how long it has waited. */
   get ageMs(): number {
-    return Math.max(0, this.desk.environment.now() - this.#since);
+    return Math.max(0, this.context.environment.now() - this.#since);
   }
 
   protected settle(): void {
     this.#isOver = true;
-    this.desk.line.ended(this);
+    this.context.scheduler.ended(this);
     this.#timer?.cancel();
-    const { signal } = this.#wish;
+    const { signal } = this.#options;
     if (signal !== undefined) offAbort(signal, this.#aborted);
   }
 
   /** It is granted: `give` hands over. */
   protected grant(uses: readonly Use[], give: () => void): void {
     this.#grant = { uses, give };
-    this.#tellInTurn();
+    this.#deliverInOrder();
   }
 
-  #tellInTurn(): void {
-    const { line } = this.desk;
-    if (line.isDue(this)) {
-      this.tell();
+  #deliverInOrder(): void {
+    const { scheduler } = this.context;
+    if (scheduler.isDue(this)) {
+      this.deliver();
       return;
     }
     // Whoever was robbed meanwhile has had it in his turn.
-    for (const use of this.#grant?.uses ?? []) use.onLoss((loss) => isStolen(loss) || this.#askAnew());
-    line.rejoin(this);
+    for (const use of this.#grant?.uses ?? []) use.onLoss((loss) => isStolen(loss) || this.#requestAgain());
+    scheduler.rejoin(this);
   }
 
   /** The session ended before it was told of its lock: it has had nothing, and waits on. */
-  #askAnew(): void {
+  #requestAgain(): void {
     if (this.#isOver || this.#grant === undefined) return;
-    const { line } = this.desk;
-    line.leave(this);
+    const { scheduler } = this.context;
+    scheduler.leave(this);
     const { uses } = this.#grant;
     this.#grant = undefined;
     this.#goBack();
     releaseAll(uses);
-    line.rejoin(this);
+    scheduler.rejoin(this);
   }
 
   /**
@@ -202,7 +209,7 @@ export abstract class LineRequest implements QueuedRequest {
    * lock back, or has it together with this request, may abort it in that turn.
    */
   #handOver({ uses, give }: Grant): void {
-    const { signal, maxHoldMs } = this.#wish;
+    const { signal, maxHoldMs } = this.#options;
     this.settle();
     if (signal?.aborted === true) {
       // The abort is being told, and whoever was told before this request has given the lock back.
@@ -210,33 +217,33 @@ export abstract class LineRequest implements QueuedRequest {
       return;
     }
     if (signal !== undefined) onAbort(signal, this.#aborted);
-    this.desk.line.handOver(this.#isCallback || signal !== undefined, uses, () => {
+    this.context.scheduler.handOver(this.#isCallback || signal !== undefined, uses, () => {
       if (this.#grant === undefined) return;
       this.#grant = undefined;
       this.settle();
-      if (this.#isCallback && uses.some(({ loss }) => isOfEndedSession(loss))) return this.waitOn();
+      if (this.#isCallback && uses.some(({ loss }) => isOfEndedSession(loss))) return this.waitAgain();
       if (maxHoldMs !== undefined) for (const use of uses) use.limit(maxHoldMs);
       give();
     });
   }
 
-  readonly #aborted = (): void => this.#giveUp(this.#wish.signal?.reason);
+  readonly #aborted = (): void => this.#abandon(this.#options.signal?.reason);
 
   #timedOut(timeoutMs: number): void {
     if (this.isDecided) {
-      this.desk.line.hurry(this);
+      this.context.scheduler.deliverNow(this);
       if (this.#isOver) return;
     }
-    const cause = this.desk.line.troubleOf(this);
+    const cause = this.context.scheduler.causeOf(this);
     const because = cause === undefined ? "" : `: ${cause.message}`;
-    const why = `${titled(this.names)} was not granted within ${Math.round(timeoutMs)} ms${because}`;
-    this.#giveUp(new ViewstampError("Timeout", why, cause === undefined ? {} : { cause }));
+    const why = `${describeLocks(this.names)} was not granted within ${Math.round(timeoutMs)} ms${because}`;
+    this.#abandon(new ViewstampError("Timeout", why, cause === undefined ? {} : { cause }));
   }
 
-  #giveUp(reason: unknown): void {
+  #abandon(reason: unknown): void {
     this.settle();
     // It may be in more than one: sending a claim can be what finds that the session is over.
-    this.desk.line.leave(this);
+    this.context.scheduler.leave(this);
     this.letGo();
     const { uses = [] } = this.#grant ?? {};
     this.#grant = undefined;
@@ -250,35 +257,35 @@ export function releaseAll(uses: readonly (Use | undefined)[]): void {
 }
 
 /** A request for one lock. */
-export class LockRequest extends LineRequest implements LocalWaiter {
-  readonly terms: Terms;
+export class LockRequest extends ScheduledRequest implements LocalWaiter {
+  readonly spec: LockSpec;
   readonly names: readonly string[];
-  keeping: Keeping | undefined;
+  cacheEntry: CacheEntry | undefined;
   readonly #outcome: Outcome;
   #claim: Claim | undefined;
 
-  constructor(terms: Terms, desk: Desk, outcome: Outcome, since?: number) {
-    super(terms, desk, outcome.isCallback, since);
-    this.terms = terms;
-    this.names = [terms.name];
+  constructor(spec: LockSpec, context: RequestContext, outcome: Outcome, since?: number) {
+    super(spec, context, outcome.isCallback, since);
+    this.spec = spec;
+    this.names = [spec.name];
     this.#outcome = outcome;
   }
 
-  protected get how(): Terms["how"] {
-    return this.terms.how;
+  protected get how(): LockSpec["how"] {
+    return this.spec.how;
   }
 
   isDecidedHere(): boolean {
-    return this.desk.cache.decides(this.terms);
+    return this.context.cache.decides(this.spec);
   }
 
   decideHere(): void {
-    this.desk.cache.join(this);
+    this.context.cache.join(this);
   }
 
   claim(session: SessionId): void {
     if (this.isOver) return;
-    this.#claim = this.desk.claims.open(session, this.terms, this.ageMs, this);
+    this.#claim = this.context.claims.open(session, this.spec, this.ageMs, this);
   }
 
   granted(use: Use): void {
@@ -286,10 +293,10 @@ export class LockRequest extends LineRequest implements LocalWaiter {
   }
 
   /** What was asked for before the use ended, and is free, comes first; but nobody who stands behind it for the same lock. */
-  letIn(use: Use): void {
-    const { line } = this.desk;
-    this.formerPlace = this.place;
-    if (!line.isWanted(this.names)) this.place = line.newPlace();
+  grantedAfterWait(use: Use): void {
+    const { scheduler } = this.context;
+    this.formerPosition = this.position;
+    if (!scheduler.isWanted(this.names)) this.position = scheduler.nextPosition();
     this.granted(use);
   }
 
@@ -300,15 +307,15 @@ export class LockRequest extends LineRequest implements LocalWaiter {
 
   again(): void {
     this.#claim = undefined;
-    this.desk.line.rejoin(this);
+    this.context.scheduler.rejoin(this);
   }
 
-  protected tellUnavailable(): void {
+  protected reportUnavailable(): void {
     this.#outcome.granted(undefined);
   }
 
   protected letGo(): void {
-    const { cache, claims } = this.desk;
+    const { cache, claims } = this.context;
     cache.leave(this);
     if (this.#claim !== undefined) claims.letGo(this.#claim);
   }

@@ -16,27 +16,27 @@ import { NameSet } from "../machine/name-map.ts";
 import type { LockCache } from "./cache/lock-cache.ts";
 import type { Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
-import { isPassing } from "./command-queue.ts";
+import { isTransient } from "./command-queue.ts";
 import { closedError } from "./errors.ts";
 import { NameCounts } from "./name-counts.ts";
 import { type QueuedRequest, RequestQueue } from "./queue.ts";
 
-export class Line {
+export class Scheduler {
   readonly #core: ClientCore;
   readonly #claims: Claims;
   readonly #cache: LockCache;
   readonly #backoff: Backoff;
   readonly #waiting: RequestQueue = new RequestQueue();
   /** The requests without `ifAvailable` that still wait: here, for a cached lock, or at the cluster. */
-  readonly #lasting: Readonly<Record<LockMode, NameCounts>> = { exclusive: new NameCounts(), shared: new NameCounts() };
-  #places = 0;
+  readonly #waiters: Readonly<Record<LockMode, NameCounts>> = { exclusive: new NameCounts(), shared: new NameCounts() };
+  #positions = 0;
   /** Granted, and handed over in a turn to come. */
   #late = 0;
   #isOpening = false;
   #pause: Timer | undefined;
   /** Nobody gets anything any more. */
   isClosed = false;
-  #trouble: ViewstampError | undefined;
+  #openError: ViewstampError | undefined;
 
   constructor(core: ClientCore, claims: Claims, cache: LockCache) {
     this.#core = core;
@@ -49,9 +49,9 @@ export class Line {
    * Why the cluster has not granted a request; `undefined` if other holders are the reason. A short timeout expires
    * before the client has noticed an outage, so a request without any reply is also put down to the cluster.
    */
-  troubleOf({ place }: QueuedRequest): ViewstampError | undefined {
-    const isUnanswered = this.#isOpening || this.#claims.hasUnheardBefore(place + 1);
-    return this.#core.trouble ?? this.#trouble ?? (isUnanswered ? this.#core.unanswered?.() : undefined);
+  causeOf({ position }: QueuedRequest): ViewstampError | undefined {
+    const isUnanswered = this.#isOpening || this.#claims.hasUnrepliedBefore(position + 1);
+    return this.#core.trouble ?? this.#openError ?? (isUnanswered ? this.#core.unanswered?.() : undefined);
   }
 
   /** A use of a lock that is kept and free, if nobody stands before whoever asks; `isLate`: it is handed over late. */
@@ -63,36 +63,36 @@ export class Line {
 
   /** A new request: to the end. */
   join(request: QueuedRequest): void {
-    request.place = this.newPlace();
+    request.position = this.nextPosition();
     // Only the cluster can decide it, so there is no reason to hold it back.
-    if (request.isLasting && this.#cache.isEmpty) {
+    if (request.canWait && this.#cache.isEmpty) {
       this.#begun(request);
       this.#sendOrQueue(request);
       return;
     }
     // Whoever has a signal may use it in the turn of the request, and no kept lock is faster than that.
-    const isHeldBack = request.isRevocable || this.#cache.isLongTurn;
+    const isHeldBack = request.hasSignal || this.#cache.isLongIteration;
     // By its turn the use may be over: it would have what it could not have when it was made. To look is to look at the clock
     // anew: whether the turn is a long one has to be known before.
     request.isDeclined = request.isExcluded;
-    if (request.isLasting) this.#begun(request);
+    if (request.canWait) this.#begun(request);
     // With a signal, it has what is in use here a turn later in any case: held back it would find it free, and go before those
     // that waited for it. Without one, tasks could pass a lock among themselves and never let the turn end.
-    const isLateAnyway = request.isRevocable && request.findsInUse;
+    const isLateAnyway = request.hasSignal && request.findsInUse;
     const isAtHand = !isLateAnyway && request.names.some((name) => this.#cache.has(name));
-    if (isHeldBack && (request.isDeclined || isAtHand)) this.#holdForTurn(request);
+    if (isHeldBack && (request.isDeclined || isAtHand)) this.#deferToIterationEnd(request);
     this.rejoin(request);
   }
 
   /** One that had its lock, and lost it before it was told: back to where it was, as if it had waited on. */
   joinAgain(request: QueuedRequest): void {
-    if (request.isLasting) this.#begun(request);
+    if (request.canWait) this.#begun(request);
     this.rejoin(request);
   }
 
   /** Behind all that was asked for until now. */
-  newPlace(): number {
-    return this.#places++;
+  nextPosition(): number {
+    return this.#positions++;
   }
 
   /** Whether somebody who is not decided stands here for any of these. */
@@ -101,8 +101,8 @@ export class Line {
   }
 
   /** Whether an earlier request that will have its lock, and has not yet, excludes this one. */
-  isBarred({ names, mode }: QueuedRequest): boolean {
-    const { exclusive, shared } = this.#lasting;
+  isBehindWaiter({ names, mode }: QueuedRequest): boolean {
+    const { exclusive, shared } = this.#waiters;
     return names.some((name) => exclusive.has(name) || (mode === "exclusive" && shared.has(name)));
   }
 
@@ -110,7 +110,7 @@ export class Line {
   ended(request: QueuedRequest): void {
     if (!request.isCounted) return;
     request.isCounted = false;
-    for (const name of request.names) this.#lasting[request.mode].remove(name);
+    for (const name of request.names) this.#waiters[request.mode].remove(name);
   }
 
   /** One that has lost its claim, or what it waited for: back to where it was among the others. */
@@ -129,11 +129,11 @@ export class Line {
   }
 
   /** It cannot wait for its turn: it is told now what it comes to, after those before it of which that is known, too. */
-  hurry(request: QueuedRequest): void {
+  deliverNow(request: QueuedRequest): void {
     if (request.isOver) return;
     // Whoever is told looks at the clock: the session may be over, and what the others were to be told with it.
-    for (const one of this.#waiting.take((one) => one.isDecided && one.place <= request.place))
-      if (one.isDecided && !one.isOver) one.tell();
+    for (const one of this.#waiting.take((one) => one.isDecided && one.position <= request.position))
+      if (one.isDecided && !one.isOver) one.deliver();
   }
 
   /** More is known of a request: whoever stood behind it may go on. */
@@ -150,9 +150,9 @@ export class Line {
   }
 
   /** Whether it is known what all that were made before it have come to, and nobody can take it back in the same turn. */
-  isDue({ place, isFresh }: QueuedRequest): boolean {
-    const isFirst = (this.#waiting.first?.place ?? place) >= place;
-    return isFirst && !isFresh && !this.#claims.hasUnansweredBefore(place);
+  isDue({ position, isDeferred }: QueuedRequest): boolean {
+    const isFirst = (this.#waiting.first?.position ?? position) >= position;
+    return isFirst && !isDeferred && !this.#claims.hasUnansweredBefore(position);
   }
 
   /**
@@ -161,7 +161,7 @@ export class Line {
    */
   handOver(isLate: boolean, uses: readonly Use[], give: () => void): void {
     const look = (): void => {
-      for (const use of uses) use.lookAtClock();
+      for (const use of uses) use.checkExpiry();
       give();
     };
     if (!isLate && this.#late === 0) {
@@ -177,8 +177,8 @@ export class Line {
 
   /** Tells whether anything that was asked for before this moment has not come before the cluster yet. */
   backlog(): () => boolean {
-    const end = this.#places;
-    const areWaiting = (): boolean => (this.#waiting.first?.place ?? end) < end;
+    const end = this.#positions;
+    const areWaiting = (): boolean => (this.#waiting.first?.position ?? end) < end;
     let haveWaited = areWaiting();
     let isUnanswered = this.#claims.backlog();
     return () => {
@@ -199,7 +199,7 @@ export class Line {
   #begun(request: QueuedRequest): void {
     if (request.isCounted) return;
     request.isCounted = true;
-    for (const name of request.names) this.#lasting[request.mode].add(name);
+    for (const name of request.names) this.#waiters[request.mode].add(name);
   }
 
   /** With an empty cache and an empty queue, a new request goes straight to the cluster. */
@@ -210,10 +210,10 @@ export class Line {
     else this.rejoin(request);
   }
 
-  #holdForTurn(request: QueuedRequest): void {
-    request.isFresh = true;
+  #deferToIterationEnd(request: QueuedRequest): void {
+    request.isDeferred = true;
     this.#core.environment.afterIteration(() => {
-      request.isFresh = false;
+      request.isDeferred = false;
       this.answered();
     });
   }
@@ -235,16 +235,16 @@ export class Line {
         return;
       }
     }
-    if (request.isDecided ? this.isDue(request) : this.#hasItsPlace(request)) {
+    if (request.isDecided ? this.isDue(request) : this.#isNextToDecide(request)) {
       this.#waiting.remove(request);
-      if (request.isDecided) request.tell();
+      if (request.isDecided) request.deliver();
       else request.decideHere();
-    } else this.#claims.inquire(this.#waiting.last!.place);
+    } else this.#claims.inquire(this.#waiting.last!.position);
   }
 
-  #hasItsPlace(request: QueuedRequest): boolean {
+  #isNextToDecide(request: QueuedRequest): boolean {
     const isNext = this.#waiting.undecided.first === request;
-    return isNext && !request.isFresh && !this.#claims.hasUnheardBefore(request.place);
+    return isNext && !request.isDeferred && !this.#claims.hasUnrepliedBefore(request.position);
   }
 
   /** What it asks for is not kept any more: those that came before it for any of that go before, with all that they ask for. */
@@ -258,7 +258,7 @@ export class Line {
     const names = new NameSet(request.names);
     const sent = [request];
     for (const earlier of [...this.#waiting.undecided].reverse()) {
-      if (earlier.place >= request.place || !earlier.names.some((name) => names.has(name))) continue;
+      if (earlier.position >= request.position || !earlier.names.some((name) => names.has(name))) continue;
       sent.push(earlier);
       for (const name of earlier.names) names.add(name);
     }
@@ -278,13 +278,13 @@ export class Line {
     this.#core.openSession().then(
       () => {
         this.#isOpening = false;
-        this.#trouble = undefined;
+        this.#openError = undefined;
         this.#backoff.reset();
         this.#advance();
       },
       (error: unknown) => {
-        this.#trouble = error instanceof ViewstampError ? error : undefined;
-        if (isPassing(error) && !this.isClosed) {
+        this.#openError = error instanceof ViewstampError ? error : undefined;
+        if (isTransient(error) && !this.isClosed) {
           this.#openLater();
         } else {
           this.#isOpening = false;

@@ -9,7 +9,7 @@ import { type CheckedController, checkedController } from "../../client/checked-
 import type { Environment } from "../../protocol/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { releasedError } from "../client/errors.ts";
-import { showFacts } from "../client/inspect.ts";
+import { showFields } from "../client/inspect.ts";
 import type { AcquiredLock } from "../client/types.ts";
 import { isFinal } from "./observer.ts";
 
@@ -108,7 +108,7 @@ export class Election implements AsyncIterable<Leadership> {
     const done = this.#campaign().finally(() => {
       this.#stop.release();
       this.#isOver = true;
-      this.#tell();
+      this.#notify();
     });
     // It may have been elected just then, and not have heard of it.
     this.#left = done.then(() => host.returned());
@@ -186,12 +186,12 @@ export class Election implements AsyncIterable<Leadership> {
     signal.addEventListener("abort", resign);
     if (signal.aborted) resign();
     this.#term = term;
-    this.#tell();
+    this.#notify();
     await term.over;
     signal.removeEventListener("abort", resign);
   }
 
-  #tell(): void {
+  #notify(): void {
     this.#changed();
     this.#nextChange();
   }
@@ -205,7 +205,7 @@ export class Election implements AsyncIterable<Leadership> {
 
 class Term implements Leadership {
   static {
-    showFacts(Term, ({ name, term }) => ({ name, term }));
+    showFields(Term, ({ name, term }) => ({ name, term }));
   }
 
   /** Settles when another can be elected, as far as this term was in the way; never rejects. */

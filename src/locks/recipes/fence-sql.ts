@@ -119,7 +119,7 @@ export function fenceSql(
   const { style = "$1", at = 1, parameter = "fence", column = "fence", sharedColumn, bind = "bigint" } = options;
   checkOption(bind === "bigint" || bind === "string", "bind", '"bigint" or "string"', bind);
   const value = bind === "string" ? String(token) : token;
-  const mark = placeholder(style, at, parameter);
+  const marker = placeholder(style, at, parameter);
   const own = readColumn(column, "column");
   const beside = sharedColumn === undefined ? undefined : readColumn(sharedColumn, "sharedColumn");
   if (mode === "shared" && beside === undefined) {
@@ -128,13 +128,14 @@ export function fenceSql(
       "a shared lock needs the option sharedColumn, because tokens of shared holders are stored in a separate column",
     );
   }
-  const exact = `CAST(${mark} AS ${INTEGERS[style]})`;
+  const exact = `CAST(${marker} AS ${INTEGERS[style]})`;
   const not = (greatest: string): string => `COALESCE(${greatest}, 0) <= ${exact}`;
-  const raised = `${assigned(beside ?? "")} = CASE WHEN COALESCE(${beside}, 0) > ${exact} THEN ${beside} ELSE ${mark} END`;
-  const set = mode === "shared" ? raised : `${assigned(own)} = ${mark}`;
+  const raised = `${assigned(beside ?? "")} = CASE WHEN COALESCE(${beside}, 0) > ${exact} THEN ${beside} ELSE ${marker} END`;
+  const set = mode === "shared" ? raised : `${assigned(own)} = ${marker}`;
   const where = mode === "shared" || beside === undefined ? not(own) : `(${not(own)} AND ${not(beside)})`;
   const isNamed = style.endsWith("name");
-  const times = (text: string): (bigint | string)[] => Array.from({ length: text.split(mark).length - 1 }, () => value);
+  const times = (text: string): (bigint | string)[] =>
+    Array.from({ length: text.split(marker).length - 1 }, () => value);
   return withJson({
     set,
     where,
@@ -142,7 +143,7 @@ export function fenceSql(
     setValues: style === "?" ? times(set) : [value],
     whereValues: style === "?" ? times(where) : [],
     named: isNamed ? { [parameter]: value } : {},
-    prefixed: isNamed ? { [mark]: value } : {},
+    prefixed: isNamed ? { [marker]: value } : {},
     check: (changed: number | bigint | null): void => {
       const count = Number(changed);
       if (count === 0) throw unchangedError(token, bind === "bigint" && style !== "$1");

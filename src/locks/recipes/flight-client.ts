@@ -24,7 +24,7 @@ export interface FlightRun {
   readonly token: bigint;
 }
 
-export interface FlightTerms {
+export interface FlightSpec {
   readonly name: string;
   readonly ttlMs: number;
   readonly retry: boolean;
@@ -44,7 +44,7 @@ interface Membership {
 }
 
 /** Errors after which a command is sent again. The commands are idempotent. */
-const PASSING: readonly string[] = ["Timeout", "Overloaded", "Unauthorized"];
+const TRANSIENT_CODES: readonly string[] = ["Timeout", "Overloaded", "Unauthorized"];
 
 export class FlightClient {
   readonly #core: ClientCore;
@@ -63,8 +63,8 @@ export class FlightClient {
   }
 
   /** Never rejects. `signal` ends the wait, but not a run. */
-  async fly(terms: FlightTerms, signal: AbortSignal): Promise<FlightOutcome> {
-    const { name, retry } = terms;
+  async fly(spec: FlightSpec, signal: AbortSignal): Promise<FlightOutcome> {
+    const { name, retry } = spec;
     try {
       for (let hasJoined = false; ; hasJoined = true) {
         const value = await this.#read({ name }, signal);
@@ -74,7 +74,7 @@ export class FlightClient {
           const text = `the session ended while singleFlight waited for ${quoted(name)}, and retry is false`;
           throw new ViewstampError("SessionExpired", text);
         }
-        const outcome = await this.#inSession(terms, signal);
+        const outcome = await this.#inSession(spec, signal);
         if (outcome !== undefined) return outcome;
       }
     } catch (error) {
@@ -83,8 +83,8 @@ export class FlightClient {
   }
 
   /** Returns `undefined` if the session ends before the caller has run or has a result. */
-  async #inSession(terms: FlightTerms, signal: AbortSignal): Promise<FlightOutcome | undefined> {
-    const { name } = terms;
+  async #inSession(spec: FlightSpec, signal: AbortSignal): Promise<FlightOutcome | undefined> {
+    const { name } = spec;
     const { id: session } = await this.#core.openSession({ signal });
     const lost = new AbortController();
     const lose = (): void => lost.abort(new ViewstampError("SessionExpired", "the session has ended"));
@@ -93,7 +93,7 @@ export class FlightClient {
     const member: Membership = { request: { name, xid: ++this.#lastXid }, session, lost: lost.signal };
     let outcome: FlightOutcome | undefined;
     try {
-      const state = await this.#join(member, terms.retry, signal);
+      const state = await this.#join(member, spec.retry, signal);
       if (state.status === "failed") throw flightFailed(name, state.failure);
       if (state.status === "done") {
         const value = await this.#read({ name, flight: state.flight }, signal);
@@ -102,7 +102,7 @@ export class FlightClient {
       signal.throwIfAborted();
       // Reading the session checks its deadline, which matters in a process that has just been paused.
       if (state.status === "running" && this.#core.session?.id === session)
-        outcome = await this.#run(member, terms, state.token);
+        outcome = await this.#run(member, spec, state.token);
       return outcome;
     } catch (error) {
       if (error instanceof ViewstampError && error.code === "SessionExpired") return undefined;
@@ -117,18 +117,18 @@ export class FlightClient {
 
   /** Resolves once the caller no longer waits. */
   #join(member: Membership, retry: boolean, signal: AbortSignal): Promise<FlightStatus> {
-    const told = new Promise<FlightStatus>((resolve, reject) => {
+    const status = new Promise<FlightStatus>((resolve, reject) => {
       this.#listeners.set(member.request.xid, resolve);
       // A refusal of a new caller is final, so this command is not repeated.
       this.#core
         .execute("locks", "joinFlight", { ...member.request, retry }, { session: member.session, signal })
         .then((reply) => (reply as FlightStatus).status !== "waiting" && resolve(reply as FlightStatus), reject);
     });
-    return unlessAborted(unlessAborted(told, member.lost), signal);
+    return unlessAborted(unlessAborted(status, member.lost), signal);
   }
 
-  async #run(member: Membership, terms: FlightTerms, token: bigint): Promise<FlightOutcome> {
-    const { name, ttlMs, maxHoldMs, run } = terms;
+  async #run(member: Membership, spec: FlightSpec, token: bigint): Promise<FlightOutcome> {
+    const { name, ttlMs, maxHoldMs, run } = spec;
     const held = new AbortController();
     const lose = (): void => held.abort(lossOf(name, token, this.#ended.aborted ? "closed" : "session"));
     const expire = (): void => held.abort(lossOf(name, token, "maxHoldMs"));
@@ -138,7 +138,7 @@ export class FlightClient {
       const running = new Promise((resolve) => resolve(run({ signal: held.signal, token })));
       const value = encodeResult(name, await unlessAborted(running, held.signal));
       timer?.cancel();
-      const isStored = await this.#insist(member, "finishFlight", { value, ttlMs });
+      const isStored = await this.#repeat(member, "finishFlight", { value, ttlMs });
       if (isStored !== true) lose();
       return isStored === true ? { value } : failed(held.signal.reason);
     } catch (error) {
@@ -151,16 +151,16 @@ export class FlightClient {
 
   /** If the command fails for good, the session is over, and the cluster removes the caller by itself. */
   #leave(member: Membership, failure: string | undefined): void {
-    this.#insist(member, "leaveFlight", failure === undefined ? {} : { failure }).catch(() => {});
+    this.#repeat(member, "leaveFlight", failure === undefined ? {} : { failure }).catch(() => {});
   }
 
   /** Repeats a command until it is done or the session ends, which bounds the attempts during an outage. */
-  async #insist({ request, session }: Membership, command: string, input: object): Promise<unknown> {
+  async #repeat({ request, session }: Membership, command: string, input: object): Promise<unknown> {
     for (let attempts = 0; this.#core.session?.id === session && !this.#ended.aborted; attempts++) {
       try {
         return await this.#core.execute("locks", command, { ...request, ...input }, { session });
       } catch (error) {
-        if (!(error instanceof ViewstampError && PASSING.includes(error.code))) throw error;
+        if (!(error instanceof ViewstampError && TRANSIENT_CODES.includes(error.code))) throw error;
         await sleep(this.#core.environment, backoffMs(10, attempts, { maxMs: 1000 }), this.#ended);
       }
     }

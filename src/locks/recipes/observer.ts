@@ -40,7 +40,7 @@ const ASKING_MS = 20;
 /** The least time between two such questions, each of which is a log entry and takes the lock out of the cache. */
 const SURVEY_GAP_MS = 100;
 const RETRY_MS = 1000;
-const LEAST_INTERVAL_MS = 10;
+const MIN_INTERVAL_MS = 10;
 
 /**
  * Yields the current leader (`undefined` if there is none), then each different one. It is subscribed only while the
@@ -58,7 +58,7 @@ export function observeLeader(
   refuseUnknown(options, ["intervalMs", "signal"], "observe");
   const { intervalMs = 1000, signal } = options;
   readSignal(signal);
-  checkNumber("intervalMs", intervalMs, LEAST_INTERVAL_MS, MAX_TIMEOUT_MS);
+  checkNumber("intervalMs", intervalMs, MIN_INTERVAL_MS, MAX_TIMEOUT_MS);
   return begun(() => new Observer(core, name, intervalMs, firstOf([ended, signal])));
 }
 
@@ -75,7 +75,7 @@ class Observer {
   readonly #changes: Changes;
   #nextSurveyAt = 0;
   /** The last cached grant whose client was asked whether it uses it, and until when the answer is awaited. */
-  #asked = { tenure: "", until: 0 };
+  #asked = { grant: "", until: 0 };
 
   constructor(core: ClientCore, name: string, intervalMs: number, end: LinkedSignal) {
     this.#core = core;
@@ -87,14 +87,14 @@ class Observer {
 
   async *leaders(): AsyncGenerator<Leader | undefined, void, undefined> {
     const { signal } = this.#end;
-    let told: bigint | undefined;
+    let lastTerm: bigint | undefined;
     try {
       for (let isFirst = true; !signal.aborted; ) {
-        const seen = await this.#look();
+        const seen = await this.#read();
         if (signal.aborted) return;
-        if (seen !== "unknown" && (isFirst || seen?.term !== told)) {
+        if (seen !== "unknown" && (isFirst || seen?.term !== lastTerm)) {
           isFirst = false;
-          told = seen?.term;
+          lastTerm = seen?.term;
           yield seen;
         }
       }
@@ -107,7 +107,7 @@ class Observer {
     return this.#core.environment.now() < this.#asked.until;
   }
 
-  async #look(): Promise<Leader | undefined | "unknown"> {
+  async #read(): Promise<Leader | undefined | "unknown"> {
     try {
       const holder = await this.#holder();
       if (holder?.kept !== undefined) await this.#ask(holder, holder.kept);
@@ -117,7 +117,7 @@ class Observer {
       return this.#isAsking ? "unknown" : withJson({ name: this.#name, term: token, clientId: session, owner });
     } catch (error) {
       if (isOver(error)) this.#end.abort();
-      if (isLasting(error)) throw error;
+      if (isPermanent(error)) throw error;
       this.#changes.forget();
       await sleep(this.#core.environment, Math.min(this.#intervalMs, RETRY_MS), this.#end.signal);
       return "unknown";
@@ -141,8 +141,8 @@ class Observer {
 
   /** Asks the client of a cached lock whether it uses it. A client that does not answer counts as using it. */
   async #ask({ session }: ExclusiveHolder, xid: number): Promise<void> {
-    const tenure = `${session} ${xid}`;
-    if (this.#asked.tenure === tenure) return;
+    const grant = `${session} ${xid}`;
+    if (this.#asked.grant === grant) return;
     const { signal } = this.#end;
     const { environment } = this.#core;
     if (environment.now() < this.#nextSurveyAt)
@@ -150,12 +150,12 @@ class Observer {
     await this.#core.openSession({ signal });
     await this.#core.execute("locks", "survey", [{ name: this.#name, session, xid }], { signal });
     this.#nextSurveyAt = environment.now() + SURVEY_GAP_MS;
-    this.#asked = { tenure, until: this.#core.environment.now() + ANSWER_MS };
+    this.#asked = { grant, until: this.#core.environment.now() + ANSWER_MS };
   }
 }
 
 /** What asking again does not change; all else passes. */
-function isLasting(error: unknown): boolean {
+function isPermanent(error: unknown): boolean {
   return isFinal(error) || hasCode(error, ["InvalidInput", "UnknownCommand", "WrongMachine"]);
 }
 

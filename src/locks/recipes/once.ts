@@ -4,7 +4,7 @@
  */
 
 import type { ClientCore } from "../../client/contract.ts";
-import { Trust, WakefulClock } from "../../client/session/trust.ts";
+import { SuspendAwareClock, Trust } from "../../client/session/trust.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { checkNumber, refuseUnknown } from "../../protocol/option-checks.ts";
 import { quoted } from "../client/errors.ts";
@@ -23,7 +23,7 @@ export interface RunOnceOptions {
 }
 
 /** So often it is claimed, and heard of too late, before that is said. */
-const MOST_CLAIMS = 3;
+const MAX_CLAIMS = 3;
 
 /** The result of `runOnce`. */
 export type OnceResult<T> =
@@ -44,7 +44,7 @@ export async function runOnceWith<T>(
   checkNumber("ttlMs", ttlMs, 1, MAX_ONCE_TTL_MS);
   readCallback(callback, "runOnce");
   let claim: OnceClaim = { key, id: core.environment.randomId(), ttlMs };
-  for (let n = 0; n < MOST_CLAIMS; n++) {
+  for (let n = 0; n < MAX_CLAIMS; n++) {
     const trust = await claimed(core, claim, signal);
     if (trust === undefined) return { ran: false };
     // Else the time of the claim may be over by now, and another may run it on a claim of its own.
@@ -53,7 +53,7 @@ export async function runOnceWith<T>(
   }
   throw new ViewstampError(
     "Timeout",
-    `runOnce did not run ${quoted(key)}: its ttlMs of ${ttlMs} expired before the cluster's reply arrived, ${MOST_CLAIMS} times in a row; use a larger ttlMs`,
+    `runOnce did not run ${quoted(key)}: its ttlMs of ${ttlMs} expired before the cluster's reply arrived, ${MAX_CLAIMS} times in a row; use a larger ttlMs`,
   );
 }
 
@@ -67,7 +67,7 @@ async function claimed(
   signal: AbortSignal | undefined,
 ): Promise<Trust | undefined> {
   const options = signal === undefined ? {} : { signal };
-  const clock = WakefulClock.of(core.environment);
+  const clock = SuspendAwareClock.of(core.environment);
   for (let trust: Trust | undefined; ; ) {
     const { driftPercent } = await core.openSession(options);
     trust ??= new Trust(clock, claim.ttlMs, clock.earliest(), driftPercent);

@@ -15,9 +15,9 @@ import {
   shownValue,
 } from "../../protocol/option-checks.ts";
 import { whenReturned } from "../client/client.ts";
-import { stolenError, titled } from "../client/errors.ts";
-import { robbedOf } from "../client/held-locks.ts";
-import { showFacts } from "../client/inspect.ts";
+import { describeLocks, stolenError } from "../client/errors.ts";
+import { stolenNameOf } from "../client/held-locks.ts";
+import { showFields } from "../client/inspect.ts";
 import type { AcquiredLocks } from "../client/types.ts";
 import { ClusterLocks, environmentOf } from "../cluster-locks.ts";
 import { MAX_GROUP } from "../machine/messages.ts";
@@ -108,13 +108,13 @@ interface RedlockHost {
   /** Resolves when others can have this resource, not only through this client. */
   returned(resource: string): Promise<void>;
   /** Takes why a lock was lost, or could not be had. */
-  told(error: Error): void;
+  report(error: Error): void;
 }
 
 /** A lock on one or more resources. It is lost when its duration passes or the client's session ends. */
 export class RedlockLock {
   static {
-    showFacts(RedlockLock, ({ resources, tokens }) => ({
+    showFields(RedlockLock, ({ resources, tokens }) => ({
       resources,
       tokens: Object.fromEntries([...tokens].map(([name, token]) => [name, String(token)])),
     }));
@@ -130,7 +130,7 @@ export class RedlockLock {
   readonly extensions: number = 0;
   readonly #host: RedlockHost;
   readonly #held: AcquiredLocks;
-  readonly #controller: CheckedController = checkedController(() => this.#lookAtClock());
+  readonly #controller: CheckedController = checkedController(() => this.#checkExpiry());
   #expiresAt: number;
   #timer: Timer | undefined;
   #end: Error | "released" | undefined;
@@ -154,7 +154,7 @@ export class RedlockLock {
    * inside `using`.
    */
   get expiration(): number {
-    this.#lookAtClock();
+    this.#checkExpiry();
     if (this.#end !== undefined) return 0;
     const { environment } = this.#host;
     return Math.floor(environment.wallNow() + this.#expiresAt - environment.now());
@@ -162,7 +162,7 @@ export class RedlockLock {
 
   /** Aborts if the lock expires or is lost before it is released. */
   get signal(): AbortSignal {
-    this.#lookAtClock();
+    this.#checkExpiry();
     return this.#controller.signal;
   }
 
@@ -201,7 +201,7 @@ export class RedlockLock {
    * @throws {ExecutionError} if the lock was released or may have been lost
    */
   assertHeld(): void {
-    this.#lookAtClock();
+    this.#checkExpiry();
     if (this.#end === "released") throw new ExecutionError("LockLost", "the lock is not held: it was released");
     if (this.#end !== undefined) throw this.#end;
   }
@@ -212,21 +212,21 @@ export class RedlockLock {
    * @throws {ExecutionError} if the lock had been lost
    */
   async release(): Promise<void> {
-    this.#lookAtClock();
+    this.#checkExpiry();
     if (this.#end === "released") return;
     if (this.#end !== undefined) throw this.#end;
     this.#end = "released";
     await this.#giveBack().catch((error: unknown) => {
       throw asExecutionError(error);
     });
-    const robbed = robbedOf(this.#held);
-    if (robbed === undefined) return;
-    this.#end = asExecutionError(stolenError(robbed));
+    const stolenName = stolenNameOf(this.#held);
+    if (stolenName === undefined) return;
+    this.#end = asExecutionError(stolenError(stolenName));
     throw this.#end;
   }
 
   /** A timer may not have had its turn yet. */
-  #lookAtClock(): void {
+  #checkExpiry(): void {
     if (this.#end !== undefined) return;
     if (this.#host.environment.now() >= this.#expiresAt) this.#expire();
     else if (this.#held.signal.aborted) this.#lose(this.#held.signal.reason);
@@ -260,7 +260,7 @@ export class RedlockLock {
     this.#end = error;
     this.#controller.abort(error);
     try {
-      this.#host.told(error);
+      this.#host.report(error);
     } finally {
       this.#giveBack().catch(() => {});
     }
@@ -315,11 +315,13 @@ export class Redlock {
     this.#host = {
       environment: environmentOf(locks),
       returned: (resource) => whenReturned(locks, resource),
-      told: (error) => {
+      report: (error) => {
         const isLocked = error instanceof ResourceLockedError;
-        const told = this.#listeners.filter(({ event }) => event === "error" || (event === "clientError" && !isLocked));
-        this.#listeners = this.#listeners.filter((one) => !(one.isOnce && told.includes(one)));
-        for (const { listener } of told) listener(error);
+        const called = this.#listeners.filter(
+          ({ event }) => event === "error" || (event === "clientError" && !isLocked),
+        );
+        this.#listeners = this.#listeners.filter((one) => !(one.isOnce && called.includes(one)));
+        for (const { listener } of called) listener(error);
       },
     };
   }
@@ -477,7 +479,7 @@ export class Redlock {
     const waitMs = readWait({ ...settings }, this.#settings);
     const held = await this.#takeAll(resources, waitMs).catch((error: unknown) => {
       const failure = isContention(error) ? contentionError(error, resources) : asExecutionError(error);
-      this.#host.told(failure.cause instanceof ResourceLockedError ? failure.cause : failure);
+      this.#host.report(failure.cause instanceof ResourceLockedError ? failure.cause : failure);
       throw failure;
     });
     const lock = new RedlockLock(this.#host, held, lasts ? Number.POSITIVE_INFINITY : durationMs);
@@ -496,7 +498,7 @@ export class Redlock {
     if (free !== null) return free;
     const roundTripMs = environment.now() - start;
     const timeoutMs = waitMs - roundTripMs;
-    const held = new ViewstampError("Timeout", `${titled(names)} is held by another request`);
+    const held = new ViewstampError("Timeout", `${describeLocks(names)} is held by another request`);
     if (timeoutMs <= 0) throw held;
     return this.#locks.acquireAll(names, { timeoutMs }).catch((error: unknown) => {
       // The cluster has just said that the lock is held. Silence during a wait this short is no sign of an outage.

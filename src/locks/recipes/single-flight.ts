@@ -12,7 +12,7 @@ import { checkNumber, checkOption, MAX_TIMEOUT_MS, refuseUnknown } from "../../p
 import { closedError, quoted } from "../client/errors.ts";
 import { checkKey, readCallback, readSignal } from "../client/options.ts";
 import { MAX_ONCE_TTL_MS } from "../machine/messages.ts";
-import { FlightClient, type FlightOutcome, type FlightRun, type FlightTerms, flightFailed } from "./flight-client.ts";
+import { FlightClient, type FlightOutcome, type FlightRun, type FlightSpec, flightFailed } from "./flight-client.ts";
 
 /** Options of `singleFlight`. Times are milliseconds. */
 export interface SingleFlightOptions {
@@ -48,12 +48,12 @@ export class SingleFlights {
   }
 
   async call<T>(key: string, options: SingleFlightOptions, run: (run: FlightRun) => T): Promise<Awaited<T>> {
-    const terms = readTerms(key, options, run);
+    const spec = readFlightSpec(key, options, run);
     const wait = this.#beginWait(key, options);
-    const group = `${terms.retry} ${key}`;
+    const group = `${spec.retry} ${key}`;
     try {
       wait.signal.throwIfAborted();
-      const outcome = (await this.#follow(group, wait.signal)) ?? (await this.#lead(group, terms, wait.signal));
+      const outcome = (await this.#follow(group, wait.signal)) ?? (await this.#lead(group, spec, wait.signal));
       if ("error" in outcome) throw outcome.error;
       // Each caller decodes its own copy, the runner too, so that all get equal values and none can change another's.
       return decodeValue(outcome.value) as Awaited<T>;
@@ -80,9 +80,9 @@ export class SingleFlights {
     });
   }
 
-  async #lead(group: string, terms: FlightTerms, signal: AbortSignal): Promise<FlightOutcome> {
-    const outcome = await this.#client.fly(terms, signal);
-    const shared = sharedPart(outcome, terms, signal);
+  async #lead(group: string, spec: FlightSpec, signal: AbortSignal): Promise<FlightOutcome> {
+    const outcome = await this.#client.fly(spec, signal);
+    const shared = sharedPart(outcome, spec, signal);
     const followers = this.#followers.get(group)!;
     const [next] = followers;
     if (shared === undefined && next !== undefined) next(undefined);
@@ -113,13 +113,13 @@ export class SingleFlights {
 }
 
 /** The outcome for the callers behind this one, or `undefined` if the next of them must try. */
-function sharedPart(outcome: FlightOutcome, terms: FlightTerms, signal: AbortSignal): FlightOutcome | undefined {
+function sharedPart(outcome: FlightOutcome, spec: FlightSpec, signal: AbortSignal): FlightOutcome | undefined {
   if ("value" in outcome) return outcome;
   if (outcome.failure === undefined) return signal.aborted && outcome.error === signal.reason ? undefined : outcome;
-  return terms.retry ? undefined : { error: flightFailed(terms.name, outcome.failure, outcome.error) };
+  return spec.retry ? undefined : { error: flightFailed(spec.name, outcome.failure, outcome.error) };
 }
 
-function readTerms(key: string, options: SingleFlightOptions, run: FlightTerms["run"]): FlightTerms {
+function readFlightSpec(key: string, options: SingleFlightOptions, run: FlightSpec["run"]): FlightSpec {
   checkKey(key, "singleFlight");
   refuseUnknown(options, ["ttlMs", "retry", "signal", "timeoutMs", "maxHoldMs"], "singleFlight");
   const { ttlMs, retry = true, signal, timeoutMs, maxHoldMs } = options;

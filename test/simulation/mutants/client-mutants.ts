@@ -40,8 +40,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: TRUST,
-        find: "this.#asleep += Math.max(0, moved);",
-        replace: "this.#asleep += Math.min(0, moved) * 0;",
+        find: "this.#suspendedMs += Math.max(0, moved);",
+        replace: "this.#suspendedMs += Math.min(0, moved) * 0;",
       },
     ],
   },

@@ -26,7 +26,7 @@ export const FLIGHT_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/locks/recipes/flight-client.ts",
-        find: 'await this.#insist(member, "finishFlight", { value, ttlMs })',
+        find: 'await this.#repeat(member, "finishFlight", { value, ttlMs })',
         replace: "ttlMs >= 0",
       },
     ],

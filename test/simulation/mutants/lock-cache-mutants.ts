@@ -70,7 +70,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
       {
         file: CACHE,
         find: "if (claim.keep > 0 && answer) this.#settlements.settle(claim);",
-        replace: "if (claim.keep > 0 && answer && claim.uses.length > 0) void this.#context.returns.give(claim);",
+        replace: "if (claim.keep > 0 && answer && claim.uses.length > 0) void this.#context.releases.release(claim);",
       },
     ],
   },
@@ -91,8 +91,8 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: CACHE,
-        find: "    this.#remove(keeping);\n    this.#giveUp(claim);",
-        replace: "    this.#giveUp(claim);",
+        find: "    this.#remove(entry);\n    this.#abandon(claim);",
+        replace: "    this.#abandon(claim);",
       },
     ],
   },

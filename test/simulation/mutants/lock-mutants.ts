@@ -269,7 +269,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/locks/client/releases.ts",
-        find: "for (const use of uses) use.tellLoss();",
+        find: "for (const use of uses) use.notifyLoss();",
         replace: "",
       },
     ],
@@ -299,7 +299,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
       },
       {
         file: "src/locks/client/scheduler.ts",
-        find: "for (const use of uses) use.lookAtClock();\n",
+        find: "for (const use of uses) use.checkExpiry();\n",
         replace: "",
       },
     ],

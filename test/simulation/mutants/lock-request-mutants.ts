@@ -17,15 +17,15 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: HOLD,
-        find: "      end(say, say);",
-        replace: "      say();",
+        find: "      end(report, report);",
+        replace: "      report();",
       },
     ],
   },
   {
     name: "a request goes on after the loss of its lock",
     rules: [9, 13],
-    patches: [{ file: HOLD, find: "held.onLoss(say);", replace: "{}" }],
+    patches: [{ file: HOLD, find: "held.onLoss(report);", replace: "{}" }],
   },
   {
     name: "of several locks only the loss of the first ends their request",

@@ -58,8 +58,8 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/session/trust.ts",
-        find: "if (Math.abs(moved) < LEAST_MS) return moved;",
-        replace: "if (moved < LEAST_MS) return moved;",
+        find: "if (Math.abs(moved) < MIN_JUMP_MS) return moved;",
+        replace: "if (moved < MIN_JUMP_MS) return moved;",
       },
     ],
     overrides: { nodes: 1, faults: ["client sleeps after a set clock"] },

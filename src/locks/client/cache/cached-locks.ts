@@ -15,12 +15,12 @@ import {
   MAX_REQUESTS_PER_SESSION,
 } from "../../machine/messages.ts";
 import { NameMap } from "../../machine/name-map.ts";
-import type { Claim, Keeping, LocalWaiter, Use } from "../claim.ts";
-import { crowdedError } from "../errors.ts";
-import type { CacheLimits, GroupTerms, Terms, Wish } from "../options.ts";
-import { type ClaimContext, tenureOf } from "../releases.ts";
-import type { KeptLock, LockCache } from "./lock-cache.ts";
-import { Worth } from "./policy.ts";
+import type { CacheEntry, Claim, LocalWaiter, Use } from "../claim.ts";
+import { tooManyRequestsError } from "../errors.ts";
+import type { CacheLimits, CommonOptions, GroupSpec, LockSpec } from "../options.ts";
+import { type ClaimContext, grantIdOf } from "../releases.ts";
+import type { CachedLock, LockCache } from "./lock-cache.ts";
+import { CachePolicy } from "./policy.ts";
 import { Settlements } from "./settlements.ts";
 
 /** After a survey nothing is cached for this long, which is usually enough for the surveyor to read a complete listing. */
@@ -36,18 +36,18 @@ const CHECK_EVERY_MS = 1;
 export class CachedLocks implements LockCache {
   readonly #environment: Environment;
   readonly #context: ClaimContext;
-  readonly #worth: Worth | undefined;
+  readonly #policy: CachePolicy | undefined;
   readonly #settlements: Settlements;
   readonly #limits: CacheLimits;
-  readonly #keepings: NameMap<Keeping> = new NameMap();
+  readonly #entries: NameMap<CacheEntry> = new NameMap();
   /** The one that was taken last, if it is still there: who takes a lock often takes the same one again. */
-  #recent: Keeping | undefined;
+  #recent: CacheEntry | undefined;
   /** Until then the session of all that is kept can be relied on without a closer look. */
   #trustedUntil = Number.NEGATIVE_INFINITY;
   /** The turn in which a closer look was taken has not ended. */
-  #isInTurn = false;
+  #isInIteration = false;
   /** It has gone on until the next one was due. */
-  #isLongTurn = false;
+  #isLongIteration = false;
   #round = 0;
   /** So many wait here, for all locks together. */
   #waiters = 0;
@@ -56,134 +56,134 @@ export class CachedLocks implements LockCache {
 
   /** Without `limits` nothing is ever cached. */
   constructor(context: ClaimContext, limits: CacheLimits | undefined) {
-    const { core, book, outbox, returns } = context;
+    const { core, table, commands, releases } = context;
     this.#context = context;
     this.#environment = core.environment;
     this.#limits = limits ?? { size: 0, idleMs: 0, minReuses: 0 };
-    this.#worth = limits && new Worth(core.environment, limits);
-    this.#settlements = new Settlements(book, outbox, returns);
+    this.#policy = limits && new CachePolicy(core.environment, limits);
+    this.#settlements = new Settlements(table, commands, releases);
   }
 
   get isEmpty(): boolean {
-    return this.#keepings.size === 0;
+    return this.#entries.size === 0;
   }
 
   has(name: string): boolean {
-    return this.#keepings.has(name);
+    return this.#entries.has(name);
   }
 
-  get isLongTurn(): boolean {
-    if (this.#environment.now() >= this.#trustedUntil) this.#isNewTurn();
-    return this.#isLongTurn;
+  get isLongIteration(): boolean {
+    if (this.#environment.now() >= this.#trustedUntil) this.#isNewIteration();
+    return this.#isLongIteration;
   }
 
   take(name: string, mode: LockMode): Use | undefined {
-    const keeping = this.#recent?.claim.name === name ? this.#recent : this.#keepings.get(name);
-    if (keeping === undefined || !isFree(keeping.claim, mode)) return undefined;
-    this.#recent = keeping;
+    const entry = this.#recent?.claim.name === name ? this.#recent : this.#entries.get(name);
+    if (entry === undefined || !isFree(entry.claim, mode)) return undefined;
+    this.#recent = entry;
     const now = this.#environment.now();
-    const isSure = now < this.#trustedUntil || (this.#isNewTurn() && this.#isTrusted(keeping));
-    return isSure ? this.#use(keeping, mode, now) : undefined;
+    const isSure = now < this.#trustedUntil || (this.#isNewIteration() && this.#isTrusted(entry));
+    return isSure ? this.#use(entry, mode, now) : undefined;
   }
 
   isInUse(name: string, mode: LockMode): boolean {
-    const keeping = this.#keepings.get(name);
-    if (keeping === undefined) return false;
-    const isExcluded = keeping.waiting.length > 0 || !isCompatible(keeping.claim.uses, mode);
-    return isExcluded && this.#isTrusted(keeping);
+    const entry = this.#entries.get(name);
+    if (entry === undefined) return false;
+    const isExcluded = entry.waiting.length > 0 || !isCompatible(entry.claim.uses, mode);
+    return isExcluded && this.#isTrusted(entry);
   }
 
-  decides({ name, mode, how, lockDelayMs, owner }: Terms): boolean {
-    const keeping = this.#keepings.get(name);
-    if (keeping === undefined) return false;
-    const { claim } = keeping;
+  decides({ name, mode, how, lockDelayMs, owner }: LockSpec): boolean {
+    const entry = this.#entries.get(name);
+    if (entry === undefined) return false;
+    const { claim } = entry;
     const isUsual = how !== "steal" && lockDelayMs === 0 && owner === undefined;
     const isEnough = isUsual && (claim.mode === "exclusive" || mode === "shared");
-    if (isEnough && this.#hasRoom(claim) && this.#isTrusted(keeping)) return true;
-    this.withdraw(keeping);
+    if (isEnough && this.#hasRoom(claim) && this.#isTrusted(entry)) return true;
+    this.withdraw(entry);
     return false;
   }
 
-  areFree({ names, mode, lockDelayMs, owner }: GroupTerms): boolean {
+  areFree({ names, mode, lockDelayMs, owner }: GroupSpec): boolean {
     if (lockDelayMs > 0 || owner !== undefined) return false;
     return names.every((name) => {
-      const keeping = this.#keepings.get(name);
-      if (keeping === undefined || keeping.waiting.length > 0) return false;
-      return isFree(keeping.claim, mode) && this.#isTrusted(keeping);
+      const entry = this.#entries.get(name);
+      if (entry === undefined || entry.waiting.length > 0) return false;
+      return isFree(entry.claim, mode) && this.#isTrusted(entry);
     });
   }
 
-  takeAll(terms: GroupTerms): Use[] | undefined {
-    if (!this.areFree(terms)) return undefined;
+  takeAll(spec: GroupSpec): Use[] | undefined {
+    if (!this.areFree(spec)) return undefined;
     const now = this.#environment.now();
-    const keepings = terms.names.map((name) => this.#keepings.get(name) as Keeping);
-    const uses = keepings.map(({ claim }) => claim.addUse(terms.mode, now));
-    for (const keeping of keepings) this.#refillInTime(keeping);
+    const entries = spec.names.map((name) => this.#entries.get(name) as CacheEntry);
+    const uses = entries.map(({ claim }) => claim.addUse(spec.mode, now));
+    for (const entry of entries) this.#refillInTime(entry);
     return uses;
   }
 
   withdrawAll(names: Iterable<string>): void {
     for (const name of names) {
-      const keeping = this.#keepings.get(name);
-      if (keeping !== undefined) this.withdraw(keeping);
+      const entry = this.#entries.get(name);
+      if (entry !== undefined) this.withdraw(entry);
     }
   }
 
   join(request: LocalWaiter): void {
-    const { name, mode, how } = request.terms;
-    const keeping = this.#keepings.get(name);
-    if (keeping === undefined) {
+    const { name, mode, how } = request.spec;
+    const entry = this.#entries.get(name);
+    if (entry === undefined) {
       request.again();
       return;
     }
-    const { claim, waiting } = keeping;
+    const { claim, waiting } = entry;
     if (!this.#hasRoom(claim)) {
-      this.withdraw(keeping);
+      this.withdraw(entry);
       request.again();
       return;
     }
     const fits = waiting.length === 0 && isCompatible(claim.uses, mode);
-    if (fits) request.granted(this.#use(keeping, mode, this.#environment.now()));
+    if (fits) request.granted(this.#use(entry, mode, this.#environment.now()));
     else if (how === "ifAvailable") request.unavailable();
-    else if (this.#waiters + claim.uses.length >= MAX_REQUESTS_PER_SESSION) request.failed(crowdedError());
+    else if (this.#waiters + claim.uses.length >= MAX_REQUESTS_PER_SESSION) request.failed(tooManyRequestsError());
     else {
-      request.keeping = keeping;
+      request.cacheEntry = entry;
       waiting.push(request);
       this.#waiters++;
-      this.#standInLine(keeping);
+      this.#withdrawIfShared(entry);
     }
   }
 
   leave(request: LocalWaiter): void {
-    const { keeping } = request;
-    if (keeping === undefined) return;
-    request.keeping = undefined;
+    const { cacheEntry } = request;
+    if (cacheEntry === undefined) return;
+    request.cacheEntry = undefined;
     this.#waiters--;
-    keeping.waiting.splice(keeping.waiting.indexOf(request), 1);
-    this.#letIn(keeping);
+    cacheEntry.waiting.splice(cacheEntry.waiting.indexOf(request), 1);
+    this.#grantWaiters(cacheEntry);
   }
 
   /**
    * A lock with a lock delay is not cached: if the session were lost, the cluster could not know whether the lock was in use.
    * Nor is a lock with its own owner label, which the next use would not share.
    */
-  mayKeep(names: readonly string[], { lockDelayMs, owner }: Wish): boolean {
+  mayCache(names: readonly string[], { lockDelayMs, owner }: CommonOptions): boolean {
     if (lockDelayMs > 0 || owner !== undefined || this.#environment.now() < this.#surveyEndsAt) return false;
-    let mayKeep = true;
-    for (const name of names) if (!this.#worth?.mayKeep(name)) mayKeep = false;
-    return mayKeep;
+    let mayCache = true;
+    for (const name of names) if (!this.#policy?.mayCache(name)) mayCache = false;
+    return mayCache;
   }
 
   granted(claim: Claim): boolean {
     // If another request of this client waits at the cluster, the revocation is on its way.
-    const isWanted = claim.revoked !== undefined || this.#context.book.isAcquiring(claim.name);
-    if (claim.keep > 0 && !isWanted) this.#keep(claim);
+    const isWanted = claim.revoked !== undefined || this.#context.table.isAcquiring(claim.name);
+    if (claim.keep > 0 && !isWanted) this.#add(claim);
     return isWanted;
   }
 
   surrender(claim: Claim): void {
     if (claim.revoked === "settle") this.#settlements.settle(claim);
-    else this.#giveUp(claim);
+    else this.#abandon(claim);
   }
 
   /** An idle lock goes back at once, and a busy one after its uses. With `answer`, the cluster needs to know those uses now. */
@@ -195,35 +195,35 @@ export class CachedLocks implements LockCache {
     }
     if (claim.token !== token || claim.state === "releasing") return;
     // A revocation that this client's own request caused is no sign of contention.
-    if (claim.keeping !== undefined && isWanted && !this.#context.book.isAcquiring(claim.name))
-      this.#worth?.revoked(claim.name, claim.taken > 1 || claim.token !== claim.block);
-    if (claim.keeping !== undefined) this.withdraw(claim.keeping);
-    else this.#giveUp(claim);
+    if (claim.cacheEntry !== undefined && isWanted && !this.#context.table.isAcquiring(claim.name))
+      this.#policy?.revoked(claim.name, claim.taken > 1 || claim.token !== claim.block);
+    if (claim.cacheEntry !== undefined) this.withdraw(claim.cacheEntry);
+    else this.#abandon(claim);
     if (claim.keep > 0 && answer) this.#settlements.settle(claim);
   }
 
   released(name: string, returned: Promise<void>): void {
-    this.#worth?.released(name, returned);
+    this.#policy?.released(name, returned);
   }
 
   endSettled(claim: Claim): void {
     this.#settlements.endSettled(claim);
   }
 
-  tellUses(isMeant: (name: string) => boolean): KeptLock[] {
-    const { book, owner } = this.#context;
-    const cached = book
+  reportUses(isSelected: (name: string) => boolean): CachedLock[] {
+    const { table, owner } = this.#context;
+    const cached = table
       .all()
-      .filter(({ name, keep, state }) => keep > 0 && (state === "free" || state === "locked") && isMeant(name));
-    const listed = cached.map(({ name, session, xid, uses, keeping }): KeptLock => {
+      .filter(({ name, keep, state }) => keep > 0 && (state === "free" || state === "locked") && isSelected(name));
+    const listed = cached.map(({ name, session, xid, uses, cacheEntry }): CachedLock => {
       const base = { name, session, owner };
       const held = uses.map(({ mode, token, age }) => ({ ...base, mode, token, ageMs: age }));
-      const pending = (keeping?.waiting ?? []).map(({ terms, ageMs }) => ({ ...base, mode: terms.mode, ageMs }));
+      const pending = (cacheEntry?.waiting ?? []).map(({ spec, ageMs }) => ({ ...base, mode: spec.mode, ageMs }));
       return { name, session, xid, requests: [...held, ...pending] };
     });
     for (const claim of cached) {
       if (claim.state !== "locked") continue;
-      if (claim.keeping !== undefined) this.withdraw(claim.keeping);
+      if (claim.cacheEntry !== undefined) this.withdraw(claim.cacheEntry);
       this.#settlements.settle(claim);
     }
     return listed;
@@ -233,48 +233,48 @@ export class CachedLocks implements LockCache {
    * Releases an idle claim now, and leaves a busy one to be released after its last use. Shared uses are settled before this
    * client sends anything else, so that other clients can hold the lock beside them.
    */
-  #giveUp(claim: Claim): void {
+  #abandon(claim: Claim): void {
     const isIdle = claim.uses.length === 0 && (claim.state === "locked" || claim.state === "free");
-    if (isIdle) void this.#context.returns.give(claim);
+    if (isIdle) void this.#context.releases.release(claim);
     else if (claim.keep > 0 && claim.uses.every(({ mode }) => mode === "shared")) this.#settlements.settle(claim);
   }
 
-  #keep(claim: Claim): void {
-    if (this.#keepings.has(claim.name)) return;
-    if (this.#keepings.size >= this.#limits.size && !this.evict()) return;
+  #add(claim: Claim): void {
+    if (this.#entries.has(claim.name)) return;
+    if (this.#entries.size >= this.#limits.size && !this.evict()) return;
     // To give another back is to look at the clock: the session may be found over, and this claim with it.
     if (claim.uses.length === 0) return;
-    const keeping = { claim, waiting: [], usedIn: this.#round, isRefilling: false, isLettingIn: false };
-    claim.keeping = keeping;
-    this.#keepings.set(claim.name, keeping);
+    const entry = { claim, waiting: [], usedIn: this.#round, isRefilling: false, isGranting: false };
+    claim.cacheEntry = entry;
+    this.#entries.set(claim.name, entry);
     this.#timer ??= this.#nextRound();
   }
 
-  freed(keeping: Keeping): void {
-    if (keeping.waiting.length > 0) this.#letIn(keeping);
-    const { claim } = keeping;
-    if (claim.uses.length > 0 || claim.keeping !== keeping) return;
+  freed(entry: CacheEntry): void {
+    if (entry.waiting.length > 0) this.#grantWaiters(entry);
+    const { claim } = entry;
+    if (claim.uses.length > 0 || claim.cacheEntry !== entry) return;
     claim.state = "free";
-    keeping.usedIn = this.#round;
+    entry.usedIn = this.#round;
   }
 
-  withdraw(keeping: Keeping): void {
-    const { claim, waiting } = keeping;
-    if (claim.keeping !== keeping) return;
-    this.#remove(keeping);
-    this.#giveUp(claim);
+  withdraw(entry: CacheEntry): void {
+    const { claim, waiting } = entry;
+    if (claim.cacheEntry !== entry) return;
+    this.#remove(entry);
+    this.#abandon(claim);
     this.#waiters -= waiting.length;
-    for (const request of waiting) request.keeping = undefined;
+    for (const request of waiting) request.cacheEntry = undefined;
     for (const request of waiting) request.again();
   }
 
   clear(): LocalWaiter[] {
-    const keepings = [...this.#keepings.values()];
+    const entries = [...this.#entries.values()];
     this.#trustedUntil = Number.NEGATIVE_INFINITY;
-    for (const keeping of keepings) this.#remove(keeping);
-    const waiting = keepings.flatMap((keeping) => keeping.waiting);
+    for (const entry of entries) this.#remove(entry);
+    const waiting = entries.flatMap((entry) => entry.waiting);
     this.#waiters = 0;
-    for (const request of waiting) request.keeping = undefined;
+    for (const request of waiting) request.cacheEntry = undefined;
     return waiting;
   }
 
@@ -282,8 +282,8 @@ export class CachedLocks implements LockCache {
    * Beside shared uses the cluster lets in those of other clients; they must not overtake a request that waits for the end
    * of these uses. So it does not wait here.
    */
-  #standInLine(keeping: Keeping): void {
-    if (keeping.claim.uses[0]?.mode === "shared") this.withdraw(keeping);
+  #withdrawIfShared(entry: CacheEntry): void {
+    if (entry.claim.uses[0]?.mode === "shared") this.withdraw(entry);
   }
 
   /** The cluster can be told of one use more, all in one message. */
@@ -294,69 +294,69 @@ export class CachedLocks implements LockCache {
     return claim.uses.length < maxUses;
   }
 
-  #use(keeping: Keeping, mode: LockMode, now: number): Use {
-    const use = keeping.claim.addUse(mode, now);
-    this.#refillInTime(keeping);
+  #use(entry: CacheEntry, mode: LockMode, now: number): Use {
+    const use = entry.claim.addUse(mode, now);
+    this.#refillInTime(entry);
     return use;
   }
 
   /** To be called after a use is made: sending may find that the session is over, and every use has to hear of that. */
-  #refillInTime(keeping: Keeping): void {
-    const { claim, isRefilling } = keeping;
+  #refillInTime(entry: CacheEntry): void {
+    const { claim, isRefilling } = entry;
     if (claim.taken <= claim.keep / 2 || isRefilling) return;
-    keeping.isRefilling = true;
-    this.#context.outbox
-      .post(claim.session, "refill", tenureOf(claim))
+    entry.isRefilling = true;
+    this.#context.commands
+      .post(claim.session, "refill", grantIdOf(claim))
       .then((reply) => v.parse(blockSchema, reply))
       .then(
         (block) => {
-          if (block === null || claim.keeping === undefined) return;
+          if (block === null || claim.cacheEntry === undefined) return;
           claim.block = block.token;
           claim.keep = block.keep;
           claim.taken = 0;
-          keeping.isRefilling = false;
+          entry.isRefilling = false;
         },
         // Without new tokens, the lock goes back to the cluster when the old ones are used up.
         () => {},
       );
   }
 
-  #letIn(keeping: Keeping): void {
-    if (keeping.isLettingIn) return;
-    keeping.isLettingIn = true;
+  #grantWaiters(entry: CacheEntry): void {
+    if (entry.isGranting) return;
+    entry.isGranting = true;
     try {
-      this.#letInAll(keeping);
+      this.#grantInOrder(entry);
     } finally {
-      keeping.isLettingIn = false;
+      entry.isGranting = false;
     }
   }
 
-  #letInAll(keeping: Keeping): void {
-    const { claim } = keeping;
-    for (let [next] = keeping.waiting; next !== undefined; [next] = keeping.waiting) {
-      if (!isCompatible(claim.uses, next.terms.mode)) {
-        this.#standInLine(keeping);
+  #grantInOrder(entry: CacheEntry): void {
+    const { claim } = entry;
+    for (let [next] = entry.waiting; next !== undefined; [next] = entry.waiting) {
+      if (!isCompatible(claim.uses, next.spec.mode)) {
+        this.#withdrawIfShared(entry);
         return;
       }
-      if (!this.#hasRoom(claim) || !this.#isTrusted(keeping)) {
-        this.withdraw(keeping);
+      if (!this.#hasRoom(claim) || !this.#isTrusted(entry)) {
+        this.withdraw(entry);
         return;
       }
-      keeping.waiting.shift();
+      entry.waiting.shift();
       this.#waiters--;
-      next.keeping = undefined;
-      next.letIn(this.#use(keeping, next.terms.mode, this.#environment.now()));
+      next.cacheEntry = undefined;
+      next.grantedAfterWait(this.#use(entry, next.spec.mode, this.#environment.now()));
     }
   }
 
   /** Whether the turn of the last closer look is over. */
-  #isNewTurn(): boolean {
-    this.#isLongTurn = this.#isInTurn;
-    if (this.#isInTurn) return false;
-    this.#isInTurn = true;
+  #isNewIteration(): boolean {
+    this.#isLongIteration = this.#isInIteration;
+    if (this.#isInIteration) return false;
+    this.#isInIteration = true;
     this.#environment.afterIteration(() => {
-      this.#isInTurn = false;
-      this.#isLongTurn = false;
+      this.#isInIteration = false;
+      this.#isLongIteration = false;
       // Whatever comes next may come after a sleep of the whole machine.
       this.#trustedUntil = Number.NEGATIVE_INFINITY;
     });
@@ -364,24 +364,24 @@ export class CachedLocks implements LockCache {
   }
 
   /** Looks at the clocks, which may end the session and clear everything here. */
-  #isTrusted({ claim }: Keeping): boolean {
+  #isTrusted({ claim }: CacheEntry): boolean {
     const until = claim.keeper.trustedUntil(claim);
     const now = this.#environment.now();
     // Whoever looks again before that does not put off the moment at which the turn is a long one.
     const isDue = now >= this.#trustedUntil;
-    if (this.#isInTurn && isDue) {
+    if (this.#isInIteration && isDue) {
       // The time may have gone by under the lock: then it is a release that finds it, and the next request has to know.
-      this.#isLongTurn ||= Number.isFinite(this.#trustedUntil);
+      this.#isLongIteration ||= Number.isFinite(this.#trustedUntil);
       this.#trustedUntil = Math.min(until, now + CHECK_EVERY_MS);
     }
-    return now < until && claim.keeping !== undefined;
+    return now < until && claim.cacheEntry !== undefined;
   }
 
   evict(): boolean {
-    let oldest: Keeping | undefined;
-    for (const keeping of this.#keepings.values()) {
-      const isIdle = keeping.claim.uses.length === 0;
-      if (isIdle && (oldest === undefined || keeping.usedIn < oldest.usedIn)) oldest = keeping;
+    let oldest: CacheEntry | undefined;
+    for (const entry of this.#entries.values()) {
+      const isIdle = entry.claim.uses.length === 0;
+      if (isIdle && (oldest === undefined || entry.usedIn < oldest.usedIn)) oldest = entry;
     }
     if (oldest !== undefined) this.withdraw(oldest);
     return oldest !== undefined;
@@ -395,18 +395,18 @@ export class CachedLocks implements LockCache {
   #roundIsOver(): void {
     this.#timer = undefined;
     this.#round++;
-    for (const keeping of [...this.#keepings.values()]) {
-      const isIdle = keeping.claim.uses.length === 0 && this.#round - keeping.usedIn > ROUNDS;
-      if (isIdle) this.withdraw(keeping);
+    for (const entry of [...this.#entries.values()]) {
+      const isIdle = entry.claim.uses.length === 0 && this.#round - entry.usedIn > ROUNDS;
+      if (isIdle) this.withdraw(entry);
     }
-    if (this.#keepings.size > 0) this.#timer ??= this.#nextRound();
+    if (this.#entries.size > 0) this.#timer ??= this.#nextRound();
   }
 
-  #remove(keeping: Keeping): void {
-    keeping.claim.keeping = undefined;
-    this.#keepings.delete(keeping.claim.name);
-    if (this.#recent === keeping) this.#recent = undefined;
-    if (this.#keepings.size > 0) return;
+  #remove(entry: CacheEntry): void {
+    entry.claim.cacheEntry = undefined;
+    this.#entries.delete(entry.claim.name);
+    if (this.#recent === entry) this.#recent = undefined;
+    if (this.#entries.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;
   }

@@ -9,7 +9,7 @@ import { NameMap } from "../../machine/name-map.ts";
 import type { CacheLimits } from "../options.ts";
 
 /** After a useless caching, a lock is requested uncached at most this many times before the next try. */
-const MAX_SPARED = 64;
+const MAX_SKIPS = 64;
 
 /** History is kept for at least this many names, and for as many as the cache holds. */
 const MIN_NAMES = 1024;
@@ -22,12 +22,12 @@ interface History {
   /** No request has followed the last release. Each release counts once, so a burst of requests is not reuse. */
   isReleased: boolean;
   /** The number of coming requests that stay uncached because of a revocation. */
-  sparedLeft: number;
+  skipsLeft: number;
   /** The value that `sparedLeft` started from. It doubles with each useless caching. */
-  spared: number;
+  skips: number;
 }
 
-export class Worth {
+export class CachePolicy {
   readonly #environment: Pick<Environment, "now">;
   readonly #limits: CacheLimits;
   /** Two generations: when the young one is full, the old one is dropped. */
@@ -51,27 +51,27 @@ export class Worth {
   /** Another client wants a cached lock. `isReused`: this client had taken it from the cache by then. */
   revoked(name: string, isReused: boolean): void {
     const history = this.#markReleased(name);
-    history.spared = isReused ? 0 : Math.min(MAX_SPARED, Math.max(1, 2 * history.spared));
-    history.sparedLeft = history.spared;
+    history.skips = isReused ? 0 : Math.min(MAX_SKIPS, Math.max(1, 2 * history.skips));
+    history.skipsLeft = history.skips;
   }
 
   /** Counts a request, and says whether to ask the cluster to let this client cache the lock. */
-  mayKeep(name: string): boolean {
+  mayCache(name: string): boolean {
     const { idleMs, minReuses } = this.#limits;
     const history = this.#young.get(name) ?? this.#old.get(name);
     if (history === undefined) return minReuses === 0;
     if (this.#environment.now() - history.releasedAt > idleMs) history.reuses = 0;
     else if (history.isReleased) history.reuses++;
     history.isReleased = false;
-    if (history.sparedLeft === 0) return history.reuses >= minReuses;
-    history.sparedLeft--;
+    if (history.skipsLeft === 0) return history.reuses >= minReuses;
+    history.skipsLeft--;
     return false;
   }
 
   #markReleased(name: string): History {
     let history = this.#young.get(name);
     if (history === undefined) {
-      history = this.#old.get(name) ?? { reuses: 0, releasedAt: 0, isReleased: false, sparedLeft: 0, spared: 0 };
+      history = this.#old.get(name) ?? { reuses: 0, releasedAt: 0, isReleased: false, skipsLeft: 0, skips: 0 };
       if (this.#young.size >= Math.max(MIN_NAMES, this.#limits.size))
         [this.#old, this.#young] = [this.#young, new NameMap()];
       this.#young.set(name, history);

@@ -4,20 +4,20 @@
  */
 import type { Settlement } from "../../machine/messages.ts";
 import { Claim, type Use } from "../claim.ts";
-import type { ClaimBook } from "../claim-table.ts";
-import type { Outbox } from "../command-queue.ts";
+import type { ClaimTable } from "../claim-table.ts";
+import type { CommandQueue } from "../command-queue.ts";
 import { isOver } from "../errors.ts";
-import { endUses, type Returns, tenureOf } from "../releases.ts";
+import { endUses, grantIdOf, type Releases } from "../releases.ts";
 
 export class Settlements {
-  readonly #book: ClaimBook;
-  readonly #outbox: Outbox;
-  readonly #returns: Returns;
+  readonly #table: ClaimTable;
+  readonly #commands: CommandQueue;
+  readonly #releases: Releases;
 
-  constructor(book: ClaimBook, outbox: Outbox, returns: Returns) {
-    this.#book = book;
-    this.#outbox = outbox;
-    this.#returns = returns;
+  constructor(table: ClaimTable, commands: CommandQueue, releases: Releases) {
+    this.#table = table;
+    this.#commands = commands;
+    this.#releases = releases;
   }
 
   /** Makes each use a claim of its own, as it would be if nothing were kept, and says so. */
@@ -27,12 +27,12 @@ export class Settlements {
     claim.uses = [];
     claim.state = "releasing";
     claim.settledAs = uses.map((use) => this.#ownClaim(claim, use));
-    const said = uses.map((use) => {
+    const reported = uses.map((use) => {
       const { xid, token, mode } = use.claim;
       return { xid, token, mode, ageMs: use.age };
     });
-    const settlement: Settlement = { ...tenureOf(claim), uses: said };
-    const settled = this.#outbox.post(session, "settle", settlement).then(
+    const settlement: Settlement = { ...grantIdOf(claim), uses: reported };
+    const settled = this.#commands.post(session, "settle", settlement).then(
       (done) => this.#onSettled(claim, done === true),
       (error: unknown) => {
         if (isOver(error)) throw error;
@@ -47,27 +47,27 @@ export class Settlements {
   /** The cluster never came to know of the claims that this one was settled as; or of one less, if it was asked twice. */
   endSettled({ settledAs }: Claim): void {
     for (const own of settledAs) {
-      if (!this.#book.has(own)) continue;
+      if (!this.#table.has(own)) continue;
       endUses([own], "stolen");
-      void this.#returns.give(own);
+      void this.#releases.release(own);
     }
   }
 
   #ownClaim({ keeper, name, session }: Claim, use: Use): Claim {
-    const own = new Claim(keeper, name, use.mode, session, this.#book.nextXid(), "locked");
+    const own = new Claim(keeper, name, use.mode, session, this.#table.nextXid(), "locked");
     own.token = use.token;
     own.uses = [use];
     use.moveTo(own);
-    this.#book.add(own);
+    this.#table.add(own);
     return own;
   }
 
   /** If the cluster knew nothing of the tenure any more, it was stolen before. */
   #onSettled(claim: Claim, isDone: boolean): boolean {
-    if (!this.#book.has(claim)) return isDone;
-    this.#book.forget(claim);
+    if (!this.#table.has(claim)) return isDone;
+    this.#table.forget(claim);
     if (isDone) return true;
-    this.#returns.receipt(claim.session, claim);
+    this.#releases.acknowledge(claim.session, claim);
     this.endSettled(claim);
     return false;
   }
