@@ -34,6 +34,8 @@ export interface Arguments {
   readonly positionals: readonly string[];
   /** What follows `--` if the shape takes a command. Otherwise those words are positionals. */
   readonly command: readonly string[];
+  /** The environment, for variables that other tools define, such as those of AWS. */
+  readonly variables: Variables;
   has(name: string): boolean;
   /** The flag, variable or config key that set the option, for messages. */
   label(name: string): string;
@@ -74,7 +76,7 @@ export function parseArguments(args: readonly string[], shape: Shape, variables:
     if (required === true && !settings.has(name)) throw missing(name, shape.options);
   if (shape.takesCommand === true && command.length === 0)
     throw new UsageError("the command is missing: write it after --");
-  return { positionals, command, ...readers(settings, shape.options) };
+  return { positionals, command, variables, ...readers(settings, shape.options) };
 }
 
 /** The words that the first argument must be one of; empty if it is free. */
@@ -167,7 +169,7 @@ function listOf(setting: Setting | undefined): readonly string[] {
   return typeof value === "boolean" ? [] : [value].flat();
 }
 
-function readers(settings: Settings, specs: OptionSpecs): Omit<Arguments, "positionals" | "command"> {
+function readers(settings: Settings, specs: OptionSpecs): Omit<Arguments, "positionals" | "command" | "variables"> {
   const label = (name: string): string => settings.get(name)?.label ?? `--${name}`;
   const text = (name: string, fallback?: string): string => {
     const value = settings.get(name)?.value ?? fallback;

@@ -4,8 +4,10 @@
  */
 import { clusterStatus, type StatusAnswer } from "../client/admin/admin.ts";
 import { type ClusterReport, nodeAnswer, reportOf } from "../client/admin/cluster-report.ts";
+import { newestStatus } from "../client/admin/newest-status.ts";
 import { type GivenAddress, leavesTls } from "../client/connection/cluster-list.ts";
 import { systemEnvironment } from "../entry/environment.ts";
+import type { NodeStatus } from "../protocol/client-messages.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { ClusterAccess } from "./connection.ts";
 import { exitCode, exitCodeOf } from "./exit-codes.ts";
@@ -49,4 +51,16 @@ function notAsked(url: string): StatusAnswer {
 function codeOf(answers: readonly StatusAnswer[]): number {
   if (answers.some(({ status }) => status !== undefined)) return exitCode.ok;
   return answers.some(({ error }) => exitCodeOf(error) === exitCode.denied) ? exitCode.denied : exitCode.unreachable;
+}
+
+/** The status of the node that knows the newest view, or why there is none. */
+export async function newestView(access: ClusterAccess, timeoutMs: number): Promise<NodeStatus | ViewstampError> {
+  const { cluster, transport, credential } = access;
+  const answers = await clusterStatus(cluster, systemEnvironment, transport, timeoutMs, credential);
+  const newest = newestStatus(answers.flatMap(({ status }) => status ?? []));
+  if (newest !== undefined && newest.vid > 0) return newest;
+  if (newest !== undefined) return new ViewstampError("Busy", "the cluster has not formed yet; see viewstamp status");
+  const errors = answers.flatMap(({ error }) => error ?? []);
+  const denied = errors.find((error) => exitCodeOf(error) === exitCode.denied);
+  return denied ?? new ViewstampError("NoQuorum", `no node answers: ${errors.map((one) => one.message).join("; ")}`);
 }

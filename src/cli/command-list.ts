@@ -3,6 +3,7 @@
  * @module
  */
 import type { Command } from "./command.ts";
+import { call } from "./commands/call.ts";
 import { completionFor } from "./commands/completion.ts";
 import { credential, secret } from "./commands/credentials.ts";
 import { dev } from "./commands/dev.ts";
@@ -31,6 +32,7 @@ const main: readonly Command[] = [
   remove,
   list,
   watch,
+  call,
   locks,
   lock,
   elect,

@@ -1,5 +1,5 @@
 /**
- * The CLI's exit codes. Their meanings never change.
+ * The CLI's exit codes, whose meanings never change, and the exit code and message of an error.
  * @module
  */
 import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
@@ -61,4 +61,19 @@ const codes: Partial<Record<ErrorCode, number>> = {
 export function exitCodeOf(error: unknown): number {
   if (error instanceof UsageError) return exitCode.usage;
   return error instanceof ViewstampError ? (codes[error.code] ?? exitCode.failed) : exitCode.failed;
+}
+
+/** The message and whatever its causes add to it, without stack traces. */
+export function messageOf(error: unknown): string {
+  let text = error instanceof Error ? error.message : String(error);
+  if (error instanceof ViewstampError && error.outcomeUnknown && !/\bmay (still|have)\b/.test(text))
+    text += " (the operation may still take effect)";
+  for (let cause = causeOf(error); cause !== undefined; cause = causeOf(cause)) {
+    if (!text.includes(cause.message)) text += `: ${cause.message}`;
+  }
+  return text;
+}
+
+function causeOf(error: unknown): Error | undefined {
+  return error instanceof Error && error.cause instanceof Error ? error.cause : undefined;
 }

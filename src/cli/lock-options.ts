@@ -4,12 +4,14 @@
  */
 import { hostname } from "node:os";
 import { firstOf } from "../client/aborts.ts";
-import { MAX_TIMEOUT_MS, TTL_LIMITS } from "../client/options.ts";
+import { MAX_TIMEOUT_MS } from "../client/options.ts";
 import { type ClusterLocks, connectLocks } from "../entry/locks.ts";
 import { whyLost } from "../locks/client/errors.ts";
 import { MAX_LOCK_DELAY_MS, MAX_OWNER_LENGTH } from "../locks/machine/messages.ts";
+import { CORE_DEFAULTS, CORE_OPTIONS } from "../protocol/options.ts";
 import type { Arguments } from "./arguments.ts";
 import { accessOf } from "./connection.ts";
+import { UsageError } from "./exit-codes.ts";
 import type { OptionSpecs } from "./option-spec.ts";
 import { endSignals, onSignals } from "./signals.ts";
 
@@ -131,7 +133,15 @@ export async function closing(locks: ClusterLocks, work: () => Promise<number>):
   }
 }
 
-/** The client's own bounds, under the option's own name. */
+/** The cluster checks the TTL against its own range. A value that no cluster could accept gets the default range. */
 function ttlOf(args: Arguments): number {
-  return args.number("ttl-ms", 10_000, TTL_LIMITS.least, TTL_LIMITS.most);
+  const text = args.text("ttl-ms", "10000");
+  const ttlMs = Number(text);
+  const [min, max] = CORE_OPTIONS.minSessionTtlMs.range;
+  if (ttlMs >= min && ttlMs <= max) return ttlMs;
+  const { minSessionTtlMs, maxSessionTtlMs } = CORE_DEFAULTS;
+  throw new UsageError(
+    `--ttl-ms must be a number from ${minSessionTtlMs} to ${maxSessionTtlMs}, not ${JSON.stringify(text)}; ` +
+      "nodes can set another range with --min-session-ttl-ms and --max-session-ttl-ms",
+  );
 }

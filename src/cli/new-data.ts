@@ -58,7 +58,7 @@ export function checkSkip(last: number, skip: number): void {
   if (last + skip < MAX_LOG_INDEX) return;
   throw new ViewstampError(
     "InvalidInput",
-    `skipping ${skip} from log index ${last} leaves no room for fencing tokens; use a smaller --skip`,
+    `skipping ${skip} from log index ${last} leaves no room for fencing tokens; use a smaller --skip, at most ${MAX_LOG_INDEX - last - 1}`,
   );
 }
 

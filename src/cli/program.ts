@@ -1,14 +1,8 @@
-/**
- * Turns a command line into an exit code: finds the command, answers `--help` and `--version`, and prints each error as
- * one message.
- * @module
- */
-import { ViewstampError } from "../protocol/errors.ts";
 import { VERSION } from "../protocol/release.ts";
 import { nearest } from "../util/spelling.ts";
 import { parseArguments } from "./arguments.ts";
 import { type Command, definitions, helpOf, usageOf } from "./command.ts";
-import { exitCode, exitCodeOf, exitCodeTable, UsageError } from "./exit-codes.ts";
+import { exitCode, exitCodeOf, exitCodeTable, messageOf, UsageError } from "./exit-codes.ts";
 import { Interrupted } from "./interruption.ts";
 import type { Variables } from "./option-spec.ts";
 import type { Terminal } from "./output/terminal.ts";
@@ -86,19 +80,4 @@ function report(error: unknown, command: Command | undefined, terminal: Terminal
     terminal.message(`usage: viewstamp ${usage}   (see --help)`);
   }
   return error instanceof Interrupted ? error.code : exitCodeOf(error);
-}
-
-/** The message and whatever its causes add to it, without stack traces. */
-function messageOf(error: unknown): string {
-  let text = error instanceof Error ? error.message : String(error);
-  if (error instanceof ViewstampError && error.outcomeUnknown && !/\bmay (still|have)\b/.test(text))
-    text += " (the operation may still take effect)";
-  for (let cause = causeOf(error); cause !== undefined; cause = causeOf(cause)) {
-    if (!text.includes(cause.message)) text += `: ${cause.message}`;
-  }
-  return text;
-}
-
-function causeOf(error: unknown): Error | undefined {
-  return error instanceof Error && error.cause instanceof Error ? error.cause : undefined;
 }

@@ -24,6 +24,17 @@ test("delete removes a key, and exits with 5 if there is none", async () => {
   assert.equal(JSON.parse((await run("delete", "gone", "--json")).out), { key: "gone", deleted: false });
 });
 
+test("delete --prefix removes every key with the prefix, across batches, and refuses an empty prefix", async () => {
+  await using client = await connect({ cluster: url, machine: kv });
+  const writes = Array.from({ length: 1000 }, (_, at) => ({ key: `old/${at}`, value: "" }));
+  await client.transact({ writes });
+  await client.transact({ writes: ["old/last", "older"].map((key) => ({ key, value: "" })) });
+  saysOnly(await run("delete", "--prefix", ""), 2, /the prefix is empty/);
+  assert.equal(await run("delete", "--prefix", "old/"), { code: 0, out: "1001", err: "" });
+  assert.equal(JSON.parse((await run("delete", "--prefix", "old/", "--json")).out), { prefix: "old/", deleted: 0 });
+  assert.is((await run("delete", "older")).code, 0);
+});
+
 test("put --ttl-ms gives the key a TTL, and refuses one that is not a positive whole number", async () => {
   assert.is((await run("put", "brief", "v", "--ttl-ms", "600000")).code, 0);
   saysOnly(await run("put", "brief", "w", "--ttl-ms", "0"), 2, /--ttl-ms/);

@@ -86,7 +86,7 @@ reports("is a headline, what is unusual, and a line for each node", () => {
   assert.is(lines[0], "view 4: members a b, primary b, serving");
   assert.is(lines[1], "absent but still counted for majorities: c");
   assert.is(lines[2], "barred: d");
-  assert.match(lines[5]!, /^a +backup +active +4 +4\.90 +89 +88 +2 +node 20\.20\.2 +ws:\/\/a:1$/);
+  assert.match(lines[5]!, /^a +backup +active +4 +4\.90 +89 +88 +2 +<0\.3\.0 +node 20\.20\.2 +ws:\/\/a:1$/);
   assert.match(lines[7]!, /^c +- .* unreachable +ws:\/\/c:1$/);
   assert.is(lines[8], "c: ws://c:1: connect ECONNREFUSED", "why it cannot be reached");
 });
@@ -190,7 +190,7 @@ reports("reports each gauge at its limit as a problem, and lists who connects wi
 
 reports.run();
 
-const facts = suite("facts");
+const facts = suite("events");
 
 facts("name the members and the reporting node by id", () => {
   assert.equal(eventJson("b", { event: "view", view }), {

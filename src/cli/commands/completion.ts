@@ -34,7 +34,7 @@ function isPath({ value }: OptionSpec): boolean {
 }
 
 function takesPath({ positionals, takesCommand }: Command): boolean {
-  return takesCommand === true || positionals.includes("FILE") || positionals.includes("DIR");
+  return takesCommand === true || positionals.some((name) => /FILE|DIR/.test(name));
 }
 
 /** The same quoting works in all three shells, as long as the text has no backslash. */

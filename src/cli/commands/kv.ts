@@ -75,12 +75,20 @@ export const get: Command = {
 
 export const remove: Command = {
   name: "delete",
-  summary: "Delete a key",
+  summary: "Delete a key, or all keys with a prefix",
   positionals: ["KEY"],
-  options: clientOptions({ "timeout-ms": timeoutOption, json: jsonOption }),
-  details: ["The exit code is 5 if the key did not exist."],
+  options: clientOptions({
+    prefix: { type: "boolean", help: "delete every key that begins with KEY, and print their number" },
+    "timeout-ms": timeoutOption,
+    json: jsonOption,
+  }),
+  details: [
+    "The exit code is 5 if the key did not exist. With --prefix it is 0 even if no key matched, and keys are deleted " +
+      "in batches of 1000, so other clients may see a part of them gone.",
+  ],
   run: async (args, terminal) => {
     const [key = ""] = args.positionals;
+    if (args.has("prefix")) return await removePrefix(key, args, terminal);
     await using client = await connectFor(args);
     const deleted = await client.delete(key, { timeoutMs: timeoutOf(args) });
     if (args.has("json")) terminal.data(JSON.stringify({ key, deleted }));
@@ -113,6 +121,25 @@ export const list: Command = {
     return exitCode.ok;
   },
 };
+
+/** An empty prefix is refused, so that `delete --prefix "$UNSET"` in a script does not erase the store. */
+async function removePrefix(prefix: string, args: Arguments, terminal: Terminal): Promise<number> {
+  if (prefix === "") throw new UsageError("the prefix is empty, which would delete every key; give a prefix");
+  await using client = await connectFor(args);
+  let deleted = 0;
+  try {
+    for (let more = true; more; ) {
+      const batch = await client.deletePrefix(prefix);
+      deleted += batch.deleted;
+      more = batch.more;
+    }
+  } catch (error) {
+    if (deleted > 0) terminal.message(`viewstamp: ${deleted} keys were deleted before the error`);
+    throw error;
+  }
+  terminal.data(args.has("json") ? JSON.stringify({ prefix, deleted }) : String(deleted));
+  return exitCode.ok;
+}
 
 function connectFor(args: Arguments) {
   return connect({ ...accessOf(args), machine: kv, timeoutMs: timeoutOf(args) });

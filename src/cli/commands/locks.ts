@@ -2,7 +2,9 @@
  * `viewstamp locks`: lists the holders and waiters, once or on every change.
  * @module
  */
+import { sleep } from "../../client/aborts.ts";
 import { MAX_TIMEOUT_MS } from "../../client/options.ts";
+import { systemEnvironment } from "../../entry/environment.ts";
 import {
   type ClusterLocks,
   connectLocks,
@@ -113,13 +115,13 @@ async function watch(
         last = fingerprint(snapshot);
         redraw = () => draw(aged(snapshot, performance.now() - listedAt));
         startRedrawing();
-        await sleep(Math.min(intervalMs, Math.max(MIN_GAP_MS, listedAt - began)), signal);
+        await sleep(systemEnvironment, Math.min(intervalMs, Math.max(MIN_GAP_MS, listedAt - began)), signal);
       } catch (error) {
         if (signal.aborted) return;
         if (!(error instanceof ViewstampError) || exitCodeOf(error) === exitCode.denied) throw error;
         report(error);
         changes.forget();
-        await sleep(intervalMs, signal);
+        await sleep(systemEnvironment, intervalMs, signal);
       }
     }
   } finally {
@@ -136,17 +138,4 @@ function aged({ held, pending }: LockSnapshot, ms: number): LockSnapshot {
     ...(info.availableInMs !== undefined && { availableInMs: Math.max(0, Math.round(info.availableInMs - ms)) }),
   });
   return { held: held.map(older), pending: pending.map(older) };
-}
-
-function sleep(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = setTimeout(end, ms);
-    signal.addEventListener("abort", end);
-    if (signal.aborted) end();
-  });
 }

@@ -2,23 +2,15 @@
  * `viewstamp members`: lists the nodes of a cluster, or changes its membership.
  * @module
  */
-import { changeMembership, clusterStatus, type MembershipChange } from "../../client/admin/admin.ts";
-import { newestStatus } from "../../client/admin/newest-status.ts";
+import { changeMembership, type MembershipChange } from "../../client/admin/admin.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Arguments } from "../arguments.ts";
+import { newestView } from "../ask-cluster.ts";
 import { type Command, jsonOption } from "../command.ts";
-import {
-  accessOf,
-  type ClusterAccess,
-  checkedAddress,
-  checkedId,
-  clientOptions,
-  timeoutOf,
-  timeoutOption,
-} from "../connection.ts";
-import { exitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
+import { accessOf, checkedAddress, checkedId, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
+import { exitCode, UsageError } from "../exit-codes.ts";
 import { columns } from "../output/table.ts";
 import type { Terminal } from "../output/terminal.ts";
 
@@ -68,18 +60,6 @@ function nodesIn({ primary, members, acceptors, invited, barred }: NodeStatus): 
     ...invited.map(({ id, url }): ListedNode => ({ id, role: "invited", url })),
   ];
   return all.filter((node, index) => all.findIndex(({ id }) => id === node.id) === index);
-}
-
-/** The status of the node that knows the newest view, or why there is none. */
-async function newestView(access: ClusterAccess, timeoutMs: number): Promise<NodeStatus | ViewstampError> {
-  const { cluster, transport, credential } = access;
-  const answers = await clusterStatus(cluster, systemEnvironment, transport, timeoutMs, credential);
-  const newest = newestStatus(answers.flatMap(({ status }) => status ?? []));
-  if (newest !== undefined && newest.vid > 0) return newest;
-  if (newest !== undefined) return new ViewstampError("Busy", "the cluster has not formed yet; see viewstamp status");
-  const errors = answers.flatMap(({ error }) => error ?? []);
-  const denied = errors.find((error) => exitCodeOf(error) === exitCode.denied);
-  return denied ?? new ViewstampError("NoQuorum", `no node answers: ${errors.map((one) => one.message).join("; ")}`);
 }
 
 async function change(args: Arguments, terminal: Terminal): Promise<number> {

@@ -66,7 +66,7 @@ export const serve: Command = {
     '  {"id": "a", "cluster": "a=ws://10.0.0.1:7001,b=…", "data": "data", "secret-file": "secret"}',
     "A new cluster starts once every node in --cluster is running. Changed --tls-* files are used without a restart.",
     "A new --machine starts once every member has been restarted with it. It cannot be removed after that.",
-    "On the first SIGTERM or SIGINT the node hands over its role and stops. A second one stops it at once.",
+    "On the first SIGTERM or SIGINT the node hands over its role and stops. A second one stops it at once. SIGHUP is ignored.",
   ],
   run: (args, terminal) =>
     run(args, terminal).catch((error: unknown) => {
@@ -76,6 +76,8 @@ export const serve: Command = {
 
 /** How long a start may take before the node explains the delay. */
 const SLOW_START_MS = 3000;
+
+const SIGHUP_IGNORED = "ignored SIGHUP: changed TLS files are used without it, and other options need a restart";
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const id = args.text("id");
@@ -91,6 +93,8 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     if (isJson) terminal.jsonLog(JSON.stringify({ event: "waiting", id, text }));
     else logText(id, terminal.messageStyle.yellow(text), terminal);
   };
+  // Certificate hooks and log rotation send SIGHUP to servers. Without a listener it would end the process.
+  const stopIgnoring = onSignals(["SIGHUP"], () => observer({ event: "warning", text: SIGHUP_IGNORED }));
   const machines = await machinesOf(args);
   const stopping = new Stopping();
   let slow = setTimeout(
@@ -125,6 +129,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   } finally {
     clearTimeout(slow);
     stopping.unwatch();
+    stopIgnoring();
   }
 }
 

@@ -2,13 +2,22 @@
  * `viewstamp status`: the state of each node, and what it means for the cluster.
  * @module
  */
-import { askCluster } from "../ask-cluster.ts";
+import { sleep } from "../../client/aborts.ts";
+import type { ClusterReport } from "../../client/admin/cluster-report.ts";
+import { systemEnvironment } from "../../entry/environment.ts";
+import type { Arguments } from "../arguments.ts";
+import { type AskedCluster, askCluster } from "../ask-cluster.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { accessOf, clientOptions, nodesOf, timeoutOf } from "../connection.ts";
 import { exitCode } from "../exit-codes.ts";
 import { reportLines } from "../output/status-report.ts";
+import type { Terminal } from "../output/terminal.ts";
 import { verificationLines } from "../output/verification.ts";
 import { verifyStates } from "../verify-states.ts";
+
+const NODE_TIMEOUT_MS = 2000;
+const WAIT_TIMEOUT_MS = 300_000;
+const POLL_MS = 250;
 
 export const status: Command = {
   name: "status",
@@ -18,18 +27,22 @@ export const status: Command = {
     "timeout-ms": {
       type: "string",
       value: "MS",
-      help: "wait this long for each node (default 2000; 60000 for --verify)",
+      help: "wait this long for each node (default 2000; 60000 for --verify); with --wait, in all (default 300000)",
     },
+    wait: { type: "boolean", help: "first wait until there is no problem and every member has caught up" },
     verify: { type: "boolean", help: "also compare the state of all nodes at one log index; needs the admin right" },
     json: jsonOption,
   }),
   details: [
     "The exit code is 0 if any node answered, even if the cluster is not serving. It is 3 if none answered, and 9 if " +
       "the credential was refused. For probes, use viewstamp health.",
+    "With --wait the exit code is 3 if a problem remains at the timeout. Use it between restarts of nodes.",
     "With --verify the exit code is 1 if a node's state differs from the primary's, and 3 if a node could not be compared.",
   ],
   run: async (args, terminal) => {
-    const { report, code } = await askCluster(nodesOf(args), accessOf(args), timeoutOf(args, 2000));
+    const { report, code } = await (args.has("wait")
+      ? waitUntilHealthy(args, terminal)
+      : askCluster(nodesOf(args), accessOf(args), timeoutOf(args, NODE_TIMEOUT_MS)));
     const isJson = args.has("json");
     if (!isJson) for (const line of reportLines(report, terminal.dataStyle)) terminal.data(line);
     if (!args.has("verify") || code !== exitCode.ok) {
@@ -43,3 +56,28 @@ export const status: Command = {
     return verified.unchecked.length > 0 ? exitCode.unreachable : exitCode.ok;
   },
 };
+
+/** Resolves to the last report. Each new reason to wait is printed, so that a script never hangs in silence. */
+async function waitUntilHealthy(args: Arguments, terminal: Terminal): Promise<AskedCluster> {
+  const [nodes, access, timeoutMs] = [nodesOf(args), accessOf(args), timeoutOf(args, WAIT_TIMEOUT_MS)];
+  const deadline = performance.now() + timeoutMs;
+  for (let printed = ""; ; await sleep(systemEnvironment, POLL_MS)) {
+    const { report, code } = await askCluster(nodes, access, Math.min(timeoutMs, NODE_TIMEOUT_MS));
+    const reasons = reasonsToWait(report).join("; ");
+    if (reasons === "" || code === exitCode.denied) return { report, code };
+    if (performance.now() >= deadline) {
+      terminal.message(`viewstamp: not healthy after ${timeoutMs} ms: ${reasons}`);
+      return { report, code: exitCode.unreachable };
+    }
+    if (reasons !== printed) terminal.message(`viewstamp: waiting: ${reasons}`);
+    printed = reasons;
+  }
+}
+
+/** A restarted member is no problem while it catches up, but stopping the next node then could stop the cluster. */
+export function reasonsToWait({ problems, members, nodes, vid }: ClusterReport): readonly string[] {
+  if (problems.length > 0) return problems;
+  const isCaughtUp = (id: string): boolean =>
+    nodes.some(({ status }) => status?.id === id && status.active && status.vid === vid);
+  return members.filter((id) => !isCaughtUp(id)).map((id) => `${id}: catching up`);
+}

@@ -20,7 +20,7 @@ import type { Style } from "./terminal.ts";
 /** The report for people: a headline, and a line for each node. */
 export function reportLines(report: ClusterReport, style: Style): string[] {
   const [header = "", ...rows] = columns([
-    ["NODE", "ROLE", "STATE", "VIEW", "LOG", "COMMITTED", "APPLIED", "SESSIONS", "RUNTIME", "ADDRESS"],
+    ["NODE", "ROLE", "STATE", "VIEW", "LOG", "COMMITTED", "APPLIED", "SESSIONS", "RELEASE", "RUNTIME", "ADDRESS"],
     ...report.nodes.map(rowOf),
   ]);
   const stuck = [...clusters(report), ...lostMajority(report)].map((line) => style.red(line));
@@ -139,7 +139,7 @@ function stateOf({ active, divergence }: NodeStatus): string {
 }
 
 function rowOf({ url, id, status, trouble }: NodeAnswer): string[] {
-  if (status === undefined) return [id ?? "?", "-", "-", "-", "-", "-", "-", "-", trouble, url];
+  if (status === undefined) return [id ?? "?", "-", "-", "-", "-", "-", "-", "-", "-", trouble, url];
   const { viewstamp, commit, applied } = status;
   return [
     status.id,
@@ -150,6 +150,7 @@ function rowOf({ url, id, status, trouble }: NodeAnswer): string[] {
     String(commit),
     String(applied),
     String(status.sessions),
+    status.release ?? "<0.3.0",
     status.runtime,
     url,
   ];

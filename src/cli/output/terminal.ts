@@ -4,6 +4,7 @@
  * @module
  */
 import { randomUUID } from "node:crypto";
+import { UsageError } from "../exit-codes.ts";
 import type { Variables } from "../option-spec.ts";
 import { printable } from "./printable.ts";
 import { type Delivery, writeAll } from "./write-all.ts";
@@ -17,6 +18,8 @@ export interface Terminal {
   finding(line: string): void;
   /** A stored value: exact in a pipe or a file, escaped on a terminal. Text gets a line end. */
   value(value: string | Uint8Array): void;
+  /** Returns a writer of raw bytes to standard output. @throws {UsageError} if that is a terminal */
+  binary(): (bytes: Uint8Array) => void;
   clearScreen(): void;
   /** A line for people, on standard error. */
   message(line: string): void;
@@ -78,6 +81,10 @@ export function makeTerminal(streams: Streams, environment: Variables): Terminal
     jsonLog: lineTo(1, "neverBlock"),
     finding: lineTo(1, "whileRead"),
     value: (value) => streams.write(1, shown(value), "required"),
+    binary: () => {
+      if (streams.isTerminal(1)) throw new UsageError("the output is binary; redirect it to a file or a pipe");
+      return (bytes) => streams.write(1, bytes, "complete");
+    },
     clearScreen: () => streams.write(1, encode("\x1b[H\x1b[2J"), "required"),
     message: lineTo(2, "ignoreErrors"),
     textLog: lineTo(2, "neverBlock"),

@@ -6,12 +6,13 @@ import { writeSync } from "node:fs";
 
 /**
  * What happens when the bytes cannot be written:
+ * - `complete`: every error is thrown, because partial output is useless.
  * - `required`: a closed pipe ends the process quietly, and other errors are thrown.
  * - `whileRead`: a closed pipe drops the bytes, and other errors are thrown.
  * - `ignoreErrors`: any error drops the bytes.
  * - `neverBlock`: any error drops the bytes, and so does a pipe that stays full.
  */
-export type Delivery = "required" | "whileRead" | "ignoreErrors" | "neverBlock";
+export type Delivery = "complete" | "required" | "whileRead" | "ignoreErrors" | "neverBlock";
 
 const RETRY_MS = 5;
 
@@ -37,7 +38,7 @@ export function writeAll(descriptor: 1 | 2, bytes: Uint8Array, delivery: Deliver
       }
       if (code === "EAGAIN") stalled.add(descriptor);
       if (delivery === "ignoreErrors" || delivery === "neverBlock") return;
-      if (code !== "EPIPE") throw error;
+      if (code !== "EPIPE" || delivery === "complete") throw error;
       if (delivery === "whileRead") return;
       process.exit(0);
     }

@@ -1,0 +1,96 @@
+/**
+ * Copies a cluster's state into a backup file or a stream, and checks such a file.
+ * @module
+ */
+import { stat } from "node:fs/promises";
+import { basename, dirname, resolve } from "node:path";
+import { type CopiedState, copyState } from "../../client/admin/backup.ts";
+import { systemEnvironment } from "../../entry/environment.ts";
+import { type Backup, BackupEncoder, BackupWriter, readBackup } from "../../offline/backup.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { Done } from "../../protocol/storage.ts";
+import { asStorageError, Corruption, OtherKind } from "../../storage/errors.ts";
+import { fileDisk } from "../../storage/file/disk.ts";
+import type { ClusterAccess } from "../connection.ts";
+import { UsageError } from "../exit-codes.ts";
+import { done, got } from "../promisify.ts";
+
+/** The cluster to copy. `timeoutMs` limits the wait for each chunk. */
+export interface BackupSource extends ClusterAccess {
+  readonly timeoutMs: number;
+}
+
+/** The file appears only once it is complete and durable. */
+export async function saveToFile(file: string, source: BackupSource, signal: AbortSignal): Promise<CopiedState> {
+  const savedAt = Date.now();
+  const writer = new BackupWriter(fileDisk(dirname(resolve(file))), basename(file), systemEnvironment.randomId());
+  const written = (part: (done: Done) => void): Promise<void> =>
+    done(part).catch((error: unknown) => {
+      throw asStorageError(error, file);
+    });
+  let writing: Promise<void> = Promise.resolve();
+  const take = (chunk: Uint8Array): Promise<void> => {
+    writing = written((next) => writer.chunk(chunk, next));
+    return writing;
+  };
+  try {
+    await written((next) => writer.begin(next));
+    const copied = await copyState({ ...source, environment: systemEnvironment, take, signal });
+    const { at, clusterId, machines } = copied;
+    await written((next) => writer.finish({ clusterId, at, savedAt, machines }, next));
+    return copied;
+  } catch (error) {
+    // Report the first error, not those of the clean-up. The last write must finish before the file is closed.
+    await writing.catch(() => {});
+    await done((next) => writer.abandon(next)).catch(() => {});
+    throw error;
+  }
+}
+
+/** Writes nothing before the first chunk arrives. A stream that breaks off lacks its end block, so it never verifies. */
+export async function saveToStream(
+  write: (bytes: Uint8Array) => void,
+  source: BackupSource,
+): Promise<CopiedState & { readonly bytes: number }> {
+  const savedAt = Date.now();
+  const encoder = new BackupEncoder(systemEnvironment.randomId());
+  let bytes = 0;
+  const append = (block: Uint8Array): void => {
+    for (const part of bytes === 0 ? [encoder.head(), block] : [block]) {
+      write(part);
+      bytes += part.length;
+    }
+  };
+  const take = async (chunk: Uint8Array): Promise<void> => append(encoder.chunk(chunk));
+  const copied = await copyState({ ...source, environment: systemEnvironment, take });
+  const { at, clusterId, machines } = copied;
+  append(encoder.end({ clusterId, at, savedAt, machines }));
+  return { ...copied, bytes };
+}
+
+/**
+ * Reads the whole file and checks every block. `label` names the file in errors.
+ * @throws {Corruption} if the file is corrupt or incomplete
+ */
+export async function verifyFile(file: string, label: string = file): Promise<Backup> {
+  const bytes = await sizeOf(file);
+  if (bytes === undefined) throw new UsageError(`there is no file ${label}`);
+  const disk = fileDisk(dirname(resolve(file)));
+  return await got<Backup>((read) => readBackup(disk, basename(file), bytes, read)).catch((error: unknown) => {
+    if (error instanceof OtherKind) {
+      const text = `${label} is a ${error.kind} file from a data directory, not a backup from "viewstamp snapshot save"`;
+      throw new ViewstampError("InvalidInput", text);
+    }
+    throw error instanceof Corruption ? error : asStorageError(error, label);
+  });
+}
+
+/** `undefined` if the file does not exist. */
+export async function sizeOf(file: string): Promise<number | undefined> {
+  const found = await stat(file).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === "ENOENT" || error.code === "ENOTDIR") return undefined;
+    throw error;
+  });
+  if (found !== undefined && !found.isFile()) throw new ViewstampError("InvalidInput", `${file} is not a regular file`);
+  return found?.size;
+}

@@ -1,0 +1,144 @@
+/**
+ * Takes backups at an interval and prunes old ones. The store's listing is the only record of past backups, so a restart
+ * or a new leader neither repeats a backup nor postpones one.
+ * @module
+ */
+import { createHash } from "node:crypto";
+import { readdir, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { sleep } from "../../client/aborts.ts";
+import { systemEnvironment } from "../../entry/environment.ts";
+import type { BackupInfo } from "../../offline/backup.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
+import { backoffMs } from "../../util/backoff.ts";
+import { exitCode, exitCodeOf } from "../exit-codes.ts";
+import { type BackupSource, saveToFile, verifyFile } from "./file.ts";
+import type { BackupStore } from "./store.ts";
+
+const MIN_RETRY_MS = 1000;
+const MAX_RETRY_MS = 300_000;
+
+export interface ScheduleOptions {
+  readonly source: BackupSource;
+  readonly store: BackupStore;
+  /** Only this cluster's backups count and are pruned. An empty replacement cluster must not displace its predecessor's. */
+  readonly clusterId: string;
+  readonly everyMs: number;
+  readonly keep: number;
+  readonly observer: (event: ScheduleEvent) => void;
+}
+
+export type ScheduleEvent =
+  | { readonly event: "saved"; readonly file: string; readonly index: number; readonly bytes: number }
+  | { readonly event: "pruned"; readonly file: string }
+  | { readonly event: "failed"; readonly error: unknown; readonly retryMs: number };
+
+interface StoredBackup {
+  readonly name: string;
+  readonly savedAt: number;
+  readonly index: number;
+}
+
+export class BackupSchedule {
+  /** When the newest stored backup began, in Unix milliseconds; 0 if none is known. */
+  lastSuccessAt = 0;
+  failures = 0;
+  readonly #options: ScheduleOptions;
+  readonly #prefix: string;
+
+  constructor(options: ScheduleOptions) {
+    this.#options = options;
+    this.#prefix = `viewstamp-${options.clusterId}-`;
+  }
+
+  /** Runs until `signal` aborts. Rejects only if the cluster refuses the credential or has been replaced. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { everyMs, observer } = this.#options;
+    for (let failuresInARow = 0; !signal.aborted; ) {
+      let waitMs: number;
+      try {
+        waitMs = await this.#saveIfDue(signal);
+        failuresInARow = 0;
+      } catch (error) {
+        if (signal.aborted) return;
+        const isReplaced = error instanceof ViewstampError && error.code === "WrongCluster";
+        if (isReplaced || exitCodeOf(error) === exitCode.denied) throw error;
+        this.failures++;
+        waitMs = Math.min(everyMs, backoffMs(MIN_RETRY_MS, failuresInARow++, { maxMs: MAX_RETRY_MS }));
+        observer({ event: "failed", error, retryMs: waitMs });
+      }
+      await sleep(systemEnvironment, Math.min(waitMs, MAX_TIMEOUT_MS), signal);
+    }
+  }
+
+  /** Resolves to the time until the next backup is due. */
+  async #saveIfDue(signal: AbortSignal): Promise<number> {
+    const { store, everyMs } = this.#options;
+    const stored = (await store.list(this.#prefix, signal)).flatMap((name) => this.#parse(name) ?? []);
+    const now = Date.now();
+    // A date in the future comes from a wrong clock, and must not suspend the backups until then.
+    this.lastSuccessAt = stored.reduce((last, { savedAt }) => (savedAt <= now ? Math.max(last, savedAt) : last), 0);
+    if (this.lastSuccessAt === 0 || this.lastSuccessAt + everyMs <= now) {
+      const saved = await this.#save(signal);
+      this.lastSuccessAt = saved.savedAt;
+      await this.#prune(stored, saved, signal);
+    }
+    return Math.max(0, this.lastSuccessAt + everyMs - Date.now());
+  }
+
+  async #save(signal: AbortSignal): Promise<StoredBackup> {
+    const { source, store, clusterId, observer } = this.#options;
+    const staged = await this.#stagingFile();
+    try {
+      await saveToFile(staged, source, signal);
+      const { info, bytes } = await verifyFile(staged);
+      if (info.clusterId !== clusterId)
+        throw new ViewstampError("WrongCluster", `cluster ${clusterId} was replaced by ${info.clusterId}; start again`);
+      const name = this.#nameOf(info);
+      await store.add(name, staged, signal);
+      observer({ event: "saved", file: `${store.location}/${name}`, index: info.at.seqno, bytes });
+      return { name, savedAt: info.savedAt, index: info.at.seqno };
+    } finally {
+      await rm(staged, { force: true });
+    }
+  }
+
+  /** Returns an unused path, after removing the files that killed runs of this schedule have left. */
+  async #stagingFile(): Promise<string> {
+    const { stagingDirectory, location } = this.#options.store;
+    const prefix = `.${this.#prefix}${createHash("sha256").update(location).digest("hex").slice(0, 8)}-partial-`;
+    for (const name of await readdir(stagingDirectory))
+      if (name.startsWith(prefix)) await rm(join(stagingDirectory, name)).catch(() => {});
+    return join(stagingDirectory, prefix + systemEnvironment.randomId());
+  }
+
+  /** Deletes only backups older than `saved`, so a deposed leader and its successor cannot delete each other's newest. */
+  async #prune(stored: readonly StoredBackup[], saved: StoredBackup, signal: AbortSignal): Promise<void> {
+    const { store, keep, observer } = this.#options;
+    const older = stored.filter((one) => newestFirst(saved, one) < 0).sort(newestFirst);
+    for (const { name } of older.slice(keep - 1)) {
+      signal.throwIfAborted();
+      await store.remove(name, signal);
+      observer({ event: "pruned", file: `${store.location}/${name}` });
+    }
+  }
+
+  #nameOf({ savedAt, at }: BackupInfo): string {
+    return `${this.#prefix}${new Date(savedAt).toISOString().replace(/[-:]/g, "")}-${at.seqno}.backup`;
+  }
+
+  /** `undefined` for any name that `#nameOf` does not produce. */
+  #parse(name: string): StoredBackup | undefined {
+    const parts = /^(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)-(\d+)\.backup$/.exec(name.slice(this.#prefix.length));
+    if (parts === null || !name.startsWith(this.#prefix)) return undefined;
+    const [, year, month, dayAndHour, minute, second, index] = parts;
+    const savedAt = Date.parse(`${year}-${month}-${dayAndHour}:${minute}:${second}`);
+    return Number.isNaN(savedAt) ? undefined : { name, savedAt, index: Number(index) };
+  }
+}
+
+/** The log index decides first, because it is right even if a clock was wrong. */
+function newestFirst(a: StoredBackup, b: StoredBackup): number {
+  return b.index - a.index || b.savedAt - a.savedAt;
+}

@@ -1,0 +1,34 @@
+/**
+ * Where scheduled backups are kept, and the implementation for a directory.
+ * @module
+ */
+import { readdir, rm } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { fileDisk } from "../../storage/file/disk.ts";
+import { done } from "../promisify.ts";
+
+export interface BackupStore {
+  /** The absolute path or the `s3://` address, without a final slash. */
+  readonly location: string;
+  /** The local directory in which a backup is written and verified before `add`. */
+  readonly stagingDirectory: string;
+  /** The names that begin with `prefix`. */
+  list(prefix: string, signal: AbortSignal): Promise<string[]>;
+  /** Stores a staged file durably, and may move it. `name` never refers to a partial backup. */
+  add(name: string, file: string, signal: AbortSignal): Promise<void>;
+  remove(name: string, signal: AbortSignal): Promise<void>;
+}
+
+export function directoryStore(directory: string): BackupStore {
+  const disk = fileDisk(directory);
+  return {
+    location: directory,
+    stagingDirectory: directory,
+    list: async (prefix) => (await readdir(directory)).filter((name) => name.startsWith(prefix)),
+    add: async (name, file) => {
+      await done((next) => disk.rename(basename(file), name, next));
+      await done((next) => disk.syncDirectory(next));
+    },
+    remove: (name) => rm(join(directory, name), { force: true }),
+  };
+}

@@ -1,0 +1,116 @@
+/**
+ * `viewstamp call MACHINE.CALL [JSON]`: runs a command or a query of any machine, without the machine's definition.
+ * @module
+ */
+import { text as readAll } from "node:stream/consumers";
+import type { ClientCore } from "../../client/contract.ts";
+import { startCore } from "../../client/core.ts";
+import { fromJson, toJson } from "../../client/http/json.ts";
+import { systemEnvironment } from "../../entry/environment.ts";
+import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import type { Arguments } from "../arguments.ts";
+import { newestView } from "../ask-cluster.ts";
+import type { Command } from "../command.ts";
+import { accessOf, type ClusterAccess, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
+import { exitCode, UsageError } from "../exit-codes.ts";
+import type { Terminal } from "../output/terminal.ts";
+
+const STATUS_TIMEOUT_MS = 2000;
+
+export const call: Command = {
+  name: "call",
+  summary: "Run a command or query of any machine, and print its result as JSON",
+  positionals: ["MACHINE.CALL", "[JSON]"],
+  options: clientOptions({
+    "timeout-ms": timeoutOption,
+    local: { type: "boolean", help: "run a query on any replica; the result may be out of date" },
+    json: { type: "boolean", help: "print the result on one line, and a machine's refusal as JSON too" },
+  }),
+  details: [
+    'JSON is the input. Leave it out for a call without input, or give "-" to read it from standard input:',
+    `  viewstamp call stock.reserve '{"item": "apple", "count": 2}'`,
+    'Values that JSON lacks are written as in the HTTP API: {"$bigint": "7"}, {"$bytes": "BASE64"} and so on. A call ' +
+      "without a result prints nothing. If the machine refuses the call, the exit code is 1.",
+    "The session ends with this command, and so does whatever belongs to it, such as a lock or an ephemeral key.",
+  ],
+  run,
+};
+
+interface Call {
+  readonly machine: string;
+  readonly name: string;
+  readonly input: unknown;
+}
+
+async function run(args: Arguments, terminal: Terminal): Promise<number> {
+  const [target = "", json] = args.positionals;
+  const [, machine, name] = /^([\w$]+)\.([\w$]+)$/.exec(target) ?? [];
+  if (machine === undefined || name === undefined)
+    throw new UsageError(`write the call as MACHINE.CALL, such as kv.get, not ${JSON.stringify(target)}`);
+  const input = json === undefined ? undefined : parseInput(json === "-" ? await readAll(process.stdin) : json);
+  const access = accessOf(args);
+  const core = startCore({ ...access, environment: systemEnvironment, machines: [], timeoutMs: timeoutOf(args) });
+  try {
+    const wanted = { machine, name, input };
+    const result = await (args.has("local")
+      ? core.ask(machine, name, input, { consistency: "local" })
+      : queryOrCommand(core, wanted));
+    const printed =
+      result === undefined ? [] : JSON.stringify(toJson(result), null, args.has("json") ? 0 : 2).split("\n");
+    for (const line of printed) terminal.data(line);
+    return exitCode.ok;
+  } catch (error) {
+    if (hasCode(error, "UnknownCommand") && !args.has("local")) throw await unknownCall(access, machine, name);
+    if (!(error instanceof MachineError)) throw error;
+    const data = error.data === undefined ? undefined : toJson(error.data);
+    if (args.has("json")) terminal.finding(JSON.stringify({ code: error.code, data }));
+    terminal.message(`viewstamp: ${target} was refused: ${error.code} ${JSON.stringify(data) ?? ""}`.trimEnd());
+    return exitCode.failed;
+  } finally {
+    await core.close();
+  }
+}
+
+function parseInput(json: string): unknown {
+  let parsed: unknown;
+  try {
+    parsed = JSON.parse(json);
+  } catch {
+    throw new UsageError(`the input is not valid JSON; a string needs both kinds of quotes in a shell: '"text"'`);
+  }
+  return fromJson(parsed);
+}
+
+/**
+ * A name is either a query or a command, and trying it as a query changes nothing. An unknown query needs the right to read the
+ * whole machine, so `Forbidden` can also mean that the name is a command.
+ */
+async function queryOrCommand(core: ClientCore, { machine, name, input }: Call): Promise<unknown> {
+  try {
+    return await core.ask(machine, name, input);
+  } catch (error) {
+    if (!hasCode(error, "UnknownCommand") && !hasCode(error, "Forbidden")) throw error;
+    return await core.execute(machine, name, input).catch((second: unknown) => {
+      throw hasCode(second, "UnknownCommand") ? error : bothRefusals(error, second);
+    });
+  }
+}
+
+/** If both attempts were forbidden, the kind of the call is unknown, and so is the right that is missing. */
+function bothRefusals(asQuery: ViewstampError, asCommand: unknown): unknown {
+  if (asQuery.code !== "Forbidden" || !hasCode(asCommand, "Forbidden")) return asCommand;
+  return new ViewstampError("Forbidden", `as a query: ${asQuery.message}; as a command: ${asCommand.message}`);
+}
+
+function hasCode(error: unknown, code: ViewstampError["code"]): error is ViewstampError {
+  return error instanceof ViewstampError && error.code === code;
+}
+
+async function unknownCall(access: ClusterAccess, machine: string, name: string): Promise<ViewstampError> {
+  const view = await newestView(access, STATUS_TIMEOUT_MS);
+  const names = view instanceof ViewstampError ? [machine] : view.machines.map((one) => one.name);
+  const text = names.includes(machine)
+    ? `machine ${machine} has no command or query ${name}; the dashboard's Machines tab lists its calls`
+    : `the cluster has no machine ${machine}; it runs ${names.join(", ")}`;
+  return new ViewstampError("UnknownCommand", text);
+}

@@ -1,0 +1,125 @@
+// `snapshot save --stdout`, `snapshot verify`, and `snapshot schedule` into a directory.
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { bucketUrl } from "../../src/cli/backup/s3.ts";
+import type { Child } from "../harness/child.ts";
+import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { cleanUp, fileWith, folder, freeUrl, piped, saysOnly, serve, start, unheard, viewstamp } from "./support.ts";
+
+let url = "";
+let clusterId = "";
+
+const next = (child: Child, name: string, since = 0) =>
+  within(
+    PROCESS_START_MS,
+    `the schedule logs "${name}"`,
+    child.waitFor(({ event }) => event === name, since),
+  );
+
+function scheduleIn(name: string, everyMs: number, ...more: string[]): Child {
+  mkdirSync(join(folder, name), { recursive: true });
+  const flags = ["--every-ms", `${everyMs}`, "--keep", "2", "--cluster", url, "--json", ...more];
+  return start("snapshot", "schedule", join(folder, name), ...flags);
+}
+
+async function stop(child: Child): Promise<void> {
+  child.signal("SIGTERM");
+  assert.is((await within(PROCESS_START_MS, "the schedule exits", child.exited)).code, 0, child.complaints);
+}
+
+test.before(async () => {
+  [url] = await serve("--memory");
+  await viewstamp("put", "k", "v", "--cluster", url);
+  clusterId = JSON.parse((await viewstamp("status", "--json", "--cluster", url)).out).nodes[0].status.clusterId;
+});
+
+test("a backup on standard output verifies, and no longer does when it is cut short or changed", async () => {
+  const { code, out } = piped("", "snapshot", "save", "--stdout", "--cluster", url);
+  assert.is(code, 0);
+  const verified = await viewstamp("snapshot", "verify", fileWith("whole", out), "--json");
+  assert.equal([verified.code, JSON.parse(verified.out).clusterId], [0, clusterId]);
+  saysOnly(await viewstamp("snapshot", "verify", fileWith("short", out.subarray(0, -1))), 6, /short is corrupt/);
+  out[out.length >> 1] ^= 1;
+  saysOnly(await viewstamp("snapshot", "verify", fileWith("changed", out)), 6, /changed is corrupt/);
+});
+
+test("save --stdout fails if its reader has gone", async () => {
+  assert.is(await unheard("stdout", "snapshot", "save", "--stdout", "--cluster", url), 1);
+});
+
+test("a schedule prunes only its own backups of this cluster, and ignores a date in the future", async () => {
+  const foreign = [
+    "notes.txt",
+    "viewstamp-c0000000000000000-20200101T000000.000Z-1.backup",
+    `viewstamp-${clusterId}-20200101T000000.000Z-1.backup.kept`,
+  ];
+  mkdirSync(join(folder, "pruned"));
+  for (const name of [...foreign, `viewstamp-${clusterId}-29990101T000000.000Z-1.backup`])
+    writeFileSync(join(folder, "pruned", name), "");
+  const child = scheduleIn("pruned", 100);
+  await next(child, "pruned");
+  await next(child, "pruned", child.facts.length);
+  await stop(child);
+  const files = (name: string) => child.facts.filter(({ event }) => event === name).map(({ file }) => `${file}`);
+  const kept = files("saved").filter((file) => !files("pruned").includes(file));
+  assert.equal(readdirSync(join(folder, "pruned")).sort(), [...foreign, ...kept.map((file) => basename(file))].sort());
+  assert.ok(kept.length === 2 || kept.length === 3, "the signal may come between a save and its pruning");
+  for (const file of kept) assert.is((await viewstamp("snapshot", "verify", file)).code, 0);
+});
+
+test("of two schedules one is elected, and its successor continues from the stored backup", async () => {
+  const first = scheduleIn("shared", 3_600_000);
+  const { file } = await next(first, "saved");
+  const second = scheduleIn("shared", 3_600_000, "--metrics", "127.0.0.1:0");
+  const metricsUrl = `${(await next(second, "listening")).url}`;
+  await next(second, "standby");
+  const lastSuccess = async () =>
+    Number(/^viewstamp_snapshot_schedule_last_success\S+ (.*)/m.exec(await (await fetch(metricsUrl)).text())![1]);
+  assert.is(await lastSuccess(), 0);
+  await stop(first);
+  await next(second, "elected");
+  const reported = async (): Promise<number> => (await lastSuccess()) || reported();
+  const { savedAt } = JSON.parse((await viewstamp("snapshot", "verify", `${file}`, "--json")).out);
+  assert.is(await within(PROCESS_START_MS, "the successor reports the backup", reported()), savedAt / 1000);
+  await stop(second);
+  assert.equal(readdirSync(join(folder, "shared")), [basename(`${file}`)]);
+});
+
+test("a schedule reports a failure and carries on", async () => {
+  const child = scheduleIn("flaky", 100);
+  await next(child, "saved");
+  rmSync(join(folder, "flaky"), { recursive: true, maxRetries: 5 });
+  assert.match(`${(await next(child, "failed")).text}`, "flaky");
+  mkdirSync(join(folder, "flaky"), { recursive: true });
+  await next(child, "saved", child.facts.length);
+  await stop(child);
+});
+
+test("wrong options are refused before anything is written", async () => {
+  const every = ["--every-ms", "1000", "--keep", "1", "--cluster", url];
+  const endpoint = ["--s3-endpoint", (await freeUrl()).replace("ws:", "http:")];
+  for (const [text, ...args] of [
+    [/--keep is missing/, "schedule", folder, "--every-ms", "1000"],
+    [/--keep must be a whole number of at least 1/, "schedule", folder, "--every-ms", "1000", "--keep", "0"],
+    [/there is no directory/, "schedule", join(folder, "absent"), ...every],
+    [/--metrics must be HOST:PORT/, "schedule", folder, ...every, "--metrics", "9000"],
+    [/AWS_ACCESS_KEY_ID/, "schedule", "s3://bucket/prefix", ...every, ...endpoint],
+    [/must have the form s3:/, "schedule", "s3://bucket/../other", ...every, ...endpoint],
+    [/only to an s3:/, "schedule", folder, ...every, ...endpoint],
+    [/--keep applies only to snapshot schedule/, "save", "file", "--keep", "1"],
+    [/either FILE or --stdout/, "save", "file", "--stdout"],
+    [/FILE is missing/, "verify"],
+  ] as const)
+    saysOnly(await viewstamp("snapshot", ...args), 2, text);
+});
+
+test("a bucket is addressed by host name at Amazon, and by path elsewhere", () => {
+  assert.is(bucketUrl("b1", "eu-west-1", ""), "https://b1.s3.eu-west-1.amazonaws.com");
+  assert.is(bucketUrl("b.1", "eu-west-1", ""), "https://s3.eu-west-1.amazonaws.com/b.1");
+  assert.is(bucketUrl("b1", "auto", "http://127.0.0.1:9000/"), "http://127.0.0.1:9000/b1");
+});
+
+test.after(cleanUp);
+test.run();

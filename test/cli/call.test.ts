@@ -1,0 +1,61 @@
+// `viewstamp call` against a real node with a secret and a custom machine.
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { issueCredential } from "../../mod.ts";
+import { commandFor } from "../harness/program.ts";
+import { root, thisRuntime } from "../runtimes.ts";
+import { cleanUp, fileWith, piped, saysOnly, serve, viewstampWith } from "./support.ts";
+
+const secret = "5e".repeat(32);
+let url = "";
+
+async function callAs(right: string, ...args: string[]) {
+  const credential = await issueCredential({ secret, subject: "ann", rights: [right] });
+  return await viewstampWith({ VIEWSTAMP_CLUSTER: url, VIEWSTAMP_CREDENTIAL: credential }, "call", ...args);
+}
+const call = (...args: string[]) => callAs("admin", ...args);
+
+test.before(async () => {
+  const machine = commandFor(thisRuntime(), join(root, "test/compat/notes-machine.ts")).at(-1)!;
+  [url] = await serve("--memory", "--secret-file", fileWith("secret", secret), "--machine", machine);
+});
+
+test("runs the commands and queries of a machine that it has never seen", async () => {
+  assert.equal(await call("notes.add", '"milk"'), { code: 0, out: "1", err: "" });
+  assert.equal(await call("notes.all"), { code: 0, out: '[\n  "milk"\n]', err: "" });
+  assert.is((await call("notes.all", "--json", "--local")).out, '["milk"]');
+});
+
+test("carries values that JSON lacks, and prints nothing for no result", async () => {
+  const credential = fileWith("credential", await issueCredential({ secret, subject: "ann", rights: ["admin"] }));
+  const input = '{"key": "k", "value": {"$bytes": "/wA="}, "fence": {"$bigint": "7"}}';
+  assert.is(piped(input, "call", "kv.put", "-", "--cluster", url, "--credential-file", credential).code, 0);
+  assert.equal(JSON.parse((await call("kv.get", '"k"')).out).value, { $bytes: "/wA=" });
+  assert.equal(await call("kv.get", '"absent"'), { code: 0, out: "", err: "" });
+});
+
+test("reports a machine's refusal with its code and data", async () => {
+  saysOnly(await call("notes.add", '""'), 1, /notes.add was refused: EMPTY \{"notes":1\}/);
+  assert.equal(JSON.parse((await call("notes.add", '""', "--json")).out), { code: "EMPTY", data: { notes: 1 } });
+});
+
+test("explains a wrong name or input, and changes nothing", async () => {
+  saysOnly(await call("notes"), 2, /MACHINE.CALL/);
+  saysOnly(await call("notes.add", "milk"), 2, /not valid JSON/);
+  saysOnly(await call("notes.add", "7"), 2, /notes.add/);
+  saysOnly(await call("notes.ad", '"x"'), 1, /machine notes has no command or query ad/);
+  saysOnly(await call("note.add", '"x"'), 1, /no machine note; it runs .*notes/);
+  saysOnly(await call("notes.add", '"x"', "--local"), 1, /no query "add"/);
+  assert.is((await call("notes.all", "--json")).out, '["milk"]');
+});
+
+test("needs only the right to the names that the call touches", async () => {
+  assert.is((await callAs("kv:write:mine/*", "kv.put", '{"key": "mine/1", "value": "v"}')).code, 0);
+  assert.is((await callAs("kv:read:mine/*", "kv.get", '"mine/1"')).code, 0);
+  saysOnly(await callAs("kv:read:mine/*", "kv.delete", '"mine/1"'), 9, /kv:write:mine\/1/);
+  saysOnly(await callAs("kv:read:mine/*", "kv.get", '"k"'), 9, /kv:read:k/);
+});
+
+test.after(cleanUp);
+test.run();

@@ -1,0 +1,38 @@
+// What scripts around a node rely on: `status --wait`, SIGHUP, and range errors.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { PROCESS_START_MS, within } from "../harness/within.ts";
+import { cleanUp, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
+
+test("status --wait returns once the last node has caught up, and exits with 3 at its timeout", async () => {
+  const cluster = `a=${await freeUrl()},b=${await freeUrl()}`;
+  const node = (id: string) => start("serve", "--id", id, "--cluster", cluster, "--memory", "--with-parent");
+  node("a");
+  const early = await viewstamp("status", "--wait", "--timeout-ms", "300", "--cluster", cluster);
+  assert.is(early.code, 3);
+  assert.match(early.err, /not healthy after 300 ms: .*b: unreachable/);
+  const waiting = viewstamp("status", "--wait", "--json", "--cluster", cluster);
+  node("b");
+  const { code, out } = await waiting;
+  const { problems, nodes } = JSON.parse(out);
+  assert.equal([code, problems, nodes.map(({ status }) => status.active)], [0, [], [true, true]]);
+});
+
+test("a node logs each SIGHUP and keeps serving", async () => {
+  const [url, node] = await serve("--memory");
+  for (let round = 0; round < 2; round++) {
+    const logged = node.waitFor(({ text }) => /ignored SIGHUP/.test(`${text}`), node.facts.length);
+    node.signal("SIGHUP");
+    await within(PROCESS_START_MS, "the node logs the signal", logged);
+  }
+  assert.is((await viewstamp("put", "k", "v", "--cluster", url)).code, 0);
+});
+
+test("every refused --ttl-ms gets the range that the cluster accepts", async () => {
+  const [url] = await serve("--memory");
+  for (const ttlMs of ["10", "60", "600001", "1e12", "soon"])
+    saysOnly(await viewstamp("lock", "x", "--ttl-ms", ttlMs, "--cluster", url, "--", "true"), 2, /500 to 600000/);
+});
+
+test.after(cleanUp);
+test.run();
