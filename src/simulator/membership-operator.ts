@@ -1,5 +1,5 @@
 /**
- * An operator who removes nodes while things go wrong, and lets each of them come back.
+ * An operator that removes nodes during the fault phase, and lets all of them return afterwards.
  * @module
  */
 import { changeMembership } from "../client/admin/admin.ts";
@@ -13,21 +13,21 @@ import type { Random } from "./world/random.ts";
 export interface MembershipOperatorSetup {
   readonly network: Network;
   readonly nodes: readonly { readonly id: NodeId; readonly url: string }[];
-  /** The newest one that was chosen. */
+  /** The newest decided view. */
   readonly view: () => View | undefined;
   /** A node that the others do not know until it is added. */
   readonly added: NodeId | undefined;
-  /** Whether a node can go: not while what another one will find damaged is still to be found. */
+  /** False while some node has corruption that it has not detected yet, because a removal could then lose data. */
   readonly mayRemove: () => boolean;
-  /** A removal is asked for: it may be decided at any time from then on. */
+  /** Called when a removal is requested. It may be decided at any later time. */
   readonly asks: () => void;
-  /** An error that no operator may ever meet. */
+  /** Called with an error that an operator should never get. */
   readonly unexpected: (error: unknown) => void;
 }
 
 const RETRY_MS = 200;
 
-/** What the cluster may say to one who changes its membership in such times. */
+/** The errors that a membership change may get under faults. */
 const EXPECTED: readonly string[] = ["ChangeRefused", "NoQuorum", "Timeout", "Busy"];
 
 export class MembershipOperator {
@@ -44,7 +44,7 @@ export class MembershipOperator {
     this.#random = world.random.fork("changes");
   }
 
-  /** Asks for so many changes within this time. */
+  /** Schedules `changes` requests at random times of the fault phase. */
   begin(changes: number, startMs: number, faultPhaseMs: number): void {
     const { world } = this.#setup.network;
     for (let change = 0; change < changes; change++)
@@ -53,7 +53,7 @@ export class MembershipOperator {
       });
   }
 
-  /** From now on nobody is removed, and whoever is, or will be by an answer that comes late, is let back. */
+  /** Stops removing nodes, and readmits every removed node, including any whose removal is decided late. */
   onHealed(): void {
     this.#isHealed = true;
     this.#host.die("kill");
@@ -75,7 +75,7 @@ export class MembershipOperator {
     return this.#setup.view()?.barred ?? [];
   }
 
-  /** The node that is to be added, as long as it is not. */
+  /** The node that still has to be added. */
   get #unknown(): NodeId | undefined {
     const { added, view } = this.#setup;
     const { acceptors = [], invited = [] } = view() ?? {};

@@ -2,10 +2,11 @@
  * The options of `simulate` and their validation.
  * @module
  */
+
 import type { MachineClient, MachinesClient } from "../client/connect.ts";
-import { invalid, isSignal, refuseUnknown } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { replicated } from "../machine/replicated.ts";
+import { checkSignal, checkWhole, invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
 import { FAULTS, THREE_NODE_FAULTS, UPGRADE_FAULTS } from "./faults/faults.ts";
 import { LASTING_FAULTS } from "./faults/lasting.ts";
 import type { PlanOverrides } from "./plan.ts";
@@ -88,8 +89,9 @@ export const faultKinds: readonly string[] = Object.freeze([
 ]);
 
 const DEFAULT_SEEDS = 100;
+const MAX_SEEDS = 1e9;
 const DEFAULT_ROUNDS = 20;
-/** What a simulation is made of, for each seed. */
+/** The parts of a user's simulation that are the same for every seed. */
 export type Simulation = Omit<UserSimulation, "clients" | "pauseMs">;
 
 interface AnyOptions extends SimulateOptions {
@@ -108,69 +110,59 @@ export interface Checked {
   readonly simulation: Simulation;
 }
 
-const whatNames = ["machine", "machines", "workload", "notes", "check"];
-const optionNames = [...whatNames, "seeds", "firstSeed", "nodes", "clients", "rounds", "faults", "signal"];
+const OPTION_NAMES = [
+  ...["machine", "machines", "workload", "notes", "check"],
+  ...["seeds", "firstSeed", "nodes", "clients", "rounds", "faults", "signal"],
+];
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export function checked(given: SimulateOptions): Checked {
   const options = given as AnyOptions;
-  if (typeof options !== "object" || options === null) throw invalid("the options of simulate must be an object", {});
-  refuseUnknown(options, optionNames, "simulate");
+
+  refuseUnknown(options, OPTION_NAMES, "simulate");
   const { machine, machines, workload, notes, check, nodes, clients, faults, signal } = options;
-  const {
-    seeds: givenSeeds = DEFAULT_SEEDS,
-    firstSeed: givenFirst = 1,
-    rounds: givenRounds = DEFAULT_ROUNDS,
-  } = options;
-  const seeds = whole("seeds", givenSeeds, 1, 1e9);
-  const firstSeed = whole("firstSeed", givenFirst, 0, Number.MAX_SAFE_INTEGER - 1e9);
-  const rounds = whole("rounds", givenRounds, 1, 1000);
+  const { seeds = DEFAULT_SEEDS, firstSeed = 1, rounds = DEFAULT_ROUNDS } = options;
+  checkWhole("seeds", seeds, 1, MAX_SEEDS);
+  checkWhole("firstSeed", firstSeed, 0, Number.MAX_SAFE_INTEGER - MAX_SEEDS);
+  checkWhole("rounds", rounds, 1, 1000);
   const overrides = {
-    ...(nodes !== undefined && { nodes: whole("nodes", nodes, 1, 7) }),
-    ...(clients !== undefined && { clients: whole("clients", clients, 1, 20) }),
+    ...(nodes !== undefined && { nodes: checkWhole("nodes", nodes, 1, 7) }),
+    ...(clients !== undefined && { clients: checkWhole("clients", clients, 1, 20) }),
     ...(faults !== undefined && { faults: checkedFaults(faults) }),
   };
-  const tooMuch = nodes === undefined || nodes >= 3 ? undefined : faults?.find((kind) => takesThree(kind));
+  const tooMuch = nodes === undefined || nodes >= 3 ? undefined : faults?.find((kind) => needsThreeNodes(kind));
   if (tooMuch !== undefined)
-    throw invalid(`the fault ${JSON.stringify(tooMuch)} needs at least three nodes, but nodes is ${nodes}`, {
-      option: "faults",
-    });
+    throw invalidOption(
+      "faults",
+      `the fault ${JSON.stringify(tooMuch)} needs at least three nodes, but nodes is ${nodes}`,
+    );
   if ((machine === undefined) === (machines === undefined))
-    throw invalid("simulate needs either machine or machines, but not both", { option: "machine" });
+    throw invalidOption("machine", "simulate needs either machine or machines, but not both");
   if (Array.isArray(machine))
-    throw invalid("machine must be a single machine; use machines for several", { option: "machine" });
+    throw invalidOption("machine", "machine must be a single machine; use machines for several");
   if (machines !== undefined && !Array.isArray(machines))
-    throw invalid("machines must be an array; use machine for a single one", { option: "machines" });
+    throw invalidOption("machines", "machines must be an array; use machine for a single one");
   const all = (machine ?? machines) as UserSimulation["machines"];
   replicated(all);
   if (typeof workload !== "function")
-    throw invalid("workload must be a function that runs one round of a client", { option: "workload" });
-  if (check !== undefined && typeof check !== "function")
-    throw invalid("check must be a function", { option: "check" });
+    throw invalidOption("workload", "workload must be a function that runs one round of a client");
+  if (check !== undefined && typeof check !== "function") throw invalidOption("check", "check must be a function");
   if (notes !== undefined && typeof notes !== "function")
-    throw invalid("notes must be a function that creates the notes for each seed", { option: "notes" });
-  if (signal !== undefined && !isSignal(signal)) throw invalid("signal must be an AbortSignal", { option: "signal" });
+    throw invalidOption("notes", "notes must be a function that creates the notes for each seed");
+  checkSignal(signal);
   return { seeds, firstSeed, signal, overrides, simulation: { machines: all, workload, notes, check, rounds } };
 }
 
-/** What a smaller cluster does not bear, or has nobody for. */
-function takesThree(kind: string): boolean {
+/** These faults have no effect on a smaller cluster, or would stop it. */
+function needsThreeNodes(kind: string): boolean {
   return kind in LASTING_FAULTS || THREE_NODE_FAULTS.includes(kind);
 }
 
-function whole(option: string, value: number, min: number, max: number): number {
-  if (Number.isInteger(value) && value >= min && value <= max) return value;
-  const given = typeof value === "string" ? `the string ${JSON.stringify(value)}` : String(value);
-  throw invalid(`${option} must be a whole number from ${min} to ${max}, not ${given}`, { option });
-}
-
 function checkedFaults(faults: readonly string[]): readonly string[] {
-  if (!Array.isArray(faults)) throw invalid("faults must be an array of names from faultKinds", { option: "faults" });
+  if (!Array.isArray(faults)) throw invalidOption("faults", "faults must be an array of names from faultKinds");
   for (const kind of faults) {
     if (!faultKinds.includes(kind))
-      throw invalid(`unknown fault ${JSON.stringify(kind)}; choose from: ${faultKinds.join(", ")}`, {
-        option: "faults",
-      });
+      throw invalidOption("faults", `unknown fault ${JSON.stringify(kind)}; choose from: ${faultKinds.join(", ")}`);
   }
   return faults;
 }

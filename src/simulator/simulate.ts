@@ -129,7 +129,10 @@ interface SeedRun {
   readonly cause: unknown;
 }
 
-/** What fails is run again, for its story; at once, for a workload that polls for ever lets nothing else have a turn. */
+/**
+ * A failed seed is rerun with tracing. The rerun must follow at once, because a workload that polls forever starves the
+ * event loop.
+ */
 async function runTwice(
   seed: number,
   simulation: Simulation,
@@ -164,7 +167,7 @@ async function runSeed(
   }
 }
 
-/** Faults that last are drawn beside the others; asked for by name, they are among them. */
+/** `faults` may name lasting faults too, which the plan lists separately. */
 function planOf(random: Random, overrides: PlanOverrides): Plan {
   const plan = generatePlan(random.fork("plan"), overrides);
   const { options, faults, nodes } = plan;
@@ -179,14 +182,14 @@ function planOf(random: Random, overrides: PlanOverrides): Plan {
     newestBuild: overrides.versions ?? 1,
     options: {
       ...options,
-      // As with real replicas, whatever a client may send finds room.
+      // As on a real replica, the largest command must fit.
       maxPendingBytes: Math.max(options.maxPendingBytes, options.maxBodyBytes),
       minCopies: lasting.length === 0 ? options.minCopies : Math.min(options.minCopies, MIN_NODES_FOR_LASTING - 1),
     },
   };
 }
 
-/** Of fewer nodes none can be missed for long. */
+/** A smaller cluster cannot serve without one of its nodes. */
 const MIN_NODES_FOR_LASTING = 3;
 
 /** The parts of one run. */
@@ -236,7 +239,7 @@ class SeedParts {
     return buildsOf(this.#simulation.machines);
   }
 
-  /** A client is of any program; of which its session says. */
+  /** Each client process uses the machine versions of a random build. */
   #versionsOf(proc: Pick<Environment, "random">): readonly AnyMachine[] {
     const builds = this.#builds;
     const build = builds.length === 1 ? 0 : Math.floor(proc.random() * builds.length);
@@ -246,7 +249,7 @@ class SeedParts {
 
 let last: Promise<unknown> = Promise.resolve();
 
-/** One seed at a time, for the globals are replaced while it runs; between seeds the process may do other things. */
+/** Runs one seed at a time, because a seed replaces globals. The event loop is free between seeds. */
 function serially<Result>(run: () => Promise<Result>): Promise<Result> {
   const queued = last.then(() => new Promise((resolve) => setTimeout(resolve))).then(run);
   last = queued.catch(() => {});
@@ -286,13 +289,13 @@ function failedText({ seed, rule, statement, text, replay }: SimulationFailure):
   return `seed ${seed} failed: ${text}\n  rule ${rule}: ${statement}\n  to reproduce: ${replay}`;
 }
 
-/** What is still told in the turn in which it happened says no more. */
+/** Drops the lines that were logged after the violation. */
 function upToFailure(trace: readonly string[]): readonly string[] {
   const at = trace.findIndex((line) => line.includes(" !! rule "));
   return at === -1 ? trace : trace.slice(0, at + 1);
 }
 
-/** The second run is the same as the first, and has told its story. */
+/** `again` is the rerun of the same seed, with tracing. */
 function failureOf({ outcome, cause }: SeedRun, again: SeedRun): SimulationFailure {
   const { seed, violation } = outcome;
   const { rule = 0, statement = "", text = "" } = violation ?? {};

@@ -1,6 +1,6 @@
 /**
- * One run from one seed: a cluster and its clients in a world in which anything may fail, then one in which all is well and
- * everything must come to a good end.
+ * One run of one seed. Faults are injected into a cluster and its clients. Then the faults end, and the cluster must
+ * recover.
  * @module
  */
 
@@ -18,7 +18,7 @@ import type { SimNode } from "./world/node.ts";
 import type { Random } from "./world/random.ts";
 import { Spinning } from "./world/world.ts";
 
-/** Someone other than the clients who acts on the cluster during a run. */
+/** An actor other than the clients, such as an operator who takes backups. */
 export interface Operator {
   /** Called as the fault phase begins. */
   start(): void;
@@ -46,30 +46,35 @@ export interface Outcome {
 const POLL_MS = 50;
 /** After the faults end, all calls must finish within this time plus the workload's `extraMs`. */
 const FINISH_MS = 60_000;
-/** After all calls have ended, all nodes are members and equal within this time. */
+/** After all calls have ended, all nodes must be equal members within this time. */
 const CONVERGE_MS = 60_000;
 const SETTLE_MS = 1000;
-/** With every message under way for long all takes longer by this. */
+/** Time limits are multiplied by this when the nodes are far apart. */
 const FAR_SLOWNESS = 4;
 /**
- * A view that was all but chosen in the trouble may be run to its end when all are equal, and each whom it leaves out comes back in
- * a view of its own; after that none is made any more.
+ * A view that was nearly decided during the faults may be completed after the nodes have converged. Each node that it
+ * leaves out then returns in one further view.
  */
 const LATE_VIEWS = 1;
-/** Of the faults that last, so many come as another node is about to be restarted, most often in good order. */
+/** The chance that another node restarts as a lasting fault begins. */
 const RESTART_CHANCE = 0.5;
 const GRACEFUL_CHANCE = 0.7;
 const RESTART_ALL_CHANCE = 0.3;
 const RESTART_MS = 100;
-/** In so many runs it is looked at for longer what comes of it: for so long until it has settled, and as long again. */
+/**
+ * The chance of checking that views stop changing under a lasting fault. The check waits twice: to settle, and to
+ * observe.
+ */
 const STABILITY_CHECK_CHANCE = 0.1;
 const STABILITY_CHECK_MS = 10_000;
 const MAX_VIEWS_UNDER_LASTING_FAULT = 2;
 const QUIET_MS = 200;
-/** In some runs the look is so long that what grows with each heartbeat shows; in all it would take longer than the trouble. */
+/** A long idle period exposes state that grows with each heartbeat. It is slow, so only some runs have one. */
 const LONG_QUIET_MS = 5000;
 const LONG_QUIET_CHANCE = 0.1;
-/** Timers, frames under way and redials differ from moment to moment by so much; frames by more if each is under way for long. */
+/**
+ * How much these counts vary in an idle cluster. `scheduled` includes frames in flight, so it scales with the distance.
+ */
 const SLACK = { scheduled: 20, timers: 3, connections: 3 } as const;
 
 export async function simulateSeed(seed: number, plan: Plan, parts: Parts, tracing: boolean = false): Promise<Outcome> {
@@ -94,14 +99,14 @@ class Run {
   readonly #cluster: SimCluster;
   readonly #plan: Plan;
   readonly #random: Random;
-  /** Whom the fault that lasts has befallen, and how it ends. */
+  /** The nodes under the current lasting fault. */
   #victims: readonly SimNode[] = [];
   readonly #victimCounts: Random;
   readonly #restarts: Random;
   readonly #mixtures: Random;
-  /** Everything takes so many times as long. */
+  /** The factor on all time limits. */
   readonly #slowness: number;
-  /** The restart of another node, and whether that is over. */
+  /** The pending restart that accompanies a lasting fault. */
   #restart: Scheduled | undefined;
   #isBack: () => boolean = () => true;
   #repair: (() => void) | undefined;
@@ -146,7 +151,6 @@ class Run {
     return this.#cluster.violation !== undefined;
   }
 
-  /** Anything may fail. */
   async #faultPhase(): Promise<void> {
     const { world, nodes, clients, faults: ctx } = this.#cluster;
     const { faults, faultEveryMs, faultPhaseMs, startMs } = this.#plan;
@@ -168,13 +172,13 @@ class Run {
     BOOTSTRAP_FAULTS[bootstrapFault]?.(ctx, world.random.fork("founding"), () => world.trace.count(bootstrapFault));
   }
 
-  /** All is well: calls end, nodes become equal, nothing grows. */
+  /** Ends the faults, and checks that calls finish, nodes converge and nothing grows. */
   async #recovery(): Promise<void> {
     const cluster = this.#cluster;
     const { world } = cluster;
     heal(cluster.faults);
     this.#membership?.onHealed();
-    // A primary tries for so long to have a change decided.
+    // A primary keeps trying to decide a removal for about this long.
     const { faults: ctx } = this.#cluster;
     if (ctx.removesUntil > 0) ctx.removesUntil = world.now + 5 * this.#plan.options.suspectMs;
     for (const kind of this.#plan.lasting) if (!this.#isBroken) await this.#serveWithout(kind);
@@ -188,17 +192,17 @@ class Run {
       return this.#stuck(`nodes differ: ${cluster.views()}`);
     this.#membership?.end();
     const { newestChosen } = cluster.oracle.facts;
-    // Sessions that nobody closed come to their end first, and connections that are being made anew are made.
+    // Wait until abandoned sessions have expired and all connections are back, so that neither counts as growth.
     await this.#until(1.2 * this.#plan.sessionTtlMs, () => cluster.hasNoSessions);
     if (!(await this.#until(CONVERGE_MS, () => cluster.isMeshed)))
       return this.#stuck("some nodes have no connection to each other");
-    // What was claimed to be run once is forgotten by itself, in a last entry.
+    // Expiries, such as that of a `runOnce` claim, still append entries.
     if (cluster.workload.ticks !== true) await this.#until(CONVERGE_MS, () => cluster.hasNoDeadlines);
     await this.#run(world.now + SETTLE_MS);
     const before = this.#sizes();
     await this.#run(world.now + (world.random.fork("quiet").chance(LONG_QUIET_CHANCE) ? LONG_QUIET_MS : QUIET_MS));
     const growth = grown(before, this.#sizes(), { ...SLACK, scheduled: this.#slowness * SLACK.scheduled });
-    // Machines that act by themselves never rest: they are looked at between two ticks.
+    // A machine with deadlines never stops appending, so its replicas are compared between two ticks.
     if (cluster.workload.ticks === true) await this.#until(CONVERGE_MS, () => cluster.isConverged);
     else if (growth !== undefined) this.#stuck(growth);
     const views = cluster.oracle.facts.newestChosen - newestChosen;
@@ -208,7 +212,7 @@ class Run {
     cluster.oracle.ended();
   }
 
-  /** One client more looks at how it all ended. */
+  /** Restarts the first client for the workload's final check. */
   async #conclusion(): Promise<void> {
     const { workload, clients } = this.#cluster;
     if (workload.conclude?.() !== true || this.#isBroken) return;
@@ -232,11 +236,11 @@ class Run {
         victims = this.#expendable(candidates, max);
       return victims.length > 0;
     };
-    // The last victims may themselves have to join before another can be missed.
+    // The previous victims may have to rejoin before the cluster can spare another node.
     if (!isFound()) this.#endLastingFault();
     if (!(await this.#until(CONVERGE_MS, isFound)))
       return this.#stuck(`no node can be missed: ${this.#cluster.views()}`);
-    // A rule may have been broken meanwhile: then nobody was looked for any more.
+    // `#until` also returns true after a violation, and then there may be no victims.
     if (this.#isBroken) return;
     world.trace.count(kind);
     if (victims.length > 1) world.trace.count("several missing");
@@ -257,7 +261,7 @@ class Run {
     if (this.#restarts.chance(STABILITY_CHECK_CHANCE)) await this.#checkStable(kind);
   }
 
-  /** Whoever cannot be a member for long is not let in and left out again and again. */
+  /** A node that cannot stay a member must not be admitted and dropped over and over. */
   async #checkStable(kind: string): Promise<void> {
     const { world, oracle } = this.#cluster;
     await this.#run(world.now + STABILITY_CHECK_MS);
@@ -268,7 +272,7 @@ class Run {
       this.#stuck(`${views} views come while one node ${kind}: ${this.#cluster.views()}`);
   }
 
-  /** The first of these without whom, together, the others can go on; at most so many. */
+  /** Up to `max` of the candidates, without all of which the cluster can still serve. */
   #expendable(candidates: readonly SimNode[], max: number): readonly SimNode[] {
     const found: SimNode[] = [];
     for (const node of candidates)
@@ -277,8 +281,8 @@ class Run {
   }
 
   /**
-   * Some other node is restarted in the moment in which nobody may have noticed yet that the victims are away; or all are, the
-   * victims too: then nobody remembers whom it could reach.
+   * Restarts another node before the victims' absence may have been noticed. Or restarts all nodes, so that none
+   * remembers which peers it could reach.
    */
   #restartBeside(victims: readonly SimNode[]): void {
     const { world, nodes } = this.#cluster;
@@ -323,7 +327,7 @@ class Run {
     this.#restart?.cancel();
   }
 
-  /** Every client ends what it has to do, and has an answer to a call that it makes now. */
+  /** Every client must finish its workload and get an answer to one new call. */
   async #finish(): Promise<void> {
     const cluster = this.#cluster;
     if (this.#isBroken) return;
@@ -334,7 +338,7 @@ class Run {
     if (!(await this.#ended(finishMs, isOver))) this.#stuck(`${cluster.workload.open()}: ${cluster.views()}`);
   }
 
-  /** Whether it is so in time, or later in a workload that goes on until then. */
+  /** Like `#until`, but it keeps waiting while the workload makes progress. */
   async #ended(ms: number, condition: () => boolean): Promise<boolean> {
     const { workload, world } = this.#cluster;
     while (!(await this.#until(ms, condition))) if (world.now - (workload.progressAt ?? 0) >= ms) return false;
@@ -360,7 +364,7 @@ class Run {
     this.#cluster.violated(15, text);
   }
 
-  /** Lets time pass until it is so, for at most so long; whether it is so. */
+  /** Runs until the condition holds or a rule is broken, and returns true. Returns false after `ms`. */
   async #until(ms: number, condition: () => boolean): Promise<boolean> {
     const { world } = this.#cluster;
     const end = world.now + ms;

@@ -1,14 +1,13 @@
 /**
- * What happened in a run: counted by kind, folded into one hash (the same seed gives the same hash on every runtime), and,
- * when somebody wants to read it, told line by line.
+ * The record of a run: counts of events, a hash that is the same on every runtime, and optionally a readable log.
  * @module
  */
 
-/** Of a block so much counts at either end. */
+/** Only this many bytes at each end of a frame enter the hash. */
 const HASHED_END_BYTES = 96;
 
 export class Trace {
-  /** Whether lines are kept; making them costs time, so ask first. */
+  /** Whether lines are kept. Check it before building an expensive line. */
   readonly enabled: boolean;
   readonly lines: string[] = [];
   readonly #now: () => number;
@@ -20,7 +19,6 @@ export class Trace {
     this.enabled = enabled;
   }
 
-  /** One line; `who` did or saw `what`. */
   log(actor: string, what: string): void {
     if (this.enabled) this.lines.push(`${this.#now().toFixed(3).padStart(12)}  ${actor.padEnd(8)} ${what}`);
   }
@@ -40,7 +38,7 @@ export class Trace {
     this.#hash ^= this.#hash >>> 15;
   }
 
-  /** Folds in the moment, to the microsecond, and the bytes (a large block by its ends and length). */
+  /** Folds in the current time, to the microsecond, the length of the bytes, and both their ends. */
   foldBytes(bytes: Uint8Array): void {
     this.fold(Math.floor(this.#now() * 1000));
     this.fold(bytes.length);

@@ -1,12 +1,12 @@
 /**
- * How views came of those before them: the ways that only some runs take.
+ * Counts the rare kinds of view change, for the coverage report.
  * @module
  */
 import { findById, type View } from "../protocol/view.ts";
 
 export const VIEW_CHANGES = ["view taken over", "acceptor forgotten", "view of too few"] as const;
 
-/** Each change of one of these kinds, over all chosen views. */
+/** One item for each such change among the decided views. */
 export function changesOf(chosen: ReadonlyMap<number, View>, minCopies: number): (typeof VIEW_CHANGES)[number][] {
   return [...chosen.values()].flatMap((view) => {
     const before = chosen.get(view.vid - 1);

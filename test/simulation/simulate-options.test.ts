@@ -1,4 +1,6 @@
 // The options of `simulate`: what is refused.
+
+import { readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -6,6 +8,7 @@ import { kv } from "../../src/kv/machine.ts";
 import { command, defineMachine } from "../../src/machine/define.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { simulate } from "../../src/simulator/simulate.ts";
+import { faultKinds } from "../../src/simulator/simulate-options.ts";
 
 const counter = defineMachine({
   name: "counter",
@@ -17,7 +20,7 @@ const counter = defineMachine({
 test("bad options are refused", async () => {
   const options = { machine: counter, workload: () => {} };
   const refused: readonly (readonly [object | null, string])[] = [
-    [null, "must be an object"],
+    [null, "takes an object of options"],
     [{ ...options, seed: 1 }, 'no option "seed"'],
     [{ workload: () => {} }, "either machine or machines"],
     [{ ...options, machines: [kv] }, "either machine or machines"],
@@ -49,6 +52,13 @@ test("bad options are refused", async () => {
       assert.match((error as Error).message, text);
     }
   }
+});
+
+test("the reference names exactly the faults that can be requested", () => {
+  const page = readFileSync(new URL("../../docs/reference/simulator.md", import.meta.url), "utf8");
+  const table = page.slice(page.indexOf("## Faults"), page.indexOf("## Upgrades"));
+  const named = [...table.matchAll(/`"([^"`]+)"`/g)].map(([, kind]) => kind);
+  assert.equal(named.sort(), [...faultKinds].sort());
 });
 
 test.run();

@@ -1,5 +1,5 @@
 /**
- * What faults are made of: the stage they play on, whom they strike, and how they mend.
+ * The type of a fault, and helpers that choose its victim and schedule its repair.
  * @module
  */
 
@@ -16,25 +16,25 @@ export interface FaultContext {
   readonly network: Network;
   readonly nodes: readonly SimNode[];
   readonly clients: readonly SimClient[];
-  /** Whether this node's data may be lost now without losing more than the protocol bears. */
+  /** Whether the protocol can tolerate the loss of this node's data right now. */
   readonly mayLoseData: (node: SimNode) => boolean;
   /** Faults that wait for a message. */
   readonly triggers: Triggers;
-  /** The newest machine version that any program can run. */
+  /** The newest build that exists in this run. */
   readonly newestBuild: number;
-  /** An operator has asked to remove a node: that may be decided as late as this; 0 if nobody has. */
+  /** Until this time, a removal that an operator requested may still be decided. 0 if none was requested. */
   removesUntil: number;
-  /** Nothing may fail any more. */
+  /** The fault phase is over. */
   healed: boolean;
 }
 
 /**
- * Begins a fault; gives whether it has struck. If there is nothing to do it to it has not; if it waits for its moment it says
- * so when that has come.
+ * Starts a fault, and returns whether it took effect. A fault that waits for a trigger returns false and calls
+ * `injected` later.
  */
 export type Fault = (ctx: FaultContext, random: Random, injected: () => void) => boolean;
 
-/** Mends after a time of chance, unless the world has healed before. */
+/** Runs `repair` after a random delay, unless the fault phase has ended by then. */
 export function later(ctx: FaultContext, random: Random, min: number, max: number, repair: () => void): void {
   ctx.world.after(random.between(min, max), () => {
     if (!ctx.healed) repair();
@@ -43,7 +43,7 @@ export function later(ctx: FaultContext, random: Random, min: number, max: numbe
 
 export function upNode(ctx: FaultContext, random: Random): SimNode | undefined {
   const up = ctx.nodes.filter((node) => node.up);
-  // The primary is the most interesting one.
+  // Faults of the primary find the most bugs.
   const primary = up.find((node) => node.core?.role === "primary");
   if (primary !== undefined && random.chance(0.4)) return primary;
   return up.length === 0 ? undefined : random.pick(up);
@@ -76,7 +76,7 @@ export function allHosts(ctx: FaultContext): Host[] {
   return [...ctx.nodes.map(({ host }) => host), ...ctx.clients.map(({ host }) => host)];
 }
 
-/** Where a crash hurts most: between what a node says, hears and writes while something is decided. */
+/** The messages around which a crash is most dangerous, because something is being decided. */
 export const PROTOCOL_MESSAGES: readonly MessageType[] = [
   ...(["prepare", "promise", "accept", "accepted", "decided"] as const),
   ...(["invoke", "invoked", "locate", "located", "level", "leveled", "confirmed", "snapshotChunk"] as const),
@@ -84,8 +84,8 @@ export const PROTOCOL_MESSAGES: readonly MessageType[] = [
 ];
 
 /**
- * Waits until some node is about to send a message that tells something, then strikes it or the receiver; some such messages
- * are spared. `act` gives false if there was nothing to do to it.
+ * A fault that waits until a node is about to send a random type of message, and then hits the sender or the receiver.
+ * `act` returns false if it had no effect.
  */
 export function onMessage(act: (node: SimNode, ctx: FaultContext, random: Random) => unknown): Fault {
   return (ctx, random, injected) => {

@@ -1,6 +1,6 @@
 /**
- * What goes wrong: kinds of faults, of which each seed draws its own mix. Each begins at a moment of chance and mends itself
- * after a while; all stop when the world heals.
+ * The kinds of faults. Each seed uses its own mix. A fault starts at a random time and is repaired after a while, at
+ * the latest by `heal`.
  * @module
  */
 
@@ -21,7 +21,7 @@ import {
 import { LONG_FAULTS, MULTI_STEP_FAULTS } from "./multi-step.ts";
 import { TIMED_FAULTS } from "./timed.ts";
 
-/** Any two clocks run apart by less than the one percent that is allowed. */
+/** Any two clocks then differ by less than the default `driftPercent` of 1. */
 export const MAX_DRIFT = 0.0045;
 
 const DISK_OPERATIONS: readonly DiskOperation[] = [
@@ -37,7 +37,7 @@ const DISK_OPERATIONS: readonly DiskOperation[] = [
 function replaceBuild(node: SimNode, ctx: FaultContext, random: Random, build: number): void {
   if (random.chance(0.5)) node.stop();
   else node.die(random.chance(0.8) ? "kill" : "power");
-  // A stop takes its time; it is the next start that counts.
+  // A graceful stop takes time. The new build applies from the next start.
   node.build = build;
   later(ctx, random, 0, 2000, () => node.start());
 }
@@ -65,21 +65,21 @@ function miscomputeFor(node: SimNode, ctx: FaultContext, random: Random, injecte
   });
 }
 
-/** What befalls programs: nothing where there is one machine version only. */
+/** These faults have no effect in a run with only one build. */
 export const UPGRADE_FAULTS: Readonly<Record<string, Fault>> = {
-  /** Its operator gives it the program with newer machines. */
+  /** An operator upgrades a node. */
   "newer program": onNode((node, ctx, random) => {
     if (node.build >= ctx.newestBuild) return false;
     replaceBuild(node, ctx, random, random.integer(node.build + 1, ctx.newestBuild));
     return true;
   }),
-  /** Its operator thinks better of it. */
+  /** An operator rolls a node back. */
   "older program": onNode((node, ctx, random) => {
     if (node.build <= 1) return false;
     replaceBuild(node, ctx, random, random.integer(1, node.build - 1));
     return true;
   }),
-  /** All others get the newest program one by one, and switch, while one node is away; it comes back with the old one. */
+  /** One node is down while the others upgrade and switch. It then returns with the old build. */
   "left behind": (ctx, random) => {
     const [late, ...others] = random.shuffle(ctx.nodes);
     if (late === undefined || others.length < 2 || late.build >= ctx.newestBuild) return false;
@@ -110,7 +110,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   }),
   "crash in a turn": onNode((node, ctx, random, injected) => {
     node.host.proc?.dieAfter(random.integer(0, 12), random.chance(0.5) ? "power" : "kill", injected);
-    // It is dead soon, or busy so little that it does not matter.
+    // If the crash has not happened by then, the start does nothing.
     later(ctx, random, 500, 3000, () => node.start());
     return false;
   }),
@@ -238,7 +238,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     node.disk.failsSync = true;
     later(ctx, random, 50, 1000, () => {
       node.disk.failsSync = false;
-      // What the kernel dropped is gone with the power; until then the next process can read it.
+      // Pages that the kernel failed to write stay readable for the next process, until the power is lost.
       node.die(random.chance(0.5) ? "power" : "kill");
       startLater(node, ctx, random);
       later(ctx, random, 500, 4000, () => {
@@ -248,7 +248,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     });
   }),
   "torn records": onNode((node, ctx, random) => {
-    // A hanging disk has much to lose.
+    // A hanging disk accumulates unsynced writes for the power loss to tear.
     node.disk.hang(random.chance(0.7));
     later(ctx, random, 20, 300, () => {
       node.die("power");
@@ -279,7 +279,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   }),
   "interrupted transfer": onNode((node, ctx, random, injected) => {
     if (ctx.mayLoseData(node)) {
-      // It comes back as a learner, and may need a snapshot.
+      // The node returns as a learner and may need a snapshot.
       node.die("power");
       node.wipe();
       later(ctx, random, 0, 300, () => node.start());
@@ -372,7 +372,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       node.host.setClockRate(1 + MAX_DRIFT);
     }
     host.setClockRate(1 - MAX_DRIFT);
-    // Its session is as old as can be when the last thing that was heard of it is a keep-alive.
+    // Cutting the link right after a keep-alive lets the client trust its session for as long as possible.
     ctx.triggers.keepAlive.set(host, () => {
       injected();
       for (const node of ctx.nodes) ctx.network.cut(host, node.host);
@@ -397,16 +397,13 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   ...TIMED_FAULTS,
 };
 
-/** They do nothing to a smaller cluster. */
+/** These faults have no effect on fewer than three nodes. */
 export const THREE_NODE_FAULTS: readonly string[] = [
   ...["lost disk", "interrupted transfer", "disk found again", "bit rot", "lost end of a log", "rot in a transfer"],
   ...["two accepted values", "comes back with another log", ...Object.keys(LONG_FAULTS)],
 ];
 
-/**
- * What no protocol on this many copies bears, and is therefore never drawn, only asked for by name: a disk that calls
- * durable what is not, and forgets it when the power goes.
- */
+/** Faults that the protocol cannot tolerate, so they run only when requested by name. */
 export const OPT_IN_FAULTS: Readonly<Record<string, Fault>> = {
   "lost fsync": onNode((node, ctx, random) => {
     node.disk.liesAboutSync = true;
@@ -418,7 +415,7 @@ export const OPT_IN_FAULTS: Readonly<Record<string, Fault>> = {
   }),
 };
 
-/** Begins faults at moments of chance until it is told to stop. */
+/** Starts faults at random times until `stop`. */
 export class FaultInjector {
   readonly #ctx: FaultContext;
   readonly #random: Random;
@@ -456,7 +453,7 @@ export class FaultInjector {
   }
 }
 
-/** Everything that is broken is whole again, everybody runs. */
+/** Ends every fault, upgrades every node, and starts all nodes and clients. */
 export function heal(ctx: FaultContext): void {
   const { network, nodes, clients, world } = ctx;
   ctx.healed = true;

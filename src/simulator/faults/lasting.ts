@@ -1,12 +1,12 @@
 /**
- * Faults that last while all else is well: a majority must go on without the victim.
+ * Faults that continue after all others have ended. The remaining majority must serve without the victim.
  * @module
  */
 
 import type { SimNode } from "../world/node.ts";
 import type { FaultContext } from "./fault.ts";
 
-/** Strikes; what it gives makes it good again. */
+/** Injects the fault, and returns a function that repairs it. */
 type LastingFault = (victim: SimNode, ctx: FaultContext) => () => void;
 
 function cutting(pairsOf: (victim: SimNode, other: SimNode) => readonly (readonly [SimNode, SimNode])[]): LastingFault {
@@ -42,7 +42,7 @@ export const LASTING_FAULTS: Readonly<Record<string, LastingFault>> = {
   ]),
   "stays deaf": cutting((victim, other) => [[other, victim]]),
   "stays mute": cutting((victim, other) => [[victim, other]]),
-  /** Either can be reached by all others: which of the two is left out is theirs to find out. */
+  /** All other nodes reach both of the pair, so the cluster must work out which of the two to leave out. */
   "stays cut off from one": (victim, ctx) => {
     const other = ctx.nodes.find((node) => node !== victim) as SimNode;
     return cutting((one, another) =>
@@ -54,7 +54,7 @@ export const LASTING_FAULTS: Readonly<Record<string, LastingFault>> = {
         : [],
     )(victim, ctx);
   },
-  /** It reaches the others and nobody reaches it, as behind a port that was closed: it hears those only whom it has dialed. */
+  /** As behind a firewall: the victim can dial the other nodes, but they cannot dial it. */
   "stays undialed": (victim, { nodes, network }) => {
     const others = nodes.filter((other) => other !== victim).map(({ host }) => host);
     for (const other of others) network.link(other, victim.host).refuses = true;

@@ -1,6 +1,6 @@
 /**
- * Faults in several steps: what only a long chain of accidents would bring about is brought about on purpose. Each step waits
- * for what the last one has led to; where that does not come, the rest does not happen.
+ * Faults of several steps, which force situations that random faults would almost never reach. Each step waits for the
+ * effect of the previous one. If that effect does not come, the remaining steps are skipped.
  * @module
  */
 import type { Ballot } from "../../protocol/ballot.ts";
@@ -12,7 +12,7 @@ import type { Random } from "../world/random.ts";
 import { cutFor, type Fault, type FaultContext, later, onNode, PROTOCOL_MESSAGES } from "./fault.ts";
 import type { Transmission } from "./triggers.ts";
 
-/** A plot that has not gone on after this long is given up. */
+/** A step that waits longer than this is abandoned. */
 const MAX_STEP_MS = 4000;
 const POLL_MS = 40;
 
@@ -20,7 +20,7 @@ function isAccept(message: PeerMessage): message is Accept {
   return message.type === "accept";
 }
 
-/** Whether it would make a log equal to the sender's, because the log holds the place before it. */
+/** Whether the node could append this message's entries, because its log contains the entry before them. */
 function isFitting(message: PeerMessage, { core }: SimNode): boolean {
   if (message.type !== "invoke" || message.entries.length === 0 || core === undefined) return false;
   const { seqno, vid } = message.previous;
@@ -36,7 +36,7 @@ function pairsOf(node: SimNode, ctx: FaultContext): (readonly [Host, Host])[] {
   return others.flatMap((other) => [[node.host, other] as const, [other, node.host] as const]);
 }
 
-/** Cuts a node off from the others; the function it gives lets it come back, without what was on its way meanwhile. */
+/** Isolates a node. The returned function reconnects it and discards the frames that were held meanwhile. */
 function cutOff(node: SimNode, ctx: FaultContext): () => void {
   const pairs = pairsOf(node, ctx);
   for (const [from, to] of pairs) ctx.network.cut(from, to);
@@ -51,7 +51,7 @@ function cutOff(node: SimNode, ctx: FaultContext): () => void {
   };
 }
 
-/** Goes on as soon as it is so. */
+/** Calls `go` as soon as the condition holds. */
 function when(ctx: FaultContext, condition: () => boolean, go: () => void): void {
   const { world } = ctx;
   const end = world.now + MAX_STEP_MS;
@@ -68,7 +68,7 @@ function primaryAfter({ nodes }: FaultContext, vid: number): SimNode | undefined
   return nodes.find(({ core }) => core?.role === "primary" && (core.activeVid ?? 0) > vid);
 }
 
-/** Two of a kind at once would spoil each other; what they do takes three nodes. */
+/** Two instances of one such fault would disturb each other. Each needs at least three nodes. */
 function oneAtATime(steps: (ctx: FaultContext, random: Random, injected: () => void) => void): Fault {
   const busy = new WeakMap<FaultContext, number>();
   return (ctx, random, injected) => {
@@ -85,8 +85,8 @@ function loseFor(ctx: FaultContext, ms: number, isLost: (transmission: Transmiss
 }
 
 /**
- * Two acceptors hold different values of one instance, and meet: one proposer is cut off while only it has accepted its own
- * value; the next one's value gets no further either; then both are there, and perhaps nobody else.
+ * Makes two acceptors hold different values for one instance. The first proposer is cut off when only it has accepted
+ * its value. The second proposer's accepts are lost too. Then the two are reconnected, often without a third node.
  */
 function twoAccepted(ctx: FaultContext, random: Random, injected: () => void): void {
   ctx.triggers.arm({
@@ -117,8 +117,8 @@ function twoAccepted(ctx: FaultContext, random: Random, injected: () => void): v
 }
 
 /**
- * A primary is cut off with entries that nobody else has, and comes back when others have been stamped in their places and yet
- * another view has begun; the first it hears of them is lost.
+ * Cuts off a primary that has unreplicated entries. It returns two views later, when other entries have taken those
+ * indexes, and the first messages that would repair its log are lost.
  */
 function anotherLog(ctx: FaultContext, random: Random, injected: () => void): boolean {
   if (ctx.nodes.length < 3) return false;
@@ -157,7 +157,7 @@ function anotherLog(ctx: FaultContext, random: Random, injected: () => void): bo
   return false;
 }
 
-/** A client's wall clock is set back; a while later its machine sleeps, and only that clock tells. */
+/** Sets a client's wall clock back, and later suspends its host. Only the wall clock can reveal the suspension. */
 function sleepsAfterSetClock(ctx: FaultContext, random: Random): boolean {
   const up = ctx.clients.filter((client) => client.up);
   if (up.length === 0) return false;
@@ -170,7 +170,7 @@ function sleepsAfterSetClock(ctx: FaultContext, random: Random): boolean {
   return true;
 }
 
-/** All that a node and the others say to each other is lost while their connections stand, until what it gives is called. */
+/** Drops all messages to and from a node, without closing its connections, until the returned function is called. */
 function leaveOut(node: SimNode, ctx: FaultContext): () => void {
   return ctx.triggers.lose(({ from, to }) => from === node || to === node);
 }
@@ -180,7 +180,10 @@ function restartAtOnce(nodes: readonly SimNode[]): void {
   for (const node of nodes) node.start();
 }
 
-/** The primary is replaced, and comes back; one who was about to be told of that hears nothing more until all heals. */
+/**
+ * Replaces the primary and restarts it. One node misses the new view, and all its messages are lost until the fault
+ * phase ends.
+ */
 function missesNewPrimary(ctx: FaultContext, random: Random, injected: () => void): void {
   const old = primaryAfter(ctx, 0);
   if (old === undefined) return;
@@ -198,10 +201,13 @@ function missesNewPrimary(ctx: FaultContext, random: Random, injected: () => voi
   });
 }
 
-/** For so long no client asks for anything: only heartbeats tell what time it is. */
+/** Clients are paused for this long, so that only heartbeats advance the replicated time. */
 const IDLE_MS = 900;
 
-/** One backup alone remembers how late it was: the others are restarted without it and go on from less, and again when it is back. */
+/**
+ * Leaves one backup as the only node that knows the latest replicated time. The others restart without it and continue
+ * from an earlier time. They restart again once that backup has rejoined.
+ */
 function timeForgotten(ctx: FaultContext, random: Random, injected: () => void): void {
   const hosts = ctx.clients.map(({ host }) => host).filter((host) => host.pause());
   later(ctx, random, IDLE_MS, IDLE_MS, () => {
@@ -225,7 +231,7 @@ function timeForgotten(ctx: FaultContext, random: Random, injected: () => void):
   });
 }
 
-/** Each takes most of the time that the trouble has, and leaves little to other faults: few runs have them. */
+/** Each of these takes most of the fault phase and leaves little room for others, so few runs have them. */
 export const LONG_FAULTS: Readonly<Record<string, Fault>> = {
   "misses a new primary": oneAtATime(missesNewPrimary),
   "time forgotten": oneAtATime(timeForgotten),

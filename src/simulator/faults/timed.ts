@@ -1,6 +1,6 @@
 /**
- * Faults at instants that chance all but never meets: a cluster is just being founded, a notice is on its way. Who is struck
- * then comes back as quickly as its operator would have it.
+ * Faults at instants that random timing almost never hits, such as during bootstrap or while a notification is in
+ * flight.
  * @module
  */
 import type { Genesis, PeerMessage } from "../../protocol/messages.ts";
@@ -9,9 +9,9 @@ import type { Random } from "../world/random.ts";
 import { allHosts, type Fault, type FaultContext, later, onMessage } from "./fault.ts";
 import type { Transmission } from "./triggers.ts";
 
-/** A first view is this long on its way, while its founder is replaced: others have told the next one that they are fresh. */
+/** The delay of the first view's announcement. It must outlast the replacement of the bootstrapping node. */
 const LATE_MS: readonly [min: number, max: number] = [300, 1500];
-/** Nobody hears the next founder before. */
+/** The replacement is cut off for this long. */
 const DEAF_MS = 40;
 
 function isFirstView({ message }: Transmission): boolean {
@@ -19,8 +19,8 @@ function isFirstView({ message }: Transmission): boolean {
 }
 
 /**
- * Each process stands still the next time it is being told of something, a lock that it has now, say: perhaps until that is
- * not so any more.
+ * Pauses each client when its next notification, such as a grant, is in flight. The notification may be stale when the
+ * client resumes.
  */
 function pausesAtNotice(ctx: FaultContext, random: Random, injected: () => void): boolean {
   const up = ctx.clients.filter((client) => client.up);
@@ -33,8 +33,8 @@ function pausesAtNotice(ctx: FaultContext, random: Random, injected: () => void)
 }
 
 /**
- * A node's connections break as it is about to say something, and for a while some who dial it anew are refused: to them it looks
- * dead, and it is not.
+ * Resets a node's connections as it is about to send, and refuses some new ones for a while. The node then looks dead
+ * but is running.
  */
 const refusedAtMessage: Fault = onMessage(({ host }, ctx, random) => {
   const { network, world } = ctx;
@@ -48,7 +48,7 @@ const refusedAtMessage: Fault = onMessage(({ host }, ctx, random) => {
   later(ctx, random, 20, 2000, () => setRefuses(false));
 });
 
-/** The snapshot that is being sent rots: whoever sends it finds out as it reads on, or never. */
+/** Corrupts a snapshot while it is being sent. The sender notices only if it has yet to read that part. */
 function corruptsInTransfer(ctx: FaultContext, random: Random, injected: () => void): boolean {
   ctx.triggers.arm({
     matches: ({ from, message }) => message.type === "snapshotChunk" && ctx.mayLoseData(from),
@@ -62,15 +62,15 @@ function corruptsInTransfer(ctx: FaultContext, random: Random, injected: () => v
 }
 
 /**
- * As soon as a node has gone on to a newer version it is killed, before it has saved the new state, and again as it does so
- * anew: each time it begins with the old one, and has to try first whether it can be migrated. For a while the primary does
- * not hear that it can.
+ * Kills a node just after it executes an upgrade, before it has saved the new state, and possibly again during the
+ * replay. Each restart begins at the old version and repeats the migration dry run. For a while, its reports of the
+ * newer version are lost.
  */
 function restartedInUpgrade(ctx: FaultContext, random: Random, injected: () => void): boolean {
   const [node] = random.shuffle(ctx.nodes);
   if (node === undefined || ctx.newestBuild === 1) return false;
   node.watch = ({ event }) => {
-    // The primary is the first to do so: without it the others could not go on.
+    // Skip the primary, because the others could not reach the upgrade without it.
     if (event !== "upgraded" || ctx.healed || node.core?.role === "primary") return;
     node.watch = undefined;
     injected();
@@ -91,7 +91,7 @@ function announcesNewerVersion(message: PeerMessage): boolean {
   return message.type === "located" && message.able.some(({ versions }) => versions.length > 1);
 }
 
-/** As the founder is about to tell of the first view: what befalls it, or whom it tells. */
+/** A fault that fires as the bootstrapping node is about to announce the first view. */
 function atGenesis(
   fire: (transmission: Transmission, ctx: FaultContext, random: Random, injected: () => void) => boolean,
 ): Fault {
@@ -106,7 +106,7 @@ function atGenesis(
   };
 }
 
-/** Some crash between what they told of themselves and what they are told, or as they tell it. */
+/** Crashes the sender or the receiver of the first view. */
 const crashes: Fault = atGenesis(({ from, to }, ctx, random, injected) => {
   injected();
   const victim = random.pick([from, to]);
@@ -115,7 +115,7 @@ const crashes: Fault = atGenesis(({ from, to }, ctx, random, injected) => {
   return random.chance(0.5);
 });
 
-/** A node that was counted on with a newer program is given an older one before it has heard that it was. */
+/** Rolls a node back after the first view was chosen for its newer build, but before the node knows that view. */
 const givenOlderBuild: Fault = atGenesis(({ to }, ctx, random, injected) => {
   if (to.build <= 1) return true;
   injected();
@@ -130,8 +130,8 @@ function olderBuild(ctx: FaultContext, random: Random, injected: () => void): bo
 }
 
 /**
- * The founder has made the first view and lost its disk before anybody has heard of it: another one is founded, while what it
- * said is still on its way.
+ * The bootstrapping node makes the first view and loses its disk before any other node has received it. A second
+ * cluster is bootstrapped while the first one's announcement is still in flight.
  */
 function bootstrapperLost(ctx: FaultContext, random: Random, injected: () => void): boolean {
   const [bootstrapper] = ctx.nodes;
@@ -159,7 +159,7 @@ function replaceBootstrapper(bootstrapper: SimNode, ctx: FaultContext, random: R
     network.cut(bootstrapper.host, to.host);
   }
   bootstrapper.start();
-  // Programs that have met the first founder know its cluster, and nobody else does: they begin anew.
+  // Clients that know the first cluster's id would be refused by the second, so they restart.
   for (const client of ctx.clients.filter(({ up }) => up)) {
     client.die();
     later(ctx, random, 0, 100, () => client.start());
@@ -180,7 +180,7 @@ export const TIMED_FAULTS: Readonly<Record<string, Fault>> = {
   "restarted in an upgrade": restartedInUpgrade,
 };
 
-/** What befalls a cluster that is being founded: begun before any node is. */
+/** These faults are armed before any node starts. */
 export const BOOTSTRAP_FAULTS: Readonly<Record<string, Fault>> = {
   "crash at genesis": crashes,
   "older program at genesis": olderBuild,

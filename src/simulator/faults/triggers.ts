@@ -1,7 +1,6 @@
 /**
- * Faults that wait for a message: at the moment in which a node is about to send one of a kind, something happens to it.
- * What is rare by chance, such as a proposer that dies between its promises and its accept, is made common so. And messages
- * that are lost one by one, while all else gets through.
+ * Fires a fault just as a node is about to send a given message. That makes rare timings common, such as a proposer
+ * that dies between its promises and its accept. It can also drop single messages from a frame.
  * @module
  */
 import type { PeerMessage } from "../../protocol/messages.ts";
@@ -20,15 +19,15 @@ export interface Transmission<Message extends PeerMessage = PeerMessage> {
 export interface Trigger {
   /** What it waits for. */
   readonly matches: (transmission: Transmission) => boolean;
-  /** So many such messages leave before it strikes. */
+  /** How many matching messages pass before the trigger fires. */
   readonly skip: number;
-  /** Whether the frame with the message that it waited for still leaves (if the node lives). */
+  /** Returns whether the frame is still sent, provided that the node survives. */
   readonly fire: (transmission: Transmission) => boolean;
 }
 
 type MessageFilter = (transmission: Transmission) => boolean;
 
-/** What follows, once, when something befalls a client. */
+/** One pending action per client, which runs once when its event occurs. */
 export class ClientTrigger {
   readonly #actions: Map<Host, () => void> = new Map();
 
@@ -54,9 +53,9 @@ export class ClientTrigger {
 export class Triggers {
   #armed: { readonly trigger: Trigger; skip: number }[] = [];
   #filters: MessageFilter[] = [];
-  /** Upon the next keep-alive that a client sends: nothing that it sends after it. */
+  /** Fires just after the client has sent its next keep-alive. */
   readonly keepAlive: ClientTrigger = new ClientTrigger();
-  /** When the next notice is on its way to a client: nobody knows when it will be heard. */
+  /** Fires when the next notification for the client is in flight. */
   readonly notice: ClientTrigger = new ClientTrigger();
 
   get isEmpty(): boolean {
@@ -71,7 +70,7 @@ export class Triggers {
     this.#armed.push({ trigger, skip: trigger.skip });
   }
 
-  /** Such messages are lost until the function that it gives is called. */
+  /** Drops matching messages until the returned function is called. */
   lose(isLost: MessageFilter): () => void {
     this.#filters.push(isLost);
     return () => {

@@ -1,16 +1,16 @@
 /**
- * Who has confirmed a primary's view, in which rounds: an answer that was confirmed needs a majority, in a round begun after
- * it was asked for.
+ * Tracks which acceptors have confirmed a primary's view. A linearizable answer needs a majority in a round that began
+ * after the request arrived.
  * @module
  */
 import { type Identity, type NodeId, quorumOf, type View } from "../../protocol/view.ts";
 import { identityKey } from "./disk-model.ts";
 
-/** Of one primary in one view. */
+/** The rounds of one primary in one view. */
 interface Rounds {
-  /** By round: when it began, at the latest. */
+  /** When each round's first message was sent, in the sequence of `order`. */
   readonly begun: Map<number, number>;
-  /** By acceptor: when the newest round began that it has confirmed. */
+  /** For each acceptor, when the newest round that it has confirmed began. */
   readonly confirmed: Map<string, number>;
 }
 
@@ -19,18 +19,18 @@ export class Confirmations {
   /** By primary and view. */
   readonly #rounds: Map<NodeId, Rounds[]> = new Map();
 
-  /** The moment of a question. */
+  /** The next value of a counter that orders requests and rounds. */
   order(): number {
     return ++this.#order;
   }
 
-  /** A primary's question has left. */
+  /** A primary has sent a `confirm`. */
   asked(from: NodeId, vid: number, round: number): void {
     const { begun } = this.#roundsOf(from, vid);
     if (!begun.has(round)) begun.set(round, ++this.#order);
   }
 
-  /** An acceptor that has accepted nothing for the next view says so to a primary. */
+  /** An acceptor has confirmed that it has accepted no value for the next view. */
   confirmed(identity: Identity | undefined, to: NodeId, vid: number, round: number): void {
     const { begun, confirmed } = this.#roundsOf(to, vid);
     const order = begun.get(round);
@@ -39,7 +39,7 @@ export class Confirmations {
     confirmed.set(key, Math.max(order, confirmed.get(key) ?? 0));
   }
 
-  /** How many are missing to a majority that has confirmed this view of its primary since a moment. */
+  /** How many acceptors are missing from a majority, counting only rounds that began after `since`. */
   missing(primary: NodeId, view: View, since: number): number {
     const { confirmed } = this.#roundsOf(primary, view.vid);
     const others = view.acceptors.filter(

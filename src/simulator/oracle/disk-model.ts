@@ -1,6 +1,6 @@
 /**
- * What one node's disk must hold, replayed from the records its storage was given: the ledger's own opinion, to hold
- * messages and recoveries against.
+ * The oracle's own model of one node's disk, built from the records that its storage was given. Rules compare messages
+ * and recovered states with it.
  * @module
  */
 import { type AcceptedValue, type Ballot, compareBallots } from "../../protocol/ballot.ts";
@@ -9,10 +9,13 @@ import type { DurableMachines, DurableState, SnapshotInfo, StorageRecord } from 
 import { type Identity, ORIGIN, type View, type Viewstamp } from "../../protocol/view.ts";
 import { chained, ORIGIN_CHAIN } from "./hashes.ts";
 
-/** The operation log as places: who stamped each, and a chain of hashes that says whether two logs are equal up to it. */
+/**
+ * A log reduced to each entry's view and a hash chain. Two logs with the same chain at an index are equal up to that
+ * index.
+ */
 export class LogModel {
   base: Viewstamp = ORIGIN;
-  /** The chain at `base`; `undefined` where only a snapshot is known, until the ledger knows what was committed there. */
+  /** The chain at `base`; `undefined` if only a snapshot is known and the oracle has not seen that index committed. */
   baseChain: number | undefined = ORIGIN_CHAIN;
   vids: number[] = [];
   chains: (number | undefined)[] = [];
@@ -29,7 +32,7 @@ export class LogModel {
     return seqno === this.base.seqno ? this.baseChain : this.chains[seqno - this.base.seqno - 1];
   }
 
-  /** Whether the place is in the log or covered by its base. */
+  /** Whether the log contains `at`, or its base covers it. */
   holds(at: Viewstamp): boolean {
     return at.seqno < this.base.seqno || this.vidAt(at.seqno) === at.vid;
   }
@@ -67,7 +70,7 @@ export class LogModel {
   }
 }
 
-/** The records of one data directory, replayed. */
+/** The result of applying the records of one data directory. */
 export class DiskModel {
   identity: { readonly incarnation: string; readonly clusterId: string | undefined } | undefined;
   machines: DurableMachines | undefined;
@@ -114,7 +117,7 @@ export class DiskModel {
     }
   }
 
-  /** A snapshot is durable and the newest; a log that does not contain its place is dropped. */
+  /** A snapshot has become durable. A log that does not contain its viewstamp is dropped. */
   installed(snapshot: SnapshotInfo, chainOf: (at: Viewstamp) => number | undefined): void {
     this.snapshot = snapshot;
     if (!this.log.holds(snapshot.at)) this.log.rebase(snapshot.at, chainOf(snapshot.at));
@@ -125,17 +128,17 @@ export class DiskModel {
     return this.view?.vid ?? 0;
   }
 
-  /** What was accepted in an instance, if it is remembered. */
+  /** The value accepted in an instance, if it is still stored. */
   acceptedIn(instance: number): AcceptedValue | undefined {
     return this.accepted?.instance === instance ? this.accepted.accepted : undefined;
   }
 
-  /** The promise to be level that still binds, if there is one. */
+  /** The learner's `level` promise, if it is still in force. */
   get binding(): { readonly vid: number; readonly through: Viewstamp } | undefined {
     return this.level !== undefined && this.level.vid >= this.vid ? this.level : undefined;
   }
 
-  /** The promise for an instance, if one is remembered. */
+  /** The ballot promised in an instance, if it is still stored. */
   promisedIn(instance: number): Ballot | undefined {
     return this.promised?.instance === instance ? this.promised.ballot : undefined;
   }
@@ -147,7 +150,7 @@ export class DiskModel {
     return copy;
   }
 
-  /** In what a recovered state differs from this, or `undefined`. */
+  /** Names the first part in which a recovered state differs from this model, or returns `undefined`. */
   differs(state: DurableState): string | undefined {
     const instance = this.vid + 1;
     const promised = this.promisedIn(instance);
@@ -194,7 +197,7 @@ export class DiskModel {
 
 const viewKeys: WeakMap<View, string> = new WeakMap();
 
-/** Of one view, made once. */
+/** A cached string that is equal for equal views. */
 export function viewKey(view: View | undefined): string {
   if (view === undefined) return "";
   let key = viewKeys.get(view);

@@ -1,6 +1,6 @@
 /**
- * What the ledger has seen, as the rules need it: disks by incarnation, proposals and chosen views, who led and activated
- * which view, and the one history of committed entries, executed once by the ledger itself.
+ * What the oracle has observed: each incarnation's disk, proposals and decided views, each view's primary, and the
+ * committed entries.
  * @module
  */
 
@@ -16,29 +16,31 @@ import { chained, ORIGIN_CHAIN } from "./hashes.ts";
 import type { ObservedCore, Position, Proposal } from "./observed.ts";
 import type { Replay } from "./replay.ts";
 
-/** What the ledger needs to know of the options that all nodes share. */
+/** The cluster's options that the rules depend on. */
 export type ViewOptions = Pick<CoreOptions, "minCopies" | "keepsMajority" | "forgetAfterMs">;
 
-/** One data directory: what was given to it, and how much of that is durable. */
+/** One data directory: what was written to it, and how much of that is durable. */
 export class DataFacts {
   readonly durable: DiskModel = new DiskModel();
   readonly written: DiskModel = new DiskModel();
-  /** Given and not yet durable, in order. */
+  /** The writes that are not durable yet, in order. */
   readonly pending: (readonly StorageRecord[])[] = [];
-  /** The same of snapshots: one that is received may be whole while the node's own is past giving up. */
+  /** The snapshots that are not durable yet. There can be two: the node's own, and one that it has received. */
   readonly pendingSnapshots: SnapshotInfo[] = [];
-  /** A fault took something that it held: whatever its node says from now on must not count. */
+  /**
+   * Set if a fault has destroyed some of the data. The node's votes and acknowledgements must not count from then on.
+   */
   lostBecause: string | undefined;
 }
 
-/** One node, over all its lives. */
+/** One node, across its restarts. */
 export class NodeFacts {
   readonly id: NodeId;
   data: DataFacts = new DataFacts();
   run = 0;
   alive = false;
   core: ObservedCore | undefined;
-  /** After the last step of this life. */
+  /** The position after the current process's last step. */
   position: Position | undefined;
   /** A fault has changed one of its replies, and no snapshot has replaced its state since. */
   hasMiscomputed = false;
@@ -56,7 +58,6 @@ export class NodeFacts {
   }
 }
 
-/** A committed place. */
 export interface CommittedEntry {
   readonly entry: Entry;
   readonly chain: number;
@@ -64,17 +65,17 @@ export interface CommittedEntry {
   readonly inView: number;
 }
 
-/** A value that has been accepted under one ballot, and who has done so durably. */
+/** A value under one ballot, and the acceptors that have durably accepted it. */
 interface Accepts {
   readonly value: View;
   readonly by: Set<string>;
 }
 
-/** Who leads a view, since when. */
+/** The process that leads a view. */
 export interface Lead {
   readonly id: NodeId;
   readonly run: number;
-  /** Where its log ended when the view began. */
+  /** The end of its log when the view began. */
   readonly start: number;
 }
 
@@ -83,29 +84,29 @@ export class Facts {
 
   /** True time, in milliseconds, if it is known. */
   readonly now: (() => number) | undefined;
-  /** The ledger's own execution of what is committed; there from the first commit on, if a machine was given. */
+  /** The oracle's own replica. It exists from the first commit on, if the oracle was given a machine. */
   replay: Replay | undefined;
 
   readonly confirmations: Confirmations = new Confirmations();
   readonly nodes: Map<NodeId, NodeFacts> = new Map();
-  /** The data of every incarnation there ever was. */
+  /** The data of every incarnation so far. */
   readonly dataOf: Map<string, DataFacts> = new Map();
   /** Chosen views by vid. */
   readonly chosen: Map<number, View> = new Map();
   newestChosen = 0;
   /** The lowest ballot known to have chosen an instance's value. */
   readonly chosenBallot: Map<number, Ballot> = new Map();
-  /** What operators have asked for, as `action id`. */
+  /** The membership changes that operators have requested, as `action id`. */
   readonly changesAsked: Set<string> = new Set();
-  /** Who activated a view, in which life. */
+  /** For each view, the process that activated it and its commit index then. */
   readonly activations: Map<number, { readonly id: NodeId; readonly run: number; readonly through: number }> =
     new Map();
   newestActive = 0;
-  /** Whoever was the first to speak as a view's primary. */
+  /** For each view, the first process that sent a message as its primary. */
   readonly leads: Map<number, Lead> = new Map();
   /** By instance, in the order in which they were seen. */
   readonly proposals: Map<number, Proposal[]> = new Map();
-  /** By ballot: which acceptors have promised it to its proposer, and what each had accepted then. */
+  /** For each ballot: the acceptors that have sent a promise, and the ballot that each reported as accepted. */
   readonly #promises: Map<string, Map<string, Ballot | undefined>> = new Map();
   readonly #accepts: Map<string, Accepts> = new Map();
   readonly #committed: CommittedEntry[] = [];
@@ -145,7 +146,7 @@ export class Facts {
     return committed;
   }
 
-  /** Remembers a value put forward under a ballot; gives it if nobody has seen that ballot before. */
+  /** Records a proposal. Returns it only if its ballot is new. */
   propose(instance: number, ballot: Ballot, value: View): Proposal | undefined {
     let proposals = this.proposals.get(instance);
     if (proposals === undefined) this.proposals.set(instance, (proposals = []));
@@ -156,18 +157,20 @@ export class Facts {
     return proposal;
   }
 
-  /** A promise has left for its proposer. */
+  /** An acceptor has sent a promise. */
   promised(node: NodeFacts, { instance, ballot, accepted }: Promised): void {
     const { identity } = node;
     if (identity !== undefined) this.#promisesOf(instance, ballot).set(identityKey(identity), accepted?.ballot);
   }
 
-  /** Which acceptors have promised a ballot, and what each said to have accepted; the proposer's own is not among them. */
+  /**
+   * The acceptors that have promised a ballot, and what each reported as accepted. The proposer itself is not included.
+   */
   promises(instance: number, ballot: Ballot): ReadonlyMap<string, Ballot | undefined> {
     return this.#promisesOf(instance, ballot);
   }
 
-  /** Counts a durable accept; gives the view if it is chosen by this. */
+  /** Counts a durable accept. Returns the view if a majority has now accepted it. */
   accept(node: NodeFacts, instance: number, ballot: Ballot, value: View): View | undefined {
     const name = ballotName(instance, ballot);
     let accepts = this.#accepts.get(name);
@@ -189,7 +192,7 @@ export class Facts {
     this.newestChosen = Math.max(this.newestChosen, view.vid);
   }
 
-  /** All that was about a first view that was given up. */
+  /** Forgets a first view that was lost with its bootstrapping node's data. */
   forgetFirstView(): void {
     this.chosen.clear();
     this.newestChosen = 0;
@@ -199,18 +202,21 @@ export class Facts {
     this.#accepts.clear();
   }
 
-  /** A primary speaks in its view. */
+  /** A node has sent a message as the primary of `vid`. */
   lead(node: NodeFacts, vid: number, start: number): void {
     if (!this.leads.has(vid)) this.leads.set(vid, { id: node.id, run: node.run, start });
   }
 
-  /** Whether this incarnation durably holds the committed history through `seqno`, or did when its data was ruined. */
+  /**
+   * Whether this incarnation durably holds the committed entries through `seqno`, or did until a fault destroyed its
+   * data.
+   */
   holdsCommitted(source: Identity, seqno: number): boolean {
     const data = this.dataOf.get(identityKey(source));
     return data !== undefined && holdsChain(data.durable, seqno, this.chainAt(seqno));
   }
 
-  /** The node that leads this view now: in the life that began to, for none after it does. */
+  /** The node that still leads this view. A restarted primary does not count. */
   leaderOf(vid: number): NodeFacts | undefined {
     const lead = this.leads.get(vid);
     const node = lead === undefined ? undefined : this.nodes.get(lead.id);
@@ -225,7 +231,7 @@ export class Facts {
   }
 }
 
-/** The entry at a place, if the log holds one. */
+/** The entry at `seqno`, if the log holds it. */
 export function entryIn({ log }: ObservedCore, seqno: number): Entry | undefined {
   return seqno > log.base.seqno && seqno <= log.end ? log.entry(seqno) : undefined;
 }
@@ -234,7 +240,7 @@ export function ballotName(instance: number, ballot: Ballot): string {
   return `${instance}:${ballot.round}:${ballot.node}`;
 }
 
-/** Whether a log is equal to the one with this chain through `seqno`. */
+/** Whether the disk's log through `seqno` equals the log that has this chain there. */
 export function holdsChain(disk: DiskModel, seqno: number, chain: number | undefined): boolean {
   const { log } = disk;
   if (seqno < log.base.seqno) return true;

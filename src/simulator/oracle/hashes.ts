@@ -1,6 +1,5 @@
 /**
- * Hashes: over a log from its first entry (two logs with the same chain at a place are equal up to it), and over the chunks
- * of a snapshot.
+ * Hashes of logs and snapshots. Two logs with the same hash chain at an index are equal up to that index.
  * @module
  */
 import { u32At } from "../../protocol/codec/bytes.ts";
@@ -8,7 +7,7 @@ import type { Entry } from "../../protocol/entry.ts";
 
 export const ORIGIN_CHAIN = 0x811c9dc5;
 
-/** Goes on from `hash`. Like FNV-1a, but four bytes at a time, whose upper ones are folded down. */
+/** Continues from `hash`. Like FNV-1a, but it takes four bytes at a time and folds the upper bits down. */
 export function hashBytes(bytes: Uint8Array, hash: number = ORIGIN_CHAIN): number {
   const whole = bytes.length - (bytes.length % 4);
   let mixed = hash;
@@ -29,7 +28,7 @@ export function chained(before: number, entry: Entry): number {
   return (mixed ^ (mixed >>> 13)) >>> 0;
 }
 
-/** One number for all chunks of a snapshot, cuts included. */
+/** A hash of a snapshot's chunks, including their boundaries. */
 export class Digest {
   #hash: number = ORIGIN_CHAIN;
 

@@ -1,5 +1,5 @@
 /**
- * The watchers of all rules, moment by moment: a moment costs nothing that no rule looks at.
+ * Groups the rules' watchers by hook, so that a hook which no rule uses costs nothing.
  * @module
  */
 import type { Watcher } from "./rule.ts";

@@ -1,5 +1,5 @@
 /**
- * The read-only interfaces through which the oracle inspects cores, states and clients.
+ * The read-only interfaces through which the oracle inspects cores and states.
  * @module
  */
 import type { Ballot } from "../../protocol/ballot.ts";
@@ -7,17 +7,15 @@ import type { Entry } from "../../protocol/entry.ts";
 import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
 import type { View, Viewstamp } from "../../protocol/view.ts";
 
-/** A session in a replicated state, to look at only. */
 export interface ObservedSession {
   readonly opened: Viewstamp;
   readonly ttlMs: number;
   readonly lastNumber: number;
   readonly acknowledgedThrough: number;
-  /** Of the numbers after those acknowledged, in their order. */
+  /** The replies after `acknowledgedThrough`, in order. */
   readonly replies: readonly Uint8Array[];
 }
 
-/** A replicated state, to look at only. */
 export interface ObservedState {
   readonly hash: number;
   /** Replicated time. */
@@ -30,32 +28,31 @@ export interface ObservedState {
     outstanding(session: string): readonly Uint8Array[];
     nextDeadline(): number | undefined;
   };
-  /** The state now; it stays usable while the state changes, and must be drained. */
+  /** The current state, unaffected by later changes. The caller must drain the iterator. */
   snapshot(): Iterator<Uint8Array>;
 }
 
-/** A whole copy of the state, restored. */
+/** A complete backup, restored. */
 export interface ObservedBackup {
   readonly at: Viewstamp;
-  /** What was committed when it was asked for. */
+  /** The commit index when the backup was requested. */
   readonly askedThrough: number;
-  /** Of its bytes. */
+  /** The hash of its chunks. */
   readonly digest: number;
   readonly state: ObservedState;
 }
 
-/** A core, to look at only. */
 export interface ObservedCore {
   readonly view: View | undefined;
   readonly role: "primary" | "backup" | "learner" | "none";
   readonly activeVid: number | undefined;
-  /** What it remembers of the instance after its view. */
+  /** The acceptor's state for the next Paxos instance. */
   readonly config?:
     | { readonly acceptor: { readonly instance: number; readonly promised: Ballot | undefined } }
     | undefined;
-  /** It knows that it has diverged. */
+  /** The node knows that it has diverged. */
   readonly differs?: boolean;
-  /** The index of the newest served result that it knows. */
+  /** The index of the newest served result that the node knows. */
   readonly servedThrough?: number | undefined;
   readonly commit: number;
   readonly applied: number;
@@ -64,12 +61,12 @@ export interface ObservedCore {
     readonly base: Viewstamp;
     /** The last seqno. */
     readonly end: number;
-    /** @throws if it holds no such entry: ask by `entryIn` */
+    /** @throws if the log lacks the entry; `entryIn` checks first */
     entry(seqno: number): Entry | undefined;
   };
 }
 
-/** Where a node stood after a step. */
+/** A node's view and log indexes after a step. */
 export interface Position {
   readonly view: View | undefined;
   readonly activeVid: number | undefined;
@@ -79,12 +76,12 @@ export interface Position {
   readonly end: number;
 }
 
-/** A view put forward under a ballot that nobody has seen before. */
+/** A view proposed under a new ballot. */
 export interface Proposal {
   readonly instance: number;
   readonly ballot: Ballot;
   readonly value: View;
   readonly key: string;
-  /** No earlier ballot of this instance had this value: it was made, not adopted. */
+  /** No earlier ballot of this instance had this value, so the proposer made it instead of adopting it. */
   readonly isNew: boolean;
 }

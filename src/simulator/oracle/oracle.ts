@@ -1,5 +1,5 @@
 /**
- * Sees everything that the nodes of a run do, keeps the facts, and asks every rule after every step.
+ * Observes everything that the nodes of a run do, records it in `Facts`, and calls the rules' hooks.
  * @module
  */
 import type { AcceptedValue } from "../../protocol/ballot.ts";
@@ -28,11 +28,11 @@ export interface Violation {
   readonly text: string;
 }
 
-/** All of it may be left out; what then cannot be seen is not looked at. */
+/** Checks that need an omitted option are skipped. */
 export interface OracleOptions {
   /** Defaults to `RULES`. */
   readonly rules?: readonly Rule[];
-  /** A new machine like those of the nodes: the ledger executes what is committed, and compares. */
+  /** Creates a machine like the nodes'. The oracle executes the committed entries on it and compares. */
   readonly machine?: () => ReplicatedMachine;
   /** The options that all nodes share. */
   readonly options?: ViewOptions;
@@ -41,7 +41,7 @@ export interface OracleOptions {
   readonly now?: () => number;
 }
 
-/** A copy of the state, as it was taken. */
+/** A backup as the operator received it. */
 export interface CopiedBytes {
   readonly at: Viewstamp;
   readonly machines: readonly MachineVersion[];
@@ -64,13 +64,13 @@ export class Oracle {
     this.#hooks = hooksOf(rules.map((rule) => rule.watch(this.facts, (text) => this.violated(rule.number, text))));
   }
 
-  /** Also for checkers that see clients instead of nodes. */
+  /** Reports a violation. Workloads call this too. */
   violated(number: number, text: string): void {
     const statement = this.#rules.find((rule) => rule.number === number)?.statement ?? "";
     this.#found({ rule: number, statement, text });
   }
 
-  /** Asks the state after all that is committed. */
+  /** Queries the state after all committed entries. */
   ask(machine: string, query: string, input: unknown): unknown {
     return this.#replay()?.ask(machine, query, input);
   }
@@ -97,7 +97,7 @@ export class Oracle {
     follow(node, recovery);
     this.#learnIdentity(node);
     for (const hook of this.#hooks.recovered) hook(node, state);
-    // A write that was never called done may have reached the disk all the same.
+    // A write that never completed may still have reached the disk.
     const { view, accepted } = state;
     if (view !== undefined) this.#viewDurable(view);
     if (accepted !== undefined) this.#accepted(node, (view?.vid ?? 0) + 1, accepted);
@@ -126,7 +126,7 @@ export class Oracle {
     }
   }
 
-  /** All chunks have been given to the storage; `digest` is of them. */
+  /** The storage has received all chunks of a snapshot. `digest` is their hash. */
   snapshotBegun(id: NodeId, snapshot: SnapshotInfo, digest?: number): void {
     const node = this.facts.node(id);
     node.data.pendingSnapshots.push(snapshot);
@@ -140,7 +140,7 @@ export class Oracle {
     data.written.installed(snapshot, this.facts.chainOf);
   }
 
-  /** The node has no data any more: a fault took it, or it set it aside. */
+  /** The node's data has been replaced, by a fault or by a quarantine. */
   newData(id: NodeId, data: DataFacts, reason: string): void {
     const node = this.facts.node(id);
     node.data.lostBecause ??= reason;
@@ -148,7 +148,7 @@ export class Oracle {
     this.#giveUpFirstView();
   }
 
-  /** A running node sets its data aside because it lacks what it must hold. */
+  /** A running node quarantines its data because the data is incomplete. */
   setAside(id: NodeId, reason: string): void {
     for (const hook of this.#hooks.quarantining) hook(this.facts.node(id), reason);
     this.newData(id, new DataFacts(), `set aside: ${reason}`);
@@ -179,7 +179,10 @@ export class Oracle {
     for (const hook of this.#hooks.sent) hook(node, to, message);
   }
 
-  /** Somebody has a whole copy of the state, asked for when so much was committed; gives the state that it restores to. */
+  /**
+   * Checks a complete backup, which was requested at commit index `askedThrough`. Returns the state that it restores
+   * to.
+   */
   copied({ at, machines, chunks }: CopiedBytes, askedThrough: number): ObservedState | undefined {
     if (this.#machine === undefined) return undefined;
     const state = new ReplicatedState(this.#machine());
@@ -202,7 +205,7 @@ export class Oracle {
     for (const hook of this.#hooks.ended) hook();
   }
 
-  /** The proposer is the one whom the ballot names, whoever shows it first. */
+  /** The ballot names the proposer, which need not be the node that was observed. */
   #proposed(instance: number, { ballot, value }: AcceptedValue): void {
     const proposal = this.facts.propose(instance, ballot, value);
     if (proposal === undefined) return;
@@ -214,12 +217,12 @@ export class Oracle {
     if (identity !== undefined) this.facts.dataOf.set(identityKey(identity), node.data);
   }
 
-  /** View 1 is made, not chosen. */
+  /** View 1 comes from bootstrap, not from Paxos. */
   #viewDurable(view: View): void {
     if (view.vid === 1) this.#chosen(view);
   }
 
-  /** A view 1 that nobody has heard of is gone with its founder's data: another is made. */
+  /** If only the bootstrapping node knew view 1 and its data is lost, another view 1 will be made. */
   #giveUpFirstView(): void {
     const { facts } = this;
     const isKnown = [...facts.nodes.values()].some(({ data }) => data.written.view !== undefined);
@@ -248,7 +251,7 @@ export class Oracle {
     this.facts.newestActive = Math.max(newestActive, view.vid);
   }
 
-  /** Only a primary commits first. */
+  /** Only a primary advances the commit index; other nodes learn it later. */
   #commits(node: NodeFacts, core: ObservedCore): void {
     const { facts } = this;
     const from = facts.committedThrough;
@@ -289,7 +292,7 @@ export class Oracle {
     return this.facts.replay;
   }
 
-  /** The machine versions in which the log begins: all that know a view were told the same. */
+  /** The machine versions that the log starts with. Every node that knows a view has the same. */
   #origin(): readonly MachineVersion[] {
     const founded = [...this.facts.nodes.values()].find(({ data }) => data.durable.view !== undefined);
     return founded?.data.durable.machines?.origin ?? [];

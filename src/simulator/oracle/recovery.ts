@@ -1,5 +1,6 @@
 /**
- * What a storage may say when it is opened: a prefix of what it was given, at least all that it called durable.
+ * Checks what a storage recovers. It must be a prefix of the records written, and include all that were reported
+ * durable.
  * @module
  */
 import type { DurableState, SnapshotInfo, StorageRecord } from "../../protocol/storage.ts";
@@ -9,11 +10,11 @@ import { DataFacts, type Facts, type NodeFacts } from "./facts.ts";
 
 /** A recovered state, compared with what the storage was given. */
 export type Recovery =
-  /** It is one that the disk had, or may have had in the end. */
+  /** The state is one that the disk could have had. */
   | { readonly kind: "known"; readonly disk: DiskModel }
-  /** The storage has set damaged data aside, now or at an earlier start. */
+  /** The storage has quarantined corrupt data, now or at an earlier start. */
   | { readonly kind: "setAside"; readonly reason: string }
-  /** It never was like that; `what` differs. */
+  /** The disk never had this state; `what` names the difference. */
   | { readonly kind: "unknown"; readonly what: string };
 
 export function recoveryOf(facts: Facts, { data }: NodeFacts, state: DurableState): Recovery {
@@ -23,20 +24,20 @@ export function recoveryOf(facts: Facts, { data }: NodeFacts, state: DurableStat
   return typeof found === "string" ? { kind: "unknown", what: found } : { kind: "known", disk: found };
 }
 
-/** The facts follow what was recovered. */
+/** Updates the facts to the recovered state. */
 export function follow(node: NodeFacts, recovery: Recovery): void {
   if (recovery.kind === "known") resume(node.data, recovery.disk);
   else node.data = new DataFacts();
 }
 
-/** The records are tried one by one on one copy; what a state differs in is only looked for where the shape fits. */
+/** Applies the pending records one by one until the model matches the state. Otherwise returns what differs. */
 function matchingPrefix(facts: Facts, data: DataFacts, state: DurableState): DiskModel | string {
   const pending = data.pending.flat();
   const plain = firstMatch(facts, data.durable.copy(), pending, state);
   if (typeof plain !== "string") return settle(facts, data, plain, state);
   const pendingSnapshot = pendingSnapshotIn(state, data);
   if (pendingSnapshot === undefined) return plain;
-  // The snapshot that was under way became the newest before the records that were.
+  // A pending snapshot may have become durable before the pending records.
   const model = data.durable.copy();
   model.installed(pendingSnapshot, facts.chainOf);
   return firstMatch(facts, model, pending, state);
@@ -63,14 +64,14 @@ function firstMatch(
   return why ?? model;
 }
 
-/** A long append comes to the disk in several parts: a crash may leave its beginning. */
+/** A long append is written in parts, so a crash may leave only its first entries. */
 function beginningOf(record: StorageRecord, end: number | undefined): StorageRecord | undefined {
   if (record.kind !== "append" || end === undefined) return undefined;
   const entries = record.entries.filter(({ seqno }) => seqno <= end);
   return entries.length > 0 && entries.length < record.entries.length ? { kind: "append", entries } : undefined;
 }
 
-/** A snapshot that was under way may have become the newest. */
+/** Accounts for a pending snapshot that became durable. */
 function settle(facts: Facts, data: DataFacts, model: DiskModel, state: DurableState): DiskModel | string {
   if (state.snapshot?.at.seqno === model.snapshot?.at.seqno) return model;
   const pendingSnapshot = pendingSnapshotIn(state, data);
@@ -86,7 +87,7 @@ function pendingSnapshotIn({ snapshot }: DurableState, data: DataFacts): Snapsho
 function resume(data: DataFacts, disk: DiskModel): void {
   data.pending.length = 0;
   data.pendingSnapshots.length = 0;
-  // What rotted was nothing that counts.
+  // The recovered state is complete, so the corruption hit nothing that mattered.
   data.lostBecause = undefined;
   Object.assign(data.durable, disk);
   Object.assign(data.written, disk.copy());

@@ -1,5 +1,5 @@
 /**
- * The ledger's own replica: it executes every entry once, when it is committed, and never stops, restarts or restores.
+ * The oracle's own replica. It executes each entry once, when it is committed, and never restarts or restores.
  * @module
  */
 import { decodeReply, encodeCall } from "../../protocol/calls.ts";
@@ -11,7 +11,7 @@ import type { ObservedState } from "./observed.ts";
 export class Replay {
   readonly #newMachine: () => ReplicatedMachine;
   readonly #state: ReplicatedState;
-  /** By place; that of the empty state first. */
+  /** The running hash at each log index, from 0. */
   readonly #hashes: number[] = [];
 
   constructor(newMachine: () => ReplicatedMachine, origin: readonly MachineVersion[] = []) {
@@ -31,7 +31,7 @@ export class Replay {
     return result;
   }
 
-  /** The running hash at a place that it has executed. */
+  /** The running hash at an executed log index. */
   hashAt(seqno: number): number | undefined {
     return this.#hashes[seqno];
   }
@@ -40,7 +40,7 @@ export class Replay {
     return this.#state;
   }
 
-  /** What a snapshot of the state now restores to. */
+  /** The result of restoring a snapshot of the current state. */
   restored(): ObservedState {
     const state = new ReplicatedState(this.#newMachine());
     const restoration = state.restore(this.#state.applied);
@@ -50,13 +50,13 @@ export class Replay {
     return state;
   }
 
-  /** @throws {Error} if the query gives no value */
+  /** @throws {Error} if the query is refused or fails */
   ask(machine: string, query: string, input: unknown): unknown {
     return askState(this.#state, machine, query, input);
   }
 }
 
-/** @throws {Error} if the query gives no value */
+/** @throws {Error} if the query is refused or fails */
 export function askState(state: ObservedState, machine: string, query: string, input: unknown): unknown {
   const reply = decodeReply(state.query(encodeCall(machine, query, input)));
   if (reply.type !== "ok") throw new Error(`${machine}.${query} gives ${JSON.stringify(reply)}`);

@@ -1,5 +1,5 @@
 /**
- * What the ledger sees, and what a rule is: a statement and a watcher.
+ * A rule is a statement and a set of hooks through which it watches a run.
  * @module
  */
 
@@ -15,19 +15,19 @@ import type { ObservedBackup, ObservedCore, Position, Proposal } from "./observe
 import type { Recovery } from "./recovery.ts";
 
 /**
- * The moments that a rule may look at. The facts have taken them in before, but for `writing` and `asked`. A step's effects
- * are performed after it was seen.
+ * The hooks of a rule. `Facts` is updated before a hook runs, except for `writing` and `asked`. A step's hooks run
+ * before its effects are performed.
  */
 export interface Watcher {
-  /** A core's step has moved it: since its last position, which is `undefined` at the first step of a life. */
+  /** A step has changed the core's position. `before` is `undefined` at a process's first step. */
   moved?(node: NodeFacts, core: ObservedCore, before: Position | undefined, event: CoreEvent): void;
-  /** A core has decided to send this; it leaves when the disk allows. Only what it promises or confirms. */
+  /** A core has decided to send an acknowledgement, which may still wait for the disk. */
   decidesToSend?(node: NodeFacts, core: ObservedCore, to: NodeId, message: Acknowledgement): void;
-  /** A core's step has made a record, which the storage is given at the end of the turn. */
+  /** A step has produced a record. The storage gets it at the end of the event-loop iteration. */
   records?(node: NodeFacts, core: ObservedCore, record: StorageRecord): void;
-  /** A message has left for a peer. */
+  /** A message has been sent to a peer. */
   sent?(node: NodeFacts, to: NodeId, message: PeerMessage): void;
-  /** A client's message has been taken by a core. */
+  /** A core has processed a client's message. */
   asked?(node: NodeFacts, core: ObservedCore, client: number, message: ClientMessage): void;
   /** A core has learned that a client's connection is gone. */
   gone?(node: NodeFacts, client: number): void;
@@ -35,21 +35,21 @@ export interface Watcher {
   answered?(node: NodeFacts, core: ObservedCore, client: number, message: ServerMessage): void;
   /** All answers of a step have been seen. */
   answeredAll?(node: NodeFacts, core: ObservedCore): void;
-  /** A record is given to the storage: `node.data.written` is what was given before it. */
+  /** A record is being given to the storage. `node.data.written` does not include it yet. */
   writing?(node: NodeFacts, record: StorageRecord): void;
-  /** The storage says that they are durable. */
+  /** The storage reports these records as durable. */
   durable?(node: NodeFacts, records: readonly StorageRecord[]): void;
-  /** A storage was opened, and this is what it says compared with what it was given. The facts follow it afterwards. */
+  /** A storage has been opened, and its state compared with what was written. The facts are not updated yet. */
   recovering?(node: NodeFacts, state: DurableState, recovery: Recovery): void;
-  /** The facts have followed. */
+  /** The facts have been updated to the recovered state. */
   recovered?(node: NodeFacts, state: DurableState): void;
-  /** A running node sets its data aside. */
+  /** A running node quarantines its data. */
   quarantining?(node: NodeFacts, reason: string): void;
-  /** A core begins to save a snapshot of its state as it is. */
+  /** A core starts to save a snapshot of its current state. */
   saves?(node: NodeFacts, core: ObservedCore, at: Viewstamp): void;
-  /** All bytes of a snapshot have been given to the storage, its own or one that it received. */
+  /** The storage has received all bytes of a snapshot, either the node's own or a transferred one. */
   snapshot?(node: NodeFacts, snapshot: SnapshotInfo, digest: number | undefined): void;
-  /** A value was put forward under a new ballot, by the node that the ballot names. */
+  /** `node` has proposed a value under a new ballot. */
   proposed?(node: NodeFacts, proposal: Proposal): void;
   /** A view was chosen: a majority of its predecessor's acceptors has accepted it durably under one ballot. */
   chosen?(view: View): void;
@@ -61,15 +61,15 @@ export interface Watcher {
   committed?(node: NodeFacts, view: View, from: number, through: number): void;
   /** The oracle has executed a committed entry on its own replica. */
   applied?(entry: Entry, result: AppliedEntry): void;
-  /** A process began a life. */
+  /** A node's process has started. */
   started?(node: NodeFacts): void;
-  /** Somebody has a whole copy of the state. */
+  /** An operator has received a complete backup. */
   copied?(copy: ObservedBackup): void;
-  /** The run is over and healed. */
+  /** The run has ended, after all faults were repaired. */
   ended?(): void;
 }
 
-/** What a core may say and must not, whether it leaves or not. */
+/** Messages that are checked when the core decides on them, even if they are never sent. */
 export type Acknowledgement = Extract<PeerMessage, { type: "invoked" | "confirmed" }>;
 
 export type Violated = (text: string) => void;

@@ -1,5 +1,5 @@
 /**
- * The programs of a rolling upgrade: with each, some machines go on by one version.
+ * The builds of a rolling upgrade. Each raises some of the machines by one version.
  * @module
  */
 import { kv } from "../../kv/machine.ts";
@@ -7,10 +7,13 @@ import { locks } from "../../locks/machine/machine.ts";
 import { chainOf } from "../../machine/chain.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 
-/** Their upgrades are not the user's to test, and until one is done, most calls of a workload would be refused. */
+/**
+ * These start at their newest version. Users do not test their upgrades, and most calls would be refused until the
+ * switch.
+ */
 const BUILT_IN: readonly AnyMachine[] = [kv, locks];
 
-/** The oldest program first; the last has the machines as they were given. */
+/** Oldest build first. The last has the machines as they were given. */
 export function buildsOf(machines: AnyMachine | readonly AnyMachine[]): readonly (readonly AnyMachine[])[] {
   const chains = [machines]
     .flat()

@@ -1,5 +1,5 @@
 /**
- * What the clients of a run do, and how it is judged.
+ * The interface between a run and the workload of its clients.
  * @module
  */
 
@@ -11,41 +11,41 @@ export type Violated = (rule: number, text: string) => void;
 
 export type AskState = (machine: string, query: string, input: unknown) => unknown;
 
-/** One life of one client. */
+/** One process of a client, from its start to its death. */
 export interface ClientProcess {
   /** From 1. */
   readonly number: number;
   readonly core: ClientCore;
   readonly random: Random;
-  /** Resolves after so many of this client's milliseconds; never, if it is dead by then. */
+  /** Resolves after `ms` on this client's clock, or never if the process dies first. */
   readonly sleep: (ms: number) => Promise<void>;
 }
 
 export interface Workload {
-  /** Calls that were answered. */
+  /** The number of calls that were answered. */
   readonly answered: number;
-  /** Whether there is nothing left to begin. */
+  /** Whether all work has been started. */
   readonly isDone: boolean;
-  /** A client has begun a life; each promise ends when it has nothing more to do. */
+  /** Called each time a client process starts. The promises resolve when its work is done. */
   begin(client: ClientProcess): readonly Promise<void>[];
-  /** Calls of which each must be answered now; the promise ends when they have been. */
+  /** Makes calls that the cluster must now answer, and resolves when it has. */
   probe?(client: ClientProcess): Promise<void>;
-  /** A client is dead: what it had asked may happen at any time, or never. */
+  /** A client has died. Its pending calls may execute at any time, or never. */
   died(client: number): void;
-  /** When something last went on, or will: as long as that is not long ago it may take the time it likes. */
+  /** The time of the latest progress, or the end of a pending sleep. The run does not time out while this is recent. */
   readonly progressAt?: number;
-  /** What is still open, for whoever asks why a run does not end. */
+  /** Describes the unfinished work, for the report of a run that does not end. */
   open(): string;
-  /** Whether its machines act by themselves, so that the log may grow while nobody asks. */
+  /** Whether the machines have deadlines, so that the log may grow without any call. */
   readonly ticks?: boolean;
   /** Extra time that the workload needs to finish after the faults end. */
   readonly extraMs?: number;
   /** Counts of rare events, for the coverage report. */
   readonly counts?: ReadonlyMap<string, number>;
-  /** All nodes have executed the same: a workload that can tell more of their states than the ledger does so first. */
+  /** Called when all nodes have applied the same entries, so that the workload can compare their states. */
   rested?(): void;
-  /** All has healed and ended; `ask` asks the state after all that was committed, where the ledger has one. */
+  /** Final checks. `ask` queries the state after every committed entry, if the oracle has its own replica. */
   judge(ask: AskState): void;
-  /** Called last. Whether there is still something to do: then the first client begins one more life for it. */
+  /** Called last. If it returns true, the first client is restarted and `begin` is called once more. */
   conclude?(): boolean;
 }

@@ -1,11 +1,11 @@
 /**
- * The first place at which two values differ, for people: values that the codec carries, such as states and replies.
+ * Finds and describes the first difference between two values, such as states or replies.
  * @module
  */
 
 /** Where two values differ, and what each has there. */
 export interface Difference {
-  /** `state.waiting`, `state.seats[3]`. */
+  /** A path such as `state.waiting` or `state.seats[3]`. */
   readonly at: string;
   readonly one: string;
   readonly other: string;
@@ -13,7 +13,7 @@ export interface Difference {
 
 const MAX_TEXT_LENGTH = 120;
 
-/** `undefined` if they are equal, the order of keys and members included. */
+/** `undefined` if the values are equal, including the order of keys and members. */
 export function differenceOf(one: unknown, other: unknown, at: string): Difference | undefined {
   const [a, b] = [membersOf(one), membersOf(other)];
   if (a === undefined || b === undefined || a.kind !== b.kind) {
@@ -31,7 +31,7 @@ export function differenceOf(one: unknown, other: unknown, at: string): Differen
 }
 
 interface Member {
-  /** How it is reached. */
+  /** The accessor from its container, such as `[3]`. */
   readonly path: string;
   readonly label: string;
   readonly value: unknown;
@@ -82,7 +82,7 @@ function isSame(one: unknown, other: unknown): boolean {
   return Object.is(one, other);
 }
 
-/** A value as a text of bounded length. */
+/** Formats a value in a bounded length. */
 export function shown(value: unknown): string {
   const text = textOf(value, 0);
   return text.length <= MAX_TEXT_LENGTH ? text : `${text.slice(0, MAX_TEXT_LENGTH)}…`;

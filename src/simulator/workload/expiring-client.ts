@@ -1,11 +1,12 @@
 /**
- * A client whose calls never end once the seed is over. A workload that calls again and again, whatever comes of it, would
- * otherwise keep the process to itself for ever.
+ * Wraps a client so that its calls never settle once the seed is over. A workload that retries every failure would
+ * otherwise block the process forever.
  * @module
  */
 
 export function expiringClient(client: object, isOver: () => boolean): object {
-  // The client is frozen, and a proxy of it would have to give what it has: this one is of an object with nothing of its own.
+  // A proxy must return a frozen target's own properties unchanged, so the target is an empty object that inherits from
+  // the client.
   return new Proxy(Object.create(client) as object, {
     get: (_, key) => {
       const member: unknown = Reflect.get(client, key);
@@ -22,7 +23,7 @@ export function expiringClient(client: object, isOver: () => boolean): object {
   });
 }
 
-/** Waits for ever, whether it is awaited or iterated. */
+/** Never settles, whether it is awaited or iterated. */
 function endless(): unknown {
   const never = new Promise(() => {});
   return Object.assign(never, { next: () => never, [Symbol.asyncIterator]: () => never });

@@ -1,5 +1,5 @@
 /**
- * The machines of one replica or witness, with states that can be looked at.
+ * The machines of one replica or reference copy, with access to their states.
  * @module
  */
 
@@ -40,7 +40,7 @@ export class Instance {
     return chainOf(definition).find((parts) => parts.version === version) as Parts;
   }
 
-  /** The same machine, of which this instance knows the state. */
+  /** Wraps a definition so that this instance captures each state that it creates. */
   #open(definition: AnyMachine): AnyMachine {
     const parts = definition as unknown as Parts;
     const keep = (state: object): object => {

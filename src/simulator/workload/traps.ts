@@ -1,19 +1,19 @@
 /**
- * What must not happen in a machine, caught in the act: reading clocks, chance, the place where it runs, and reaching out.
- * While a seed runs, the globals for it are replaced by ones that look whether a machine's code is running. To the code
- * around the machines, clocks and chance are the simulation's, so that a workload that reads them can be replayed.
+ * Catches a machine that reads a clock, randomness or the locale, or does I/O. While a seed runs, those globals are
+ * replaced by traps that check whether a machine's code is running. Other code gets the simulation's time and
+ * randomness, so a workload that uses them can still be replayed.
  * @module
  */
 import type { Random } from "../world/random.ts";
 
-/** What a run shows instead of the real clock and the real chance. */
+/** The simulated replacements for the clock and for randomness. */
 export interface Simulated {
   /** Milliseconds since the run began. */
   readonly nowMs: () => number;
   readonly random: Random;
 }
 
-/** Called with what a machine's code did, such as `Date.now()`, and why it must not. */
+/** Called with what a machine did, such as `Date.now()`, and why that is forbidden. */
 export type Caught = (what: string, why: string) => void;
 
 /** Stands in for the real function. */
@@ -22,7 +22,7 @@ type Substitute = (simulated: Simulated, real: () => unknown, given: readonly un
 interface Trap {
   readonly on: object;
   readonly key: string;
-  /** As it is written in code. */
+  /** The call as it is written in code, for messages. */
   readonly name: string;
   readonly why: string;
   readonly substitute: Substitute | undefined;
@@ -56,7 +56,7 @@ const localFormats = [
 ];
 /** Their results come from the engine's copy of the Unicode locale data. */
 const localeData = ["Locale", "getCanonicalLocales", "supportedValuesOf"];
-/** What such a format does, whoever made it and where. */
+/** These methods are trapped too, because the formatter may have been created outside the machine. */
 const localMethods: readonly (readonly [string, readonly string[]])[] = [
   ["DateTimeFormat", ["formatToParts", "formatRange", "formatRangeToParts", "resolvedOptions"]],
   ["NumberFormat", ["formatToParts", "formatRange", "formatRangeToParts", "resolvedOptions"]],
@@ -119,7 +119,7 @@ function processTraps(): Trap[] {
   ];
 }
 
-/** What `Temporal.Now` gives, made of a moment in the place where the simulation runs. */
+/** The part of `Temporal.ZonedDateTime` that the traps use. */
 interface Zoned {
   toPlainDate(): unknown;
   toPlainTime(): unknown;
@@ -180,10 +180,10 @@ function fill({ random }: Simulated, real: () => unknown, [view]: readonly unkno
   return filled;
 }
 
-/** The machine's code that runs now; machines are synchronous, so there is at most one. */
+/** Set while a machine's code runs. Machines are synchronous, so at most one runs at a time. */
 let running: Caught | undefined;
 
-/** Runs a machine's code; what it must not do is caught, and done all the same. */
+/** Runs a machine's code. A forbidden call is reported and then allowed to proceed. */
 export function watched<Result>(caught: Caught, code: () => Result): Result {
   const before = running;
   running = caught;
@@ -194,7 +194,7 @@ export function watched<Result>(caught: Caught, code: () => Result): Result {
   }
 }
 
-/** Sets all traps; the function it gives takes them away. One run at a time may have them. */
+/** Installs all traps, and returns a function that removes them. Only one run may have them at a time. */
 export function setTraps(simulated: Simulated): () => void {
   const undo = allTraps().map((trap) => setTrap(trap, simulated));
   undo.push(setDate(simulated), setPow(), ...localGetters.map(([format, key]) => setGetter(format, key)));
@@ -206,7 +206,7 @@ export function setTraps(simulated: Simulated): () => void {
 function setTrap({ on, key, name, why, substitute }: Trap, simulated: Simulated): () => void {
   const real: unknown = Reflect.get(on, key);
   if (typeof real !== "function") return () => {};
-  // A proxy keeps what hangs on the function, such as `util.promisify.custom`.
+  // A proxy keeps the function's properties, such as `util.promisify.custom`.
   const trapped: object = new Proxy(real, {
     apply: (_, self, given: unknown[]) => {
       running?.(name, why);
@@ -221,7 +221,7 @@ function setTrap({ on, key, name, why, substitute }: Trap, simulated: Simulated)
   return replace(on, key, trapped);
 }
 
-/** These formats give their function anew to whoever asks. */
+/** These formatters expose their function through a getter. */
 function setGetter(format: keyof typeof Intl, key: string): () => void {
   const on = prototypeOf(format);
   const own = Object.getOwnPropertyDescriptor(on, key);
@@ -237,16 +237,16 @@ function setGetter(format: keyof typeof Intl, key: string): () => void {
 }
 
 const { parse } = Date;
-/** A day alone is one in UTC. */
+/** A date without a time is parsed as UTC. */
 const DAY = /^\d{4}(-\d\d){0,2}$/;
 const TIME_AND_ZONE = /\d\d:\d\d.*(Z|GMT|UTC|[+-]\d\d:?\d\d)/i;
 
-/** Whether this is a moment only for those who know where it was written. */
+/** Whether parsing the text depends on the local time zone. */
 function isLocalTime(text: unknown): boolean {
   return typeof text === "string" && !DAY.test(text) && !TIME_AND_ZONE.test(text) && !Number.isNaN(parse(text));
 }
 
-/** `new Date()` and `Date()` read the clock; a date made of a moment does not, but some moments depend on the place. */
+/** `new Date()` and `Date()` read the clock. With arguments they do not, but some arguments depend on the time zone. */
 function setDate(simulated: Simulated): () => void {
   const real = Date;
   const trapped: DateConstructor = new Proxy(real, {
@@ -279,7 +279,7 @@ function setDate(simulated: Simulated): () => void {
   };
 }
 
-/** Roots, squares and whole numbers are the same everywhere; 1.05 to the power of 10 is not, on three engines. */
+/** Square roots, squares and whole results are the same on every engine. Other powers, such as 1.05 ** 10, are not. */
 function setPow(): () => void {
   const { pow } = Math;
   return replace(Math, "pow", (base: number, exponent: number) => {
@@ -292,7 +292,7 @@ function setPow(): () => void {
 function replace(on: object, key: string, value: unknown): () => void {
   const own = Object.getOwnPropertyDescriptor(on, key);
   const enumerable = own?.enumerable ?? false;
-  // Where the runtime does not let it be replaced, it stays as it is.
+  // A property that the runtime does not let us replace stays untrapped.
   if (!Reflect.defineProperty(on, key, { value, enumerable, writable: true, configurable: true })) return () => {};
   return () => {
     if (own === undefined) Reflect.deleteProperty(on, key);

@@ -1,5 +1,5 @@
 /**
- * The calls that simulated clients of a user's machine make, written down as they end.
+ * Records the calls that the simulated clients make to a user's machine.
  * @module
  */
 import type {
@@ -52,7 +52,6 @@ export type SimulatedCall<Of extends AnyMachine> = Of extends AnyMachine
       | { [Name in keyof Of["queries"]]: NamedCall<Of["name"], Name, Of["queries"][Name]> }[keyof Of["queries"]]
   : never;
 
-/** A call as it is written down. */
 interface RecordedCall extends CallFacts {
   readonly machine: string;
   readonly name: string;
@@ -63,7 +62,7 @@ interface RecordedCall extends CallFacts {
   error?: unknown;
 }
 
-/** As many calls and pauses, or so long a time, in one round are taken for one that never ends. */
+/** A round with this many calls and sleeps, or of this length, counts as endless. */
 const MAX_ROUND_STEPS = 20_000;
 const MAX_ROUND_MS = 3_600_000;
 
@@ -72,14 +71,14 @@ export class CallLog {
   readonly calls: RecordedCall[] = [];
   readonly #now: () => number;
   readonly #tooMany: (text: string) => void;
-  /** By client, of its round. */
+  /** The current round of each client. */
   readonly #rounds: Map<number, { readonly began: number; steps: number }> = new Map();
   readonly #open: Map<number, Set<RecordedCall>> = new Map();
   answered = 0;
-  /** When a round, a call or a pause last ended, or the pause under way that ends last will. */
+  /** The latest time at which a round began, a call ended or a sleep will end. */
   progressAt = 0;
 
-  /** `tooMany` hears of a round that does not end. */
+  /** `tooMany` is called for a round that does not end. */
   constructor(now: () => number, tooMany: (text: string) => void) {
     this.#now = now;
     this.#tooMany = tooMany;
@@ -111,12 +110,12 @@ export class CallLog {
     );
   }
 
-  /** The calls of this client that wait for their end. */
+  /** The client's unfinished calls. */
   openOf(client: number): readonly RecordedCall[] {
     return [...(this.#open.get(client) ?? [])];
   }
 
-  /** A client is dead: nobody will learn how its calls end. */
+  /** The outcome of a dead client's pending calls stays unknown. */
   died(client: number): void {
     this.#open.delete(client);
   }
@@ -145,7 +144,7 @@ export class CallLog {
   }
 }
 
-/** Whoever made the call may change it later. What cannot be sent is refused, and nobody changes what was made of it. */
+/** The caller may change the value later, so it is copied. A value that cannot be encoded is kept as it is. */
 function copyOf(value: unknown): unknown {
   try {
     return decodeValue(encodeValue(value));
@@ -160,7 +159,7 @@ function endOf(error: unknown): Pick<RecordedCall, "outcome" | "error"> {
   return { outcome: "unknown" };
 }
 
-/** A client's core whose calls are written down. */
+/** A client core that records its calls. */
 export class RecordingCore implements ClientCore {
   readonly environment: Environment;
   readonly #core: ClientCore;
@@ -168,7 +167,7 @@ export class RecordingCore implements ClientCore {
   readonly #history: CallLog;
   readonly #closed: () => void;
 
-  /** `closed` is called when whoever has it closes it. */
+  /** `closed` is called if the workload closes the client. */
   constructor(core: ClientCore, client: number, history: CallLog, closed: () => void) {
     this.environment = core.environment;
     this.#core = core;

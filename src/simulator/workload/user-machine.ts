@@ -1,6 +1,6 @@
 /**
- * The machines of a user in one run: every replica's, and two witnesses that no client sees. One executes the whole log, the
- * other is restored from a snapshot again and again. Whatever any of them answers must be the same, and at the end all states.
+ * Compares a user's machines on all replicas with two reference copies. One copy executes the whole log. The other is
+ * repeatedly restored from snapshots. All must give the same replies, and end with the same state.
  * @module
  */
 import type { AnyMachine } from "../../machine/definition.ts";
@@ -14,30 +14,33 @@ import { differenceOf, shown } from "./difference.ts";
 import { Instance } from "./instance.ts";
 import { watched } from "./traps.ts";
 
-/** Takes what was found; `cause` is the user's own error, if there is one. */
+/** Reports a violation. `cause` is the user's own error, if there is one. */
 export type Found = (rule: number, text: string, cause?: unknown) => void;
 
-/** One step of the log, for any machine to take. */
+/** One step of the log, which can be executed on any copy of the machines. */
 export interface LogStep {
-  /** The same on every replica, and of this step alone. */
+  /** Identifies the step, and is the same on every replica. */
   readonly key: string;
   readonly at: string;
   readonly what: () => string;
   readonly take: (machine: ReplicatedMachine) => Applied;
 }
 
-/** A snapshot of which the first piece was taken, and all of one that was taken in that moment. */
+/** A snapshot of which only the first chunk was read, and a complete one from the same moment. */
 interface BegunSnapshot {
   readonly first: IteratorResult<Uint8Array, undefined>;
   readonly chunks: Iterator<Uint8Array>;
   readonly atOnce: readonly Uint8Array[];
 }
 
-/** As much may be encoded for checks, in bytes at first and for each step: large states are looked at less often. */
+/**
+ * The budget for encoding states in checks: an initial amount, and more for each step. Large states are thus checked
+ * less often.
+ */
 const BYTES_AT_FIRST = 2 << 20;
 const BYTES_PER_STEP = 4096;
 
-/** After so many steps a snapshot that was begun is taken to its end. */
+/** A snapshot that was begun is read to its end after this many steps. */
 const STEPS_PER_SNAPSHOT = 8;
 
 const REPLAY = "a replay of the whole log";
@@ -45,7 +48,7 @@ const RESTORED = "a machine restored from a snapshot";
 const OVERTAKEN = "a machine restored from a snapshot that was taken while commands were executing";
 const AT_ONCE = "one restored from a snapshot taken in a single step";
 
-/** What to do about it. */
+/** Advice that is appended to a failure. */
 const HINTS = {
   replica: "a machine may depend only on its state, its input and ctx; keep nothing outside them",
   kept: "keep all data in the state (no module variables, no objects shared between calls of init), change nothing after a command returns, and do not store one object in two places; for time and randomness, use ctx.now and ctx.random()",
@@ -56,20 +59,20 @@ const HINTS = {
 } as const;
 
 export class UserMachines {
-  /** The oldest first. */
+  /** Oldest first. */
   readonly #builds: readonly (readonly AnyMachine[])[];
   readonly #found: Found;
   readonly #results: Map<string, Applied> = new Map();
   readonly #replicas: Map<NodeId, Instance> = new Map();
-  /** The first states that `init` gave. */
+  /** The first state that `init` returned for each machine. */
   readonly #first: Map<string, object> = new Map();
-  /** What queries said of empty states. */
+  /** The result of each query on an empty state. */
   readonly #emptyStateResults: Map<string, Uint8Array> = new Map();
   readonly #replay: Instance;
   #restored: Instance;
-  /** The versions in which the log begins are known. */
+  /** Whether the versions that the log starts with are known. */
   #hasBegun = false;
-  /** How many lives of nodes have begun. */
+  /** How many node processes have started. */
   starts = 0;
   #steps = 0;
   #begun: BegunSnapshot | undefined;
@@ -83,7 +86,7 @@ export class UserMachines {
     this.#restored = this.#instance();
   }
 
-  /** The machines for a new process of this node. `program` counts from 1. */
+  /** The machines for a new process of this node. `build` counts from 1. */
   instanceFor(node: NodeId, build: number): Instance {
     this.starts++;
     const instance = this.#instance(this.#builds[build - 1]);
@@ -96,14 +99,14 @@ export class UserMachines {
     return this.#replay.states;
   }
 
-  /** Runs code of this node's or a witness's machines, and looks what it does. */
+  /** Runs machine code with the traps active. `what` describes the code for a failure. */
   run<Result>(what: () => string, code: () => Result): Result {
     return watched((did, why) => this.#found(10, `${what()} calls ${did}, and ${why}`), code);
   }
 
   /**
-   * A replica begins with an empty log, and so do the witnesses. Until anything is in it that may be said anew, of other
-   * versions: a founder can lose its power before its cluster is durable.
+   * Starts the reference copies in the versions that a replica's log starts with. Until the first step this may be
+   * repeated with other versions, because the bootstrapping node can lose power before its cluster is durable.
    */
   begins(versions: ReplicatedMachine["versions"]): void {
     if (this.#steps > 0) return;
@@ -112,7 +115,7 @@ export class UserMachines {
     this.run(beginning, () => this.#restored.machine.begin(versions));
   }
 
-  /** Whether the log has switched to the newest versions, and every replica has come as far. */
+  /** Whether every replica has executed the switch to the newest versions. */
   get isUpgraded(): boolean {
     if (this.#builds.length === 1) return true;
     const all = [this.#replay, ...this.#replicas.values()];
@@ -122,7 +125,7 @@ export class UserMachines {
     );
   }
 
-  /** A replica has taken a step of the log. */
+  /** A replica has executed a step. The first replica to do so makes the reference copies execute it too. */
   took(node: NodeId, step: LogStep, result: Applied): void {
     const before = this.#results.get(step.key);
     if (before !== undefined) return this.#compareResults(step, node, result, before);
@@ -141,12 +144,12 @@ export class UserMachines {
     );
   }
 
-  /** Whether states may be encoded now without making the run slow. */
+  /** Whether the budget for encoding states allows another check. */
   get mayEncode(): boolean {
     return this.#encodedBytes <= BYTES_AT_FIRST + BYTES_PER_STEP * this.#steps;
   }
 
-  /** What a snapshot would hold. */
+  /** The encoded values of a snapshot of the instance. */
   encoded(instance: Instance): readonly Uint8Array[] {
     try {
       const values = this.run(snapshotting, () => instance.values().flat());
@@ -169,8 +172,8 @@ export class UserMachines {
   }
 
   /**
-   * Replicas in one process share what a machine keeps outside of its state, and so they may agree on it. But a state in
-   * which nothing has happened is always the same, and so is what a query says of it.
+   * Replicas in one process share any data that a machine keeps outside its state, so they may agree despite that bug.
+   * But a query of an empty state must always give the same result, which exposes it.
    */
   askEmptyState(what: () => string, query: Uint8Array, versions: ReplicatedMachine["versions"]): void {
     const result = this.run(what, () => {
@@ -186,7 +189,10 @@ export class UserMachines {
     this.#found(10, `${what()} ${differ}: ${HINTS.replica}`);
   }
 
-  /** A machine's own snapshot says nothing of what it leaves out; where no command goes by that, a query may. */
+  /**
+   * Comparing snapshots cannot show what a machine's own `snapshot` omits. If no command depends on that data, a query
+   * may.
+   */
   compareQuery(what: () => string, query: Uint8Array, now: number): void {
     const [expected, result] = [this.#replay, this.#restored].map(({ machine }) =>
       this.run(what, () => machine.query(query, now)),
@@ -196,7 +202,7 @@ export class UserMachines {
     this.#found(10, `${what()} ${differ}: ${this.#hintFor(RESTORED)}`);
   }
 
-  /** All replicas have executed the same: their states must be the same too. */
+  /** Requires that all replicas have executed the same entries. */
   compareStates(): void {
     const all = [...this.#replicas].map(([node, instance]) => [`node ${node}`, instance] as const);
     for (const [name, instance] of [...all, [RESTORED, this.#restored] as const]) this.#compareState(name, instance);
@@ -206,7 +212,7 @@ export class UserMachines {
     if (areEqual(this.encoded(instance), this.encoded(otherInstance))) return;
     const [own, expected] = [instance.values(), otherInstance.values()];
     for (const [index, { name: machine }] of this.#newest.entries()) {
-      // Without a snapshot of its own, a machine's only value is its state.
+      // A machine without its own `snapshot` has one value, its state.
       const whole = own[index]?.length === 1 && expected[index]?.length === 1;
       const of = (values: readonly unknown[] | undefined): unknown => (whole ? values?.[0] : values);
       const difference = differenceOf(of(own[index]), of(expected[index]), whole ? "state" : "snapshot");
@@ -240,7 +246,9 @@ export class UserMachines {
     this.#compareState(RESTORED, fresh);
   }
 
-  /** A replica takes its snapshots piece by piece: what was begun some steps ago must still be of that moment. */
+  /**
+   * A replica reads a snapshot while it executes further entries. The snapshot must still show the state at its start.
+   */
   #snapshotAcrossSteps(): void {
     const { machine } = this.#replay;
     const begun = this.#begun;

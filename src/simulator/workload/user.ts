@@ -1,11 +1,12 @@
 /**
- * A user's workload: rounds that each client goes through, life after life, and a last look at how it all ended.
+ * Runs a user's workload: each client's rounds, across its restarts, and then the final check.
  * @module
  */
+
 import { typedClient } from "../../client/connect.ts";
-import { invalid } from "../../client/options.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { invalidOption } from "../../protocol/option-checks.ts";
 import type { ClientProcess, Workload } from "./contract.ts";
 import { expiringClient } from "./expiring-client.ts";
 import { CallLog, RecordingCore } from "./user-calls.ts";
@@ -15,7 +16,7 @@ import type { Found, UserMachines } from "./user-machine.ts";
 export interface SimulatedRandom {
   /** A number in [0, 1). */
   fraction(): number;
-  /** A whole number from `least` to `most`, both included. */
+  /** A whole number from `min` to `max`, both included. */
   integer(min: number, max: number): number;
   /** True with the given probability, from 0 to 1. */
   chance(probability: number): boolean;
@@ -60,7 +61,7 @@ interface UserEnd {
   readonly notes: unknown;
 }
 
-/** What a client may meet when the cluster is in trouble: the round ends early, and that is all. */
+/** Errors that faults can cause. They only end the round. */
 const EXPECTED_CODES: readonly string[] = [
   "Timeout",
   "SessionExpired",
@@ -71,13 +72,13 @@ const EXPECTED_CODES: readonly string[] = [
   "Closed",
 ];
 
-/** Beside those, what a client may meet until the cluster runs the newest versions. */
+/** Further errors that are expected until the cluster runs the newest versions. */
 const UPGRADE_CODES: readonly string[] = ["WrongMachine", "UnknownCommand", "InvalidInput"];
 
 const PROBE_RETRY_MS = 50;
 const MAX_SLEEP_MS = 3_600_000;
 
-/** One life of a client that is at work. */
+/** A client process that is running rounds. */
 interface Worker {
   round: number;
   asleep: number;
@@ -128,7 +129,7 @@ export class UserWorkload implements Workload {
     return this.#concluding === "begun" ? [] : [this.#work(proc)];
   }
 
-  /** A command that no machine has goes through the log as any other, and changes nothing. */
+  /** An unknown command goes through the log like any other, and changes nothing. */
   async probe({ core, sleep }: ClientProcess): Promise<void> {
     const [machine] = [this.#simulation.machines].flat();
     for (;;) {
@@ -164,7 +165,7 @@ export class UserWorkload implements Workload {
   }
 
   judge(): void {
-    // The states have been compared when all was at rest; the user's own check is still to come.
+    // `rested` has compared the states, and `conclude` runs the user's check.
   }
 
   conclude(): boolean {
@@ -173,7 +174,7 @@ export class UserWorkload implements Workload {
     return true;
   }
 
-  /** The seed is over, however it ended: nobody goes on. */
+  /** Called when the seed has ended for any reason. The clients' calls never settle from then on. */
   over(): void {
     this.#isOver = true;
   }
@@ -185,9 +186,9 @@ export class UserWorkload implements Workload {
     this.#workers.set(number, worker);
     const isAlive = (): boolean => this.#workers.get(number) === worker;
     const rest = async (ms: number): Promise<void> => {
-      // As `setTimeout`, it takes whatever is a number.
+      // Like `setTimeout`, this accepts anything that converts to a number.
       if (!(Number(ms) <= MAX_SLEEP_MS))
-        throw invalid(`sleep takes milliseconds, at most ${MAX_SLEEP_MS}, not ${String(ms)}`, {});
+        throw invalidOption("sleep", `sleep takes milliseconds, at most ${MAX_SLEEP_MS}, not ${String(ms)}`);
       this.#history.sleeps(number, Number(ms));
       worker.asleep++;
       await sleep(ms);
@@ -242,7 +243,7 @@ export class UserWorkload implements Workload {
 
   #clientOf({ core, number }: ClientProcess): unknown {
     const closed = (): void => {
-      // After the check nobody needs it any more.
+      // The final check may close its client.
       if (this.#concluding === "not yet")
         this.#found(0, `the workload closed client ${number}, which later rounds need; let the simulator close it`);
     };

@@ -1,5 +1,6 @@
 /**
- * A replica's machine: what it does is watched, and compared with what others do at the same place in the log.
+ * Wraps a replica's machine. It traps forbidden calls, and compares each result with the other copies' at the same log
+ * index.
  * @module
  */
 import type { CallAccess } from "../../protocol/access.ts";
@@ -19,7 +20,9 @@ import { shown } from "./difference.ts";
 import type { Instance } from "./instance.ts";
 import { areEqual, type UserMachines } from "./user-machine.ts";
 
-/** A machine may do what is due bit by bit; one that leaves the same deadline so often in a row will never come to an end. */
+/**
+ * A tick may do its due work in parts. A machine whose deadline stays the same for this many ticks is considered stuck.
+ */
 const MAX_STALLED_TICKS = 300;
 
 export class WatchedMachine implements ReplicatedMachine {

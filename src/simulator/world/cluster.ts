@@ -1,5 +1,5 @@
 /**
- * A cluster and its clients in one world: real nodes on simulated machines, watched by the ledger.
+ * A cluster and its clients in one world: real nodes on simulated hosts, watched by the oracle.
  * @module
  */
 
@@ -27,28 +27,31 @@ export interface ClusterOptions {
   readonly nodes: number;
   readonly clients: number;
   readonly options: CoreOptions;
-  /** How long a turn of a node lasts, in milliseconds. */
+  /** The length of a node's event-loop iteration. */
   readonly iterationMs: number;
   /** A segment of the log on disk ends at about this size. */
   readonly segmentBytes: number;
-  /** The clocks of nodes run fast or slow by up to this share. */
+  /** Each node's clock runs fast or slow by up to this fraction. */
   readonly drift: number;
-  /** The newest machine version that each node's first program can run, in order; 1 by default. */
+  /** The build that each node starts with; 1 by default. */
   readonly builds?: readonly number[];
-  /** The newest machine version that there is. */
+  /** The newest build that exists in this run. */
   readonly newestBuild?: number;
-  /** The others do not know of the last node until an operator adds it. */
+  /** The other nodes do not know the last one until an operator adds it. */
   readonly isLastAdded?: boolean;
 }
 
-/** In one seed of so many the ledger reads the bytes themselves, as their receivers always do. */
+/**
+ * In one of this many seeds the oracle decodes every frame, which tests the codec. Other seeds reuse the sender's
+ * messages.
+ */
 const DECODE_EVERY_SEEDS = 8;
 
 /** The real parts that a cluster is made of. */
 export interface ClusterParts {
-  /** The machine of one life of a node; it may see violations of its own rules. */
+  /** Creates the machine for a node's process. The machine may report violations of its own rules. */
   readonly machine: (violated: Violated, node: NodeId, build: number) => ReplicatedMachine;
-  /** Like the machine of a node: for the ledger, which executes the log once itself; none if the machine has its own witness. */
+  /** Creates the machine of the oracle's own replica. Omit it if the workload compares the states itself. */
   readonly replay?: () => ReplicatedMachine;
   readonly makeCoreFactory: MakeCoreFactory;
   readonly connect: (transport: Transport, proc: SimProcess, urls: readonly string[]) => ClientCore;
@@ -66,7 +69,7 @@ export class SimCluster {
   readonly clients: readonly SimClient[];
   readonly faults: FaultContext;
   readonly workload: Workload;
-  /** The first rule that was broken: the world stands still from then on. */
+  /** The first violation. It stops the world. */
   violation: Violation | undefined;
   readonly #options: ClusterOptions;
   readonly #parts: ClusterParts;
@@ -74,7 +77,7 @@ export class SimCluster {
 
   readonly #triggers: Triggers = new Triggers();
   #lanes = 0;
-  /** What a node has just made a frame of: the ledger need not decode it. */
+  /** The frame that a node has just encoded, with its messages, so that the oracle need not decode it. */
   #framed: { readonly frame: Uint8Array; readonly messages: readonly PeerMessage[] } | undefined;
 
   constructor(seed: number, options: ClusterOptions, parts: ClusterParts, tracing: boolean) {
@@ -120,17 +123,17 @@ export class SimCluster {
     return node;
   }
 
-  /** The client of this process's present life. */
+  /** The core of the client's current process. */
   coreOf(client: SimClient): ClientCore | undefined {
     return client.up ? this.#cores.get(client) : undefined;
   }
 
-  /** Whether the clients have ended all they had to do. */
+  /** Whether the clients have finished all their work. */
   get isIdle(): boolean {
     return this.workload.isDone && this.#lanes === 0;
   }
 
-  /** Every client calls; gives whether each has had its answer. */
+  /** Makes every client call the cluster. The returned function says whether all have been answered. */
   probe(): () => boolean {
     let waiting = 0;
     for (const client of this.clients) {
@@ -151,8 +154,8 @@ export class SimCluster {
   }
 
   /**
-   * Whether all others can go on without these nodes: they are whole, have joined and know it, are a majority of those who
-   * choose the next view, and one is a member of the newest. Whether they know of that does not matter: they can find it out.
+   * Whether the remaining nodes must be able to serve. They must have intact data, have durably joined, form a majority
+   * of the acceptors, and include a member of the newest view. They need not know that view yet.
    */
   canServeWithout(missing: readonly SimNode[]): boolean {
     const { facts } = this.oracle;
@@ -174,7 +177,7 @@ export class SimCluster {
     return isComplete && isMajority && others.some(({ identity }) => identity !== undefined && isMember(identity));
   }
 
-  /** Whoever an operator has removed is back, and no value is under way that would remove anybody after all. */
+  /** Whether every removed node is a member again, and no pending removal can still be decided. */
   get isMembershipRestored(): boolean {
     const { removesUntil } = this.faults;
     if (removesUntil === 0) return true;
@@ -198,7 +201,7 @@ export class SimCluster {
     });
   }
 
-  /** All nodes are members of the newest view and know it, and nobody has accepted another one. */
+  /** All nodes are members of the newest view and know it, and none has accepted a value for the next. */
   get isComplete(): boolean {
     const { facts } = this.oracle;
     const next = facts.newestChosen + 1;
@@ -215,8 +218,8 @@ export class SimCluster {
   }
 
   /**
-   * All are members of one view, equal, run the newest of what they can, and are here to stay. (A newer view may have been
-   * chosen without anybody knowing: then it waits.)
+   * All nodes are members of one view, have applied every committed entry, run their newest versions, and are not
+   * stopping. A newer view may have been decided without any node knowing.
    */
   get isConverged(): boolean {
     const { committedThrough } = this.oracle.facts;
@@ -249,12 +252,12 @@ export class SimCluster {
     return this.nodes.every(({ core }) => core?.state.sessions.size === 0);
   }
 
-  /** No machine waits for a moment to act by itself. */
+  /** No machine has a pending deadline. */
   get hasNoDeadlines(): boolean {
     return this.nodes.every(({ core }) => core?.state.machine.nextDeadline() === undefined);
   }
 
-  /** What each node takes for the present. */
+  /** Describes each node's view and progress, for a failure's text. */
   views(): string {
     const lines = this.nodes.map(({ id, core, up }) => {
       const view = core?.view;
@@ -279,7 +282,7 @@ export class SimCluster {
       machine: (node: NodeId, build: number) => this.#parts.machine(this.violated, node, build),
       makeCoreFactory: this.#parts.makeCoreFactory,
       options,
-      // Time does not pass within a turn: whatever is done in slices has a turn for each.
+      // Time does not pass within an iteration, so sliced work gets one iteration per slice.
       limits: {
         ...DRIVER_LIMITS,
         sliceMs: 0,
@@ -345,7 +348,7 @@ export class SimCluster {
     const nodes = new Map(this.nodes.map((node) => [node.host, node]));
     const { trace } = this.world;
     this.network.hasFrameFaults = (from, to) => nodes.has(from) && nodes.has(to);
-    // A probe is empty, a hello begins with a letter, every other frame with its version.
+    // A liveness probe is empty, and a handshake frame begins with "v". Every other frame begins with its version.
     const hasMessages = (frame: Uint8Array): boolean => frame.length > 0 && frame[0] !== 0x76;
     this.network.mayLeave = (from, to, frame) => {
       if (this.#triggers.isEmpty || !hasMessages(frame)) return true;
@@ -397,8 +400,9 @@ export class SimCluster {
   }
 
   /**
-   * The protocol bears the loss of one disk at a time: all nodes' data must be in use, in the newest view, and none be
-   * taken out of it by an operator. Where one copy is enough it bears none: a view of that node alone may yet be chosen.
+   * The protocol tolerates one lost disk at a time. So every node must have joined and know the newest view, and no
+   * operator may be removing one. With `minCopies` 1 it tolerates none, because a view of that node alone may yet be
+   * decided.
    */
   #mayLoseData(node: SimNode): boolean {
     const { facts } = this.oracle;
@@ -412,8 +416,8 @@ export class SimCluster {
   }
 
   /**
-   * Whether a view up to this one counts this data: then every later one must, until other data takes its place or an
-   * operator removes the node. (One view is not asked alone: a mutant may leave out an acceptor.)
+   * Whether some view up to `through` has this incarnation as an acceptor, and no later one has replaced or removed it.
+   * Checking only the newest view would hide a mutant that drops an acceptor.
    */
   #hasJoined(identity: Identity, through: number): boolean {
     const key = identityKey(identity);
@@ -428,10 +432,10 @@ export class SimCluster {
   }
 }
 
-/** So many are sent to a learner before it has asked for more. */
+/** How many snapshot chunks a primary sends before the learner must ask for more. */
 const CHUNKS_AT_ONCE = 8;
 
-/** What a node and a client say to each other. */
+/** Decodes a frame between a client and a node. `node` is set if the node sent it. */
 function clientMessages(frame: Uint8Array, node: SimNode | undefined): readonly { readonly type: string }[] {
   return node === undefined ? decodeClientFrame(frame) : decodeServerFrame(frame);
 }

@@ -1,6 +1,6 @@
 /**
- * One simulated connection: two ends and a pipe each way. A pipe keeps order and holds frames while its link is cut; ends
- * learn of the other's end each in its own time, so one may be open while the other is long closed.
+ * A simulated connection: two ends, and a pipe in each direction. A pipe keeps frames in order and holds them while its
+ * link is cut. Each end learns of a close separately, so one may stay open long after the other has closed.
  * @module
  */
 import { decodeHello } from "../../protocol/codec/hello-codec.ts";
@@ -36,20 +36,20 @@ export interface Carrier {
   track(connection: SimConnection, open: boolean): void;
 }
 
-/** When a dial that nobody answers tries again, in milliseconds after its start. */
+/** The times at which an unanswered dial is retried, counted from its start. */
 const REDIALS_MS: readonly number[] = [1000, 3000, 7000, 15_000];
 const GIVE_UP_MS = 20_000;
-/** A frame out of order arrives within this time. */
+/** A reordered frame arrives within this time. */
 const MAX_REORDER_MS = 40;
 
-/** What goes down a pipe: a frame, or what the other end is to do. */
+/** A frame, or an action for the receiving end such as opening or closing. */
 type Payload = Uint8Array | ((to: End) => void);
 
 interface Pipe {
   readonly link: Link;
   readonly from: Host;
   readonly to: Host;
-  /** When the last frame so far arrives, for order and for the rate. */
+  /** The arrival time of the last frame sent. Later frames arrive after it. */
   busyUntil: number;
   parked: Payload[] | undefined;
   queuedBytes: number;
@@ -110,10 +110,10 @@ class End implements Connection {
     });
   }
 
-  /** The other side or the network ends it. */
+  /** The other end or the network has closed the connection. */
   ended(closed: Closed): void {
     if (this.state === "closed") return;
-    // In order with what was received before: a paused process reads all of it first.
+    // Queued behind the received frames, which a paused process reads first.
     this.proc.enter(() => {
       if (this.state === "closed") return;
       this.state = "closed";
@@ -121,7 +121,7 @@ class End implements Connection {
     });
   }
 
-  /** The process is gone. */
+  /** Closes silently, because the process has died. */
   vanish(): void {
     this.state = "closed";
   }
@@ -154,7 +154,7 @@ export class SimConnection {
     proc.onEnd((death) => this.#orphan(this.dialer, death === "kill"));
   }
 
-  /** Tries to reach the other side; again later if nothing answers. */
+  /** Dials, and schedules a retry in case nothing answers. */
   attempt(): void {
     const { network, dialer } = this;
     const target = network.hostAt(this.url);
@@ -172,7 +172,6 @@ export class SimConnection {
     });
   }
 
-  /** Whether it has lost a frame. */
   get lostFrame(): boolean {
     return this.#lostFrame;
   }
@@ -182,7 +181,7 @@ export class SimConnection {
     return this.#isRelay;
   }
 
-  /** At both ends: one whose process lost its power has told nobody. */
+  /** Whether both ends are open. After a power loss, only the surviving end is. */
   get isOpen(): boolean {
     return this.dialer.state === "open" && this.#listener?.state === "open";
   }
@@ -199,7 +198,7 @@ export class SimConnection {
     return [this.dialer.pipe.from, this.dialer.pipe.to];
   }
 
-  /** The network breaks it: each end learns of it in its own time, what was under way may or may not arrive before. */
+  /** Breaks the connection. Each end notices after its own delay, and frames in flight may or may not arrive first. */
   reset(): void {
     const { world, random } = this.network;
     const [from, to] = this.hosts;
@@ -243,7 +242,7 @@ export class SimConnection {
     this.#inOrder(from, frame);
   }
 
-  /** An end closes: the other hears of it after what was sent before, or at once if abrupt. */
+  /** The other end learns of the close after the frames sent before it, or without waiting for them if `abrupt`. */
   notifyClose(from: End, reason: string, abrupt: boolean): void {
     this.#forget();
     const notify = (to: End): void => to.ended({ refused: false, reason: `closed by the other side: ${reason}` });
@@ -267,7 +266,7 @@ export class SimConnection {
       this.#back(target, () => dialer.ended({ refused: true, reason: "nobody listens there" }));
       return;
     }
-    // A process that stands still accepts nothing, so its dialer goes on waiting.
+    // A paused process accepts no connection, so the dialer keeps waiting.
     listening.proc.enter(() => {
       const end = new End(this, listening.proc, pipeOf(network, target, dialer.proc.host));
       this.#listener = end;
@@ -284,14 +283,14 @@ export class SimConnection {
     this.network.whenHealed(link, () => this.network.world.after(this.network.delay(link), go));
   }
 
-  /** At any time, but not before the hello. */
+  /** Delivers at a random time, but not before the hello. */
   #outOfOrder(from: End, frame: Uint8Array): void {
     const { random, world } = this.network;
     const arrival = Math.max(world.now + random.between(0, MAX_REORDER_MS), from.pipe.helloAt);
     world.at(arrival, () => this.#other(from)?.receive(frame));
   }
 
-  /** Sends something down the pipe, behind all before it. */
+  /** Delivers after everything sent earlier. */
   #inOrder(from: End, payload: Payload): void {
     const { pipe } = from;
     pipe.queuedBytes += bytesOf(payload);
@@ -304,7 +303,7 @@ export class SimConnection {
     const { pipe } = from;
     const { world } = this.network;
     const start = Math.max(pipe.busyUntil, world.now);
-    // The delay of a frame overlaps with those before it, its transmission does not.
+    // The latencies of frames overlap, but their transmission times add up.
     pipe.busyUntil = Math.max(start + bytesOf(payload) / pipe.link.rate, world.now + this.network.delay(pipe.link));
     if (pipe.frames <= 1) pipe.helloAt = pipe.busyUntil;
     world.at(pipe.busyUntil, () => this.#arrive(from, payload));
@@ -326,7 +325,7 @@ export class SimConnection {
     if (to === undefined) return;
     if (to.proc.alive && to.state !== "closed")
       return typeof payload === "function" ? payload(to) : to.receive(payload);
-    // Nobody is there any more: a machine that is on says so, one that is off says nothing.
+    // The receiver is gone. A host with power answers with a reset, and one without stays silent.
     if (from.state !== "open" || !to.proc.host.powered) return;
     this.network.whenHealed(to.pipe.link, () =>
       this.network.world.after(this.network.delay(to.pipe.link), () =>
@@ -335,7 +334,7 @@ export class SimConnection {
     );
   }
 
-  /** The process of an end is gone: its kernel says so, unless the whole machine is off. */
+  /** The process of an end has died. Its kernel closes the connection, unless the host lost power. */
   #orphan(end: End, kernelLives: boolean): void {
     if (end.state === "closed") return;
     const was = end.state;

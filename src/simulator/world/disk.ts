@@ -1,6 +1,6 @@
 /**
- * A simulated disk: one flat directory that outlives the processes which use it. Between the bytes a process has written and
- * those that a loss of power leaves stands only `sync`; what is not synced is lost, torn, zeroed or full of holes.
+ * A simulated disk: one flat directory that outlives its processes. A power loss keeps the synced bytes. Unsynced bytes
+ * may be lost, torn or zeroed.
  * @module
  */
 
@@ -11,7 +11,7 @@ import { Inode } from "./inode.ts";
 import type { Death, Host, SimProcess } from "./process.ts";
 import type { Random } from "./random.ts";
 
-/** How long operations take, in milliseconds, and what goes wrong with them. */
+/** How long operations take, in milliseconds. */
 export interface DiskLatency {
   readonly write: { readonly min: number; readonly max: number };
   readonly sync: { readonly min: number; readonly max: number };
@@ -22,13 +22,13 @@ export const SLOW_DISK: DiskLatency = { write: { min: 0, max: 2 }, sync: { min: 
 
 const END_BYTES = 200;
 
-/** What a process asks of its disk that changes something. */
+/** The operations that change the disk. */
 export type DiskOperation = "append" | "overwrite" | "sync" | "create" | "rename" | "remove" | "syncDirectory";
 
-/** Strikes when an operation of this kind comes to its end: just before it is done, or just after, when nobody knows yet. */
+/** Fires as an operation completes: just before it takes effect, or just after but before the process is notified. */
 export interface DiskTrigger {
   readonly operation: DiskOperation;
-  /** So many are done before it strikes. */
+  /** How many such operations pass before the trigger fires. */
   readonly skip: number;
   readonly isBefore: boolean;
   readonly fire: () => void;
@@ -53,9 +53,9 @@ export class SimDisk {
   latency: DiskLatency = FAST_DISK;
   /** Appends and new files fail. */
   full = false;
-  /** Only files of snapshots cannot be made. */
+  /** Only the creation of snapshot files fails. */
   fullForSnapshots = false;
-  /** Syncs say that they are done and are not. */
+  /** Syncs report success without saving anything. */
   liesAboutSync = false;
   /** Syncs fail, and lose what they were to save. */
   failsSync = false;
@@ -74,7 +74,7 @@ export class SimDisk {
     this.random = host.world.random.fork(`disk ${host.name}`);
   }
 
-  /** Whether a sync of this disk was a lie: then nothing may be expected of it after the next loss of power. */
+  /** Whether a sync has falsely reported success, so that the next power loss may destroy durable data. */
   get lied(): boolean {
     return this.#lied;
   }
@@ -101,7 +101,7 @@ export class SimDisk {
     };
   }
 
-  /** An empty disk takes its place; gives what puts this one back. */
+  /** Replaces the contents with an empty disk. The returned function puts them back. */
   takeOut(): () => void {
     const [files, durable, changes, lied] = [this.#files, this.#durable, this.#changes, this.#lied];
     this.#files = new Map();
@@ -116,14 +116,14 @@ export class SimDisk {
     };
   }
 
-  /** Operations no longer end until `unhang`; or syncs only, so that much is written that is not synced. */
+  /** Holds operations until `unhang`. With `syncsOnly`, writes continue, so unsynced data accumulates. */
   hang(syncsOnly: boolean = false): void {
     this.host.world.trace.log(this.host.name, `has a disk that hangs${syncsOnly ? " at each sync" : ""}`);
     this.#hung ??= [];
     this.#hangsSyncsOnly = syncsOnly;
   }
 
-  /** One aim at a time: a new one takes the place of the last. */
+  /** Replaces any trigger that is already set. */
   trigger(trigger: DiskTrigger | undefined): void {
     this.#trigger = trigger;
     this.#skip = trigger?.skip ?? 0;
@@ -137,18 +137,18 @@ export class SimDisk {
     for (const task of hung) this.#later(task, false);
   }
 
-  /** All that was written is on the platter, as it is after a while without anybody's doing. */
+  /** Makes all written data durable, as the kernel eventually does by itself. */
   writeBack(): void {
     for (const change of this.#changes.splice(0)) applyChange(this.#durable, change);
     for (const inode of this.#files.values()) inode.synced(inode.syncScope());
   }
 
-  /** Flips a bit of bytes that have long been written; false if there are none. */
+  /** Flips a bit of durable data. Returns false if there is none. */
   flipBit(): boolean {
     this.writeBack();
     const files = [...this.#files.values()].filter(({ length }) => length > 0);
     if (files.length === 0) return false;
-    // The end of the log is where torn and rotten are hardest to tell apart.
+    // At the end of the log, corruption is hardest to distinguish from a torn write.
     const log = this.random.chance(0.5) ? this.#newestLog() : undefined;
     const inode = log ?? this.random.pick(files);
     const end = log?.dataLength ?? inode.length;
@@ -157,7 +157,7 @@ export class SimDisk {
     return true;
   }
 
-  /** Flips a bit of the newest snapshot that is there; gives its file. */
+  /** Flips a bit of the newest snapshot, and returns its file. */
   flipSnapshotBit(): Inode | undefined {
     const name = [...this.#files.keys()]
       .filter((one) => /^snapshot-\d+$/.test(one))
@@ -292,7 +292,7 @@ export class SimDisk {
     });
   }
 
-  /** Works when the time of the operation is over, unless the process is dead by then; an error is its result. */
+  /** Completes an operation, unless its process has died. An exception becomes the operation's error. */
   #end({ proc, work, done, operation }: Task): void {
     if (!proc.alive) return;
     const trigger = this.#trigger?.operation === operation && this.#skip-- <= 0 ? this.#trigger : undefined;
@@ -312,7 +312,7 @@ export class SimDisk {
 
   #crash(proc: SimProcess, death: Death): void {
     this.#unlock(proc);
-    // What the process was writing: any part of it got as far as the page cache.
+    // Any prefix of an append in progress may have reached the page cache.
     for (const inode of this.#files.values()) inode.tear(this.random);
     if (death === "kill") return;
     this.#lied = false;
@@ -343,7 +343,7 @@ function applyChange(files: Map<string, Inode>, change: DirectoryChange): void {
   }
 }
 
-/** Changes that had not been synced: none, all, the first few, or any of them. */
+/** The unsynced directory changes that survive a power loss: none, all, a prefix or a random subset. */
 function survivors(changes: readonly DirectoryChange[], random: Random): readonly DirectoryChange[] {
   switch (random.integer(0, 3)) {
     case 0:

@@ -1,10 +1,9 @@
 /**
- * What is to happen when: a binary heap ordered by time, and among equal times by the order in which it was planned, so
- * that a run never depends on the heap's shape.
+ * The queue of future events: a binary heap ordered by time. Events at the same time run in the order of scheduling, so
+ * a run never depends on the heap's shape.
  * @module
  */
 
-/** Something planned; `cancel` makes it nothing. */
 export interface Scheduled {
   cancel(): void;
 }
@@ -29,16 +28,16 @@ class Item implements Scheduled {
 
 export class EventQueue {
   readonly #heap: Item[] = [];
-  /** Of the items of the heap, place by place: in an item each would be an object of its own, somewhere else in memory. */
+  /** The times of the heap's items, by index. As fields of the items, the engine would box each one separately. */
   readonly #times: number[] = [];
-  /** What is to happen at the moment of the last thing taken out, in order: most of what is planned is for now. */
+  /** The events for the current time, in order. Most events are of this kind, and they bypass the heap. */
   readonly #immediate: Item[] = [];
   #immediateFrom = 0;
   #now = 0;
   #order = 0;
   #live = 0;
 
-  /** How many are planned and not cancelled. */
+  /** How many events are scheduled and not cancelled. */
   get size(): number {
     return this.#live;
   }
@@ -51,21 +50,21 @@ export class EventQueue {
     return item;
   }
 
-  /** One of its items was cancelled. */
+  /** Called when an item is cancelled or taken. */
   forgotten(): void {
     this.#live--;
   }
 
-  /** The moment of the last thing taken out. */
+  /** The time of the last event taken. */
   get now(): number {
     return this.#now;
   }
 
-  /** Takes the next thing out, if it is planned for `until` or earlier. */
+  /** Takes the next event, if it is due by `until`. */
   next(until: number): (() => void) | undefined {
     while (this.#heap.length > 0 && (this.#heap[0] as Item).action === undefined) this.#removeFirst();
     const time = this.#heap.length > 0 ? (this.#times[0] as number) : Number.POSITIVE_INFINITY;
-    // What the heap has for this moment was planned before it came, and so before all that is due soon.
+    // Heap items for the current time were scheduled before any immediate one, so they run first.
     if (time > this.#now && this.#hasImmediate())
       return this.#now > until ? undefined : this.#take(this.#immediate[this.#immediateFrom++] as Item);
     if (this.#heap.length === 0 || time > until) return undefined;
@@ -86,7 +85,7 @@ export class EventQueue {
     while (this.#immediateFrom < immediate.length && (immediate[this.#immediateFrom] as Item).action === undefined)
       this.#immediateFrom++;
     if (this.#immediateFrom < immediate.length) return true;
-    // Emptied so, it keeps its room.
+    // Popping keeps the array's capacity.
     while (immediate.length > 0) immediate.pop();
     this.#immediateFrom = 0;
     return false;
@@ -98,7 +97,7 @@ export class EventQueue {
     if (this.#heap.length > 0) this.#siftDown(last, time);
   }
 
-  /** It is the newest: among equal times it comes last. */
+  /** The item is the newest, so it stays below items with the same time. */
   #siftUp(item: Item, time: number): void {
     let at = this.#heap.push(item) - 1;
     this.#times.push(time);

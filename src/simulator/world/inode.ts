@@ -1,5 +1,5 @@
 /**
- * The bytes of one simulated file: those in the page cache, and those that the disk has.
+ * One simulated file: its bytes in the page cache, and its bytes on the disk.
  * @module
  */
 import { BytePool } from "../../util/byte-pool.ts";
@@ -10,21 +10,21 @@ interface ByteRange {
   readonly to: number;
 }
 
-/** What a sync covers: all that was written before it began. */
+/** The writes that a sync covers: those made before it began. */
 export interface Covered {
   readonly length: number;
   readonly ranges: readonly ByteRange[];
   readonly truncations: number;
 }
 
-/** What a loss of power does to bytes that were not synced; of those reordered the beginning is missing, and the end is there. */
+/** What a power loss can do to unsynced bytes. Reordered means that later bytes survive and earlier ones do not. */
 export const LOSSES = ["truncation lost", "writes lost", "writes torn", "writes reordered"] as const;
 export type Loss = (typeof LOSSES)[number];
 
-/** Most files stay shorter, and never grow into another buffer. */
+/** Most files stay below this size, so their buffers never grow. */
 const MIN_BUFFER_BYTES = 2048;
 
-/** A run makes hundreds of files, and a buffer of its own for each costs more than all that is done with it. */
+/** A run creates hundreds of files, and separate buffers would cost more than all their I/O. */
 const pool = new BytePool(32 * MIN_BUFFER_BYTES);
 
 export class Inode {
@@ -32,12 +32,12 @@ export class Inode {
   #length = 0;
   #saved: Uint8Array = pool.take(MIN_BUFFER_BYTES);
   #savedLength = 0;
-  /** Written since, and saved by the next sync. */
+  /** The ranges that the next sync will save. */
   #unsaved: readonly ByteRange[] = [];
-  /** The least length since the last sync. */
+  /** The file's smallest length since the last sync. */
   #shortest = 0;
   #truncations = 0;
-  /** An append under way. */
+  /** The append in progress, which a crash may tear. */
   torn: { readonly at: number; readonly bytes: Uint8Array } | undefined;
 
   get length(): number {
@@ -79,7 +79,7 @@ export class Inode {
   }
 
   synced(covered: Covered): void {
-    // A truncation meanwhile makes it unclear what lies below: only the next sync covers it.
+    // After a truncation during the sync it is unclear what was saved, so only the next sync counts.
     if (covered.truncations !== this.#truncations) return;
     this.#saved = roomFor(covered.length, this.#saved);
     this.#saved.fill(0, Math.min(this.#shortest, covered.length), covered.length);
@@ -89,7 +89,7 @@ export class Inode {
     this.#forget(covered);
   }
 
-  /** The sync has failed: what it was to save can be read until the power goes, and no later one saves it. */
+  /** A sync has failed. Its bytes stay readable until a power loss, but no later sync saves them. */
   dropped(covered: Covered): void {
     this.#forget(covered);
   }
@@ -98,7 +98,7 @@ export class Inode {
     for (const bytes of [this.#bytes, this.#saved]) bytes[at] = (bytes[at] as number) ^ (1 << bit);
   }
 
-  /** The process died in an append: any part of its bytes is in the file. */
+  /** The process died during an append, so a random prefix of its bytes is in the file. */
   tear(random: Random): void {
     const torn = this.torn;
     this.torn = undefined;
@@ -106,10 +106,10 @@ export class Inode {
     this.append(torn.bytes.subarray(0, random.integer(0, torn.bytes.length)));
   }
 
-  /** The power went: what was saved is left, and any part of the rest; gives what became of that, if it was not all saved. */
+  /** Keeps the saved bytes and a random part of the others. Returns the kind of loss, if there was one. */
   losePower(random: Random): Loss | undefined {
     if (this.#shortest < this.#savedLength && random.chance(0.5)) {
-      // The truncation never came to the disk.
+      // The truncation never reached the disk.
       this.#shortest = this.#savedLength;
       this.#leave(this.#savedLength, 0, 0);
       return "truncation lost";
@@ -142,7 +142,7 @@ export class Inode {
     }
   }
 
-  /** The file has this length, and of what was not saved only the bytes `from` to `to`; where nothing ever was are zeros. */
+  /** Sets the file to `length` bytes: the saved ones, the unsaved ones between `from` and `to`, and zeros elsewhere. */
   #leave(length: number, from: number, to: number): void {
     const left = new Uint8Array(Math.max(MIN_BUFFER_BYTES, length));
     left.set(this.#saved.subarray(0, Math.min(this.#shortest, length)));
@@ -169,7 +169,7 @@ export class Inode {
   }
 }
 
-/** The same bytes, with zeros behind them, in a buffer that is long enough. */
+/** Returns a buffer of at least `length` bytes that begins with `bytes`. */
 function roomFor(length: number, bytes: Uint8Array): Uint8Array {
   if (length <= bytes.length) return bytes;
   const grown = pool.take(Math.max(length, 4 * bytes.length));

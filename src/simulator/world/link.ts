@@ -5,16 +5,16 @@
 
 /** One direction between two hosts. */
 export interface Link {
-  /** Milliseconds: each frame takes from `least` to `most`, and now and then up to `rare`. */
+  /** A frame takes from `min` to `max` milliseconds, and occasionally up to `rare`. */
   delay: { min: number; max: number; rare: number };
   /** Bytes per millisecond; a slow link makes frames queue up. */
   rate: number;
   cut: boolean;
-  /** Who dials this way is refused, as if nobody listened there. */
+  /** Dials over this link are refused, as if nothing listened. */
   refuses: boolean;
 }
 
-/** Faults inside a connection that TCP would never show; the protocol claims to bear them. Probabilities per frame. */
+/** Probabilities per frame of faults that TCP would hide. The protocol must tolerate them anyway. */
 export interface FrameFaults {
   readonly drop: number;
   readonly repeat: number;

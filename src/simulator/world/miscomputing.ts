@@ -11,7 +11,7 @@ import { featureLevel } from "../../protocol/machine-versions.ts";
 import type { MakeCoreFactory } from "../../replica/contract.ts";
 import type { ObservedCore } from "../oracle/observed.ts";
 
-/** `strikes` is asked for each reply that may be changed. */
+/** `shouldChange` is called for each reply that may be changed. */
 export function miscomputing(makeCoreFactory: MakeCoreFactory, shouldChange: () => boolean): MakeCoreFactory {
   return (machine) => {
     let core: ObservedCore | undefined;

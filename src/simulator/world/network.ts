@@ -1,6 +1,6 @@
 /**
- * The network: what stands between hosts. Links have a delay, a rate and may be cut in one direction; connections over
- * them keep the order of their frames, as TCP does, and hold them while the link is cut.
+ * The simulated network. Each direction between two hosts has a delay and a rate, and can be cut. Like TCP, a
+ * connection keeps its frames in order and holds them while the link is cut.
  * @module
  */
 
@@ -20,21 +20,21 @@ const RARE = 0.01;
 export class Network implements Carrier {
   readonly world: World;
   readonly random: Random;
-  /** Applies to frames after the first of a connection (the hello), between hosts for which `harshly` holds. */
+  /** Applies to frames after the hello, between hosts for which `hasFrameFaults` holds. */
   frameFaults: FrameFaults = NO_FRAME_FAULTS;
   hasFrameFaults: (from: Host, to: Host) => boolean = () => true;
-  /** Asked about every frame before it leaves: if false it never does, nor if its process dies of the question. */
+  /** Called before each frame is sent. The frame is dropped if this returns false or kills the sender. */
   mayLeave: ((from: Host, to: Host, frame: Uint8Array) => boolean) | undefined;
-  /** What is left of a frame that loses some of its messages; `undefined` if nothing is. */
+  /** Removes lost messages from a frame. Returns `undefined` if none is left. */
   filterFrame: ((from: Host, to: Host, frame: Uint8Array) => Uint8Array | undefined) | undefined;
-  /** Sees every frame that leaves. */
+  /** Called with every frame that is sent. */
   watch: ((from: Host, to: Host, frame: Uint8Array) => void) | undefined;
   readonly #links: Map<string, Link> = new Map();
   readonly #hosts: Map<string, Host> = new Map();
   readonly #listening: Map<string, Listening> = new Map();
   readonly #open: Set<SimConnection> = new Set();
   readonly #healed: Map<Link, (() => void)[]> = new Map();
-  /** Hosts that dial and have no address. */
+  /** Every host that has used a transport, including clients, which have no address. */
   readonly #dialers: Map<string, Host> = new Map();
   #usual: Link = FAST;
   #connections = 0;
@@ -44,7 +44,7 @@ export class Network implements Carrier {
     this.random = world.random.fork("network");
   }
 
-  /** What links are like that nothing else is said about. */
+  /** Sets the delay and rate of all links, now and after faults. */
   setUsual(link: Pick<Link, "delay" | "rate">): void {
     this.#usual = { ...FAST, ...link };
     for (const one of this.#links.values()) Object.assign(one, { delay: { ...link.delay }, rate: link.rate });
@@ -54,7 +54,7 @@ export class Network implements Carrier {
     return this.#usual;
   }
 
-  /** The address at which a host can be dialed. */
+  /** Gives the host an address at which it can be dialed. */
   register(host: Host): string {
     const url = `memory://${host.name}`;
     this.#hosts.set(url, host);
@@ -80,7 +80,7 @@ export class Network implements Carrier {
     return link;
   }
 
-  /** Cuts one direction: what is sent waits. */
+  /** Cuts one direction. Frames are held until it heals. */
   cut(from: Host, to: Host): void {
     const link = this.link(from, to);
     if (!link.cut) this.world.trace.log(from.name, `-/> ${to.name} is cut`);
@@ -97,13 +97,13 @@ export class Network implements Carrier {
     for (const go of waiting) go();
   }
 
-  /** No harshness any more; what lost a frame by it is reset, as TCP would have done. */
+  /** Ends the frame faults. A connection that lost a frame is reset, because TCP never skips data. */
   calm(): void {
     this.frameFaults = NO_FRAME_FAULTS;
     for (const connection of this.connections()) if (connection.lostFrame) connection.reset();
   }
 
-  /** Every link as it usually is, and no harshness. */
+  /** Restores every link and ends the frame faults. */
   healAll(): void {
     this.calm();
     for (const link of this.#links.values())
@@ -112,7 +112,7 @@ export class Network implements Carrier {
     for (const from of hosts) for (const to of hosts) this.heal(from, to);
   }
 
-  /** Calls back when the link is whole: at once if it is. */
+  /** Calls back when the link is not cut, which may be at once. */
   whenHealed(link: Link, go: () => void): void {
     if (!link.cut) return go();
     const waiting = this.#healed.get(link);

@@ -1,5 +1,5 @@
 /**
- * One node of the simulated cluster: its machine, its disk, and the real replica that runs on it, life after life.
+ * One node of the simulated cluster: its host, its disk, and the real replica that runs there across restarts.
  * @module
  */
 import type { ReplicatedMachine } from "../../protocol/machine.ts";
@@ -18,7 +18,7 @@ import { SimDisk } from "./disk.ts";
 import type { Inode } from "./inode.ts";
 import { miscomputing } from "./miscomputing.ts";
 import type { Network } from "./network.ts";
-import { type Death, Host, type HostOptions, type SimProcess } from "./process.ts";
+import type { Death, Host, SimProcess } from "./process.ts";
 import { observed } from "./storage-tap.ts";
 
 /** What all nodes of a cluster have in common. */
@@ -26,13 +26,13 @@ export interface NodeSetup {
   readonly network: Network;
   readonly oracle: Oracle;
   readonly cluster: readonly Address[];
-  /** `program`: the newest machine version that it can run. */
+  /** Creates the machine of a build. */
   readonly machine: (node: NodeId, build: number) => ReplicatedMachine;
   readonly makeCoreFactory: MakeCoreFactory;
   readonly options: CoreOptions;
   readonly limits: DriverLimits;
   readonly segmentBytes: number;
-  /** What the frame says that a node is about to send to another. */
+  /** Called with each frame for a peer and its messages, before it is sent. */
   readonly framed: (frame: Uint8Array, messages: readonly PeerMessage[]) => void;
   /** The replica broke one of its own invariants, or found that it had diverged. */
   readonly broken: (node: SimNode, code: string, text: string) => void;
@@ -43,30 +43,30 @@ export class SimNode {
   readonly url: string;
   readonly host: Host;
   readonly disk: SimDisk;
-  /** Whether it is started again whenever it ends by itself. */
+  /** Whether the node is restarted when it stops by itself. */
   autoRestart = false;
-  /** The newest machine version that the program can run which is started next, or runs. */
+  /** The build that the next start uses. */
   build = 1;
-  /** The program that was started last. */
+  /** The build that the last start used. */
   started = 0;
-  /** The newest program that has ever run on its data: an older one may be refused by what that has promised. */
+  /** The newest build that has run on this data. It may have made promises that rule out older builds. */
   #newestBuildRun = 1;
-  /** Sees what this node tells of itself, as long as it lives. */
+  /** Receives the replica's events. */
   watch: ((event: ReplicaEvent) => void) | undefined;
   readonly #setup: NodeSetup;
   #replica: Replica | undefined;
   #core: ObservedCore | undefined;
   #haltReason = "";
   /**
-   * The power went, and nobody has opened the storage since: the mark of the last batch may be lost, and rot of a batch
-   * without its mark cannot be told from a torn write (docs/internals/storage.md).
+   * Set from a power loss until the storage is opened. The last batch's watermark may be lost, and without it
+   * corruption of that batch looks like a torn write (docs/internals/storage.md).
    */
   #watermarkLost = false;
-  /** What has rotted in this life, and was whole before. */
+  /** The snapshot file that was corrupted while the current process ran. */
   #corruptSnapshot: Inode | undefined;
-  /** It was told to stop in this life: it is about to leave, however long that takes. */
+  /** The current process has been asked to stop, which may take a while. */
   isStopping = false;
-  /** While this is set the node computes other replies, and calls it for each. */
+  /** While this is set, the node computes wrong replies and calls this for each. */
   miscomputes: (() => void) | undefined;
 
   constructor(id: NodeId, setup: NodeSetup, host: Host) {
@@ -77,15 +77,11 @@ export class SimNode {
     this.disk = new SimDisk(host);
   }
 
-  static hostOf(network: Network, id: NodeId, options: HostOptions): Host {
-    return new Host(network.world, id, options);
-  }
-
   get up(): boolean {
     return this.host.proc !== undefined;
   }
 
-  /** The core of the present life, once it has taken a step. */
+  /** The core of the current process, once it has taken a step. */
   get core(): ObservedCore | undefined {
     return this.up ? this.#core : undefined;
   }
@@ -106,7 +102,7 @@ export class SimNode {
       oracle.started(this.id, proc.number);
       proc.onEnd((death) => {
         if (death === "power") this.#watermarkLost = true;
-        // Until now it knew better than its disk.
+        // The process's memory was intact. Now only the corrupt snapshot is left.
         if (this.hasCorruptSnapshot) oracle.facts.node(this.id).data.lostBecause ??= "its snapshot has rotted";
         this.#corruptSnapshot = undefined;
         if (death === "power" && this.disk.lied)
@@ -125,7 +121,7 @@ export class SimNode {
     this.host.die(death);
   }
 
-  /** Hands over, then ends. */
+  /** Stops gracefully: the replica hands over first. */
   stop(): void {
     if (!this.up || this.#replica === undefined) return;
     this.host.world.trace.log(this.id, "is told to stop");
@@ -134,12 +130,14 @@ export class SimNode {
     this.host.world.touch();
   }
 
-  /** A new, empty disk; the node must be down. */
+  /** Gives the node an empty disk. The node must be down. */
   wipe(): void {
     this.swapDisk();
   }
 
-  /** An empty disk takes the place of its own; gives what puts that one back. The node must be down, both times. */
+  /**
+   * Gives the node an empty disk, and returns a function that puts the old one back. The node must be down for both.
+   */
   swapDisk(): () => void {
     const { oracle } = this.#setup;
     const { data } = oracle.facts.node(this.id);
@@ -159,24 +157,24 @@ export class SimNode {
   }
 
   /**
-   * A bit on its disk flips; the node must be down. False if nothing is there to rot, or if it has rotted already and no start
-   * has looked at it since: the last batch and its mark may both rot then, which nobody can tell from a torn write.
+   * Flips a bit on the disk of a node that is down. Returns false if the disk is empty or its watermark may already be
+   * lost, because the corruption could then look like a torn write.
    */
   flipBit(): boolean {
     return this.#corrupt(() => this.disk.flipBit(), "a bit of its disk was flipped");
   }
 
-  /** The end of its log is gone, as it was long written; under the same conditions. */
+  /** Destroys the durable end of the log, under the same conditions as `flipBit`. */
   loseEnd(): boolean {
     return this.#corrupt(() => this.disk.loseEnd(), "the end of its log was taken away");
   }
 
-  /** Whether its next start will find something rotten that the node which runs now may not have seen. */
+  /** Whether the next start will find a corrupt snapshot, which the running process may not have noticed. */
   get hasCorruptSnapshot(): boolean {
     return this.#corruptSnapshot !== undefined && [...this.disk.files.values()].includes(this.#corruptSnapshot);
   }
 
-  /** A bit of its snapshot flips while it runs; false if it has none. */
+  /** Flips a bit of the snapshot of a running node. Returns false if it has no snapshot. */
   flipSnapshotBit(): boolean {
     this.#corruptSnapshot = this.disk.flipSnapshotBit();
     if (this.#corruptSnapshot !== undefined) this.host.world.trace.log(this.id, "has a snapshot that rots");
@@ -241,7 +239,7 @@ export class SimNode {
     if (isAlarm && !this.#setup.oracle.facts.node(this.id).hasMiscomputed)
       world.after(0, () => this.#setup.broken(this, "Diverged", "its results differ from those that were served"));
     if (name !== "noMemberHasResults") return;
-    // The operator does as the warning says, and brings the old program back.
+    // The operator follows the warning's advice and restores the old build.
     world.after(REFUSED_MS, () => {
       if (this.host.proc !== proc || this.#core?.differs !== true) return;
       this.miscomputes = undefined;
@@ -277,12 +275,12 @@ export class SimNode {
     if (error?.code === "WrongMachine" && !wasPart && this.started < this.#newestBuildRun) this.#refused();
     else if (error !== undefined && BUGS.includes(error.code))
       this.host.world.after(0, () => this.#setup.broken(this, error.code, `${error.text}${this.#haltReason}`));
-    // The program ends when its replica does; whoever keeps it running starts it again.
+    // The process exits when its replica stops. A supervisor may then restart it.
     if (this.host.proc === proc) this.host.die("kill");
     if (this.autoRestart) this.host.world.after(RESTART_MS, () => this.start());
   }
 
-  /** Its data, or its cluster, does not let an older program become a part: the newer one comes back. */
+  /** The data or the cluster has refused an older build, so the operator restores the newer one. */
   #refused(): void {
     const { world } = this.host;
     world.trace.count("old program refused");
@@ -293,13 +291,13 @@ export class SimNode {
 
 const RESTART_MS = 100;
 
-/** Until its operator has read why the old program does not start. */
+/** How long the operator takes to react to a refused build. */
 const REFUSED_MS = 500;
 
 /** Small, so that a run often reaches the end of the padding. */
 const PADDING_BYTES = 3000;
 
-/** Errors that only a bug can bring about here, where programs fit together and all bytes are whole. */
+/** Only a bug can cause these errors here, because the builds are compatible and the network never corrupts bytes. */
 const BUGS: readonly string[] = ["Internal", "Diverged", "BadMessage", "WrongCluster", "WrongMachine", "WrongProtocol"];
 
 function isInstalled(effect: Effect): boolean {

@@ -1,6 +1,6 @@
 /**
- * Processes: a host with clocks, and the lives that run on it one after another. What a dead life still does has no effect
- * on the world, so a crash may come between any two things that code does to the outside.
+ * Simulated hosts with their clocks, and the processes that run on them. A dead process has no further effect on the
+ * world, so a crash can fall between any two external actions.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";
@@ -8,19 +8,19 @@ import type { Scheduled } from "./event-queue.ts";
 import type { Random } from "./random.ts";
 import type { World } from "./world.ts";
 
-/** How a process ends. `power`: the machine is off until the next start, and what its disk had not synced may be lost. */
+/** How a process ends. With `power`, the host is off until the next start, and unsynced data may be lost. */
 export type Death = "kill" | "power";
 
 export interface HostOptions {
-  /** How many local milliseconds pass in one of the world's; 1 by default. */
+  /** Local milliseconds per true millisecond; 1 by default. */
   readonly clockRate?: number;
-  /** Whether its code uses promises all the time (clients do, running nodes do not). */
+  /** Whether its code uses promises, which must settle after each event. Clients do, and running nodes do not. */
   readonly promises?: boolean;
-  /** How long a turn lasts, in milliseconds: what arrives in it is handled in one batch; 0 by default. */
+  /** The length of an event-loop iteration. Input that arrives within it forms one batch. 0 by default. */
   readonly iterationMs?: number;
 }
 
-/** A machine with a clock, on which one process lives at a time. */
+/** A computer with clocks, which runs one process at a time. */
 export class Host {
   readonly name: string;
   readonly world: World;
@@ -32,7 +32,7 @@ export class Host {
   #worldBase = 0;
   #wallOffset: number;
   #frozenSince: number | undefined;
-  /** The wall clock was set back, or the machine has slept, and its process has not looked at it since. */
+  /** The process has not read the wall clock since it was set back, or since the host was suspended. */
   #setBack = false;
   #slept = false;
   #proc: SimProcess | undefined;
@@ -54,12 +54,12 @@ export class Host {
     return this.#proc;
   }
 
-  /** Whether the machine is on: if so, an address nobody listens at refuses; else nothing answers. */
+  /** A host with power refuses a dial if nothing listens. A host without power does not answer. */
   get powered(): boolean {
     return this.#powered;
   }
 
-  /** Its monotonic clock. */
+  /** The host's monotonic clock. */
   now(): number {
     return this.#localBase + ((this.#frozenSince ?? this.world.now) - this.#worldBase) * this.#clockRate;
   }
@@ -70,7 +70,7 @@ export class Host {
     return this.world.now + this.#wallOffset;
   }
 
-  /** How long, in the world's time, until this host's monotonic clock shows `local`. */
+  /** The true time until the monotonic clock shows `local`. */
   untilLocal(local: number): number {
     return Math.max(0, (local - this.now()) / this.#clockRate);
   }
@@ -79,13 +79,16 @@ export class Host {
   setClockRate(rate: number): void {
     this.#localBase = this.now();
     this.#worldBase = this.world.now;
-    // A clock that stands still goes on from where it stands.
+    // A suspended clock later resumes from its current value.
     if (this.#frozenSince !== undefined) this.#frozenSince = this.world.now;
     this.#clockRate = rate;
     this.world.trace.log(this.name, `has a clock that runs at ${rate}`);
   }
 
-  /** The wall clock is set by someone; not back before its process has seen that the machine slept: else nobody could tell. */
+  /**
+   * Steps the wall clock. A step back is skipped until the process has seen an earlier suspension, which it would
+   * otherwise hide.
+   */
   jumpWall(ms: number): void {
     if (ms < 0 && this.#slept) return;
     this.#wallOffset += ms;
@@ -93,7 +96,6 @@ export class Host {
     if (ms < 0) this.#setBack = true;
   }
 
-  /** Starts a process; what it does belongs to this life. */
   start(main: (proc: SimProcess) => void): SimProcess {
     if (this.#proc !== undefined) throw new Error(`${this.name} is running`);
     this.#powered = true;
@@ -116,8 +118,8 @@ export class Host {
   }
 
   /**
-   * The process stands still. `suspended`: the whole machine sleeps, and its monotonic clock with it (unless its wall clock
-   * was set back and nobody has looked at it since: then it could not be told that it slept). False if there is none that runs.
+   * Pauses the process, and returns false if none is running. With `suspended`, the monotonic clock stops too, unless
+   * an unseen step back of the wall clock would make the suspension undetectable.
    */
   pause(suspended: boolean = false): boolean {
     if (this.#proc === undefined || this.#proc.paused) return false;
@@ -154,7 +156,7 @@ export class SimProcess implements Environment {
   #alive = true;
   #paused = false;
   #timers = 0;
-  /** What waits for the end of the turn, if that is planned. */
+  /** The callbacks for the end of the current iteration; `undefined` if none is scheduled. */
   #iterationCallbacks: (() => void)[] | undefined;
   #deathIn: { calls: number; readonly death: Death; readonly died: () => void } | undefined;
 
@@ -168,7 +170,7 @@ export class SimProcess implements Environment {
     return this.#alive;
   }
 
-  /** Whether it stands still, or has not yet caught up with what came meanwhile. */
+  /** Whether the process is paused, or is still working off the events of a pause. */
   get paused(): boolean {
     return this.#paused || this.#waiting.length > 0;
   }
@@ -178,17 +180,14 @@ export class SimProcess implements Environment {
     return this.#timers;
   }
 
-  /** Runs code of this process now; when it is paused, on waking; when it is dead, never. */
+  /** Runs code in this process: now, or on resuming if it is paused, or never if it is dead. */
   enter(code: () => void): void {
     if (!this.#alive) return;
     if (this.paused) this.#waiting.push(code);
     else this.#run(code);
   }
 
-  /**
-   * The process is about to do something to the outside. False if it is dead: then it must not happen. An armed crash
-   * counts these calls.
-   */
+  /** Must precede every external action. Returns false if the process is dead, and the action must then be skipped. */
   act(): boolean {
     if (!this.#alive) return false;
     if (this.host.promises) this.host.world.touch();
@@ -201,12 +200,12 @@ export class SimProcess implements Environment {
     return false;
   }
 
-  /** Dies instead of its next outside call but `calls`. */
+  /** Lets `calls` more external actions happen, and kills the process at the next. */
   dieAfter(calls: number, death: Death, died: () => void): void {
     this.#deathIn = { calls, death, died };
   }
 
-  /** An armed crash is called off. */
+  /** Cancels `dieAfter`. */
   cancelCrash(): void {
     this.#deathIn = undefined;
   }
@@ -232,7 +231,7 @@ export class SimProcess implements Environment {
     const waiting = this.#waiting.splice(0);
     for (let i = 0; i < waiting.length; i++) {
       if (!this.#alive) return;
-      // Paused anew while it catches up: the rest waits on, before what comes later.
+      // Paused again while catching up. The remaining events stay ahead of newer ones.
       if (this.#paused) {
         this.#waiting.unshift(...waiting.slice(i));
         return;
@@ -253,7 +252,6 @@ export class SimProcess implements Environment {
     return this.act() ? new ProcessTimer(this, ms, callback) : NO_TIMER;
   }
 
-  /** Counts timers set and not yet fired or cancelled. */
   countTimer(by: number): void {
     this.#timers += by;
   }
@@ -278,7 +276,10 @@ export class SimProcess implements Environment {
     code();
   }
 
-  /** One after another, each with all that its promises do: so a process may act before it looks at its timers. */
+  /**
+   * Runs the held events one by one, letting promises settle after each. So a process may act before its overdue timers
+   * fire.
+   */
   #catchUp(): void {
     if (this.#waiting.length === 0) return;
     this.host.world.after(0, () => {
@@ -299,7 +300,7 @@ export class SimProcess implements Environment {
   };
 }
 
-/** No runtime fires earlier; without it a timer for the last rounding error of a time would be set for ever. */
+/** No runtime fires a timer sooner. Without a minimum, a timer for a rounding error would be rescheduled forever. */
 const MIN_TIMER_MS = 0.5;
 
 const NO_TIMER: Timer = { cancel() {} };
@@ -333,7 +334,7 @@ class ProcessTimer implements Timer {
   #fire(): void {
     const callback = this.#callback;
     if (callback === undefined) return;
-    // After a sleep of the machine its clock is behind the world's: the timer goes on.
+    // The clock stopped while the host was suspended, so the timer is not due yet.
     if (this.#proc.now() < this.#due - 1e-6) return this.#plan();
     this.#callback = undefined;
     this.#proc.countTimer(-1);

@@ -1,6 +1,6 @@
 /**
- * The one source of chance: xoshiro128** (Blackman and Vigna), seeded by splitmix32. A stream is forked by name, so that
- * one more draw in the network leaves the disks and the workload as they were.
+ * The simulator's only source of randomness: xoshiro128** (Blackman and Vigna), seeded by splitmix32. Streams are
+ * forked by name, so an extra random number in the network does not affect the disks or the workload.
  * @module
  */
 
@@ -24,7 +24,7 @@ export class Random {
     this.#d = mix();
   }
 
-  /** A stream of its own, which depends on this stream's seed and the name only, not on what was drawn. */
+  /** An independent stream. It depends only on this stream's seed and the name, not on the numbers taken so far. */
   fork(name: string): Random {
     return new Random((this.#origin ^ fnv1a(name)) >>> 0);
   }
@@ -47,12 +47,12 @@ export class Random {
     return this.bits() / 0x1_0000_0000;
   }
 
-  /** A whole number from `least` to `most`, both included. */
+  /** A whole number from `min` to `max`, both included. */
   integer(min: number, max: number): number {
     return min + Math.floor(this.fraction() * (max - min + 1));
   }
 
-  /** In [least, most). */
+  /** In [min, max). */
   between(min: number, max: number): number {
     return min + this.fraction() * (max - min);
   }

@@ -1,5 +1,5 @@
 /**
- * One client of the simulated cluster: a machine on which the real client runs, life after life.
+ * One client of the simulated cluster: a host that runs the real client code across restarts.
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
@@ -11,7 +11,7 @@ export interface ClientSetup {
   readonly network: Network;
   /** Makes the real client. */
   readonly connect: (transport: Transport, proc: SimProcess) => ClientCore;
-  /** What it does, from the beginning of each life. */
+  /** Starts the workload in each new process. */
   readonly work: (client: SimClient, core: ClientCore, proc: SimProcess) => void;
   readonly died: (client: SimClient) => void;
 }
@@ -47,7 +47,7 @@ export class SimClient {
   }
 }
 
-/** A promise that is kept after so many of this process's milliseconds; never, if it is dead by then. */
+/** A sleep on the process's own clock. It never resolves if the process dies first. */
 export function sleeper(proc: SimProcess): (ms: number) => Promise<void> {
   return (ms) => new Promise((wake) => proc.setTimer(ms, wake));
 }

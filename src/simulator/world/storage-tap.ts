@@ -1,5 +1,5 @@
 /**
- * A storage that tells the ledger what it is given and what it calls durable; it changes nothing.
+ * Wraps a storage, and reports to the oracle what is written and what becomes durable.
  * @module
  */
 import type { Done, SnapshotWriter, Storage } from "../../protocol/storage.ts";

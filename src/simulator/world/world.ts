@@ -1,6 +1,6 @@
 /**
- * The world of one run: virtual time, what is to happen next, chance, the story and its hash. Nothing outside of it decides
- * anything, so one seed gives one run on every runtime.
+ * The world of one run: virtual time, the event queue, randomness and the trace. Nothing outside it affects the run, so
+ * a seed gives the same run on every runtime.
  * @module
  */
 
@@ -9,16 +9,16 @@ import { EventQueue, type Scheduled } from "./event-queue.ts";
 import { Random } from "./random.ts";
 
 /**
- * A promise chain moves one link per microtask; after so many in which it did nothing it counts as at rest. Runtimes
- * differ in how many links the same code has: up to 20 were seen, and with 12 some seeds ran otherwise on Bun.
+ * Promises count as settled after this many microtasks without an external action. Runtimes need different numbers of
+ * microtasks for the same code: up to 20 were seen, and with 12 some seeds differed on Bun.
  */
 const QUIET_TICKS = 64;
-/** Waiting for it takes one tick, like any promise, and makes none. */
+/** Awaiting this takes one microtask and allocates no promise. */
 const DONE: Promise<void> = Promise.resolve();
 /** Promise chains that act for ever without time passing are a bug in the code under test. */
 const ROUNDS_PER_EVENT = 100_000;
 
-/** As many events at one moment are a bug in the code under test. */
+/** This many events at one instant are a bug in the code under test. */
 const MAX_EVENTS_PER_INSTANT = 100_000;
 
 /** Thrown out of `run` when the code under test spins without time passing. */
@@ -26,7 +26,10 @@ export class Spinning extends Error {
   override readonly name: string = "Spinning";
 }
 
-/** Resolves when no microtask is left. The language has no such thing; a runtime may, and that is faster than to count ticks. */
+/**
+ * Resolves when no microtask is left. JavaScript has no such function, but some runtimes do, and it is faster than
+ * counting.
+ */
 export type Drained = () => Promise<void>;
 
 export interface WorldOptions {
@@ -59,12 +62,12 @@ export class World {
     return this.#now;
   }
 
-  /** Events so far. */
+  /** The number of events so far. */
   get steps(): number {
     return this.#steps;
   }
 
-  /** What is planned, timers included. */
+  /** The number of scheduled events, including timers. */
   get scheduled(): number {
     return this.#queue.size;
   }
@@ -77,12 +80,12 @@ export class World {
     return this.at(this.#now + ms, action);
   }
 
-  /** Code with promises has run: they are followed to their end before the next event. */
+  /** Notes that code with promises has run, so they must settle before the next event. */
   touch(): void {
     this.#touched = true;
   }
 
-  /** Called after every event, when its promises have come to rest. */
+  /** Registers a hook that runs after each event, once its promises have settled. */
   afterEach(hook: () => void): void {
     this.#afterEach.push(hook);
   }
@@ -91,7 +94,7 @@ export class World {
     this.#stopped = true;
   }
 
-  /** Lets time pass until `until` milliseconds, or until nothing is planned, or `stop`. */
+  /** Runs events until the time `until`, or until `stop` is called. */
   async run(until: number): Promise<void> {
     this.#stopped = false;
     if (this.#touched) await this.#settlePromises();
@@ -104,7 +107,7 @@ export class World {
     if (!this.#stopped && this.#now < until) this.#now = until;
   }
 
-  /** Event after event; true after one whose promises have to come to rest. */
+  /** Runs events, and returns true after one whose promises must settle. */
   #runToPromises(until: number): boolean {
     while (!this.#stopped) {
       const action = this.#queue.next(until);

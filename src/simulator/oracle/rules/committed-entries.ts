@@ -1,5 +1,5 @@
 /**
- * Rule 7.
+ * Rule 7: committed entries are never lost or changed, and clients get only what those entries justify.
  * @module
  */
 import type { ClientMessage, ServerMessage } from "../../../protocol/client-messages.ts";
@@ -12,10 +12,12 @@ import type { ObservedCore } from "../observed.ts";
 import type { Rule } from "../rule.ts";
 import { requestKey } from "./exactly-once.ts";
 
-/** What a client is told when it has come to pass. */
+/** Requests whose answers claim that something has been committed or decided. */
 type AdminRequest = Extract<ClientMessage, { readonly type: "end" | "change" }>;
 
-/** What committed entries allow to be said, and what the answers without a name of their own are to. */
+/**
+ * The replies, notifications and session ends that committed entries justify, and the requests that await an answer.
+ */
 interface Committed {
   readonly requests: Set<string>;
   readonly notices: Set<string>;
@@ -77,7 +79,7 @@ export const committedEntries: Rule = {
   },
 };
 
-/** A member whose data was ruined is rule 6's business. */
+/** Rule 6 covers members whose data a fault has destroyed. */
 function memberWithout(facts: Facts, view: View, through: number, chain: number | undefined): string | undefined {
   for (const member of view.members) {
     const key = identityKey(member);

@@ -1,5 +1,5 @@
 /**
- * Rule 2.
+ * Rule 2: a message is sent only after what it promises is durable.
  * @module
  */
 import { type Ballot, compareBallots } from "../../../protocol/ballot.ts";
@@ -35,7 +35,7 @@ export const durableBeforeSent: Rule = {
   },
 };
 
-/** A member of the view in which it was stamped that has not durably promised to run what the entry switches to. */
+/** A member of the upgrade entry's view that has not durably promised to support the new versions. */
 function unreadyMember(facts: Facts, { vid, body }: Entry): string | undefined {
   const { to } = decodeUpgrade(body);
   const isReady = (member: Identity): boolean => {
@@ -122,7 +122,10 @@ function acceptedMissing(node: NodeFacts, instance: number, ballot: Ballot): str
   return accepted === undefined || compareBallots(accepted.ballot, ballot) < 0 ? "the accepted value" : undefined;
 }
 
-/** A later accept may have become durable since; one before this promise must be reported, the highest of them. */
+/**
+ * A promise must report the highest value accepted before it. A value accepted after it may be durable by now, and is
+ * ignored.
+ */
 function acceptedHidden(node: NodeFacts, { instance, ballot, accepted }: Promised): string | undefined {
   const disk = node.data.durable;
   if (disk.vid >= instance) return undefined;
@@ -135,8 +138,8 @@ function acceptedHidden(node: NodeFacts, { instance, ballot, accepted }: Promise
 }
 
 /**
- * The log through `seqno`, equal to that of the primary of `vid` as long as that primary is in its view, and no entry of an
- * older view beyond the view's start.
+ * The disk must hold the log through `seqno`, equal to the log of the primary of `vid` if that still leads. It must
+ * hold no entry of an older view beyond the view's start.
  */
 function logMissing(facts: Facts, node: NodeFacts, vid: number, seqno: number): string | undefined {
   const { log, vid: newest } = node.data.durable;

@@ -1,6 +1,7 @@
 /**
- * Rule 10. The running hash is over viewstamps and replies; what a state holds beyond its replies, also the order of it, is
- * compared by the bytes of snapshots: those that nodes write, what they restore from them, and all states at the end.
+ * Rule 10: replicas have equal states. The running hash covers only viewstamps and replies. The rest of a state,
+ * including its order, is compared through snapshots: those that nodes write, the states restored from them, and all
+ * final states.
  * @module
  */
 import type { Facts } from "../facts.ts";
@@ -8,10 +9,10 @@ import type { ObservedState } from "../observed.ts";
 import type { Rule } from "../rule.ts";
 import { directDigest, snapshotDigest } from "./state-digests.ts";
 
-/** The ledger makes so many snapshots of its own in a run, to hold those of the nodes against. */
+/** The most snapshots that the oracle takes in a run to compare with the nodes'. */
 const MAX_OWN_SNAPSHOTS = 8;
 
-/** The ledger restores a snapshot of its own state at most once in so many entries. */
+/** The oracle restores a snapshot of its own state at most once in this many entries. */
 const RESTORE_INTERVAL_ENTRIES = 40;
 
 interface Seen {
@@ -26,9 +27,9 @@ export const equalStates: Rule = {
   watch(facts, violated) {
     const hashes = new Map<number, Seen>();
     const snapshots = new Map<number, Seen>();
-    /** Of states as they were when a snapshot of them was begun. */
+    /** The direct digest of each state of which a snapshot was begun, by log index. */
     const digests = new Map<number, Seen>();
-    /** The place at which a node has just restored its state from a snapshot. */
+    /** The log index of the snapshot that a node has just restored. */
     const restored = new Map<string, number>();
     let own = 0;
     let restoresFrom = 0;
@@ -73,13 +74,13 @@ export const equalStates: Rule = {
           compare(digests, applied, directDigest(state), `${node.id}, restored,`, "their sessions or locks");
         }
         restored.delete(node.id);
-        // Rule 18 watches a node that a fault has made differ.
+        // Rule 18 covers a node whose results a fault has changed.
         if (applied === before?.applied || node.hasMiscomputed) return;
         const replayed = facts.replay?.hashAt(applied);
         if (replayed === undefined) compare(hashes, applied, state.hash, node.id, "their state");
         else if (replayed !== state.hash) violated(`${node.id} differs in its state at ${applied} from a full replay`);
       },
-      // What somebody is still to be told is the rarest thing that a snapshot has to hold.
+      // Outstanding notifications are the rarest content of a snapshot, so a restore is tried when there are some.
       applied({ seqno }, { notices }) {
         if (notices.length === 0 || seqno < restoresFrom || facts.replay === undefined) return;
         restoresFrom = seqno + RESTORE_INTERVAL_ENTRIES;

@@ -1,6 +1,5 @@
 /**
- * Rule 9. (The tester machine looks at the same from inside the state: it counts how often each command was executed, see
- * `workload/registers.ts`.)
+ * Rule 9: a request executes at most once. The campaigns' tester machine also counts executions in its state.
  * @module
  */
 import { sessionIdOf } from "../../../protocol/session.ts";

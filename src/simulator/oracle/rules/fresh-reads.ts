@@ -1,5 +1,5 @@
 /**
- * Rule 8. (The linearizability checker looks at the same from the clients' side.)
+ * Rule 8: reads are fresh. The campaigns' linearizability checker tests the same from the clients' side.
  * @module
  */
 import type { Rule } from "../rule.ts";
@@ -15,7 +15,7 @@ export const freshReads: Rule = {
   number: 8,
   statement: "A read reflects everything that was committed before it was requested.",
   watch(facts, violated) {
-    /** A client asks again under the same number, so that several of one may wait; they are answered in their order. */
+    /** A retry reuses its `xid`, so several requests may wait under one key. They are answered in order. */
     const asked = new Map<string, Question[]>();
     return {
       asked(node, _core, client, message) {
@@ -31,12 +31,12 @@ export const freshReads: Rule = {
       answered(node, core, client, message) {
         if (message.type !== "answer" && message.type !== "copied" && message.type !== "declined") return;
         const waiting = asked.get(`${node.id} ${client} ${message.xid}`);
-        // Which of them is declined nobody can see: an answer has to be as new as the oldest that may be left.
+        // A refusal could be for any of them. Dropping the newest holds an answer only to the oldest one's bound.
         const question = message.type === "declined" ? waiting?.pop() : waiting?.shift();
         if (question === undefined || question.run !== node.run || message.type === "declined") return;
         if (core.applied < question.through)
           violated(`${node.id} answers a read from ${core.applied}; ${question.through} was committed when it came`);
-        // A majority had accepted that view, so a majority cannot have said since that it accepted nothing.
+        // A majority had accepted the newer view, so no majority can have confirmed the older one since.
         const vid = core.view?.vid ?? 0;
         if (question.newestChosen > vid)
           violated(`${node.id} answers a read in view ${vid}; view ${question.newestChosen} was chosen when it came`);

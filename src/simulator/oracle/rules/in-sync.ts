@@ -1,6 +1,6 @@
 /**
- * Rule 3. A view changes in three ways only (docs/internals/view-change.md), and a backup drops entries for two reasons only: both are
- * looked at where they are done, before what they may break is broken.
+ * Rule 3: members hold all committed entries. A view may change in only three ways (docs/internals/view-change.md), and
+ * a backup may drop entries for only two reasons. Both are checked when they happen, before any data is lost.
  * @module
  */
 import type { StorageRecord } from "../../../protocol/storage.ts";
@@ -16,7 +16,7 @@ export const inSync: Rule = {
   statement:
     "Every member of a decided view has all entries committed in earlier views, and the previous view's acceptors decide the view. While a node runs, its view and applied position never go back, and its log shrinks only by uncommitted entries.",
   watch(facts, violated) {
-    /** By view: the incarnation of its primary that has put forward an admission. */
+    /** For each view, the incarnation of its primary if that has proposed an admission. */
     const admitting = new Map<number, string>();
     return {
       proposed(node, proposal) {
@@ -60,7 +60,9 @@ export const inSync: Rule = {
   },
 };
 
-/** What a fault has taken from a disk counts as it was then: a member may say what it holds, and lose it later. */
+/**
+ * Data that a fault destroyed counts as it was before, because a member may acknowledge entries and lose them later.
+ */
 function memberWithout(facts: Facts, view: View, through: number): string | undefined {
   const missing = view.members.find((member) => !facts.holdsCommitted(member, through));
   return missing === undefined ? undefined : identityKey(missing);
@@ -114,7 +116,10 @@ function faultOfDrop(facts: Facts, node: NodeFacts, seqno: number): string | und
   return undefined;
 }
 
-/** One of a node's own state is of its own log; only a learner takes another's, and not one below what it promised to hold. */
+/**
+ * A node's own snapshot matches its log. Only a learner may install another's, and not one below what it has promised
+ * to hold.
+ */
 function faultOfSnapshot(node: NodeFacts, at: Viewstamp): string | undefined {
   const { written } = node.data;
   if (written.log.holds(at)) return undefined;
@@ -140,8 +145,8 @@ function faultOfMove(facts: Facts, node: NodeFacts, core: ObservedCore, before: 
 }
 
 /**
- * An entry may be committed in a view that this node does not know, of which it is no member then. Its copy does not count,
- * and it may follow the primary of an older view that has no such entry.
+ * An entry may have been committed in a view that this node does not know and is not a member of. The node's copy then
+ * does not count, and it may follow an older view's primary that lacks the entry.
  */
 function isCommittedBy(facts: Facts, seqno: number, vid: number): boolean {
   const committed = facts.committed(seqno);

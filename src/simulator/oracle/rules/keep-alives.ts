@@ -49,7 +49,7 @@ function question({ newestChosen, confirmations }: Facts, run: number, { session
   return { run, session, newestChosen, order: confirmations.order() };
 }
 
-/** Its client trusts it from here on for a whole TTL. */
+/** A client that gets this answer trusts its session for a whole TTL. */
 function faultOfConfirmation(
   facts: Facts,
   primary: NodeId,

@@ -1,6 +1,6 @@
 /**
- * Rule 15. The run knows when faults have ended and hands over what it sees; what that means is said here. Two choices of a
- * view that can only end badly are looked at when they are made.
+ * Rule 15: the cluster recovers. `simulation.ts` checks that after the faults end. This file catches views that would
+ * prevent a recovery when they are proposed, and measures growth.
  * @module
  */
 import { findById, type Identity, includesIdentity, quorumOf, type View } from "../../../protocol/view.ts";
@@ -31,10 +31,7 @@ export const liveness: Rule = {
   },
 };
 
-/**
- * An acceptor that the view before does not count, and an earlier one did: it died before its successor came, and has not been
- * found again.
- */
+/** An acceptor whose incarnation an earlier view has already replaced, and which is not the node's current one. */
 function countedAgain(facts: Facts, value: View, base: View): string | undefined {
   const isCounted = (view: View, acceptor: Identity): boolean => includesIdentity(view.acceptors, acceptor);
   const again = value.acceptors.find(
@@ -47,15 +44,15 @@ function countedAgain(facts: Facts, value: View, base: View): string | undefined
   return again?.id;
 }
 
-/** Numbers that must not grow while nobody asks for anything, by name. */
+/** Named figures that must not grow while the cluster is idle. */
 export type Sizes = Readonly<Record<string, number>>;
 
-/** What one node keeps. */
+/** The sizes of one node's state. */
 export function sizesOf(core: ObservedCore): Sizes {
   return { entries: core.log.end - core.log.base.seqno, sessions: core.state.sessions.size, applied: core.applied };
 }
 
-/** What has grown between two looks at a quiet cluster, by more than it may by chance. */
+/** Describes the sizes that have grown by more than their slack, or returns `undefined`. */
 export function grown(before: Sizes, after: Sizes, slack: Sizes = {}): string | undefined {
   const names = Object.keys(after).filter((name) => (after[name] ?? 0) > (before[name] ?? 0) + (slack[name] ?? 0));
   if (names.length === 0) return undefined;
@@ -63,7 +60,10 @@ export function grown(before: Sizes, after: Sizes, slack: Sizes = {}): string | 
   return `something grows while nothing is asked: ${changes.join(", ")}`;
 }
 
-/** Acceptors stay when members go, so that their return helps; and one lost disk must not be the end of everything. */
+/**
+ * A dropped member must stay an acceptor, so that its return helps. A view must keep enough members to survive one lost
+ * disk.
+ */
 function faultOfSize(facts: Facts, { value }: Proposal, base: View): string | undefined {
   const { options } = facts;
   if (options === undefined) return undefined;

@@ -1,5 +1,5 @@
 /**
- * Rule 6.
+ * Rule 6: a node that has lost data does not count in a quorum.
  * @module
  */
 import { includesIdentity, type View } from "../../../protocol/view.ts";

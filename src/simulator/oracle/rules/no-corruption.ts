@@ -1,5 +1,5 @@
 /**
- * Rule 11.
+ * Rule 11: corruption is always detected, and intact data is never quarantined.
  * @module
  */
 import type { DurableState } from "../../../protocol/storage.ts";
@@ -17,7 +17,7 @@ export const noCorruption: Rule = {
         if (fault !== undefined) violated(`${node.id} ${fault}`);
       },
       quarantining(node, reason) {
-        // What a running node lacks only a fault can have taken.
+        // Only a fault can make a running node's data incomplete.
         if (node.data.lostBecause === undefined) violated(`${node.id} sets its data aside without need: ${reason}`);
       },
     };
@@ -30,7 +30,7 @@ function faultOf(node: NodeFacts, state: DurableState, recovery: Recovery): stri
     case "known":
       return undefined;
     case "setAside": {
-      // An identity given to a storage that was closed before it was written does not count.
+      // Data that never had a durable identity may be quarantined without loss.
       const isNeeded = lostBecause !== undefined || durable.identity === undefined;
       return isNeeded ? undefined : `set its data aside without need: ${recovery.reason}`;
     }

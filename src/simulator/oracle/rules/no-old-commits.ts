@@ -1,5 +1,5 @@
 /**
- * Rule 5.
+ * Rule 5: an old view commits nothing new.
  * @module
  */
 import { entryIn } from "../facts.ts";
@@ -21,7 +21,7 @@ export const noOldCommits: Rule = {
       },
       moved(node, core) {
         if (core.activeVid === undefined || core.activeVid >= facts.newestActive || core.role !== "primary") return;
-        // What it holds at that place must be what the newer view began with.
+        // The entry at its commit index must be the one that the newer view began with.
         const entry = entryIn(core, core.commit);
         const committed = facts.committed(core.commit);
         if (entry !== undefined && committed !== undefined && entry.vid !== committed.entry.vid)
@@ -30,7 +30,7 @@ export const noOldCommits: Rule = {
           );
       },
       decidesToSend(node, core, to, message) {
-        // Who knows a newer view acknowledges nothing in an older one, or that could go on committing.
+        // A node that knows a newer view must not acknowledge in an older one, which could otherwise keep committing.
         if (message.type === "invoked" && message.vid < (core.view?.vid ?? 0))
           violated(`${node.id} acknowledges view ${message.vid} to ${to}, and knows view ${core.view?.vid}`);
       },

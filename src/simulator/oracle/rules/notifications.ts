@@ -23,15 +23,15 @@ export interface NotificationHooks {
 }
 
 export function watchNotifications(violated: Violated, hooks?: NotificationHooks): Watcher {
-  /** By question: the session that asks to be kept alive. */
+  /** The session of each unanswered keep-alive. */
   const keepAlives = new Map<string, string>();
-  /** By connection: the notices that were sent on it. */
+  /** The hashes of the notifications sent on each connection. */
   const delivered = new Map<string, Set<number>>();
-  /** By session: the connection on which it spoke last, as long as that is there. Only who is on it hears anything. */
+  /** The open connection that each session used last. Only that one gets notifications. */
   const lastConnection = new Map<string, string>();
-  /** Notices that were ever sent. */
+  /** The hashes of all notifications sent so far. */
   const ever = new Set<number>();
-  /** Sessions kept alive in the present step, with their connections. */
+  /** The sessions kept alive in the current step, with their connections. */
   const kept: (readonly [session: string, connection: string])[] = [];
   return {
     asked(node, _core, client, message) {

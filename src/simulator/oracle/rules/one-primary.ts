@@ -1,5 +1,5 @@
 /**
- * Rule 4.
+ * Rule 4: a view has one primary, and a viewstamp one entry.
  * @module
  */
 import type { Entry } from "../../../protocol/entry.ts";
@@ -12,7 +12,7 @@ export const onePrimary: Rule = {
   watch(facts, violated) {
     /** By seqno and vid: the hash of the entry. */
     const entryHashes = new Map<number, Map<number, number>>();
-    /** The view that each node found on its disk at the start of this life. */
+    /** The view that each node's current process found on its disk. */
     const found = new Map<string, number>();
     const remember = (id: string, entry: Entry): void => {
       let views = entryHashes.get(entry.seqno);

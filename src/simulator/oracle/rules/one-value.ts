@@ -1,6 +1,6 @@
 /**
- * Rule 1. Paxos is looked at where it would go wrong, not only where two values meet: what a ballot must carry is known when
- * it is put forward.
+ * Rule 1: Paxos decides one value. Each proposal is checked when it is made, so a bug shows long before two values are
+ * decided.
  * @module
  */
 import { type Ballot, compareBallots } from "../../../protocol/ballot.ts";
@@ -34,7 +34,7 @@ export const oneValue: Rule = {
         else if (message.type === "decided") decide(message.view, node.id);
         else if (message.type === "prepare") {
           const name = ballotName(message.view.vid + 1, message.ballot);
-          // Another view 1, after one that was given up with its founder's disk, has instances of its own.
+          // A second view 1, made after the first was lost with its node's disk, has its own instances.
           const campaign = `${name} after ${viewKey(message.view)}`;
           const run = campaigns.get(campaign);
           if (run === undefined) campaigns.set(campaign, node.run);
@@ -52,7 +52,7 @@ export const oneValue: Rule = {
           violated(`${node.id} remembers no promise of ${forgotten}, which it has just made`);
       },
       durable(node, records) {
-        // A founder that dies before its view 1 is durable has told nobody, and makes another.
+        // View 1 counts only once it is durable. A node that dies earlier has not announced it, and makes another.
         for (const record of records) if (record.kind === "view") decide(record.view, node.id);
       },
       proposed(node, proposal) {
@@ -80,7 +80,7 @@ function nameOf({ instance, ballot }: Proposal): string {
   return ballotName(instance, ballot);
 }
 
-/** What an acceptor has promised is on its disk, or on its way there, when it writes the next thing. */
+/** An acceptor must not promise or accept below a promise that it has already written. */
 function brokenPromise(node: NodeFacts, record: StorageRecord): string | undefined {
   if (record.kind !== "promised" && record.kind !== "accepted") return undefined;
   const promised = node.data.written.promisedIn(record.instance);
@@ -101,8 +101,9 @@ function faultOf(facts: Facts, proposer: NodeFacts, proposal: Proposal): string 
 }
 
 /**
- * The proposer counted some of the promises that left for it, its own among them, and at least a majority: the value must be
- * the one of the highest ballot that those report. (Which ones it counted nobody can see; that no choice fits can be seen.)
+ * The value must be the one of the highest ballot reported by some majority of the promises sent, including the
+ * proposer's own. The oracle cannot see which promises the proposer counted, so it reports a fault only if no majority
+ * fits.
  */
 function promiseFault(facts: Facts, proposer: NodeFacts, proposal: Proposal, base: View): string | undefined {
   const { instance, ballot, key } = proposal;
@@ -136,7 +137,7 @@ function isAcceptor(base: View, key: string): boolean {
   return base.acceptors.some((one) => identityKey(one) === key);
 }
 
-/** To promise or to accept under a ballot is to take part in none below it, in this life as in all later ones. */
+/** After promising or accepting a ballot, the acceptor's memory must hold a promise that is at least as high. */
 function forgottenBallot({ config }: ObservedCore, record: StorageRecord): string | undefined {
   if (config === undefined || (record.kind !== "promised" && record.kind !== "accepted")) return undefined;
   const ballot = record.kind === "promised" ? record.ballot : record.accepted.ballot;

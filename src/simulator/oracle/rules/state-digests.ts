@@ -1,5 +1,5 @@
 /**
- * What a state looks like, in one number: what is not in its replies, and so not in its running hash.
+ * Digests of a replicated state. They cover what is not in any reply, and so not in the running hash.
  * @module
  */
 import { encodeCall } from "../../../protocol/calls.ts";
@@ -7,10 +7,10 @@ import { sessionIdOf } from "../../../protocol/session.ts";
 import { digestOf, hashBytes } from "../hashes.ts";
 import type { ObservedSession, ObservedState } from "../observed.ts";
 
-/** The whole lock table, as far as one page goes; without a lock machine the answer says so, on every replica alike. */
+/** Lists the first page of the lock table. Without a lock machine, every replica gives the same error. */
 const LOCKS = encodeCall("locks", "list", { name: "", index: 0 });
 
-/** Without the help of snapshots: so what they leave out can be seen. */
+/** Inspects the state without a snapshot, so it exposes what snapshots omit. */
 export function directDigest(state: ObservedState): number {
   let digest = mixed(mixed(hashBytes(state.query(LOCKS)), state.time), state.hash);
   for (const session of state.sessions) {
@@ -21,7 +21,7 @@ export function directDigest(state: ObservedState): number {
   return digest;
 }
 
-/** By the bytes of a snapshot, which have the machine's whole state, and the order in it. */
+/** Hashes a snapshot, which covers the machine's whole state and its order. */
 export function snapshotDigest(state: ObservedState): number {
   return digestOf(state.snapshot());
 }

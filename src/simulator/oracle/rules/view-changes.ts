@@ -1,6 +1,6 @@
 /**
- * The three ways in which a view may follow another (docs/internals/view-change.md), as rule 3 looks at them: shrink, takeover, admit; and
- * what only operators change.
+ * For rule 3: the three ways in which a view may follow another (shrink, takeover and admission;
+ * docs/internals/view-change.md), and the changes that only operators may make.
  * @module
  */
 import {
@@ -15,7 +15,7 @@ import { identityKey } from "../disk-model.ts";
 import { type Facts, holdsChain, type NodeFacts } from "../facts.ts";
 import type { Proposal } from "../observed.ts";
 
-/** What is wrong with a value that its proposer has made itself. */
+/** Checks a value that its proposer made instead of adopting it. */
 export function faultOfChange(facts: Facts, proposer: NodeFacts, proposal: Proposal, base: View): string | undefined {
   const { value } = proposal;
   const self = proposer.identity;
@@ -30,7 +30,7 @@ export function faultOfChange(facts: Facts, proposer: NodeFacts, proposal: Propo
   return faultOfAdmission(facts, proposer, base, value, learner);
 }
 
-/** Members are always acceptors, in the same incarnation; nobody who is barred is either. */
+/** Every member is an acceptor in the same incarnation, and no removed node is an acceptor. */
 function faultOfAcceptors({ members, acceptors, barred }: View): string | undefined {
   const other = members.find((member) => !includesIdentity(acceptors, member));
   if (other !== undefined) return `with the member ${identityKey(other)}, which is no acceptor`;
@@ -38,7 +38,7 @@ function faultOfAcceptors({ members, acceptors, barred }: View): string | undefi
   return counted === undefined ? undefined : `with ${counted.id}, which an operator has removed`;
 }
 
-/** Who is removed and who may join is for operators to say; an invitation ends when it is taken. */
+/** Only operators remove and readmit nodes. An invitation ends only when the node joins or is removed. */
 function faultOfOperators({ changesAsked }: Facts, value: View, base: View): string | undefined {
   const barred = value.barred.find((id) => !base.barred.includes(id) && !changesAsked.has(`remove ${id}`));
   if (barred !== undefined) return `that bars ${barred}, and no operator has asked for that`;
@@ -86,7 +86,7 @@ function faultOfAdmission(
   if (other !== undefined) return `with ${identityKey(learner)} beside ${identityKey(other)}`;
   const { log } = proposer.data.written;
   const data = facts.dataOf.get(identityKey(learner));
-  // Its promise binds it until it knows a newer view; a proposer that stood still meanwhile may be late with its proposal.
+  // The learner's promise ends when it knows a newer view. A proposer that was paused may propose after that.
   if (data !== undefined && data.durable.vid > base.vid) return undefined;
   const level = data?.durable.level;
   if (data === undefined || level === undefined || level.vid !== base.vid || level.through.seqno < log.end)
