@@ -21,7 +21,7 @@ export function metricsOf({ status, metrics, obstacle }: Inspection): Family[] {
 const ROLES: readonly NodeStatus["role"][] = ["primary", "backup", "learner", "none"];
 
 function statusFamilies(status: NodeStatus): Family[] {
-  const { id, clusterId, runtime, release = "", lag = [], anonymous = [] } = status;
+  const { id, clusterId, runtime, release = "", lag = [], anonymous = [], slow = [] } = status;
   const roles = ROLES.map((role) => ({ labels: { role }, value: Number(role === status.role) }));
   const lags = lag.map((one) => ({ labels: { backup: one.id }, value: one.entries }));
   const versions = status.machines.map(({ name, version }) => ({ labels: { machine: name }, value: version }));
@@ -38,6 +38,12 @@ function statusFamilies(status: NodeStatus): Family[] {
     gauge("commit_index", "The index of the last entry known to be committed.", status.commit),
     gauge("applied_index", "The index of the last executed entry.", status.applied),
     gauge("backup_lag_entries", "On the primary: the entries that a backup or learner has not acknowledged.", lags),
+    gauge("slow_nodes", "On the primary: the nodes that are too slow to be members.", slow.length),
+    gauge(
+      "slow_node_ack_seconds",
+      "On the primary: how long a slow node takes to make a write durable.",
+      slow.map((one) => ({ labels: { node: one.id }, value: one.ackMs / 1000 })),
+    ),
     gauge("machine_version", "The running version of each state machine.", versions),
     gauge("anonymous_sources", "The peers and client addresses connected without proof.", anonymous.length),
     gauge("snapshot_pause_max_seconds", "The longest pause caused by a snapshot.", status.snapshotPauseMs / 1000),

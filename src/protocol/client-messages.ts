@@ -369,6 +369,10 @@ export interface NodeStatus {
    * make a write durable, and `majorityMs` how long the fastest majority takes.
    */
   readonly slow?: readonly { readonly id: NodeId; readonly ackMs: number; readonly majorityMs: number }[] | undefined;
+  /** The longest pauses of the last ten minutes, and whether the node was diverged during them. */
+  readonly recent?:
+    | { readonly snapshotPauseMs: number; readonly restorePauseMs: number; readonly diverged: boolean }
+    | undefined;
   /** The machines of its build that the cluster does not run yet. Absent if there are none. */
   readonly pendingMachines?: readonly string[] | undefined;
   /** The peers and clients that are connected without proof, while a node with a secret allows that. */

@@ -43,6 +43,8 @@ export class Histogram implements Distribution {
 export interface CoreProgress {
   readonly log?: { readonly end: number };
   readonly commit?: number;
+  /** Whether the replica has diverged and is not repaired yet. */
+  readonly differs?: boolean;
   /** The view in which this node is the active primary. */
   readonly activeVid?: number | undefined;
 }

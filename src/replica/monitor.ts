@@ -17,6 +17,7 @@ import type { CoreEvent, Effect } from "../rsm/events.ts";
 import type { Session } from "../rsm/state/sessions.ts";
 import { type CoreProgress, Metrics } from "./metrics.ts";
 import { Readiness } from "./readiness.ts";
+import { RecentProblems } from "./recent-problems.ts";
 import { type PastView, ViewHistory } from "./view-history.ts";
 
 /** A node at one moment. */
@@ -71,6 +72,7 @@ export type HttpRoutes = (node: HttpNode) => NonNullable<ListenOptions["fetch"]>
 
 export class Monitor {
   readonly metrics: Metrics = new Metrics();
+  readonly recent: RecentProblems = new RecentProblems();
   /** The requests of the HTTP API that are in progress. */
   httpRequests = 0;
   readonly #readiness: Readiness;
@@ -83,6 +85,7 @@ export class Monitor {
   stepped(core: CoreProgress, event: CoreEvent, effects: readonly Effect[], now: number): void {
     this.metrics.stepped(core, event, effects, now);
     this.#readiness.stepped(event, now);
+    this.recent.stepped(event, core.differs === true, now);
     for (const effect of effects) if (effect.type === "happened") this.#views.record(effect.what, now);
   }
 

@@ -193,6 +193,7 @@ export class NodeRun {
     const start = { self, cluster, options, seed, now, runtime, sliceEntries, sliceSessions, ...found };
     const core: CoreLike = this.#coreFactory.createCore(start);
     this.#createCoreMs = environment.now() - now;
+    this.monitor.recent.paused("restore", restorePauseMs, now);
     return new Components(this.#setup, core, self, this.#machine, {
       emit: (event) => this.#owner.emit(event),
       last: (effect) => this.#last(effect),

@@ -233,6 +233,7 @@ function makeClients(
       anonymousPeers,
       relayed: () => relay.count,
       gauges: () => monitor.gauges(),
+      recent: () => monitor.recent.at(environment.now()),
       httpRequests: () => monitor.httpRequests,
       news: core.news(),
       refused: monitor.metrics.refused,

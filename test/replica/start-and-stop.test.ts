@@ -371,6 +371,7 @@ test("status asks the core", async () => {
     ...status(1).status,
     gauges: [{ name: "clients", value: 0, limit: 10_000 }],
     release: VERSION,
+    recent: { snapshotPauseMs: 0, restorePauseMs: 0, diverged: false },
   });
 });
 

@@ -10,6 +10,7 @@ import {
   membersText,
   type NodeAnswer,
   repairs,
+  slowText,
   whyNoView,
 } from "../../client/admin/cluster-report.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
@@ -32,6 +33,7 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
     ...pauses(report, style),
     ...reasons(report),
     ...anonymous(report).map((line) => style.yellow(line)),
+    ...report.slow.map((node) => style.yellow(`${node.id}: ${slowText(node)}`)),
     ...repairs(report).map((line) => style.yellow(line)),
     ...limitsReached(report).map((line) => style.red(line)),
     ...nodeProblems(report, style),
@@ -63,14 +65,14 @@ const LONG_PAUSE_MS = 20;
 function pauses({ nodes }: ClusterReport, style: Style): string[] {
   return nodes.flatMap(({ status }) => {
     if (status === undefined) return [];
-    const { id, snapshotPauseMs, restorePauseMs } = status;
+    const { snapshotPauseMs, restorePauseMs } = status.recent ?? status;
     const parts = [
       ...(snapshotPauseMs >= LONG_PAUSE_MS ? [`${Math.round(snapshotPauseMs)} ms to take a snapshot`] : []),
       ...(restorePauseMs >= LONG_PAUSE_MS
         ? [`${Math.round(restorePauseMs)} ms to restore a snapshot or test a migration`]
         : []),
     ];
-    return parts.length === 0 ? [] : [style.yellow(`${id}: paused for ${parts.join(", and for ")}`)];
+    return parts.length === 0 ? [] : [style.yellow(`${status.id}: paused for ${parts.join(", and for ")}`)];
   });
 }
 

@@ -2,7 +2,7 @@
  * Combines the answers of many nodes into one report with the cluster's problems, for the CLI and the dashboard.
  * @module
  */
-import type { NodeStatus } from "../../protocol/client-messages.ts";
+import type { NodeStatus, SlowNode } from "../../protocol/client-messages.ts";
 import type { ErrorCode } from "../../protocol/errors.ts";
 import type { Divergence } from "../../protocol/results.ts";
 import type { NodeId } from "../../protocol/view.ts";
@@ -51,6 +51,8 @@ export interface ClusterReport {
   readonly invited: readonly NodeId[];
   /** The nodes that have computed other results than the cluster served since they started, repaired or not. */
   readonly diverged: readonly (Divergence & { readonly id: NodeId })[];
+  /** The nodes that the primary finds too slow to be members. */
+  readonly slow: readonly SlowNode[];
   readonly nodes: readonly NodeAnswer[];
 }
 
@@ -70,6 +72,7 @@ export function reportOf(nodes: readonly NodeAnswer[]): ClusterReport {
     barred: newest?.barred ?? [],
     invited: ids(newest?.invited),
     diverged: statuses.flatMap(({ id, divergence }) => (divergence === undefined ? [] : [{ id, ...divergence }])),
+    slow: statuses.find(({ id }) => id === newest?.primary)?.slow ?? [],
     nodes,
   };
   return { problems: problemsOf(findings), ...findings };
@@ -91,18 +94,24 @@ function problemsOf(findings: Findings): string[] {
     ...clusters(findings),
     ...lostMajority(findings),
     ...missing,
+    ...findings.slow.map((node) => `${node.id}: ${slowText(node)}`),
     ...repairs(findings),
     ...limitsReached(findings),
   ];
 }
 
 /** A node that is not repaired yet says so in its `trouble`. */
-export function repairs({ diverged }: Findings): string[] {
+export function repairs({ diverged, nodes }: Findings): string[] {
   return diverged.flatMap(({ id, seqno, runtime, expectedRuntime, repaired }) => {
     const served = expectedRuntime === "" ? "" : ` on ${expectedRuntime}`;
     const text = `${id}: computed other results on ${runtime} than were served${served}, at or before log index ${seqno}, and was repaired; run the same build and runtime on all nodes`;
-    return repaired ? [text] : [];
+    const isPast = nodes.some(({ status }) => status?.id === id && status.recent?.diverged === false);
+    return repaired && !isPast ? [text] : [];
   });
+}
+
+export function slowText({ ackMs, majorityMs }: SlowNode): string {
+  return `slow: it takes ${ackMs} ms to make a write durable, and a majority ${majorityMs} ms; check its disk and network`;
 }
 
 export function membersText({ members, primary }: Findings): string {

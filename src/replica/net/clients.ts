@@ -52,6 +52,7 @@ export interface ClientsOptions {
   readonly httpRequests?: () => number;
   /** Further gauges for `status` that the core does not know. */
   readonly gauges?: () => readonly Gauge[];
+  readonly recent: () => NodeStatus["recent"];
   /** Counts a refusal that did not come from the core. */
   readonly refused?: ((code: RefusalCode) => void) | undefined;
 }
@@ -137,13 +138,13 @@ export class Clients {
     this.#options.accept({ type: "clientGone", client: client.number });
   }
 
-  /** Adds to a status what the core does not know: the connections and the release. */
+  /** Adds to a status what the core does not know: the connections, the release and the recent problems. */
   completed(message: ServerMessage): ServerMessage {
     if (message.type !== "status") return message;
     const { maxClients, guard } = this.#options;
     const clients = { name: "clients", value: this.#load, limit: maxClients };
     const gauges = [...(message.status.gauges ?? []), clients, ...(this.#options.gauges?.() ?? [])];
-    const status: NodeStatus = { ...message.status, gauges, release: VERSION };
+    const status: NodeStatus = { ...message.status, gauges, release: VERSION, recent: this.#options.recent() };
     return { ...message, status: guard === undefined ? status : { ...status, anonymous: this.#anonymous() } };
   }
 

@@ -59,7 +59,15 @@ test("a status has the newer fields for protocol 2 only", async () => {
   assert.equal(await delivered(1, [{ ...status(1), status: newer }]), [status(1)]);
   const gauges = [...newer.gauges, { name: "clients", value: 1, limit: 10_000 }];
   assert.equal(await delivered(2, [{ ...status(1), status: newer }]), [
-    { ...status(1), status: { ...newer, gauges, release: VERSION } },
+    {
+      ...status(1),
+      status: {
+        ...newer,
+        gauges,
+        release: VERSION,
+        recent: { snapshotPauseMs: 0, restorePauseMs: 0, diverged: false },
+      },
+    },
   ]);
 });
 

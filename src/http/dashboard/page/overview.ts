@@ -106,10 +106,13 @@ function roleOf({ status }: NodeRow): View {
   return badge(status.role === "primary" ? "accent" : "plain", status.role);
 }
 
-function stateOf({ barred, vid, members }: Overview, { id = "", status, trouble, reason }: NodeRow): View {
+function stateOf({ barred, vid, members, slow }: Overview, { id = "", status, trouble, reason }: NodeRow): View {
   if (barred.includes(id)) return badge("plain", "removed");
   if (status === undefined) return badge("bad", trouble, reason);
   if (status.trouble !== "") return badge("bad", "problem", status.trouble);
+  const pace = slow.find((node) => node.id === id);
+  if (pace !== undefined)
+    return badge("warn", "slow", `${pace.ackMs} ms a write; a majority takes ${pace.majorityMs} ms`);
   if (!members.includes(id)) return badge("warn", "joining");
   if (status.vid < vid) return badge("warn", `in view ${status.vid}`);
   if (status.active) return badge("good", "active");
