@@ -1,6 +1,6 @@
-// Writes test/compat/fixture with the released program and its client:
+// Writes the fixture of a release with that release's CLI and client:
 //
-//   node --import tsx test/compat/make-fixture.ts
+//   node --import tsx test/compat/make-fixture.ts VERSION
 //
 // The fixture stands for data that users already have. If it no longer opens, fix the code, not the fixture.
 import { execFileSync } from "node:child_process";
@@ -8,11 +8,11 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } fr
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { freePorts } from "../harness/ports.ts";
-import { root } from "../runtimes.ts";
-import { buildRelease, listOf, serve, serving } from "./release.ts";
+import { buildRelease, listOf, RELEASES, type ReleaseName, serve, serving } from "./release.ts";
 
-const { cli, connect, connectLocks, kv, webSocket } = await buildRelease();
-const fixture = join(root, "test/compat/fixture");
+const release = process.argv[2] as ReleaseName;
+const { cli, connect, connectLocks, kv, webSocket } = await buildRelease(release);
+const { fixture } = RELEASES[release];
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-fixture-"));
 const ids = ["a", "b", "c"];
 const ports = await freePorts(ids.length);
@@ -21,9 +21,12 @@ const cluster = Object.values(urls);
 const nodes = ids.map((id) => serve(cli, id, urls, folder));
 await Promise.all(nodes.map(serving));
 
-const store = await connect({ cluster, machine: kv, transport: webSocket() });
-const clientOf = (owner: string) => connectLocks({ cluster, owner, sessionTtlMs: 600_000, cache: { idleMs: 600_000 } });
+const store = await connect({ cluster, machine: kv, transport: webSocket(), sessionTtlMs: 600_000 });
+const cache = { idleMs: 600_000, ...(release !== "0.1.0" && { minReuses: 0 }) };
+const clientOf = (owner: string) => connectLocks({ cluster, owner, sessionTtlMs: 600_000, cache });
 const [holder, cacher, waiter] = await Promise.all(["holder", "cacher", "waiter"].map(clientOf));
+
+const leases: Record<string, string> = {};
 
 /** Writes one of everything under a prefix. */
 async function write(prefix: string): Promise<void> {
@@ -37,11 +40,38 @@ async function write(prefix: string): Promise<void> {
   waiter!.acquire(`${prefix}/held`).catch(() => {});
   await cacher!.request(`${prefix}/cached`, () => {});
   await holder!.runOnce(`${prefix}/claim`, { ttlMs: 86_400_000 }, () => {});
+  if (release === "0.1.0") return;
+  await store.put({ key: `${prefix}/expiring`, value: "soon", ttlMs: 86_400_000 });
+  await store.put({ key: `${prefix}/ephemeral`, value: "mine", ephemeral: true });
+  await store.put({ key: `${prefix}/fenced`, value: "guarded", fence: 7n });
+  await store.transact({ writes: [{ key: `${prefix}/fenced-and-deleted`, delete: true, fence: 7n }] });
+  await holder!.singleFlight(`${prefix}/flight`, { ttlMs: 86_400_000 }, () => prefix);
+  leases[prefix] = (await post(`locks/${prefix}/leased`, { ttlMs: 600_000 })).lease;
+  await post(
+    "machines/kv/increment",
+    { key: `${prefix}/count` },
+    { "Idempotency-Key": prefix, "Idempotency-TTL-Ms": "3600000" },
+  );
 }
 
+async function post(path: string, body: object, headers: Record<string, string> = {}) {
+  const init = {
+    method: "POST",
+    headers: { "Content-Type": "application/json", ...headers },
+    body: JSON.stringify(body),
+  };
+  const response = await fetch(`http://127.0.0.1:${ports[0]}/v1/${path}`, init);
+  if (!response.ok) throw new Error(await response.text());
+  return response.json();
+}
+
+// From 0.2.0 on, the segments after the first 64 KiB have the padded format.
+if (release !== "0.1.0") for (let n = 0; n < 80; n++) await store.put({ key: "long", value: "x".repeat(1000) });
 await write("snapshot");
 await store.put({ key: "long", value: "long text ".repeat(120) });
-const hasSnapshot = (id: string) => readdirSync(join(folder, id)).some((name) => name.includes("snap"));
+const snapshotsOf = (id: string) => readdirSync(join(folder, id)).filter((name) => /^snapshot-\d+$/.test(name));
+const earlier = new Map(ids.map((id) => [id, snapshotsOf(id)]));
+const hasSnapshot = (id: string) => snapshotsOf(id).some((name) => !earlier.get(id)!.includes(name));
 for (let n = 0; !ids.every(hasSnapshot); n++) await store.put({ key: `filler/${n % 20}`, value: `${n} `.repeat(30) });
 await write("tail");
 
@@ -49,6 +79,7 @@ const { entries } = await store.list({ limit: 1000 });
 const { held, pending } = await holder!.query({ showsKept: true });
 const expected = {
   urls,
+  leases,
   entries: entries.map(({ key, value, version }) => ({
     key,
     value: typeof value === "string" ? value : [...value],
@@ -66,6 +97,6 @@ await Promise.all(nodes.map(({ exited }) => exited));
 // The directory lock names a process and a host, which mean nothing elsewhere.
 const isData = (path: string) => !basename(path).toLowerCase().startsWith("lock");
 for (const id of ids) cpSync(join(folder, id), join(fixture, id), { recursive: true, filter: isData });
-writeFileSync(join(root, "test/compat/expected.json"), `${JSON.stringify(expected, undefined, 2)}\n`);
+writeFileSync(RELEASES[release].expected, `${JSON.stringify(expected, undefined, 2)}\n`);
 rmSync(folder, { recursive: true });
 process.exit();

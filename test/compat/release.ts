@@ -1,5 +1,6 @@
-// Builds the first release from git history, for the tests that check compatibility with it.
+// Builds earlier releases from git history, for the tests that check compatibility with them.
 import { execFileSync } from "node:child_process";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { Child } from "../harness/child.ts";
@@ -7,36 +8,70 @@ import { bundleFolder } from "../harness/program.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
-export const RELEASE = "61a0ed2";
+/** The commit of each release, and the data that it wrote (see make-fixture.ts). */
+export const RELEASES = {
+  "0.1.0": {
+    commit: "61a0ed2",
+    fixture: join(root, "test/compat/fixture"),
+    expected: join(root, "test/compat/expected.json"),
+  },
+  "0.2.0": {
+    commit: "b6cad37",
+    fixture: join(root, "test/compat/fixture-0.2.0"),
+    expected: join(root, "test/compat/expected-0.2.0.json"),
+  },
+} as const;
+
+export type ReleaseName = keyof typeof RELEASES;
+
+export const RELEASE_NAMES = Object.keys(RELEASES) as ReleaseName[];
 
 /** The types are those of today's API, which includes the released one. */
 export interface Release {
   /** The path of its `viewstamp` program. */
   readonly cli: string;
   readonly connect: typeof import("../../mod.ts").connect;
+  readonly defineMachine: typeof import("../../mod.ts").defineMachine;
+  readonly command: typeof import("../../mod.ts").command;
+  readonly startReplica: typeof import("../../mod.ts").startReplica;
+  readonly fileStorage: typeof import("../../src/storage/file.ts").fileStorage;
+  readonly locks: typeof import("../../src/entry/locks.ts").locks;
   readonly connectLocks: typeof import("../../src/entry/locks.ts").connectLocks;
   readonly kv: typeof import("../../src/entry/kv.ts").kv;
   readonly webSocket: typeof import("../../transports/websocket.ts").webSocket;
 }
 
-/** Builds inside the checkout, so that the release finds its dependencies. The build is removed when this process ends. */
-export async function buildRelease(): Promise<Release> {
+/** Extracts inside the checkout, so that the release finds its dependencies. The folder is removed when this process ends. */
+export function extractRelease(name: ReleaseName): string {
+  const { commit } = RELEASES[name];
   const folder = bundleFolder();
   const archive = join(folder, "release.tar");
   try {
-    execFileSync("git", ["archive", "--output", archive, RELEASE], { cwd: root });
+    execFileSync("git", ["archive", "--output", archive, commit], { cwd: root });
   } catch (cause) {
-    throw new Error(`this test needs git and commit ${RELEASE}; in a shallow clone, run git fetch --unshallow`, {
+    throw new Error(`this test needs git and commit ${commit}; in a shallow clone, run git fetch --unshallow`, {
       cause,
     });
   }
   execFileSync("tar", ["-xf", "release.tar"], { cwd: folder });
-  execFileSync(process.execPath, [join(root, "node_modules/tsup/dist/cli-default.js"), "--no-dts"], { cwd: folder });
+  return folder;
+}
+
+/** Builds without type declarations, which take most of the time. */
+export async function buildRelease(name: ReleaseName = "0.1.0"): Promise<Release> {
+  const folder = extractRelease(name);
+  const script = join(folder, "scripts/build.mjs");
+  if (name !== "0.1.0") {
+    writeFileSync(script, readFileSync(script, "utf8").replace("await buildTypes();", ""));
+    symlinkSync(join(root, "node_modules"), join(folder, "node_modules"), "junction");
+  }
+  const build = name === "0.1.0" ? [join(root, "node_modules/tsup/dist/cli-default.js"), "--no-dts"] : [script];
+  execFileSync(process.execPath, build, { cwd: folder });
   const load = (file: string) => import(pathToFileURL(join(folder, "dist", file)).href);
-  const [{ connect }, { connectLocks }, { kv }, { webSocket }] = await Promise.all(
-    ["mod.js", "entry/locks.js", "entry/kv.js", "transports/websocket.js"].map(load),
+  const modules = await Promise.all(
+    ["mod.js", "entry/locks.js", "entry/kv.js", "transports/websocket.js", "storage/file.js"].map(load),
   );
-  return { cli: join(folder, "dist/entry/cli.js"), connect, connectLocks, kv, webSocket };
+  return Object.assign({ cli: join(folder, "dist/entry/cli.js") }, ...modules);
 }
 
 /** Formats addresses for `--cluster`. */

@@ -1,4 +1,4 @@
-// Data directories and a backup file written by the first release open with nothing lost. See make-fixture.ts.
+// Data directories and a backup file written by each earlier release open with nothing lost. See make-fixture.ts.
 import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,15 +10,12 @@ import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { memory } from "../../transports/memory.ts";
-import { root } from "../runtimes.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
-import { listOf } from "./release.ts";
+import { listOf, RELEASE_NAMES, RELEASES, type ReleaseName } from "./release.ts";
 
-const fixture = join(root, "test/compat/fixture");
-const expected = JSON.parse(readFileSync(join(root, "test/compat/expected.json"), "utf8"));
-const ids = Object.keys(expected.urls);
-const cluster: string[] = Object.values(expected.urls);
 let folder: string;
+/** The HTTP handler of the node that started last. */
+let serveHttp: (request: Request) => Response | Promise<Response>;
 
 test.before.each(() => {
   folder = mkdtempSync(join(tmpdir(), "viewstamp-compat-"));
@@ -31,101 +28,130 @@ function inMemory(): Transport {
   const mapped = (url: string) => `memory://port-${new URL(url).port}`;
   return {
     dial: (url, handler) => network.dial(mapped(url), handler),
-    listen: async (url, accept) => {
+    listen: async (url, accept, options) => {
+      serveHttp = options!.fetch!;
       const listener = await network.listen(mapped(url), accept);
       return { url, close: () => listener.close() };
     },
   };
 }
 
-async function withNodes(running: readonly string[], work: (transport: Transport) => Promise<void>): Promise<void> {
-  const transport = inMemory();
-  const options = { cluster: expected.urls, machines: builtInMachines, transport };
-  const replicas = await Promise.all(
-    running.map((id) => startReplica({ ...options, id, storage: fileStorage(join(folder, id)) })),
-  );
-  try {
-    await work(transport);
-  } finally {
-    await Promise.all(replicas.map((replica) => replica.stop()));
-  }
+async function overHttp(method: string, path: string, body?: object, headers = {}) {
+  const request = new Request(`http://127.0.0.1/v1/${path}`, { method, headers, body: JSON.stringify(body) });
+  return (await serveHttp(request)).json();
 }
 
-async function hasEverything(transport: Transport): Promise<void> {
-  const store = await connect({ cluster, transport, machine: kv });
-  const locks = await connectLocks({ cluster, transport, cache: false });
-  try {
-    const { entries } = await store.list({ limit: 1000 });
-    assert.equal(
-      entries.map(({ key, value, version }) => ({
-        key,
-        value: typeof value === "string" ? value : [...value],
-        version,
-      })),
-      expected.entries,
+function testFixtureOf(release: ReleaseName): void {
+  const { fixture } = RELEASES[release];
+  const expected = JSON.parse(readFileSync(RELEASES[release].expected, "utf8"));
+  const ids = Object.keys(expected.urls);
+  const cluster: string[] = Object.values(expected.urls);
+
+  async function withNodes(running: readonly string[], work: (transport: Transport) => Promise<void>): Promise<void> {
+    const transport = inMemory();
+    const options = { cluster: expected.urls, machines: builtInMachines, transport };
+    const replicas = await Promise.all(
+      running.map((id) => startReplica({ ...options, id, storage: fileStorage(join(folder, id)) })),
     );
-    const { held, pending } = await locks.query({ showsKept: true });
-    assert.equal(
-      held.map(({ name, mode, owner, clientId, token }) => ({ name, mode, owner, clientId, token: String(token) })),
-      expected.held,
-    );
-    assert.equal(
-      pending.map(({ name, mode, owner, clientId }) => ({ name, mode, owner, clientId })),
-      expected.pending,
-    );
-    for (const prefix of ["snapshot", "tail"]) {
-      assert.equal(await locks.runOnce(`${prefix}/claim`, { ttlMs: 1000 }, () => {}), { ran: false });
-      assert.is(await locks.request(`${prefix}/held`, { ifAvailable: true }, (lock) => lock), null);
+    try {
+      await work(transport);
+    } finally {
+      await Promise.all(replicas.map((replica) => replica.stop()));
     }
-    const token = await locks.request("new", (lock) => lock.token);
-    for (const old of expected.held) assert.ok(token > BigInt(old.token), `token ${token} follows ${old.token}`);
-  } finally {
-    await Promise.all([store.close(), locks.close()]);
   }
-}
 
-test("the fixture has held, shared and cached locks and waiters, before and after its snapshot", () => {
-  const names = (list: { name: string }[]) => [...new Set(list.map(({ name }) => name))].sort();
-  const under = (...kinds: string[]) =>
-    ["snapshot", "tail"].flatMap((prefix) => kinds.map((kind) => `${prefix}/${kind}`));
-  assert.equal(names(expected.held), under("cached", "held", "shared"));
-  assert.equal(names(expected.pending), under("held"));
-});
-
-test("every data directory passes log verify", async () => {
-  cpSync(fixture, folder, { recursive: true });
-  for (const id of ids) {
-    const { code, out, err } = await viewstamp("log", "verify", join(folder, id));
-    assert.is(code, 0, out + err);
+  async function hasEverything(transport: Transport): Promise<void> {
+    const store = await connect({ cluster, transport, machine: kv });
+    const locks = await connectLocks({ cluster, transport, cache: false });
+    try {
+      const { entries } = await store.list({ limit: 1000 });
+      assert.equal(
+        entries.map(({ key, value, version }) => ({
+          key,
+          value: typeof value === "string" ? value : [...value],
+          version,
+        })),
+        expected.entries,
+      );
+      const { held, pending } = await locks.query({ showsKept: true });
+      assert.equal(
+        held.map(({ name, mode, owner, clientId, token }) => ({ name, mode, owner, clientId, token: String(token) })),
+        expected.held,
+      );
+      assert.equal(
+        pending.map(({ name, mode, owner, clientId }) => ({ name, mode, owner, clientId })),
+        expected.pending,
+      );
+      for (const prefix of ["snapshot", "tail"]) {
+        assert.equal(await locks.runOnce(`${prefix}/claim`, { ttlMs: 1000 }, () => {}), { ran: false });
+        assert.is(await locks.request(`${prefix}/held`, { ifAvailable: true }, (lock) => lock), null);
+        if (release === "0.1.0") continue;
+        assert.ok((await store.getWithTtl(`${prefix}/expiring`))!.expiresInMs! > 86_000_000);
+        for (const key of [`${prefix}/fenced`, `${prefix}/fenced-and-deleted`])
+          assert.is(await store.put({ key, value: "stale", fence: 6n }).catch(({ code }) => code), "Fenced");
+        assert.is(await locks.singleFlight(`${prefix}/flight`, { ttlMs: 0 }, () => "computed again"), prefix);
+        const renewed = await overHttp("PUT", `leases/${expected.leases[prefix]}`);
+        assert.is(renewed.token, expected.held.find(({ name }) => name === `${prefix}/leased`).token);
+        const again = await overHttp(
+          "POST",
+          "machines/kv/increment",
+          { key: `${prefix}/count` },
+          { "Idempotency-Key": prefix },
+        );
+        assert.is(again.value, 1, "the stored answer");
+      }
+      const token = await locks.request("new", (lock) => lock.token);
+      for (const old of expected.held) assert.ok(token > BigInt(old.token), `token ${token} follows ${old.token}`);
+    } finally {
+      await Promise.all([store.close(), locks.close()]);
+    }
   }
-});
 
-// Two of three nodes form a view only if both kept their data, so a directory that was discarded cannot go unnoticed.
-for (const running of [
-  ["a", "b"],
-  ["b", "c"],
-]) {
-  test(`the directories of ${running.join(" and ")} open whole, and again after the current code has written to them`, async () => {
+  test(`${release}: the fixture has held, shared and cached locks and waiters, before and after its snapshot`, () => {
+    const names = (list: { name: string }[]) => [...new Set(list.map(({ name }) => name))].sort();
+    const under = (...kinds: string[]) =>
+      ["snapshot", "tail"].flatMap((prefix) => kinds.map((kind) => `${prefix}/${kind}`));
+    assert.equal(names(expected.held), under("cached", "held", ...(release === "0.1.0" ? [] : ["leased"]), "shared"));
+    assert.equal(names(expected.pending), under("held"));
+  });
+
+  test(`${release}: every data directory passes log verify`, async () => {
     cpSync(fixture, folder, { recursive: true });
-    await withNodes(running, hasEverything);
-    await withNodes(running, hasEverything);
+    for (const id of ids) {
+      const { code, out, err } = await viewstamp("log", "verify", join(folder, id));
+      assert.is(code, 0, out + err);
+    }
+  });
+
+  // Two of three nodes form a view only if both kept their data, so a directory that was discarded cannot go unnoticed.
+  for (const running of [
+    ["a", "b"],
+    ["b", "c"],
+  ]) {
+    test(`${release}: the directories of ${running.join(" and ")} open whole, and again after the current code has written to them`, async () => {
+      cpSync(fixture, folder, { recursive: true });
+      await withNodes(running, hasEverything);
+      await withNodes(running, hasEverything);
+    });
+  }
+
+  test(`${release}: the backup file restores whole`, async () => {
+    const data = listOf(Object.fromEntries(ids.map((id) => [id, join(folder, id)])));
+    const file = join(fixture, "state.backup");
+    const { code, err } = await viewstamp(
+      "snapshot",
+      "restore",
+      file,
+      "--cluster",
+      listOf(expected.urls),
+      "--data",
+      data,
+    );
+    assert.is(code, 0, err);
+    await withNodes(ids, hasEverything);
   });
 }
 
-test("the backup file restores whole", async () => {
-  const data = listOf(Object.fromEntries(ids.map((id) => [id, join(folder, id)])));
-  const file = join(fixture, "state.backup");
-  const { code, err } = await viewstamp(
-    "snapshot",
-    "restore",
-    file,
-    "--cluster",
-    listOf(expected.urls),
-    "--data",
-    data,
-  );
-  assert.is(code, 0, err);
-  await withNodes(ids, hasEverything);
-});
+for (const release of RELEASE_NAMES) testFixtureOf(release);
 
 test.run();
