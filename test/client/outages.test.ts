@@ -6,7 +6,9 @@ import { connect } from "../../src/entry/client.ts";
 import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks } from "../../src/entry/locks.ts";
-import { World, watch } from "./world.ts";
+import { webSocket } from "../../transports/websocket.ts";
+import { authority } from "../transports/certificates.ts";
+import { cluster, World, watch } from "./world.ts";
 
 function nodeThatIsDown() {
   const world = new World();
@@ -69,6 +71,45 @@ test("a short outage is not reported, a long one is, and nothing is after close"
   void core.close();
   await world.pass(5000);
   assert.equal([reports.length, world.timers], [2, 0]);
+});
+
+test("a first connection fails at once if no node has a trusted certificate", async () => {
+  const { world, a, b, c } = cluster();
+  for (const node of [a, b, c]) node.untrusted = true;
+  const refused = watch(world.client().connected());
+  await world.pass(50);
+  assert.equal(
+    [refused.code, refused.error?.message],
+    ["InvalidOptions", "memory://c: the TLS certificate is not trusted"],
+  );
+  c.untrusted = false;
+  const accepted = watch(world.client().connected());
+  await world.pass(50);
+  assert.is(accepted.state, "resolved");
+});
+
+test("a client that has been connected waits out an untrusted certificate", async () => {
+  const world = new World();
+  const node = world.node("a");
+  const core = world.client();
+  await world.settle();
+  node.untrusted = true;
+  node.end.close();
+  const call = watch(core.ask("m", "get", 1));
+  await world.pass(5000);
+  assert.match(core.trouble?.message, /certificate is not trusted/);
+  node.untrusted = false;
+  await world.pass(2000);
+  assert.is(call.value, 1);
+});
+
+test("connectLocks names an untrusted certificate, and how to trust it", async () => {
+  const server = webSocket({ tls: authority().issue() });
+  const listener = await server.listen("wss://127.0.0.1:0", () => assert.unreachable("no client gets this far"));
+  const error = await connectLocks({ cluster: listener.url }).catch((error) => error);
+  await listener.close();
+  assert.is(error.code, "InvalidOptions");
+  assert.match(error.message, /certificate is not trusted.*--tls-ca/);
 });
 
 test("lazy and onTrouble are checked", async () => {

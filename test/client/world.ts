@@ -133,6 +133,8 @@ export class Node {
   readonly #world: World;
   /** Refuses connections. */
   down = false;
+  /** Its certificate is rejected. */
+  untrusted = false;
   /** Takes connections and says nothing. */
   mute = false;
   /** How far away it is: its welcome takes so long. */
@@ -281,6 +283,10 @@ class ClientEnd implements Connection {
     world.later(() => {
       if (this.#over) return;
       const node = world.nodes.get(url);
+      if (node?.untrusted) {
+        this.#over = true;
+        return handler.closed({ refused: false, untrusted: true, reason: "the TLS certificate is not trusted" });
+      }
       this.#node = node?.dialed(this);
       if (this.#node === undefined) this.#end(true, "connection refused");
       else handler.opened();

@@ -16,7 +16,7 @@ import { ioTimer } from "./io-timer.ts";
 /** Why a link came to its end. `rejection`: the node refuses this client for good. */
 export interface LinkEnd {
   /** `full`: it has so many clients that it takes no more. */
-  readonly kind: "refused" | "closed" | "silent" | "rejected" | "garbled" | "full";
+  readonly kind: "refused" | "untrusted" | "closed" | "silent" | "rejected" | "garbled" | "full";
   readonly reason: string;
   readonly rejection: ViewstampError | undefined;
 }
@@ -142,7 +142,8 @@ export class ClientLink implements ConnectionHandler {
   }
 
   closed(closed: Closed): void {
-    this.#end({ kind: closed.refused ? "refused" : "closed", reason: closed.reason, rejection: undefined });
+    const kind = closed.untrusted === true ? "untrusted" : closed.refused ? "refused" : "closed";
+    this.#end({ kind, reason: closed.reason, rejection: undefined });
   }
 
   /** The transport ends a dial that takes too long itself, and allows more time for a DNS look-up than this deadline does. */

@@ -365,7 +365,7 @@ export class PrimaryFinder implements LinkOwner {
     const isUnauthorized = end.rejection?.code === "Unauthorized";
     if (isUnauthorized && authentication.replaceRejected(link)) return this.#search();
     const isPrimary = this.#avoidIfPrimary(link.url);
-    addresses.failed(link.url, end.reason, end.rejection);
+    addresses.failed(link.url, end.reason, end.rejection ?? this.#certificateError(link, end));
     if (link === this.link) {
       timer.failedDials = 0;
       this.#history = { ...this.#history, lostUrl: link.url };
@@ -383,6 +383,15 @@ export class PrimaryFinder implements LinkOwner {
     if (isFull) timer.set(timer.fullMs());
     else if (rejection === undefined) this.#search();
     else this.#refusedEverywhere(rejection);
+  }
+
+  /**
+   * An untrusted certificate is a configuration error, unless a node has accepted this client before. Then it is treated as
+   * an outage, so that waiting calls survive a bad renewal.
+   */
+  #certificateError({ url }: ClientLink, { kind, reason }: LinkEnd): ViewstampError | undefined {
+    if (kind !== "untrusted" || this.hasConnected) return undefined;
+    return new ViewstampError("InvalidOptions", `${url}: ${reason}`, { data: { url } });
   }
 
   #refusedEverywhere(error: ViewstampError): void {
