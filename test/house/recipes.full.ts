@@ -1,0 +1,123 @@
+// Runs the manual's client recipes, as printed, through an outage. Only their addresses and imports are rewritten.
+//
+// Each recipe runs twice at once: against a node that starts late, and against one that stops under it. The outage lasts 95 s,
+// because the run-once recipe makes its first call after 60 s and that call fails 30 s later. The whole run takes two minutes.
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { pathToFileURL } from "node:url";
+import { format } from "node:util";
+import * as assert from "uvu/assert";
+import { startReplica } from "../../mod.ts";
+import { locks } from "../../src/entry/locks.ts";
+import { fileStorage } from "../../src/storage/file.ts";
+import { freePorts } from "../harness/ports.ts";
+import { root } from "../runtimes.ts";
+import { samplesIn } from "./samples.ts";
+import { readFile } from "./source.ts";
+
+const OUTAGE_MS = 95_000;
+const PAGES = ["locks", "lock-cache", "elections", "run-once", "single-flight", "migrating", "state-machines"];
+/** What each long-lived recipe must print once the cluster is back. The others must run to their end. */
+const AFTER_OUTAGE = {
+  'elect("scheduler")': /leading[\s\S]*scheduler on host 5|scheduler on host 5[\s\S]*leading/,
+  runOnce: /sent/,
+  "client.borrow": /the ticket is yours/,
+};
+
+const folder = mkdtempSync(join(tmpdir(), "viewstamp-recipes-"));
+const entries = JSON.parse(readFile("deno.json")).exports;
+const recipes = ["getting-started", ...PAGES.map((page) => `guides/${page}`)]
+  .flatMap((page) => samplesIn(`docs/${page}.md`, readFile(`docs/${page}.md`)))
+  .filter(({ code }) => /await connect(Locks)?\(/.test(code));
+const urls = (await freePorts(5)).map((port) => `ws://127.0.0.1:${port}`);
+const runs = [];
+const crashes = [];
+process.on("unhandledRejection", (error) => crashes.push(error));
+process.chdir(folder);
+
+async function load(code, scope = {}) {
+  const resolve = (name) =>
+    name.startsWith("viewstamp")
+      ? pathToFileURL(join(root, entries[name.replace("viewstamp", ".")]))
+      : import.meta.resolve(name);
+  const key = `recipe${crypto.randomUUID().slice(0, 8)}`;
+  globalThis[key] = scope;
+  const body = code.replace(/^declare .*$/gm, "").replace(/from "(.*)";/g, (_, name) => `from "${resolve(name)}";`);
+  writeFileSync(join(folder, `${key}.mts`), `const { ${Object.keys(scope)} } = globalThis.${key};\n${body}`);
+  return await import(pathToFileURL(join(folder, `${key}.mts`)).href);
+}
+
+/** Starts a recipe, with stand-ins for the application's own functions. */
+function start({ place, code }, label, addressOf, argument = "") {
+  const run = { name: `${place} (${label})`, code, lines: [], hasEnded: false };
+  const log = (...values) => void run.lines.push(format(...values));
+  const scope = {
+    console: { log, warn: log, error: log },
+    process: { argv: ["", "", argument], once: () => {}, exit: () => crashes.push(`${run.name} exited`) },
+    fetch: async () => {},
+    sendReminders: async () => {},
+    refresh: () => sleep(5000, { accessToken: "token" }),
+    schedule: ({ signal }) => {
+      log("leading");
+      return sleep(3600_000, undefined, { signal });
+    },
+  };
+  load(code.replace(/"ws:\/\/[^"]*"/g, addressOf), scope).then(
+    () => (run.hasEnded = true),
+    (error) => crashes.push(`${run.name}: ${error.stack}`),
+  );
+  runs.push(run);
+  return run;
+}
+
+async function until(what, isDone) {
+  for (const end = performance.now() + 60_000; !isDone() && crashes.length === 0; await sleep(20))
+    assert.ok(performance.now() < end, `still waiting for ${what()}`);
+  assert.equal(crashes, []);
+}
+
+const stock = recipes.find(({ code }) => code.includes("startReplica"));
+const deskCode = recipes.find(({ code }) => code.includes("const desk")).code;
+const { desk } = await load(`${deskCode.slice(0, deskCode.indexOf("const client"))}export { desk };`);
+const startNode = (url, data) =>
+  startReplica({ id: "a", cluster: { a: url }, machines: [locks, desk], storage: fileStorage(data) });
+const startClients = (url, label) =>
+  recipes.filter((recipe) => recipe !== stock).map((recipe) => start(recipe, label, () => `"${url}"`));
+const startStock = (id) => start(stock, `node ${id}`, (address) => `"${urls[Number(address.at(-2)) + 1]}"`, id);
+const expectedOf = ({ code }) => Object.entries(AFTER_OUTAGE).find(([text]) => code.includes(text))?.[1];
+
+try {
+  assert.is(recipes.filter(expectedOf).length, Object.keys(AFTER_OUTAGE).length);
+  const node = await startNode(urls[1], "interrupted");
+  const interrupted = startClients(urls[1], "interrupted");
+  const isHolding = (text) => interrupted.some(({ lines }) => lines.some((line) => line.includes(text)));
+  await until(
+    () => "the first grants",
+    () => ["leading", "the ticket is", "holding the lock"].every(isHolding),
+  );
+  await node.stop();
+  startClients(urls[0], "started early");
+  startStock("a");
+
+  await sleep(OUTAGE_MS);
+  assert.equal(crashes, []);
+  for (const run of runs) run.lines.length = 0;
+  await Promise.all([startNode(urls[0], "late"), startNode(urls[1], "interrupted")]);
+  startStock("b");
+  startStock("c");
+  const unfinished = () => runs.filter((run) => !(expectedOf(run)?.test(run.lines.join("\n")) ?? run.hasEnded));
+  await until(
+    () => format(unfinished().map(({ name, lines }) => [name, lines])),
+    () => unfinished().length === 0,
+  );
+  console.log(`${recipes.length} recipes survived ${OUTAGE_MS / 1000} s without a cluster`);
+} catch (error) {
+  console.error(error, crashes);
+  process.exitCode = 1;
+} finally {
+  rmSync(folder, { recursive: true, force: true });
+  // The recipes never close their clients and nodes.
+  process.exit();
+}
