@@ -24,6 +24,10 @@ function statusFamilies(status: NodeStatus): Family[] {
   const { id, clusterId, runtime, release = "", lag = [], anonymous = [], slow = [] } = status;
   const roles = ROLES.map((role) => ({ labels: { role }, value: Number(role === status.role) }));
   const lags = lag.map((one) => ({ labels: { backup: one.id }, value: one.entries }));
+  const slowAcks = [...new Set([...lag, ...slow].map((one) => one.id))].map((node) => ({
+    labels: { node },
+    value: (slow.find((one) => one.id === node)?.ackMs ?? 0) / 1000,
+  }));
   const versions = status.machines.map(({ name, version }) => ({ labels: { machine: name }, value: version }));
   return [
     gauge("node_info", "The identity of this node.", [
@@ -41,8 +45,8 @@ function statusFamilies(status: NodeStatus): Family[] {
     gauge("slow_nodes", "On the primary: the nodes that are too slow to be members.", slow.length),
     gauge(
       "slow_node_ack_seconds",
-      "On the primary: how long a slow node takes to make a write durable.",
-      slow.map((one) => ({ labels: { node: one.id }, value: one.ackMs / 1000 })),
+      "On the primary: how long a slow node takes to make a write durable; 0 for others.",
+      slowAcks,
     ),
     gauge("machine_version", "The running version of each state machine.", versions),
     gauge("anonymous_sources", "The peers and client addresses connected without proof.", anonymous.length),
