@@ -3,7 +3,7 @@
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";
-import { type Referenced, real, systemClock } from "./clock.ts";
+import { real, systemClock } from "./clock.ts";
 
 const immediate = real("setImmediate");
 
@@ -25,19 +25,30 @@ function chooseScheduler(): Scheduler {
   return (callback) => systemClock.setTimer(0, callback);
 }
 
-/** One message per callback, so that the promises of one callback settle before the next runs, as with `setImmediate`. */
+/**
+ * One message per callback, so that the promises of one callback settle before the next runs, as with `setImmediate`. An idle
+ * channel is closed, because on Deno an open port keeps the process alive even after `unref`.
+ */
 function overChannel(): Scheduler {
-  const { port1, port2 } = new MessageChannel();
-  const receiver = port1 as Referenced;
   const waiting: (() => void)[] = [];
-  port1.onmessage = () => {
-    const callback = waiting.shift();
-    if (waiting.length === 0) receiver.unref?.();
-    callback?.();
+  let channel: InstanceType<typeof MessageChannel> | undefined;
+  const runNext = (): void => {
+    try {
+      waiting.shift()?.();
+    } finally {
+      if (waiting.length === 0) {
+        channel?.port1.close();
+        channel = undefined;
+      }
+    }
   };
   return (callback) => {
-    if (waiting.push(callback) === 1) receiver.ref?.();
-    port2.postMessage(undefined);
+    if (channel === undefined) {
+      channel = new MessageChannel();
+      channel.port1.onmessage = runNext;
+    }
+    waiting.push(callback);
+    channel.port2.postMessage(undefined);
   };
 }
 

@@ -13,7 +13,7 @@ import type { Fact } from "../harness/control.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
-import { cleanUp, fileWith, folder, saysOnly, serve, start, viewstamp } from "./support.ts";
+import { cleanUp, folder, saysOnly, serve, start, viewstamp } from "./support.ts";
 
 interface Listed {
   readonly locks: readonly {
@@ -181,15 +181,7 @@ program("draws the ages anew at a terminal, also if nobody comes or goes", async
 
 program("gives up after --timeout-ms, also when a client that caches locks does not answer", async () => {
   const [url] = await serve("--memory");
-  const lines = [
-    `import { connectLocks } from ${JSON.stringify(join(root, "src/entry/locks.ts"))};`,
-    `const locks = await connectLocks({ cluster: "${url}", sessionTtlMs: 60_000 });`,
-    `const isCached = async () => (await locks.query({ showsKept: true })).held[0]?.isKept;`,
-    `for (let lock = await locks.acquire("door"); !(await isCached()); lock = await locks.acquire("door"))`,
-    "  await lock.release();",
-    `console.log('{"event":"held"}');`,
-  ];
-  const holder = new Child("holder", thisRuntime(), fileWith("caches.mts", lines.join("\n")));
+  const holder = new Child("holder", thisRuntime(), join(root, "test/cli/caching-holder.ts"), [url]);
   await within(
     PROCESS_START_MS,
     "it holds the lock",

@@ -46,7 +46,8 @@ test("watch prints a snapshot and each change, as lines or as JSON, until it is 
   ];
   assert.equal(JSON.parse(await json.line()), { type: "changes", version, changes });
 
-  plain.child.kill("SIGINT");
+  // After `ChildProcess.kill`, Deno reports the signal as the cause of the exit even if the child handled it.
+  process.kill(plain.child.pid!, "SIGINT");
   assert.equal(await within(PROCESS_START_MS, "watch ends", once(plain.child, "exit")), [0, null]);
 });
 
