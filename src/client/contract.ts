@@ -11,7 +11,7 @@ import type { SessionId } from "../protocol/session.ts";
 export interface CallOptions {
   /** Aborts the wait. The call rejects with the signal's reason, but a command may still take effect. */
   readonly signal?: AbortSignal;
-  /** The call rejects with `Timeout` after this many milliseconds. Default: the client's `timeoutMs`. */
+  /** The call rejects with `Timeout` after this many milliseconds, or never for `Infinity`. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
 }
 

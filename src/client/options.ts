@@ -170,7 +170,12 @@ function checkOptions(options: CallOptions, known: readonly string[]): void {
   const { timeoutMs, signal } = options;
   if (timeoutMs !== undefined) {
     const isValid = typeof timeoutMs === "number" && timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS;
-    checkOption(isValid, "timeoutMs", TIMEOUT_RANGE, timeoutMs);
+    checkOption(
+      isValid || timeoutMs === Number.POSITIVE_INFINITY,
+      "timeoutMs",
+      `${TIMEOUT_RANGE}, or Infinity`,
+      timeoutMs,
+    );
   }
   if (signal !== undefined) checkSignal(signal);
 }
