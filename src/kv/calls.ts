@@ -109,6 +109,11 @@ export interface KvScan {
   readonly prefix: string;
   /** The `next` of the previous page. */
   readonly after?: string | undefined;
+  /**
+   * The `version` of the previous page, or 0 for a first page. If the node has pinned that version, the page has it too.
+   * Otherwise the page has the current version, which the node pins for the following pages.
+   */
+  readonly at?: number | undefined;
 }
 
 /** A page of `scan`. */

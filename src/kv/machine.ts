@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import { command, defineMachine, query } from "../machine/define.ts";
-import type { CommandContext, Machine, Touched, VersionedInput } from "../machine/definition.ts";
+import type { CommandContext, Machine, QueryContext, Touched, VersionedInput } from "../machine/definition.ts";
 import { withShortcut } from "../machine/input.ts";
 import { encodeValue } from "../protocol/codec/values.ts";
 import { VersionedMap } from "../util/versioned-map.ts";
@@ -21,9 +21,11 @@ import type {
   KvPut,
   KvQueries,
   KvScan,
+  KvScanned,
   KvTransacted,
   KvTransaction,
 } from "./calls.ts";
+import { type KvClientParts, methodsOf } from "./client/methods.ts";
 import { listSchema, MAX_PAGE_ENTRIES, pageOf } from "./pages.ts";
 import { readableEntries } from "./ranges.ts";
 import { errorOf, refusal } from "./refusals.ts";
@@ -41,21 +43,21 @@ import {
   versionSchema as version,
   versionOf,
 } from "./values.ts";
-import { type KvClientParts, methodsOf } from "./watch.ts";
 
 export type * from "./calls.ts";
+export type { KvClientParts, KvMethods } from "./client/methods.ts";
+export type { KvMirror, KvMirrorOptions } from "./client/mirror.ts";
+export type { KvRegisterOptions, KvRegistration } from "./client/register.ts";
+export type {
+  KvChangesBatch,
+  KvSnapshotBatch,
+  KvWatchBatch,
+  KvWatchOptions,
+} from "./client/watch.ts";
 export type { KvChange, KvChanges } from "./history.ts";
 export type { KvList, KvPage, KvWanted } from "./pages.ts";
 export type { KvEntry, KvKept, KvLongText, KvPack, KvState, KvValue, KvVersioned } from "./values.ts";
 export { MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "./values.ts";
-export type {
-  KvChangesBatch,
-  KvClientParts,
-  KvMethods,
-  KvSnapshotBatch,
-  KvWatchBatch,
-  KvWatchOptions,
-} from "./watch.ts";
 
 /** The maximum number of checks or writes in a transaction, and of keys in `getMany`. */
 const MAX_BATCH = 1000;
@@ -93,7 +95,11 @@ const incrementSchema: v.GenericSchema<KvIncrement> = v.strictObject({
   ttlMs,
 });
 const keysSchema: v.GenericSchema<readonly string[]> = v.pipe(v.array(key), v.maxLength(MAX_BATCH));
-const scanSchema: v.GenericSchema<KvScan> = v.strictObject({ prefix: key, after: v.optional(key) });
+const scanSchema: v.GenericSchema<KvScan> = v.strictObject({
+  prefix: key,
+  after: v.optional(key),
+  at: v.optional(version),
+});
 const changesSchema: v.GenericSchema<KvChangesAfter> = v.strictObject({
   prefix: key,
   after: version,
@@ -178,14 +184,9 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
       { names: () => [] },
     ),
     // For a watcher a key expires with its delete, so `scan` shows every key whose delete is still to come.
-    scan: query(
-      scanSchema,
-      (state, { prefix, after }) => ({
-        version: storeOf(state).version,
-        ...pageOf(readableEntries(state, prefix, after), MAX_PAGE_ENTRIES),
-      }),
-      { names: ({ prefix }) => [{ prefix }] },
-    ),
+    scan: query(scanSchema, (state, wanted, ctx) => scan(storeOf(state), wanted, ctx), {
+      names: ({ prefix }) => [{ prefix }],
+    }),
     changes: query(
       changesSchema,
       (state, { prefix, after, skip = 0, steady }) => {
@@ -283,6 +284,15 @@ function deleteUnder(map: VersionedMap<string, unknown>, prefix: string, remove:
   let deleted = 0;
   for (const key of keys.slice(0, MAX_DELETES)) if (remove(key)) deleted++;
   return { deleted, more: keys.length > MAX_DELETES };
+}
+
+/** Reads `ctx.now` only for a pin, because a live query that reads it runs again at intervals. */
+function scan({ entries, pins, version }: Store, { prefix, after, at }: KvScan, ctx: QueryContext): KvScanned {
+  const pinned = at === undefined ? undefined : pins.entries(prefix, after, at, ctx.now);
+  if (pinned !== undefined) return { version: at!, ...pageOf(pinned, MAX_PAGE_ENTRIES) };
+  const page = pageOf(readableEntries(entries, prefix, after), MAX_PAGE_ENTRIES);
+  if (at !== undefined && page.next !== undefined && version > 0) pins.pin(prefix, version, ctx.now);
+  return { version, ...page };
 }
 
 function get(store: Store, key: string, now: number): KvVersioned | undefined {

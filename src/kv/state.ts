@@ -7,6 +7,7 @@ import type { StepContext } from "../machine/definition.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { VersionedMap } from "../util/versioned-map.ts";
 import { History } from "./history.ts";
+import { PinnedScans } from "./pinned-scans.ts";
 import { type KvKept, type KvState, type KvValue, packed } from "./values.ts";
 
 /** What a key has besides its value. Snapshots share these objects, so they are replaced and never changed. */
@@ -41,6 +42,7 @@ export class Store {
   /** The log index of the last change. It is 0 between the migration from version 1 and the next tick or change. */
   version = 0;
   history: History = new History(0);
+  readonly pins: PinnedScans;
   /** Indexes over `attributes`. */
   readonly #byExpiry = new VersionedMap<Pair<number>, undefined>(byPair);
   readonly #bySession = new VersionedMap<Pair<SessionId>, undefined>(byPair);
@@ -49,6 +51,7 @@ export class Store {
 
   constructor(entries: KvState) {
     this.entries = entries;
+    this.pins = new PinnedScans(entries);
   }
 
   /** The entry of a key, unless it has expired. */
@@ -75,6 +78,7 @@ export class Store {
       this.setAttributes(key, { expiresAt: wanted?.expiresAt, session: wanted?.session, fence });
     }
     const written = packed(value, step.viewstamp.seqno);
+    this.pins.beforeChange(key, step.now);
     this.entries.set(key, written);
     this.version = written.version;
     this.history.add(key, written, this.version);
@@ -88,6 +92,7 @@ export class Store {
     const wasExpired = this.#isOver(attributes, step.now);
     const fence = token ?? attributes?.fence;
     if (fence !== undefined) this.deletedFences.set(key, fence);
+    this.pins.beforeChange(key, step.now);
     if (!this.entries.delete(key)) return false;
     if (attributes !== undefined) this.setAttributes(key, undefined);
     this.version = step.viewstamp.seqno;

@@ -52,6 +52,8 @@ export type ErrorCode =
   | "FlightFailed"
   /** The resource has seen a greater fencing token, so the writer no longer holds the lock. */
   | "Fenced"
+  /** A mirror cannot prove that its copy is fresher than `maxStaleMs`. */
+  | "Stale"
   /** A limit on outstanding work has been reached. */
   | "Overloaded"
   /** The state has reached its quota, and the command could make it larger. */

@@ -2,13 +2,17 @@ import ts from "typescript";
 import { importsOf, lineOf, type Source, walk } from "./source.ts";
 
 /** Deterministic code. */
-const core = [/^src\/(util|protocol|paxos|config|rsm|machine|gateway|kv)\//, /^src\/(locks|jobs)\/machine\//];
+const core = [
+  /^src\/(util|protocol|paxos|config|rsm|machine|gateway)\//,
+  /^src\/kv\/(?!client\/)/,
+  /^src\/(locks|jobs)\/machine\//,
+];
 
 /** Code that may wait and read clocks. A path in neither list is an error, so that no new folder escapes the check. */
 const outsideCore = [
   /^mod\.ts$/,
   /^transports\//,
-  /^src\/kv\/watch\.ts$/,
+  /^src\/kv\/client\//,
   /^src\/(adapters|auth|cli|client|edge|entry|http|offline|replica|simulator|storage)\//,
   /^src\/jobs\/client\//,
   /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,

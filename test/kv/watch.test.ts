@@ -3,8 +3,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startCluster } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
+import { watch } from "../../src/kv/client/watch.ts";
 import { MAX_HISTORY_BYTES } from "../../src/kv/history.ts";
-import { watch } from "../../src/kv/watch.ts";
 import { decodeServerFrame } from "../../src/protocol/codec/wire.ts";
 import { within } from "../harness/within.ts";
 
@@ -252,6 +252,16 @@ test("an abort, a return and closing the client each end a waiting watch quietly
   assert.equal(await Promise.all(waiting), [undefined, undefined, undefined]);
   await subscribed(cluster, other, 0);
   assert.is(await next(other.watch({ signal: abort.signal })), undefined);
+});
+
+test("a signal in the second argument ends the watch", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const controller = new AbortController();
+  const watcher = (await cluster.connect()).watch({}, { signal: controller.signal });
+  await next(watcher);
+  const waiting = watcher.next();
+  controller.abort();
+  assert.is((await within(20_000, "the watch ends", waiting)).done, true);
 });
 
 test("bad options are refused at once", async () => {

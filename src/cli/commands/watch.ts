@@ -3,8 +3,8 @@
  * @module
  */
 import { connect } from "../../entry/client.ts";
+import type { KvWatchBatch } from "../../kv/client/watch.ts";
 import { type KvChange, type KvValue, kv } from "../../kv/machine.ts";
-import type { KvWatchBatch } from "../../kv/watch.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";

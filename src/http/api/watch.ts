@@ -4,7 +4,7 @@
  */
 import type { ClientCore } from "../../client/contract.ts";
 import { toJson } from "../../client/http/json.ts";
-import { type KvWatchBatch, watch } from "../../kv/watch.ts";
+import { type KvWatchBatch, watch } from "../../kv/client/watch.ts";
 import { errorBody } from "../errors.ts";
 import type { ApiCaller } from "./caller.ts";
 import { checkKeyLength, kvCall } from "./keys.ts";

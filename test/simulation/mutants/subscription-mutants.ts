@@ -4,7 +4,8 @@
  */
 import type { Mutant } from "./mutant.ts";
 
-const WATCH = "src/kv/watch.ts";
+const WATCH = "src/kv/client/watch.ts";
+const MIRROR = "src/kv/client/mirror.ts";
 const SUBSCRIPTIONS = "src/rsm/reads/subscriptions.ts";
 const STALENESS = "src/rsm/reads/staleness.ts";
 const SERVING = "src/rsm/primary/serving.ts";
@@ -66,6 +67,20 @@ export const SUBSCRIPTION_MUTANTS: readonly Mutant[] = [
     [20, 23],
     "src/client/engine.ts",
     "this.#subscriptions.resendAll();",
+    "",
+  ),
+  mutant(
+    "a mirror counts its age from the answer to a probe",
+    [31],
+    MIRROR,
+    "Math.max(this.#confirmedAt, sentAt)",
+    "this.#core.environment.now()",
+  ),
+  mutant(
+    "a mirror takes a probe for proof before the copy has caught up",
+    [31],
+    MIRROR,
+    "if (this.#position < index) await this.#reach(index, options.signal);",
     "",
   ),
 ];

@@ -11,7 +11,7 @@ import { expiry } from "./expiry.ts";
 import { LockModel } from "./lock-model.ts";
 import { oneResult } from "./one-result.ts";
 import { servedResults } from "./served-results.ts";
-import { subscriptionRules } from "./subscriptions.ts";
+import { freshMirrors, subscriptionRules } from "./subscriptions.ts";
 import { tokens } from "./tokens.ts";
 import { wakeUps } from "./wake-ups.ts";
 
@@ -25,6 +25,7 @@ export function allRules(model: LockModel = new LockModel(), clients?: ObservedC
     oneResult,
     servedResults,
     ...subscriptionRules,
+    freshMirrors,
   ];
   const general = RULES.filter(({ number }) => !own.some((rule) => rule.number === number));
   return [...general, ...own].sort((a, b) => a.number - b.number);

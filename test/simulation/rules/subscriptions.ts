@@ -11,3 +11,10 @@ export const subscriptionRules: readonly Rule[] = [
   "A watcher sees each transaction whole, in one batch.",
   "A live query never goes back, never repeats a result, and reaches the latest.",
 ].map((statement, index) => ({ number: 19 + index, statement, watch: () => ({}) }));
+
+/** Checked by workloads/mirroring.ts. */
+export const freshMirrors: Rule = {
+  number: 31,
+  statement: "A mirror includes every write that was acknowledged more than its age ago, or before a `sync`.",
+  watch: () => ({}),
+};

@@ -10,6 +10,7 @@ import type { Inside } from "../rules/client-beliefs.ts";
 import { addedMachineLoad } from "./added-machine.ts";
 import type { Load, LoadContext, LoadFactory, Question } from "./load.ts";
 import { lockLoad } from "./locks/load.ts";
+import { mirrorLoad } from "./mirroring.ts";
 import { registerLoad } from "./registers.ts";
 import { watchLoad } from "./watching.ts";
 
@@ -19,6 +20,7 @@ const LOADS: Readonly<Record<string, LoadFactory>> = {
   locks: lockLoad,
   addedMachine: addedMachineLoad,
   watches: watchLoad,
+  mirrors: mirrorLoad,
 };
 
 const PROBE_RETRY_MS = 50;

@@ -4,8 +4,8 @@
  * @module
  */
 
+import type { KvChangesBatch, KvSnapshotBatch, KvWatchBatch } from "../../../src/kv/client/watch.ts";
 import type { KvChange } from "../../../src/kv/history.ts";
-import type { KvChangesBatch, KvSnapshotBatch, KvWatchBatch } from "../../../src/kv/watch.ts";
 import type { Violated } from "../../../src/simulator/workload/contract.ts";
 
 export const WATCHED_PREFIX = "simulator/watched/";

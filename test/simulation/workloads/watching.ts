@@ -6,8 +6,8 @@
 
 import type { LiveOptions } from "../../../src/client/contract.ts";
 import { liveQuery } from "../../../src/client/live.ts";
+import { watch } from "../../../src/kv/client/watch.ts";
 import type { KvVersioned } from "../../../src/kv/machine.ts";
-import { watch } from "../../../src/kv/watch.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import type { ClientProcess, Violated } from "../../../src/simulator/workload/contract.ts";
 import type { Random } from "../../../src/simulator/world/random.ts";

@@ -3,14 +3,16 @@
  * (docs/guides/watch.md).
  * @module
  */
-import type { ClientCore, LiveOptions } from "../client/contract.ts";
-import { LIVE_OPTION_NAMES, type Puller, subscription } from "../client/live.ts";
-import { invalid, refuseUnknown, shownValue } from "../client/options.ts";
-import { encodeReply } from "../protocol/calls.ts";
-import { fingerprintOf } from "../protocol/fingerprint.ts";
-import type { KvScanned } from "./calls.ts";
-import type { KvChange, KvChanges } from "./history.ts";
-import { type KvEntry, MAX_KEY_LENGTH } from "./values.ts";
+import type { CallOptions, ClientCore, LiveOptions } from "../../client/contract.ts";
+import { LIVE_OPTION_NAMES, type Puller, subscription } from "../../client/live.ts";
+import { encodeReply } from "../../protocol/calls.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { fingerprintOf } from "../../protocol/fingerprint.ts";
+import { checkOption, refuseUnknown } from "../../protocol/option-checks.ts";
+import type { KvScanned } from "../calls.ts";
+import type { KvChange, KvChanges } from "../history.ts";
+import { type KvEntry, MAX_KEY_LENGTH } from "../values.ts";
+import { hasCode } from "./keep-running.ts";
 
 /** The options of `watch`. */
 export interface KvWatchOptions extends LiveOptions {
@@ -51,59 +53,38 @@ export interface KvChangesBatch {
 /** What `watch` yields. */
 export type KvWatchBatch = KvSnapshotBatch | KvChangesBatch;
 
-/** The methods of a `kv` client in addition to its commands and queries. */
-export interface KvMethods {
-  /**
-   * Yields a snapshot of the keys under a prefix, then their changes: in order, each once, without gaps, and never part
-   * of a transaction. The watch resumes by itself after a reconnect or fail-over. A watcher that falls too far behind
-   * gets a new snapshot. The iteration ends when the signal aborts or the client closes.
-   *
-   * @example
-   * ```ts
-   * for await (const batch of client.watch({ prefix: "config/" })) {
-   *   console.log(batch.type === "snapshot" ? batch.entries : batch.changes);
-   * }
-   * ```
-   *
-   * @throws {ViewstampError} `InvalidOptions`, at once. The iteration can throw `Unauthorized`, `Forbidden`,
-   * `QuotaExceeded` or `Timeout`, and `WrongProtocol` or `WrongMachine` until all nodes are upgraded.
-   */
-  watch(options?: KvWatchOptions): AsyncGenerator<KvWatchBatch, void, undefined>;
-}
-
-/** The part of the type of `kv` that gives its clients `watch`. */
-export interface KvClientParts {
-  /** The parts that run in clients. */
-  readonly client: { readonly methods: (core: never) => KvMethods };
-}
-
 const OPTION_NAMES = ["prefix", "after", "onProgress", ...LIVE_OPTION_NAMES];
 
 /** `snapshot restore` and `recover` continue the log at least twice this many indexes later, unless told otherwise. */
 const RESTORE_GAP = 2 ** 31;
 
-/** The parameter is a `ClientCore`, which is not a public type. */
-export function methodsOf(core: never): KvMethods {
-  return { watch: (options) => watch(core, options) };
-}
+/** A snapshot starts over only if the primary has lost both its pin and its history. */
+const MAX_SNAPSHOT_ATTEMPTS = 10;
 
-export function watch(core: ClientCore, options: KvWatchOptions = {}): AsyncGenerator<KvWatchBatch, void, undefined> {
+export function watch(
+  core: ClientCore,
+  options: KvWatchOptions = {},
+  callOptions?: CallOptions,
+): AsyncGenerator<KvWatchBatch, void, undefined> {
   refuseUnknown(options, OPTION_NAMES, "watch");
   const { prefix = "", after, onProgress } = options;
-  if (typeof prefix !== "string" || prefix.length > MAX_KEY_LENGTH) {
-    const text = `prefix must be a string of at most ${MAX_KEY_LENGTH} characters, not ${shownValue(prefix)}`;
-    throw invalid(text, { option: "prefix" });
-  }
-  if (after !== undefined && !(Number.isSafeInteger(after) && after >= 0))
-    throw invalid(`after must be the version of a batch, not ${shownValue(after)}`, { option: "after" });
-  if (onProgress !== undefined && typeof onProgress !== "function")
-    throw invalid(`onProgress must be a function, not ${shownValue(onProgress)}`, { option: "onProgress" });
+  checkPrefix(prefix);
+  const isVersion = after === undefined || (Number.isSafeInteger(after) && after >= 0);
+  checkOption(isVersion, "after", "the version of a batch", after);
+  checkOption(onProgress === undefined || typeof onProgress === "function", "onProgress", "a function", onProgress);
   // Outside the client's own call stack, so that an exception in it cannot disturb the connection.
   const progressed = onProgress && ((version: number): void => void Promise.resolve(version).then(onProgress));
-  return subscription(core, "kv", options, (pull) => new Watcher(pull, prefix).batches(after, progressed));
+  const signal = options.signal ?? callOptions?.signal;
+  const liveOptions = { ...options, signal, timeoutMs: options.timeoutMs ?? callOptions?.timeoutMs };
+  return subscription(core, "kv", liveOptions, (pull) => new Watcher(pull, prefix).batches(after, progressed));
 }
 
-class Watcher {
+export function checkPrefix(prefix: unknown): void {
+  const isPrefix = typeof prefix === "string" && prefix.length <= MAX_KEY_LENGTH;
+  checkOption(isPrefix, "prefix", `a string of at most ${MAX_KEY_LENGTH} characters`, prefix);
+}
+
+export class Watcher {
   readonly #pull: Puller;
   readonly #prefix: string;
   /** Every change under the prefix through this log index has been read. */
@@ -114,34 +95,62 @@ class Watcher {
     this.#prefix = prefix;
   }
 
+  /** The log index that the batches so far reflect. Valid while the consumer handles a batch. */
+  get position(): number {
+    return this.#position;
+  }
+
   async *batches(after: number | undefined, onProgress?: (version: number) => void): AsyncGenerator<KvWatchBatch> {
     this.#position = after ?? 0;
     let changes = after === undefined ? undefined : await this.#read(after + RESTORE_GAP);
     for (;;) {
       if (changes === undefined) yield await this.#snapshot();
       else if (changes.length > 0) yield { type: "changes", version: changes.at(-1)!.version, changes };
+      else if (this.#position > (after ?? 0)) onProgress?.(this.#position);
       changes = await this.#wait(onProgress);
     }
   }
 
-  /**
-   * The pages are read at different versions. After each page the changes since the previous one are applied, so the
-   * result is the state at one version, and the history need only cover the time between two pages.
-   */
   async #snapshot(): Promise<KvSnapshotBatch> {
-    const entries = new Map<string, KvEntry>();
-    let after: string | undefined;
-    for (;;) {
-      const page = (await this.#pull("scan", { prefix: this.#prefix, after })).value as KvScanned;
-      if (after === undefined) this.#position = page.version;
-      for (const entry of page.entries) entries.set(entry.key, entry);
-      const isConsistent = await this.#applyThrough(page.version, entries);
-      if (isConsistent && page.next === undefined) break;
-      if (!isConsistent) entries.clear();
-      after = isConsistent ? page.next : undefined;
+    for (let attempt = 0; attempt < MAX_SNAPSHOT_ATTEMPTS; attempt++) {
+      // Most prefixes fit one page, which needs no pin. No pin has version 0, so that asks for a new one.
+      const entries = await this.#readPages(attempt === 0 ? undefined : 0);
+      if (entries === undefined) continue;
+      const sorted = [...entries.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+      return { type: "snapshot", version: this.#position, entries: sorted };
     }
-    const sorted = [...entries.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
-    return { type: "snapshot", version: this.#position, entries: sorted };
+    throw new ViewstampError(
+      "Overloaded",
+      `the keys under ${JSON.stringify(this.#prefix.slice(0, 80))} change faster than this client can read them: ` +
+        `their snapshot started over ${MAX_SNAPSHOT_ATTEMPTS} times; watch a smaller prefix, or move the client closer`,
+    );
+  }
+
+  /**
+   * Asks for each page at the version of the previous one. If the primary has not pinned that version, the page is newer,
+   * and the changes in between are applied. Returns `undefined` if those are no longer known.
+   */
+  async #readPages(firstAt: number | undefined): Promise<Map<string, KvEntry> | undefined> {
+    const entries = new Map<string, KvEntry>();
+    let page = await this.#scan(undefined, firstAt);
+    this.#position = page.version;
+    for (;;) {
+      for (const entry of page.entries) entries.set(entry.key, entry);
+      if (page.next === undefined) return entries;
+      page = await this.#scan(page.next, page.version);
+      if (!(await this.#applyThrough(page.version, entries))) return undefined;
+    }
+  }
+
+  async #scan(after: string | undefined, at: number | undefined): Promise<KvScanned> {
+    const input = { prefix: this.#prefix, after };
+    try {
+      return (await this.#pull("scan", at === undefined ? input : { ...input, at })).value as KvScanned;
+    } catch (error) {
+      // Nodes of 0.2.0 do not know `at`. They report that as `Forbidden` to a caller with a prefix right.
+      if (at === undefined || !(hasCode(error, "InvalidInput") || hasCode(error, "Forbidden"))) throw error;
+      return this.#scan(after, undefined);
+    }
   }
 
   /** Returns `false` if the changes are no longer known. */
@@ -150,10 +159,12 @@ class Watcher {
       const changes = await this.#read();
       if (changes === undefined) return false;
       for (const { key, value, version } of changes) {
+        if (version > target) break;
         if (value === undefined) entries.delete(key);
         else entries.set(key, { key, value, version });
       }
     }
+    this.#position = target;
     return true;
   }
 

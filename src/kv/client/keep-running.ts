@@ -1,0 +1,39 @@
+/**
+ * The retry loop of mirrors and registrations, which have no caller to which an error could be thrown.
+ * @module
+ */
+import { sleep } from "../../client/aborts.ts";
+import type { ClientCore } from "../../client/contract.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { backoffMs } from "../../util/backoff.ts";
+
+const FIRST_RETRY_MS = 100;
+const MAX_RETRY_MS = 5000;
+
+export function hasCode(error: unknown, code: ViewstampError["code"]): boolean {
+  return error instanceof ViewstampError && error.code === code;
+}
+
+/** Repeats `step` until the signal aborts or the client closes. After an error it reports, backs off and goes on. */
+export async function keepRunning(
+  { environment }: ClientCore,
+  signal: AbortSignal,
+  report: (error: ViewstampError) => void,
+  step: () => Promise<void>,
+): Promise<void> {
+  // A client that closes does not abort the signal, so the back-off must not keep the process alive.
+  const background = { setTimer: (ms: number, run: () => void) => environment.setTimer(ms, run, true) };
+  for (let failures = 0; !signal.aborted; ) {
+    const startedAt = environment.now();
+    try {
+      await step();
+      failures = 0;
+    } catch (error) {
+      if (signal.aborted || hasCode(error, "Closed")) return;
+      report(error as ViewstampError);
+      if (environment.now() - startedAt > MAX_RETRY_MS) failures = 0;
+      const jitter = environment.random();
+      await sleep(background, backoffMs(FIRST_RETRY_MS, failures++, { maxMs: MAX_RETRY_MS, jitter }), signal);
+    }
+  }
+}

@@ -1,0 +1,65 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { startCluster } from "../../mod.ts";
+import { kv } from "../../src/entry/kv.ts";
+import { eventually } from "./support.ts";
+
+const entry = { key: "services/1", value: "10.0.0.5" };
+
+test("the key is present until the registration is closed, also after someone deletes it", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const client = await cluster.connect();
+  const registration = await client.register(entry);
+  assert.is((await client.get(entry.key)).value, entry.value);
+  await client.delete(entry.key);
+  await eventually("the key is back", () => client.get(entry.key));
+  await registration.close();
+  assert.is(await client.get(entry.key), undefined);
+});
+
+test("after an outage that ends the session, the key moves to the next session", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const client = await cluster.connect({ sessionTtlMs: 500 });
+  const observer = await cluster.connect();
+  await client.register(entry);
+  const { version } = await observer.get(entry.key);
+  await cluster.kill("a");
+  await eventually("the session is lost", () => client.session === undefined);
+  await cluster.restart("a");
+  await eventually("the key is written again", async () => (await observer.get(entry.key))?.version > version);
+  await client.close();
+  assert.is(await observer.get(entry.key), undefined);
+});
+
+test("closing leaves the key of a successor, and a survivor takes it back", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const [first, second, third] = [await cluster.connect(), await cluster.connect(), await cluster.connect()];
+  const old = await first.register({ key: "k", value: "first" });
+  await second.register({ key: "k", value: "second" });
+  await third.register({ key: "k", value: "third" });
+  await old.close();
+  assert.is((await first.get("k")).value, "third");
+  await third.close();
+  await eventually("the survivor has the key", async () => (await first.get("k"))?.value === "second");
+});
+
+test("closing in an outage resolves, and the key goes when the cluster is back", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const client = await cluster.connect({ sessionTtlMs: 60_000 });
+  const registration = await client.register(entry);
+  await cluster.kill("a");
+  await registration.close();
+  await cluster.restart("a");
+  await eventually("the key is gone", async () => (await client.get(entry.key)) === undefined);
+});
+
+test("bad input is refused before anything is written", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const client = await cluster.connect();
+  const codeOf = (options) => client.register(options).catch(({ code }) => code);
+  assert.is(await codeOf({ key: "k", value: 1 }), "InvalidInput");
+  assert.is(await codeOf({ ...entry, ttlMs: 5 }), "InvalidOptions");
+  assert.is(client.session, undefined);
+});
+
+test.run();
