@@ -2,7 +2,14 @@
  * Rights: what a credential allows, and whether that covers what a call needs.
  * @module
  */
-import { covers, EVERY_NAME, type NamePattern, type Need, type ReadScope } from "../protocol/access.ts";
+import {
+  type CallAccess,
+  covers,
+  EVERY_NAME,
+  type NamePattern,
+  type Need,
+  type ReadScope,
+} from "../protocol/access.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 
 /** A right has the same shape as the need that it satisfies. */
@@ -31,6 +38,14 @@ export function parseRight(text: string): Right {
 /** The text that `parseRight` reads. */
 export function formatRight(right: Right): string {
   return right === "admin" ? right : `${right.machine}:${right.mode}:${right.name}${right.isPrefix ? "*" : ""}`;
+}
+
+/**
+ * The schema's message, if invalid input is the cause to report for a call that the rights do not cover. A caller without any
+ * right to the machine learns nothing about its schemas.
+ */
+export function invalidInputText(rights: readonly Right[], { invalid }: CallAccess): string | undefined {
+  return rights.some((right) => right !== "admin" && right.machine === invalid?.machine) ? invalid?.text : undefined;
 }
 
 /** The first need that no right covers, or `undefined` if the call is allowed. */

@@ -69,6 +69,7 @@ const queries = (call: string, input: unknown, lacks?: string): Row[] =>
 
 const { name: _, ...group } = acquisition("") as { name: string };
 const WRITE_LOCK = `locks:write:${LOCK}`;
+const VALID_INPUT = "Invalid type: Expected string";
 const NOT_ITS_SESSION = "does not belong to";
 
 const calls: readonly Row[] = [
@@ -118,7 +119,8 @@ const calls: readonly Row[] = [
   ...queries("locks.list", { name: "", index: 0 }),
   ...queries("locks.list", { name: LOCK, index: 0 }, `locks:read:${LOCK}`),
   command("kv.unknown", () => KEY, "kv:write:*"),
-  command("kv.put with invalid input", () => ({ key: [KEY] }), "kv:write:*"),
+  command("kv.put with invalid input", () => ({ key: [KEY] }), VALID_INPUT),
+  ...queries("kv.get", 5, VALID_INPUT),
   command("stock.add", () => 1, "stock:write:*"),
 ];
 
@@ -259,13 +261,20 @@ for (const { what, act, lacks } of rows) {
       if ("body" in answer!) resultOf(answer);
       assert.not.match(shown, /billing|confidential/);
     } else {
-      assert.is(outcome(answer), "FORBIDDEN");
-      assert.match(textOf(answer), lacks === NOT_ITS_SESSION ? lacks : `lacks the right "${lacks}"`);
+      const forbidden = lacks === NOT_ITS_SESSION ? lacks : `lacks the right "${lacks}"`;
+      const [code, text] = lacks === VALID_INPUT ? ["INVALID", lacks] : ["FORBIDDEN", forbidden];
+      assert.is(outcome(answer), code);
+      assert.match(textOf(answer), text);
       assert.equal(await world.node.position(), before.position);
     }
     assert.equal(await contents(world), before.contents);
   });
 }
+
+test("a caller without any right to a machine learns nothing about its schemas", async ({ world }) => {
+  const client = await world.node.login("shipping", ["locks:write:*"]);
+  assert.is(outcome(await client.command("kv.put", { key: 5 })), "FORBIDDEN");
+});
 
 test("the owner sees its data, so the comparisons above compare something", async ({ world }) => {
   const shown = JSON.stringify(await contents(world), (_, value) => (typeof value === "bigint" ? "token" : value));

@@ -4,10 +4,10 @@
  * @module
  */
 import { expiredText, NO_CREDENTIAL, type Principal } from "../../auth/credentials.ts";
-import { forbiddenText, missingRight, quoted, readScope } from "../../auth/rights.ts";
+import { forbiddenText, invalidInputText, missingRight, quoted, readScope } from "../../auth/rights.ts";
 import type { Security } from "../../auth/security.ts";
 import { OwnedSessions } from "../../auth/sessions.ts";
-import type { Need, ReadScope } from "../../protocol/access.ts";
+import type { CallAccess, ReadScope } from "../../protocol/access.ts";
 import type {
   Authenticate,
   ClientMessage,
@@ -46,8 +46,8 @@ const RENEWAL_GRACE_MS = 60_000;
 /** The wall clock can jump, and timers overflow after 24 days. */
 const MAX_EXPIRY_TIMER_MS = 3_600_000;
 
-const NOTHING: readonly Need[] = [];
-const ADMIN: readonly Need[] = ["admin"];
+const NOTHING: CallAccess = { needs: [], grows: false };
+const ADMIN: CallAccess = { needs: ["admin"], grows: false };
 
 interface Authenticated {
   readonly principal: Principal;
@@ -99,8 +99,12 @@ export class ClientGuard {
     if (expired !== undefined) return { code: "UNAUTHORIZED", text: expired };
     const refusal = "session" in message ? this.#checkSession(caller, message) : undefined;
     if (refusal !== undefined || scope === undefined) return refusal;
-    const missing = missingRight(principal.rights, this.#needsOf(message));
-    return missing === undefined ? undefined : { code: "FORBIDDEN", text: forbiddenText(principal.subject, missing) };
+    const access = this.#accessOf(message);
+    const missing = missingRight(principal.rights, access.needs);
+    if (missing === undefined) return undefined;
+    const invalid = invalidInputText(principal.rights, access);
+    if (invalid !== undefined) return { code: "INVALID", text: invalid };
+    return { code: "FORBIDDEN", text: forbiddenText(principal.subject, missing) };
   }
 
   presentTicket({ session, ticket }: SessionTicket): void {
@@ -135,14 +139,14 @@ export class ClientGuard {
     this.#expiry?.cancel();
   }
 
-  #needsOf(message: ClientMessage): readonly Need[] {
+  #accessOf(message: ClientMessage): CallAccess {
     const { machine } = this.#options;
     switch (message.type) {
       case "request":
-        return message.skip ? NOTHING : machine.access("command", message.body).needs;
+        return message.skip ? NOTHING : machine.access("command", message.body);
       case "query":
       case "subscribe":
-        return machine.access("query", message.body).needs;
+        return machine.access("query", message.body);
       case "open":
       case "keepAlive":
       case "end":
