@@ -50,7 +50,7 @@ export const QUICK = {
   /** Scenarios with locks run once, with the lock cache on. */
   cache: "on",
 
-  /** Simulator seeds, in addition to those that once found a bug. */
+  /** How many simulator seeds run. */
   seeds: { fixed: 20, fresh: 20 },
 } as const;
 

@@ -23,7 +23,7 @@ const SIM = fileURLToPath(new URL("./sim.ts", import.meta.url));
 const SPINNING = eachSeedDoes("for (;;) await null;");
 
 function eachSeedDoes(code: string): readonly Patch[] {
-  const find = "const clusterParts = parts(plan);";
+  const find = "const cluster = new SimCluster(seed, plan, parts, tracing);";
   return [{ file: "src/simulator/simulation.ts", find, replace: `${find} ${code}` }];
 }
 

@@ -11,7 +11,11 @@ import { type Mutant, RULE_NUMBERS } from "./mutant.ts";
 import { MUTANTS } from "./table.ts";
 
 export interface MutantsOptions {
-  /** Only those whose name contains one of these. */
+  /** Defaults to all of them. */
+  readonly mutants?: readonly Mutant[];
+  /** Ignores a seed that breaks another rule than the mutant names, and keeps searching. */
+  readonly expectedRulesOnly?: boolean;
+  /** Selects the mutants whose name contains one of these. */
   readonly only?: readonly string[];
   /** How many seeds each gets at most. */
   readonly seeds?: number;
@@ -52,8 +56,8 @@ const HANGS = 15;
 const MOST_MS_PER_SEED = 60_000;
 
 export async function runMutants(options: MutantsOptions = {}): Promise<MutantsResult> {
-  const { only, workers = 1, runtime, say = () => {} } = options;
-  const waiting = MUTANTS.filter(({ name }) => only === undefined || only.some((part) => name.includes(part)));
+  const { mutants = MUTANTS, only, workers = 1, runtime, say = () => {} } = options;
+  const waiting = mutants.filter(({ name }) => only === undefined || only.some((part) => name.includes(part)));
   if (waiting.length === 0) throw new TypeError(`--mutants: no mutant has ${only?.join(" or ")} in its name`);
   const real = await WorkerProgram.build({ limitMs: MOST_MS_PER_SEED, runtime });
   try {
@@ -92,7 +96,7 @@ async function hunted(
   mutant: Mutant,
   program: WorkerProgram,
   real: WorkerProgram,
-  { seeds = DEFAULT_SEEDS, firstSeed = 1 }: MutantsOptions,
+  { seeds = DEFAULT_SEEDS, firstSeed = 1, expectedRulesOnly = false }: MutantsOptions,
 ): Promise<Trial> {
   const { overrides = {} } = mutant;
   const began = performance.now();
@@ -113,6 +117,7 @@ async function hunted(
     }
     done = failure === undefined ? seeds : failure.seed - firstSeed + 1;
     if (failure === undefined) break;
+    if (expectedRulesOnly && !mutant.rules.includes(failure.rule)) continue;
     const same = await real.run([{ seed: failure.seed, overrides }]);
     if (same.failures.length === 0) return over({ kind: "caught", failure });
     voidSeeds.push(failure.seed);
