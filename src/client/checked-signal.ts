@@ -1,10 +1,10 @@
 /**
- * Signals that are right at any moment: in a process that has just woken up, or was busy for long, the timer that would abort them
- * has not had its turn yet, and whoever looks at a signal that he was given before must not be told of yesterday.
+ * Abort signals that are correct whenever they are read. After a process was suspended or blocked, the timer that would
+ * abort a signal has not run yet, so reading the signal checks the clock first.
  * @module
  */
 
-/** What aborts such a signal, once. */
+/** The controller of such a signal. Only its first `abort` counts. */
 export type CheckedController = Pick<AbortController, "signal" | "abort">;
 
 /**
@@ -39,7 +39,7 @@ export function checkedController(check: () => void): CheckedController {
   });
   let isAborting = false;
   const abort = (reason: unknown): void => {
-    // Deno looks at `aborted` in the middle of this.
+    // Deno reads `aborted` during `abort`, which would call this function again.
     if (isAborting) return;
     isAborting = true;
     controller.abort(reason);

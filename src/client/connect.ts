@@ -90,7 +90,7 @@ export type MachinesClient<Of extends readonly AnyMachine[]> = {
     ): () => void;
   };
 
-/** What every typed client is made from. */
+/** The options that all typed clients share. */
 export interface TypedClientOptions extends ClientTuning {
   readonly cluster: ClusterAddresses;
   readonly transport: Transport;
@@ -137,7 +137,10 @@ export async function connectClient(
   return typedClient(core, machine ?? all);
 }
 
-/** Gives a client's core the calls of its machine, or of each of its machines by name. */
+/**
+ * Wraps a core in an object with a method for each call. With several machines, the methods are grouped by machine
+ * name.
+ */
 export function typedClient(core: ClientCore, machines: AnyMachine | readonly AnyMachine[]): ClientMembers {
   return isMachine(machines) ? clientOfOne(core, machines) : clientOfMany(core, machines);
 }
@@ -160,7 +163,7 @@ function checkMachines(machine: unknown, machines: unknown): readonly AnyMachine
   return checked;
 }
 
-/** What clients of one machine and of several share; the names of its members are reserved. */
+/** The members that all typed clients share. Machines may not use their names. */
 class Members implements ClientMembers {
   readonly #core: ClientCore;
 
@@ -205,7 +208,7 @@ function clientOfMany(core: ClientCore, machines: readonly AnyMachine[]): Client
 type UntypedCaller = (input: unknown, options?: QueryOptions) => Promise<unknown>;
 
 function callsOf(core: ClientCore, machine: AnyMachine): Record<string, unknown> {
-  // A command or query hides a further method of the same name.
+  // A command or query overrides a built-in client method of the same name.
   const calls: Record<string, unknown> = { ...machine.client?.methods?.(core as never) };
   for (const name of Object.keys(machine.commands)) {
     calls[name] = checked(machine, "command", name, (input, options) =>

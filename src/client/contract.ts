@@ -49,7 +49,7 @@ export interface LiveOptions {
 
 /** The options of `pull`. They are not validated, and the callbacks must not throw. */
 export interface PullOptions extends LiveOptions {
-  /** The fingerprint of a result that is not wanted. Default: any result is. */
+  /** The fingerprint of the result that the caller already has. The pull waits for a different one. Default: none. */
   readonly known?: string | undefined;
   /** Called now and then with a log index at which the query still had the known result. */
   readonly onUnchanged?: ((at: number) => void) | undefined;

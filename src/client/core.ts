@@ -1,5 +1,5 @@
 /**
- * The client with promises: what typed clients and the lock client build on.
+ * Wraps the callback-based `Engine` in promises. Typed clients and the lock client build on the result.
  * @module
  */
 
@@ -39,7 +39,7 @@ type NoticeHandler = (notice: unknown, session: SessionId) => void;
 
 const optionNames = ["cluster", "transport", "environment", "machines", ...TUNING_NAMES];
 
-/** A client's core that an operator's commands can go through as well. */
+/** A client core that can also send an operator's commands. */
 export interface AdminCore extends ClientCore {
   /** Resolves once a node has accepted this client. */
   connected(options?: CallOptions): Promise<void>;
@@ -217,12 +217,13 @@ class PromiseClient implements AdminCore, EngineObserver {
   notified(body: Uint8Array, session: SessionId): void {
     const notice = readNotice(body);
     if (notice === undefined) return;
-    // Whoever awaits a reply hears it a step after this: what the cluster said before a notice is heard before it.
+    // A reply reaches its caller one microtask after it arrives. The same delay keeps a notification behind earlier
+    // replies.
     void Promise.resolve().then(() => this.#noticeHandlers.get(notice.machine)?.call(notice.value, session));
   }
 }
 
-/** Nobody can be told of a notice that cannot be read; it says nothing against the connection. */
+/** A notification that cannot be decoded has no known recipient, so it is dropped. The connection stays open. */
 function readNotice(body: Uint8Array): MachineNotice | undefined {
   try {
     return decodeNotice(body);

@@ -1,6 +1,6 @@
 /**
- * The client without promises: what was asked for goes to the primary, in order and until it is answered. Synchronous
- * and deterministic; time, randomness and the network come from its options.
+ * Sends calls to the primary in order, and resends them until they are answered. The engine is synchronous and
+ * deterministic: time, randomness and the network come from its options.
  * @module
  */
 import type {
@@ -46,21 +46,21 @@ import { SessionKeeper } from "./session/session-keeper.ts";
 import { ClientSubscriptions, type Pull } from "./session/subscriptions.ts";
 
 export interface EngineObserver {
-  /** A loss is told before anything else is done because of it. */
+  /** Reports a lost session before any of its calls is rejected. */
   sessionChanged(change: SessionChange): void;
   notified(body: Uint8Array, session: SessionId): void;
 }
 
-/** What is left to do after `close`: end the session in good order. */
+/** The state after `close`, while the client waits for the cluster to end its session. */
 interface Ending {
   readonly session: Viewstamp;
   readonly timer: Timer;
   readonly done: () => void;
-  /** The `end` under way on this connection. */
+  /** The xid of the `end` message, if one is in flight on this connection. */
   xid: number | undefined;
 }
 
-/** A body and what is around it fit into one frame. */
+/** Leaves room in a frame for the message around the body. */
 const MAX_BODY_BYTES = MAX_FRAME_BYTES - 1024;
 
 export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOwner, CallOwner {
@@ -85,7 +85,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   #refusal: Refusal | undefined;
   #closed = false;
   #ending: Ending | undefined;
-  /** The session has been checked since this frame began. */
+  /** Whether the session's deadline has been checked for the frame that is being handled. */
   #inFrame = false;
   /** The connection on which the session's ticket has been presented or received. */
   #ticketedLink: ClientLink | undefined;
@@ -132,13 +132,13 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#finder.start();
   }
 
-  /** The session, unless it is over. */
+  /** The open session. Reads the clock, and ends the session if its deadline has passed. */
   get session(): LiveSession | undefined {
     this.#keeper.check();
     return this.#keeper.live;
   }
 
-  /** The same without a look at the clock: it may be over since it was opened, a moment ago. */
+  /** The session that has just been opened. Does not check its deadline. */
   get opened(): LiveSession | undefined {
     return this.#keeper.live;
   }
@@ -162,13 +162,13 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     return undefined;
   }
 
-  /** Answered once a node has accepted this client. */
+  /** Resolves the call once a node has accepted this client. */
   connect(call: Call): void {
     if (this.#finder.link === undefined) this.#connecting.add(call);
     else call.answered(undefined);
   }
 
-  /** Answered once a session is open. */
+  /** Resolves the call once a session is open. */
   openSession(call: Call): void {
     this.#keeper.want();
     if (this.#keeper.live !== undefined) {
@@ -179,7 +179,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#sendPending();
   }
 
-  /** `session`: in no other. */
+  /** With `session`, the command runs only in that session. */
   execute(call: Call, body: Uint8Array, session: SessionId | undefined): void {
     if (this.#isTooLarge(call, body)) return;
     if (session !== undefined && session !== this.#keeper.live?.id) {
@@ -218,7 +218,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#sendPending();
   }
 
-  /** Ends the session in good order, then every connection; `done` is called within `closeMs`. Only once. */
+  /** Ends the session, then closes every connection. Calls `done` within `closeMs`. Must be called only once. */
   close(done: () => void): void {
     this.#keeper.check();
     this.#closed = true;
@@ -356,7 +356,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
       isPrimaryActive: this.#finder.isPrimaryActive,
       lacksLocalCluster: !this.#finder.hasConnected && this.#addresses.isLoopback,
       credentialProblem: this.#authentication.problem,
-      // What another node has said may have been true long ago.
+      // A refusal by a former node may be out of date.
       refusal: refusal?.url === link?.url ? refusal : undefined,
     };
   }
@@ -378,7 +378,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     return new ViewstampError("InvalidInput", message, { data: { bytes: body.length, most: maxBytes } });
   }
 
-  /** Sends what can be sent. It leaves at the end of this turn, in one frame. */
+  /** Sends everything that can be sent now. The link batches the messages of one event-loop iteration. */
   #sendPending(): void {
     const { link } = this.#finder;
     if (link === undefined || this.#finder.isMoving || !this.#authentication.prepareSend()) return;
@@ -429,7 +429,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#connecting.failAll(reason);
   }
 
-  /** Nothing is left that could call back. */
+  /** Stops all timers and connections, so that nothing calls back after `done`. */
   #finish(): void {
     const { timer, done } = this.#ending as Ending;
     timer.cancel();

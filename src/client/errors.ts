@@ -1,5 +1,5 @@
 /**
- * The errors with which calls end, and what they say about the cause seen last.
+ * The errors with which calls reject. A timeout names the cause that the client saw last.
  * @module
  */
 import type { RefusalCode } from "../protocol/client-messages.ts";
@@ -12,12 +12,12 @@ export const FINAL_REFUSALS: Readonly<Partial<Record<RefusalCode, ErrorCode>>> =
   QUOTA_EXCEEDED: "QuotaExceeded",
 };
 
-/** The refusals since anything last went well. */
+/** The last refusal since the primary served a request. */
 export interface Refusal {
   readonly code: RefusalCode;
   readonly text: string;
   readonly url: string;
-  /** `environment.now()` of the first of them. */
+  /** When this series of refusals began, by `environment.now()`. */
   readonly since: number;
 }
 
@@ -41,7 +41,7 @@ export interface Situation {
 /** A primary that owes an answer for this long is reported as the cause of a delay. */
 const SUSPICIOUS_QUIET_MS = 250;
 
-/** The time limit of `what` has passed. */
+/** The error of a call that has timed out. `what` names the call. */
 export function timeoutError(
   what: string,
   timeoutMs: number,
@@ -120,7 +120,7 @@ export function expiredError(id: string, reason: string, outcomeUnknown: boolean
   return new ViewstampError("SessionExpired", message, { outcomeUnknown, data: { session: id } });
 }
 
-/** The same error for another call: each rejects with its own. */
+/** Copies an error for another call, because `outcomeUnknown` differs between calls. */
 export function sameError(error: ViewstampError, outcomeUnknown: boolean): ViewstampError {
   return new ViewstampError(error.code, error.message, {
     cause: error.cause ?? error,

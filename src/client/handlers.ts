@@ -6,7 +6,7 @@ import type { Environment } from "../protocol/environment.ts";
 
 export class Handlers<Arguments extends unknown[]> {
   readonly #environment: Environment;
-  /** By a number of their own: the same function may be added twice. */
+  /** The key is a counter, because the same function may be added twice. */
   readonly #all = new Map<number, (...values: Arguments) => void>();
   #next = 0;
 
@@ -14,7 +14,7 @@ export class Handlers<Arguments extends unknown[]> {
     this.#environment = environment;
   }
 
-  /** Returns the undo. */
+  /** Returns a function that removes the handler. */
   add(handler: (...values: Arguments) => void): () => void {
     const key = this.#next++;
     this.#all.set(key, handler);
@@ -24,8 +24,8 @@ export class Handlers<Arguments extends unknown[]> {
   }
 
   /**
-   * Calls them in the order they were added. One that throws harms neither the client nor the others: its error surfaces
-   * as an uncaught one after this turn, as with event listeners.
+   * Calls the handlers in the order they were added. As with event listeners, an exception does not stop the others; it
+   * is thrown as an uncaught error after this event-loop iteration.
    */
   call(...values: Arguments): void {
     for (const handler of [...this.#all.values()]) {

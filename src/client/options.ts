@@ -69,16 +69,16 @@ export interface CalledMachine extends MachineVersion {
   readonly client?: ClientParts | undefined;
 }
 
-/** What a client's core is made from. */
+/** The options of a client core. */
 export interface ClientOptions extends ClientTuning {
   readonly cluster: ClusterAddresses;
   readonly transport: Transport;
   readonly environment: Environment;
-  /** The machines it will call; a node without one of them refuses the client. */
+  /** The machines that the client calls. A node that lacks one of them refuses the client. */
   readonly machines: readonly CalledMachine[];
 }
 
-/** The same with every default filled in. */
+/** The validated options, with every default filled in. */
 export interface ClientSettings extends Readonly<Record<NumberOption, number>> {
   readonly addresses: readonly GivenAddress[];
 }
@@ -92,7 +92,7 @@ export const TTL_LIMITS: { readonly least: number; readonly most: number } = { l
 const limits: Readonly<Record<NumberOption, { least: number; most: number; usual: number }>> = {
   sessionTtlMs: { ...TTL_LIMITS, usual: 10_000 },
   timeoutMs: { least: 1, most: MAX_TIMEOUT_MS, usual: 30_000 },
-  // The cluster counts numbers from the last acknowledgement it has executed, which is up to one window behind ours.
+  // The cluster limits the commands beyond the last acknowledgement it has executed, which can lag by a full window.
   maxOutstanding: { least: 1, most: SESSION_DEFAULTS.maxSessionReplies / 2 - 1, usual: 1024 },
   silenceMs: { least: 1, most: MAX_TIMEOUT_MS, usual: 1000 },
   closeMs: { least: 0, most: MAX_TIMEOUT_MS, usual: 1000 },

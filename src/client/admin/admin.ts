@@ -1,5 +1,5 @@
 /**
- * What an operator asks a cluster: what each node says of itself, and changes of its membership.
+ * An operator's requests: the status of each node, and membership changes.
  * @module
  */
 import type { Change, NodeStatus } from "../../protocol/client-messages.ts";
@@ -46,13 +46,13 @@ async function statusOf(node: NodeRequester, timeoutMs: number): Promise<StatusA
   }
 }
 
-/** A change of membership, and where to bring it. */
+/** A membership change, and the cluster to send it to. */
 export interface MembershipChange {
   readonly cluster: ClusterAddresses;
   readonly environment: Environment;
   readonly transport: Transport;
   readonly credential?: ClientCredential | undefined;
-  /** `add` lets a node join, `remove` takes it out and bars it, `lift` ends the bar. */
+  /** `add` lets a node join. `remove` takes a node out and bans it. `lift` ends the ban. */
   readonly action: Change["action"];
   readonly id: string;
   /** The address of a node to add. */
@@ -62,8 +62,8 @@ export interface MembershipChange {
 }
 
 /**
- * Brings a change to the primary, wherever that is, and resolves with the number of the view that has it.
- * @throws {ViewstampError} `ChangeRefused`, `Timeout`, or why every node refuses to talk
+ * Sends a change to the primary, and resolves with the number of the view that includes it.
+ * @throws {ViewstampError} `ChangeRefused`, `Timeout`, or the reason why every node refuses this client
  */
 export async function changeMembership(change: MembershipChange): Promise<number> {
   const { action, cluster, credential, environment, id, timeoutMs, transport, url = "" } = change;
@@ -75,5 +75,5 @@ export async function changeMembership(change: MembershipChange): Promise<number
   }
 }
 
-/** A change is answered once a view is decided, and the primary has more than one try. */
+/** The primary answers a change only after a view is decided, which may take several attempts. */
 const DECIDE_MS = 5000;

@@ -1,5 +1,6 @@
 /**
- * Copies the whole state of a cluster: from its primary, as it is after everything acknowledged before the copy began.
+ * Downloads the whole state of a cluster from its primary. The state includes every write acknowledged before the
+ * download.
  * @module
  */
 
@@ -25,11 +26,11 @@ export interface CopyOptions {
   readonly environment: Environment;
   readonly transport: Transport;
   readonly credential?: ClientCredential | undefined;
-  /** Until a first chunk comes, and between chunks. */
+  /** The limit for the first chunk, and between chunks. */
   readonly timeoutMs: number;
-  /** Takes the chunks in order; the next is asked for when it has resolved. */
+  /** Receives the chunks in order. The next chunk is requested once the promise has resolved. */
   readonly take: (chunk: Uint8Array) => Promise<void>;
-  /** Ends the copy with its reason; a chunk may still be being taken then. */
+  /** Rejects the download with the signal's reason. A call of `take` may still be running then. */
   readonly signal?: AbortSignal;
 }
 
@@ -37,14 +38,15 @@ export interface CopiedState {
   readonly at: Viewstamp;
   readonly chunks: number;
   readonly clusterId: ClusterId;
-  /** The machines whose state it is. */
+  /** The machine versions that the state belongs to. */
   readonly machines: readonly MachineVersion[];
 }
 
 /**
- * Resolves when the whole state has been taken. While nothing has been, it goes after the primary through a change of views.
- * @throws {ViewstampError} `NoQuorum` if no node answers or no primary takes requests, `Timeout`, or why the primary refuses.
- * Nothing taken counts then.
+ * Resolves once `take` has received the whole state. Until the first chunk arrives, it follows the primary through view
+ * changes. After a rejection, the caller must discard the chunks.
+ * @throws {ViewstampError} `NoQuorum` if no node answers or no primary takes requests, `Timeout`, or the primary's
+ * refusal
  */
 export async function copyState(options: CopyOptions): Promise<CopiedState> {
   const { cluster, environment, transport, timeoutMs, signal } = options;
@@ -65,13 +67,13 @@ export async function copyState(options: CopyOptions): Promise<CopiedState> {
       return await copyFrom(answers, { ...options, credential, take });
     } catch (error) {
       const isTransient = error instanceof ViewstampError && (error.code === "NoQuorum" || error.code === "Busy");
-      // Nodes that took too long may be far away: they get more time.
+      // Nodes that timed out may only be far away, so they get another round with more time.
       const isSilent = answers.every(({ error }) => error !== undefined && error.code !== "Timeout");
       if (isBegun || !isTransient) throw error;
-      // A round that was cut short says only that.
+      // The deadline shortened the last round, so the error of the previous round is more informative.
       if (isSilent || environment.now() + RETRY_MS > end) throw left < statusMs ? (before ?? error) : error;
       before = error;
-      // Who is only busy is near enough.
+      // A node that answered `Busy` was fast enough, so its time limit does not grow.
       if (isTransient && error.code === "NoQuorum") failures++;
     }
     await unlessAborted(sleep(environment, RETRY_MS, signal), signal);
@@ -85,7 +87,8 @@ async function copyFrom(answers: readonly StatusAnswer[], options: Resolved): Pr
   const view = newestStatus(answers.flatMap(({ status }) => status ?? []));
   const primary = view?.members.find(({ id }) => id === view.primary);
   if (view === undefined || primary === undefined) throw noPrimary(answers);
-  // Prefer the address at which the primary answered. Any other node that knows it can relay, unless it is too old for that.
+  // Prefer the address at which the primary answered. Otherwise use a relay; nodes that report gauges are new enough
+  // for that.
   const answered = answers.find(
     ({ status }) => status?.id === primary.id && status.incarnation === primary.incarnation,
   );
@@ -111,13 +114,13 @@ function noPrimary(answers: readonly StatusAnswer[]): ViewstampError {
 
 type Taken = Omit<CopiedState, "clusterId">;
 
-/** A node that hangs must not keep the others waiting. */
+/** The first time limit for a status, so that one hung node does not delay the backup for long. */
 const STATUS_MS = 2000;
 
-/** A primary that is busy is asked again after this long, and so is the cluster where there is none. */
+/** The wait before asking a busy primary, or a cluster without one, again. */
 const RETRY_MS = 100;
 
-/** After so many refusals in a row all nodes are asked anew who leads. */
+/** After this many refusals, all nodes are asked again which one is the primary. */
 const MAX_REFUSALS = 5;
 
 /**

@@ -12,14 +12,14 @@ import { newestStatus } from "./newest-status.ts";
 /** The `trouble` of a node that refused the credential. */
 export const ACCESS_DENIED = "access denied";
 
-/** What one node said, or why it said nothing. */
+/** One node's status, or the reason why there is none. */
 export interface NodeAnswer {
   readonly url: string;
   readonly id: NodeId | undefined;
   readonly status: NodeStatus | undefined;
-  /** In a word or two; empty for a node that answered. */
+  /** The failure in a word or two. Empty if the node answered. */
   readonly trouble: string;
-  /** What the connection or the node said of that; empty if that is all. */
+  /** The full error message of the failure. Empty if it adds nothing to `trouble`. */
   readonly reason: string;
 }
 
@@ -38,11 +38,11 @@ const FAILURE_TEXTS: Partial<Record<ErrorCode, string>> = {
 };
 
 export interface ClusterReport {
-  /** What somebody should look at, a sentence for each; empty if all is well. */
+  /** One sentence for each problem that an operator should look at. Empty if all is well. */
   readonly problems: readonly string[];
   /** Whether the primary of the newest view takes requests. */
   readonly serving: boolean;
-  /** The newest view that any node told of; 0 if none is known. */
+  /** The number of the newest view that any node reported, or 0 if none is known. */
   readonly vid: number;
   readonly primary: NodeId | undefined;
   readonly members: readonly NodeId[];
@@ -141,7 +141,10 @@ export function whyNoView({
   return { text, isFailure: false };
 }
 
-/** Each restored by itself, or one with old data: they refuse each other, and the headline is about one of them only. */
+/**
+ * Reports nodes of different clusters, as after separate restores. The report's headline describes only one of the
+ * clusters.
+ */
 export function clusters({ nodes }: Findings): string[] {
   const statuses = nodes.flatMap(({ status }) => status ?? []);
   const known = [...new Set(statuses.map(({ clusterId }) => clusterId))].filter((clusterId) => clusterId !== "");
@@ -152,11 +155,11 @@ export function clusters({ nodes }: Findings): string[] {
   return [`these nodes belong to different clusters and refuse each other: ${parts.join(", ")}`];
 }
 
-/** Acceptors that have come back without their data do not count: with too many of them nobody can choose a next view. */
+/** Reports a lost majority. An acceptor that has returned without its data cannot vote on the next view. */
 export function lostMajority({ serving, nodes }: Findings): string[] {
   const all = nodes.flatMap(({ status }) => status ?? []);
   const { acceptors = [], clusterId } = newestStatus(all) ?? {};
-  // Who has data of another cluster has lost none of this one's.
+  // A node with the data of another cluster has not lost this cluster's data.
   const statuses = all.filter((status) => status.clusterId === "" || status.clusterId === clusterId);
   const lost = acceptors.filter(({ id, incarnation }) =>
     statuses.some((status) => status.id === id && status.incarnation !== incarnation),

@@ -1,12 +1,12 @@
 /**
- * Which of several nodes knows how things are.
+ * Chooses the most recent among the statuses of several nodes.
  * @module
  */
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 
 /**
- * The newest view that anybody tells of. Views of different clusters do not compare: if nodes are of several, as after a backup was
- * restored and a node forgotten, those count whose cluster is served. `undefined` if no view is known.
+ * Returns the status with the newest view, or `undefined` if no view is known. Views of different clusters do not
+ * compare. If the nodes belong to several, as when a restore left one out, only clusters with an active primary count.
  */
 export function newestStatus(statuses: readonly NodeStatus[]): NodeStatus | undefined {
   const served = new Set(

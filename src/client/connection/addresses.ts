@@ -1,5 +1,5 @@
 /**
- * The addresses a client knows, those it was given first, and how each answered last.
+ * The addresses that a client knows, and the outcome of the last dial to each.
  * @module
  */
 import type { News } from "../../protocol/client-messages.ts";
@@ -8,22 +8,25 @@ import type { NodeId } from "../../protocol/view.ts";
 import { canonicalUrl, type GivenAddress, leavesTls } from "./cluster-list.ts";
 
 interface Known {
-  /** As it is dialed. */
+  /** The address in the spelling that is dialed. */
   readonly url: string;
-  /** Why the last attempt came to nothing; `undefined` after a welcome and before the first attempt. */
+  /** Why the last dial failed. `undefined` before the first dial and after a successful handshake. */
   failure: string | undefined;
-  /** It failed because the node there refuses this client for good. */
+  /** Set if the node at this address refuses this client permanently. */
   rejection: ViewstampError | undefined;
 }
 
-/** News that name more addresses than this are cut: a client's memory is not theirs to fill. */
+/** Further advertised addresses are ignored, so that a node cannot fill the client's memory. */
 const MAX_ADVERTISED = 128;
 
 export class Addresses {
-  /** By canonical url: the given ones, then those of the newest news. */
+  /** By canonical URL: first the given addresses, then those of the newest cluster info. */
   readonly #known = new Map<string, Known>();
   readonly #given: ReadonlySet<string>;
-  /** The address under which each id was met, or was given. It wins over what news say: a proxy may be in between. */
+  /**
+   * The address at which each node answered or was given. It wins over the advertised one, because a proxy may be in
+   * between.
+   */
   readonly #byId = new Map<NodeId, string>();
 
   constructor(given: readonly GivenAddress[]) {
@@ -49,13 +52,16 @@ export class Addresses {
     return [...this.#given].every((url) => /^wss?:\/\/(localhost|127(\.\d+){3}|\[::1\])[:/]/.test(url));
   }
 
-  /** The addresses at which the primary may be reachable: where it was given or met, and the one that it advertises. */
+  /**
+   * The addresses at which the primary may be reachable: where it answered or was given, and the one that it
+   * advertises.
+   */
   routesTo(info: News): string[] {
     const names = new Set([this.#byId.get(info.primary), canonicalUrl(info.primaryUrl)]);
     return [...names].flatMap((name) => this.#known.get(name ?? "")?.url ?? []);
   }
 
-  /** Every address in turn, with those that failed last at the end. It does not advance the turn. */
+  /** All addresses in round-robin order from `start`, with those whose last dial failed at the end. */
   byPreference(start: number): string[] {
     const all = [...this.#known.values()];
     const rotated = [...all.splice(start % all.length), ...all];
@@ -64,17 +70,18 @@ export class Addresses {
       .map(({ url }) => url);
   }
 
-  /** Where the primary is to be found, as far as the news tell; `undefined` while nobody knows one. */
+  /** The best address of the primary that `info` names, or `undefined` if there is no usable one. */
   ofPrimary(info: News): string | undefined {
     const seen = this.#known.get(this.#byId.get(info.primary) ?? "");
     const advertised = this.#known.get(canonicalUrl(info.primaryUrl) ?? "");
-    // Behind a gateway what they tell is of no use; where a node has moved, what was met is.
+    // Behind a proxy the advertised address is useless, so it is used only after the known one has failed, as when a
+    // node moves.
     const isMoved = seen?.failure !== undefined && advertised !== undefined && advertised.failure === undefined;
     const best = isMoved ? advertised : (seen ?? advertised);
     return best?.rejection === undefined ? best?.url : undefined;
   }
 
-  /** Takes the addresses of newer news, beside those given, in place of those of older news. */
+  /** Replaces the advertised addresses with those of newer cluster info. The given addresses stay. */
   learn(info: News): void {
     const advertised = new Map<string, string>();
     for (const url of [info.primaryUrl, ...info.urls]) {
@@ -99,7 +106,7 @@ export class Addresses {
     this.#byId.set(id, name);
   }
 
-  /** The last attempt there came to nothing. `rejection`: because the node refuses this client. */
+  /** Records a failed dial. `rejection` is set if the node refuses this client permanently. */
   failed(url: string, reason: string, rejection: ViewstampError | undefined): void {
     const known = this.#known.get(canonicalUrl(url) ?? url);
     if (known === undefined) return;
@@ -107,7 +114,7 @@ export class Addresses {
     known.rejection = rejection;
   }
 
-  /** No answer yet: what it said before still holds. */
+  /** Records a slow dial. An earlier rejection by that address still holds. */
   delayed(url: string, reason: string): void {
     const known = this.#known.get(canonicalUrl(url) ?? url);
     if (known !== undefined) known.failure = reason;
@@ -124,12 +131,12 @@ export class Addresses {
     return all.find(({ rejection }) => rejection?.code === "Unauthorized")?.rejection;
   }
 
-  /** Nodes may be restarted with what this client wants: each is asked anew before all are said to refuse. */
+  /** Nodes may be restarted with other settings, so each must refuse again before the client fails again. */
   forgetRejections(): void {
     for (const known of this.#known.values()) known.rejection = undefined;
   }
 
-  /** The addresses whose last attempt came to nothing, and why. */
+  /** The addresses whose last dial failed, and why. */
   missing(): { readonly url: string; readonly reason: string }[] {
     const missing: { url: string; reason: string }[] = [];
     for (const { url, failure } of this.#known.values()) {

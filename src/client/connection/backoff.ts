@@ -16,12 +16,12 @@ export class Backoff {
     this.#environment = environment;
   }
 
-  /** Something went well, or there is news: the next try need not wait. */
+  /** Makes the next try immediate. */
   reset(): void {
     this.#tries = 0;
   }
 
-  /** Whether the next try waits as long as any. */
+  /** Whether the delay has reached its maximum. */
   get isLong(): boolean {
     return this.#tries > 0 && backoffMs(FIRST_MS, this.#tries - 1) >= MAX_BACKOFF_MS;
   }
@@ -30,14 +30,14 @@ export class Backoff {
     this.#tries++;
   }
 
-  /** How many milliseconds the next try waits, 0 for the first. Each call rolls the dice again. */
+  /** The wait before the next try in milliseconds, 0 for the first. Each call draws new jitter. */
   delay(): number {
     if (this.#tries === 0) return 0;
     return backoffMs(FIRST_MS, this.#tries - 1, { maxMs: MAX_BACKOFF_MS, jitter: this.#environment.random() });
   }
 }
 
-/** Holds everything back after a refusal, for as long as the back-off says. */
+/** Stops the client from sending for a back-off period after a refusal. */
 export class SendPause {
   readonly #environment: Environment;
   readonly #over: () => void;
@@ -55,7 +55,7 @@ export class SendPause {
     return this.#paused;
   }
 
-  /** There was a refusal. Several in one turn count as one. */
+  /** Starts a pause. Refusals that arrive during a pause do not extend it. */
   start(): void {
     if (this.#paused) return;
     this.#paused = true;
@@ -65,14 +65,14 @@ export class SendPause {
     else this.#timer = this.#environment.setTimer(wait, () => this.#end());
   }
 
-  /** Ends it without a word. */
+  /** Ends the pause without calling back. */
   cancel(): void {
     this.#paused = false;
     this.#timer?.cancel();
     this.#timer = undefined;
   }
 
-  /** The last try went well. */
+  /** Resets the back-off, because the primary has served a request. */
   progress(): void {
     this.#backoff.reset();
   }

@@ -1,10 +1,10 @@
 /**
- * A timer for what should come over a connection: a process that stood still has not read yet what came meanwhile.
+ * A timeout for incoming data. If the process was paused, the data may have arrived without being read yet.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";
 
-/** A timer that is so late says that the process stood still, and is given as long to read. */
+/** A timer that fires this late indicates a pause. The process then gets the same time to read its sockets. */
 const LATE_MS = 50;
 
 export function ioTimer(environment: Environment, ms: number, callback: () => void): Timer {

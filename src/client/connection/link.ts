@@ -1,5 +1,6 @@
 /**
- * One connection to one node: hello, batches, and the two time limits after which a silent node is given up.
+ * One connection to one node. It performs the handshake, batches messages, and ends if the node stays silent for too
+ * long.
  * @module
  */
 import type { ClientMessage, ConnectionMessage, ServerMessage } from "../../protocol/client-messages.ts";
@@ -13,9 +14,9 @@ import { SuspendAwareClock } from "../session/trust.ts";
 import { clientHello, type Greeting } from "./hello.ts";
 import { ioTimer } from "./io-timer.ts";
 
-/** Why a link came to its end. `rejection`: the node refuses this client for good. */
+/** Why a link ended. `rejection` is set if the node refuses this client permanently. */
 export interface LinkEnd {
-  /** `full`: it has so many clients that it takes no more. */
+  /** `full`: the node has reached its limit of clients. `garbled`: a frame could not be decoded. */
   readonly kind: "refused" | "untrusted" | "closed" | "silent" | "rejected" | "garbled" | "full";
   readonly reason: string;
   readonly rejection: ViewstampError | undefined;
@@ -27,7 +28,7 @@ export interface LinkOwner {
   received(link: ClientLink, message: ServerMessage): void;
   /** All messages of one frame have been handed over. */
   frameDone?(link: ClientLink): void;
-  /** Once, and nothing after it; never after `drop`. */
+  /** The last callback of a link. It is not called after `drop`. */
   ended(link: ClientLink, end: LinkEnd): void;
   /** Whether something sent on this link has no answer yet. */
   isWaiting?(link: ClientLink): boolean;
@@ -38,19 +39,19 @@ export interface LinkOwner {
 export interface LinkOptions {
   readonly url: string;
   readonly greeting: Greeting;
-  /** From the dial to the first news, or whatever else the owner waits for before it calls `settled`. A slow dial is extra. */
+  /** The limit from the dial until the owner calls `settled`. A dial that the transport bounds itself does not count. */
   readonly helloMs: number;
   readonly silenceMs: number;
 }
 
-/** Refusals that pass: the node is only asked again later. */
+/** After these refusals of the handshake, the node is dialed again later. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set(["Busy", "Overloaded", "Closed", "NoQuorum", "Timeout"]);
 
 export class ClientLink implements ConnectionHandler {
   readonly url: string;
   hasOpened = false;
   welcome: Welcome | undefined;
-  /** The credential that the node has for this connection, and when it expires on the `WakefulClock`. */
+  /** The credential that the node has for this connection, and when it expires on the `SuspendAwareClock`. */
   credential: string | undefined;
   credentialExpiresAt: number = Number.POSITIVE_INFINITY;
   readonly #environment: Environment;
@@ -64,9 +65,9 @@ export class ClientLink implements ConnectionHandler {
   readonly #isDialBounded: boolean;
   #helloTimer: Timer | undefined;
   #silenceTimer: Timer | undefined;
-  /** The longest that an answer took; `undefined` before the first. */
+  /** The longest time that the node took to answer. `undefined` before the first answer. */
   slowestMs: number | undefined;
-  /** Since when something sent waits and nothing at all has come; `undefined` while nothing waits. */
+  /** Since when the node has owed an answer and sent nothing. `undefined` while it owes none. */
   #quietSince: number | undefined;
 
   constructor(transport: Transport, environment: Environment, options: LinkOptions, owner: LinkOwner) {
@@ -101,13 +102,13 @@ export class ClientLink implements ConnectionHandler {
       SuspendAwareClock.of(this.#environment).earliest() + (expiresInMs ?? Number.POSITIVE_INFINITY);
   }
 
-  /** The first exchange is complete; from now on only unanswered questions make silence suspicious. */
+  /** Cancels the handshake's deadline. From now on, silence ends the link only while the node owes an answer. */
   settled(): void {
     this.#helloTimer?.cancel();
     this.#helloTimer = undefined;
   }
 
-  /** Leaves at the end of this turn, together with all others of the turn. */
+  /** Queues a message. All messages of one event-loop iteration are sent together at its end. */
   send(message: ClientMessage | ConnectionMessage): void {
     if (this.#over) return;
     this.#unsent.push(message);
@@ -116,7 +117,7 @@ export class ClientLink implements ConnectionHandler {
     this.#environment.afterIteration(() => this.#flush());
   }
 
-  /** Ends it without a word to the owner. */
+  /** Closes the link without notifying the owner. */
   drop(reason: string, abrupt = false): void {
     if (this.#over) return;
     this.#stop();
@@ -197,7 +198,7 @@ export class ClientLink implements ConnectionHandler {
     const messages = this.#unsent;
     if (messages.length === 0) return;
     this.#unsent = [];
-    // From here on, not from `send`: the turn may have been a long one.
+    // Silence counts from here and not from `send`, because the event-loop iteration may have been long.
     if (messages.some(isAnsweredAtOnce)) this.#quietSince ??= this.#environment.now();
     if (this.#silenceTimer === undefined) this.#watch(this.#options.silenceMs / 2);
     for (const frame of encodeClientFrames(messages)) this.#connection.send(frame);
@@ -210,7 +211,8 @@ export class ClientLink implements ConnectionHandler {
       if (this.#quietSince === undefined) return;
       const { silenceMs } = this.#options;
       const left = silenceMs - this.quietMs;
-      // Even if no call waits any more: a node answers every message, so the next call would be lost there too.
+      // The link ends even if no call waits any more: a live node answers every message, so the next call would be lost
+      // too.
       if (left <= 0) return this.#silent(silenceMs);
       if (left > silenceMs / 2) return this.#watch(left - silenceMs / 2);
       this.#watch(left);
@@ -238,7 +240,7 @@ export class ClientLink implements ConnectionHandler {
   }
 }
 
-/** Silence after any other message says nothing about the node. */
+/** Whether a live node answers this message without delay. Only then is silence a sign of failure. */
 function isAnsweredAtOnce(message: ClientMessage | ConnectionMessage): boolean {
   return message.type === "subscribe" ? message.known === "" : message.type !== "unsubscribe";
 }

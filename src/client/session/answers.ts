@@ -1,5 +1,5 @@
 /**
- * What each answer of the cluster means for the session and the calls that wait.
+ * Applies each message from the cluster to the session and to the waiting calls.
  * @module
  */
 import type { Declined, RefusalCode, RequestRefused, ServerMessage, Thrown } from "../../protocol/client-messages.ts";
@@ -13,9 +13,9 @@ import type { SessionKeeper } from "./session-keeper.ts";
 import type { ClientSubscriptions } from "./subscriptions.ts";
 
 export interface AnswerOwner {
-  /** The primary did what it was asked. */
+  /** The primary has served a request. */
   progress(): void;
-  /** Something was refused for now, and is to be sent again. */
+  /** A message was refused temporarily and must be sent again. */
   refused(code: RefusalCode, text: string): void;
   /** The node does not accept the credential of the connection any more. */
   unauthorized(): void;
@@ -28,7 +28,7 @@ export class Answers {
   readonly #subscriptions: ClientSubscriptions;
   readonly #opening: WaitingCalls;
   readonly #owner: AnswerOwner;
-  /** Belongs to the message that directly follows it. */
+  /** A `thrown` message describes the reply or answer that directly follows it. */
   #thrown: Thrown | undefined;
 
   constructor(
@@ -45,7 +45,10 @@ export class Answers {
     this.#owner = owner;
   }
 
-  /** `welcome` is that of the node which says it. What belongs to nothing that waits is a late repetition. */
+  /**
+   * `welcome` is the handshake of the sending node. An answer that no call waits for is a late duplicate, and is
+   * ignored.
+   */
   received(message: ServerMessage, welcome: Welcome | undefined): void {
     const driftPercent = welcome?.driftPercent ?? 0;
     const thrown = this.#thrown;
@@ -114,7 +117,7 @@ export class Answers {
   }
 
   #answered(xid: number, answer: Uint8Array | number, thrown?: Thrown): void {
-    // Any node answers a local query: that says nothing about the primary.
+    // Any node answers a local query, so that answer does not show that the primary is serving.
     if (this.#questions.isForPrimary(xid)) this.#owner.progress();
     this.#questions.answered(xid)?.answered(answer, thrown);
   }

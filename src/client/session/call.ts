@@ -1,26 +1,26 @@
 /**
- * One call under way: how it ends, and that it ends once: by its answer, its time limit, its signal or an error.
+ * A call in progress. It ends exactly once: by its answer, its time limit, its signal or an error.
  * @module
  */
 import type { Thrown } from "../../protocol/client-messages.ts";
 import { offAbort, onAbort } from "../aborts.ts";
 import type { HasDeadline } from "./deadlines.ts";
 
-/** Whoever will bring the call's answer. */
+/** The queue in which a call waits for its answer. */
 export interface Holder {
-  /** Nobody waits for the answer any more. Says whether what was asked for may still have been or be done. */
+  /** The caller has stopped waiting. Returns whether the call may have taken effect, or may still do so. */
   abandon(call: Call): boolean;
 }
 
 /** What a call needs from its client. */
 export interface CallOwner {
-  /** Takes the call out of the time limits. */
+  /** Removes the call's deadline. */
   ended(call: Call): void;
   /** The error for a call whose time is up. */
   timeout(call: Call, outcomeUnknown: boolean): Error;
 }
 
-/** A reply's or answer's body, the view a change of membership led to, or nothing but that it is done. */
+/** The body of a reply or answer, the view number after a membership change, or `undefined` for a call without a result. */
 export type CallAnswer = Uint8Array | number | undefined;
 
 /** `thrown` is what the machine threw, if the node has reported it. */
@@ -29,7 +29,7 @@ export type Resolve = (answer: CallAnswer, thrown: Thrown | undefined) => void;
 export class Call implements HasDeadline {
   dueAt: number;
   heapIndex = -1;
-  /** `stock.add`, for messages. */
+  /** The name of the call in error messages, such as `stock.add`. */
   readonly what: string;
   readonly timeoutMs: number;
   holder: Holder | undefined;
@@ -114,7 +114,7 @@ export class WaitingCalls implements Holder {
     return false;
   }
 
-  /** Empties the list first: who is called back may wait anew. */
+  /** Empties the list before the calls are resolved, because a callback may add a new call. */
   takeAll(): Call[] {
     const calls = [...this.#calls];
     this.#calls.clear();

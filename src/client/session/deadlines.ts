@@ -1,16 +1,16 @@
 /**
- * The time limits of all calls under way: one heap, one timer.
+ * The deadlines of all calls in progress, in one heap with one timer.
  * @module
  */
 
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 
-/** Something with a time limit. `place` is its index in the heap, -1 while it is not there. */
+/** An item with a deadline. `heapIndex` is -1 while the item is not in the heap. */
 export interface HasDeadline {
   dueAt: number;
   heapIndex: number;
-  /** The limit has passed; it is no longer in the heap. */
+  /** Called after the deadline has passed and the item has left the heap. */
   expired(): void;
 }
 
@@ -22,7 +22,7 @@ export class Deadlines {
   #timer: Timer | undefined;
   #timerAt = Number.POSITIVE_INFINITY;
 
-  /** `wake` is called by the timer: it checks what must come first, then calls `expire`. */
+  /** The timer calls `wake`, which must call `expire`. The owner can check its session in between. */
   constructor(environment: Environment, wake: () => void) {
     this.#environment = environment;
     this.#wake = wake;
@@ -39,7 +39,7 @@ export class Deadlines {
     if (item.dueAt < this.#timerAt) this.#arm();
   }
 
-  /** Does nothing for an item that is not there. The timer stays: one that comes too early costs little. */
+  /** Does nothing if the item is absent. The timer is not reset, because firing early costs little. */
   remove(item: HasDeadline): void {
     const { heapIndex } = item;
     if (heapIndex < 0) return;
@@ -62,7 +62,7 @@ export class Deadlines {
     this.#arm();
   }
 
-  /** Drops the timer for good; nothing is left to expire. */
+  /** Cancels the timer when the client closes. */
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;

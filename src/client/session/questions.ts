@@ -1,5 +1,5 @@
 /**
- * What is asked without a session's number and may be asked again at will: queries, and an operator's changes.
+ * Queries and membership changes. They need no session, and can be sent again at any time.
  * @module
  */
 import type { Change, Query } from "../../protocol/client-messages.ts";
@@ -11,12 +11,12 @@ export type Asked = Query | Change;
 class Question implements Holder {
   readonly message: Asked;
   readonly call: Call;
-  /** Any node may answer it. */
+  /** Whether any node may answer, and not only the primary. */
   readonly isLocal: boolean;
   sent = false;
-  /** A change may have been decided by an earlier attempt. */
+  /** Whether an earlier attempt at a membership change may have been decided. */
   inDoubt = false;
-  /** It was answered or abandoned. A queue that still holds it skips it. */
+  /** Whether the question was answered or abandoned. A queue that still holds it skips it. */
   isOver = false;
   readonly #questions: Questions;
 
@@ -42,10 +42,10 @@ export class Questions {
   /** By xid, in the order they were asked. */
   #all: Map<number, Question> = new Map();
   #removals = 0;
-  /** Not sent on this connection: those for the primary, and those any node answers. */
+  /** The unsent questions that need the primary, and those that any node can answer. */
   readonly #forPrimary: Queue<Question> = new Queue();
   readonly #forAny: Queue<Question> = new Queue();
-  /** Those for any node that were refused: they wait for the back-off. */
+  /** Local queries that were refused and wait for the back-off to end. */
   readonly #refused: Queue<Question> = new Queue();
   #inFlight = 0;
 
@@ -53,7 +53,7 @@ export class Questions {
     return this.#all.size;
   }
 
-  /** Sent on this connection and unanswered. */
+  /** The number of unanswered questions on this connection. */
   get inFlight(): number {
     return this.#inFlight;
   }
@@ -81,7 +81,7 @@ export class Questions {
     this.#send(this.#forPrimary, send, maxInFlight);
   }
 
-  /** The answer has come. Gives the call that waits for it; nothing for an answer that came before. */
+  /** Removes an answered question and returns its call. Returns `undefined` for a duplicate answer. */
   answered(xid: number): Call | undefined {
     const question = this.#all.get(xid);
     if (question === undefined) return undefined;
@@ -89,7 +89,10 @@ export class Questions {
     return question.call;
   }
 
-  /** The cluster refused it for good. An earlier attempt at a change may still have been decided. */
+  /**
+   * Rejects a question that the cluster refused permanently. An earlier attempt at a change may still have been
+   * decided.
+   */
   reject(xid: number, reason: (what: string, outcomeUnknown: boolean) => Error): void {
     const question = this.#all.get(xid);
     if (question === undefined) return;
@@ -97,17 +100,17 @@ export class Questions {
     question.call.failed(reason(question.call.what, question.message.type === "change" && question.inDoubt));
   }
 
-  /** The question numbered so, if its answer has not come. */
+  /** Returns the question with this xid, unless it has been answered. */
   find(xid: number): Asked | undefined {
     return this.#all.get(xid)?.message;
   }
 
-  /** Whether it waits for an answer that only the primary gives. */
+  /** Whether this xid belongs to an unanswered question that only the primary can answer. */
   isForPrimary(xid: number): boolean {
     return this.#all.get(xid)?.isLocal === false;
   }
 
-  /** It was refused and is to be asked again. `mayBeDone`: a change may have been decided. */
+  /** Queues a refused question again. `mayBeDone` means that a change may have been decided. */
   refused(xid: number, mayBeDone: boolean): void {
     const question = this.#all.get(xid);
     if (question === undefined || !question.sent) return;
@@ -117,12 +120,12 @@ export class Questions {
     (question.isLocal ? this.#refused : this.#forPrimary).push(question);
   }
 
-  /** The back-off is over. */
+  /** Lets refused local queries be sent again, because the back-off has ended. */
   release(): void {
     for (const question of this.#refused.takeAll()) this.#forAny.push(question);
   }
 
-  /** The connection is gone: everything unanswered is to be asked again. */
+  /** Queues every unanswered question again, because the connection has ended. */
   resendAll(): void {
     this.#inFlight = 0;
     for (const queue of this.#unsent) queue.takeAll();

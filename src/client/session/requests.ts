@@ -1,5 +1,6 @@
 /**
- * The commands of one session: consecutive numbers, sent in their order, each until its reply has come (docs/internals/replication.md).
+ * The commands of one session (docs/internals/replication.md). They get consecutive numbers, are sent in that order,
+ * and are resent until their replies arrive.
  * @module
  */
 import type { Request } from "../../protocol/client-messages.ts";
@@ -8,7 +9,7 @@ import type { Call, Holder } from "./call.ts";
 
 const NOTHING: Uint8Array = new Uint8Array(0);
 
-/** More waits here for answers: a keep-alive behind all of a large batch could come too late, over a slow connection. */
+/** Further commands wait for replies. On a slow connection, a keep-alive behind a larger batch could arrive too late. */
 const MAX_BYTES_IN_FLIGHT = 512 * 1024;
 
 /** An idle client acknowledges its replies once the cluster retains this much. Less is not worth a log entry. */
@@ -16,21 +17,21 @@ const ACKNOWLEDGE_BYTES = 4 * 1024;
 /** What a retained reply costs beyond its body. */
 const REPLY_OVERHEAD_BYTES = 64;
 
-/** A number that has no reply yet, or whose reply has come before those of lower numbers. */
+/** A command that has no reply yet, or whose reply arrived before those of earlier commands. */
 export class Pending implements Holder {
   number: number;
-  /** `undefined` once given up: the number is then filled by a skip, so that later ones can go on. */
+  /** `undefined` once the caller has given up. The number is then sent as a skip, a no-op that lets later commands run. */
   call: Call | undefined;
   body: Uint8Array;
-  /** Where it is: not sent on this connection, sent and unanswered, or answered. */
+  /** `unsent` and `sent` refer to the current connection. */
   state: "unsent" | "sent" | "answered" = "unsent";
-  /** How long it was when it was sent on this connection. */
+  /** The size of the body when it was sent on this connection. */
   sentBytes = 0;
-  /** Whether it was last sent as a skip. */
+  /** Whether the command was last sent as a skip. */
   wasSkipped = false;
-  /** What the cluster retains for its reply. */
+  /** The bytes that the cluster retains for the reply. */
   replyBytes = 0;
-  /** Whether it may have been stamped by an earlier sending. */
+  /** Whether an earlier attempt may have reached the log. */
   #inDoubt = false;
 
   constructor(number: number, body: Uint8Array, call: Call | undefined) {
@@ -49,14 +50,14 @@ export class Pending implements Holder {
     return this.#inDoubt || this.state !== "unsent";
   }
 
-  /** The cluster refused it for good. Only its number is still to be filled. */
+  /** Rejects the call after a permanent refusal. The command's number is still sent, as a skip. */
   reject(reason: (outcomeUnknown: boolean) => Error): void {
     const { call } = this;
     const outcomeUnknown = this.abandon();
     call?.failed(reason(outcomeUnknown));
   }
 
-  /** To be sent again. `inDoubt`: what was sent may have been stamped. */
+  /** Marks the command for resending. `inDoubt` means that the last attempt may have reached the log. */
   unsend(inDoubt: boolean): void {
     this.state = "unsent";
     if (inDoubt) this.#inDoubt = true;
@@ -64,15 +65,14 @@ export class Pending implements Holder {
 }
 
 export class Requests {
-  /** A ring by number; it holds all from `#oldest` up to but without `#next`. */
+  /** A ring buffer, indexed by command number. It holds the numbers from `#oldest` to `#next - 1`. */
   #ring: (Pending | undefined)[] = new Array(64).fill(undefined);
-  /** All numbers before it are answered. */
+  /** All lower numbers have been answered. */
   #oldest = 1;
   #next = 1;
-  /** All numbers before it are sent or answered. */
+  /** All lower numbers have been sent or answered. */
   #firstUnsent = 1;
   #inFlight = 0;
-  /** Of those. */
   #bytesInFlight = 0;
   /** The size of the delivered replies that no request has acknowledged or will acknowledge. */
   #unacknowledgedBytes = 0;
@@ -95,12 +95,15 @@ export class Requests {
     this.add(NOTHING, undefined);
   }
 
-  /** How many numbers the cluster keeps or may still have to keep a reply for. */
+  /**
+   * The number of commands from the oldest unanswered one to the newest. The cluster may have to retain a reply for
+   * each.
+   */
   get size(): number {
     return this.#next - this.#oldest;
   }
 
-  /** Sent on this connection and unanswered. */
+  /** The number of unanswered commands on this connection. */
   get inFlight(): number {
     return this.#inFlight;
   }
@@ -118,7 +121,10 @@ export class Requests {
     this.#next++;
   }
 
-  /** Nobody has been told of a number yet: those that were given up are taken by others. */
+  /**
+   * Drops abandoned commands and renumbers the rest. This is valid only before the session is open, when none has been
+   * sent.
+   */
   dropAbandoned(): void {
     const left = this.unanswered().filter(({ call }) => call !== undefined);
     this.#ring.fill(undefined);
@@ -129,7 +135,7 @@ export class Requests {
     }
   }
 
-  /** Hands over what is to be sent, in the order of the numbers; the rest when there are answers. */
+  /** Sends the unsent commands in order, up to the limits on commands and bytes in flight. */
   sendUnsent(session: Viewstamp, send: (request: Request) => void, maxInFlight: number): void {
     let number = this.#firstUnsent;
     for (; number < this.#next && this.#bytesInFlight < MAX_BYTES_IN_FLIGHT && this.#inFlight < maxInFlight; number++) {
@@ -152,14 +158,14 @@ export class Requests {
     this.#bytesInFlight -= sentBytes;
   }
 
-  /** The number, unless its reply has come already. */
+  /** Returns the command with this number, unless it has been answered. */
   find(number: number): Pending | undefined {
     if (number < this.#oldest || number >= this.#next) return undefined;
     const pending = this.#ring[number & (this.#ring.length - 1)];
     return pending?.state === "answered" ? undefined : pending;
   }
 
-  /** Its reply has come. Gives the call that waits for it; nothing for a reply that came before. */
+  /** Records a reply and returns the waiting call. Returns `undefined` for a duplicate reply. */
   answered(number: number, replyBytes: number): Call | undefined {
     const pending = this.find(number);
     if (pending === undefined) return undefined;
@@ -173,14 +179,14 @@ export class Requests {
     return call;
   }
 
-  /** It was refused and is to be sent again. */
+  /** Queues a refused command again. */
   refused(pending: Pending, mayBeLogged: boolean): void {
     this.#endFlight(pending);
     pending.unsend(mayBeLogged);
     if (pending.number < this.#firstUnsent) this.#firstUnsent = pending.number;
   }
 
-  /** The connection is gone: everything unanswered is to be sent again. */
+  /** Queues every unanswered command again, because the connection has ended. */
   resendAll(): void {
     for (const pending of this.unanswered()) {
       if (pending.state === "sent") pending.unsend(true);
@@ -190,7 +196,6 @@ export class Requests {
     this.#firstUnsent = this.#oldest;
   }
 
-  /** In the order of the numbers. */
   unanswered(): Pending[] {
     const list: Pending[] = [];
     for (let number = this.#oldest; number < this.#next; number++) {
@@ -200,7 +205,7 @@ export class Requests {
     return list;
   }
 
-  /** Rejects every call that waits here; the numbers stay. */
+  /** Rejects every waiting call. The commands keep their numbers and are sent as skips. */
   failAll(reason: (outcomeUnknown: boolean) => Error): void {
     for (const pending of this.unanswered()) {
       if (pending.call !== undefined) pending.reject(reason);

@@ -1,6 +1,6 @@
 /**
- * Holds the current session: made when it is wanted, kept alive, and given up in time, before anyone else may get what
- * it holds.
+ * Owns the current session. It opens one on demand, keeps it alive, and declares it lost before the cluster can give
+ * its locks to another client.
  * @module
  */
 import type { KeepAlive, Open, SessionTicket } from "../../protocol/client-messages.ts";
@@ -10,7 +10,7 @@ import type { LiveSession, SessionChange } from "../contract.ts";
 import { expiredError } from "../errors.ts";
 import { ClientSession } from "./session.ts";
 
-/** Timers stand still while the machine sleeps: so soon after it has woken up it is seen that the session is over. */
+/** Timers stop while the computer is suspended. After it resumes, an expired session is noticed within this time. */
 const CHECK_EVERY_MS = 1000;
 
 /** An idle client waits this long for a command that would acknowledge its replies at no cost. */
@@ -20,7 +20,7 @@ export interface SessionKeeperOptions {
   readonly environment: Environment;
   readonly ttlMs: number;
   readonly nextXid: () => number;
-  /** Told of a loss before anything else is done because of it. */
+  /** Reports a lost session before any of its calls is rejected. */
   readonly changed: (change: SessionChange) => void;
   /** A keep-alive or an acknowledgement is due. */
   readonly due: () => void;
@@ -39,7 +39,7 @@ export class SessionKeeper {
     this.#options = options;
   }
 
-  /** Open or to be opened. */
+  /** The session that is open or being opened. */
   get current(): ClientSession | undefined {
     return this.#session;
   }
@@ -48,13 +48,13 @@ export class SessionKeeper {
     return this.#session?.live;
   }
 
-  /** The current session, a new one if there is none. */
+  /** Returns the current session, and creates one if there is none. */
   want(): ClientSession {
     this.#session ??= new ClientSession(this.#options.environment, this.#options.ttlMs);
     return this.#session;
   }
 
-  /** To be called before anything that depends on the session, whenever this process gets to run. */
+  /** Ends the session if its deadline has passed. Every event handler must call this before it relies on the session. */
   check(): void {
     if (this.#session?.isOver) this.lose(this.#session.refusal ?? "no keep-alive was confirmed in time");
   }
@@ -101,14 +101,14 @@ export class SessionKeeper {
     this.#arm();
   }
 
-  /** The session is over: its unanswered commands reject. */
+  /** Ends the session and rejects its unanswered commands. */
   lose(reason: string): void {
     const session = this.detach(reason);
     const id = session?.live?.id ?? "";
     session?.requests.failAll((outcomeUnknown) => expiredError(id, reason, outcomeUnknown));
   }
 
-  /** Lets go of the session, says so, and leaves its commands to the caller. */
+  /** Forgets the session and reports its loss. The caller must reject the session's commands. */
   detach(reason: string): ClientSession | undefined {
     const session = this.#session;
     this.#session = undefined;

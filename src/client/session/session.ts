@@ -1,5 +1,5 @@
 /**
- * One session: opening it, keeping it alive, and how long to believe in it (docs/internals/replication.md).
+ * One session: its `open` message, its keep-alives and its deadline (docs/internals/replication.md).
  * @module
  */
 import type { KeepAlive, Open } from "../../protocol/client-messages.ts";
@@ -10,7 +10,7 @@ import type { LiveSession } from "../contract.ts";
 import { Requests } from "./requests.ts";
 import { SuspendAwareClock, Trust } from "./trust.ts";
 
-/** Keep-alives leave at least so often in a TTL: two may be lost. */
+/** With three keep-alives in a TTL, the session survives the loss of two. */
 const KEEP_ALIVES_PER_TTL = 3;
 
 class Live implements LiveSession {
@@ -47,11 +47,11 @@ export class ClientSession {
   readonly #clock: SuspendAwareClock;
   readonly #ttlMs: number;
   #live: Live | undefined;
-  /** The open or keep-alive under way, and the moment before it left. */
+  /** The `open` or keep-alive in flight, and the time just before it was sent. */
   #asked: { readonly xid: number; readonly sent: number } | undefined;
   /** An open or keep-alive is to be sent as soon as possible. */
   #due = true;
-  /** By the clock that does not stand still while the machine sleeps, as the session's end is. */
+  /** On the `SuspendAwareClock`, like the session's deadline. */
   #nextKeepAliveAt = 0;
 
   constructor(environment: Environment, ttlMs: number) {
@@ -63,22 +63,22 @@ export class ClientSession {
     return this.#live;
   }
 
-  /** Its id on the wire, once it is open. */
+  /** The session's id on the wire, once the session is open. */
   get at(): Viewstamp | undefined {
     return this.#live?.at;
   }
 
-  /** How many of its messages are sent on this connection and unanswered. */
+  /** The number of the session's unanswered messages on this connection. */
   get inFlight(): number {
     return this.requests.inFlight + (this.#asked === undefined ? 0 : 1);
   }
 
-  /** Whether what it holds may be given to others by now. */
+  /** Whether the cluster may have ended the session by now. */
   get isOver(): boolean {
     return this.#live?.trust.isOver() ?? false;
   }
 
-  /** When to look at it again: a keep-alive is due, or it is over. `undefined` before it is open. */
+  /** The time of the next keep-alive or of the deadline, whichever is first. `undefined` until the session is open. */
   get wakeAt(): number | undefined {
     if (this.#live === undefined) return undefined;
     const { until } = this.#live.trust;
@@ -104,7 +104,7 @@ export class ClientSession {
     return this.#asked?.xid === xid;
   }
 
-  /** It is open, unless that took so long that it may be over already: then another one is to be opened. */
+  /** Handles the answer to `open`. If the answer is so late that the session may have expired, another `open` is sent. */
   opened(at: Viewstamp, ttlMs: number, driftPercent: number, maxBodyBytes: number): void {
     const { sent } = this.#asked as { sent: number };
     this.#asked = undefined;
@@ -120,18 +120,18 @@ export class ClientSession {
     this.#live?.trust.confirm(sent, driftPercent);
   }
 
-  /** The primary may have forgotten this connection: it is attached anew for notices. */
+  /** Sends a keep-alive soon, so that the primary learns which connection gets this session's notifications. */
   attachAgain(): void {
     this.#due = true;
   }
 
-  /** The open or keep-alive was refused. */
+  /** Sends the `open` or keep-alive again, after a refusal. */
   askAgain(): void {
     this.#asked = undefined;
     this.#due = true;
   }
 
-  /** The connection is gone. */
+  /** Queues all unanswered messages again, because the connection has ended. */
   resendAll(): void {
     this.askAgain();
     this.requests.resendAll();

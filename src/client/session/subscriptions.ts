@@ -17,7 +17,7 @@ const MIN_HEARTBEAT_MS = 20;
 const MAX_HEARTBEAT_MS = 5000;
 
 export interface Pull extends PullOptions {
-  /** `stock.count`, for messages. */
+  /** The name of the query in error messages, such as `stock.count`. */
   readonly what: string;
   readonly body: Uint8Array;
   readonly known: string;
@@ -50,7 +50,7 @@ export class ClientSubscriptions {
   readonly #heartbeatMs: number;
   readonly #all: Map<number, Waiting> = new Map();
   readonly #unsent: Set<Waiting> = new Set();
-  /** Sent pulls that know no result, which the primary answers at once. */
+  /** The sent pulls without a known result. The primary answers these at once. */
   readonly #prompt: Set<Waiting> = new Set();
   #withdrawn: number[] = [];
   #timer: Timer | undefined;

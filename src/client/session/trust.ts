@@ -1,26 +1,27 @@
 /**
- * How long a client may believe in what the cluster keeps for it for a time, its session above all: always less long than the
- * cluster keeps it (docs/internals/replication.md).
+ * How long a client may rely on something with a TTL, such as its session. The client's deadline always comes before
+ * the cluster's (docs/internals/replication.md).
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";
 
-/** Clocks are read one after the other and to the millisecond: no more than that is sleep, or a clock that was set. */
+/** The two clocks are read one after the other, to the millisecond. A smaller difference between them is noise. */
 const MIN_JUMP_MS = 2;
 
 /**
- * The monotonic clock made whole: on a machine that is suspended it may stand still, and then the wall clock has run ahead of
- * it. A wall clock that is set back hides no sleep of before or after, as long as the clock is looked at in between.
+ * A monotonic clock that includes the time for which the computer was suspended. The system's monotonic clock may stop
+ * then, so a forward jump of the wall clock counts as suspension. A backward jump hides no suspension, provided that
+ * this clock is read between the two.
  */
 export class SuspendAwareClock {
   static readonly #ofEnvironment: WeakMap<Environment, SuspendAwareClock> = new WeakMap();
 
   readonly #environment: Environment;
-  /** By so much the wall clock was ahead when it was last found to have moved by itself. */
+  /** The wall clock minus the monotonic clock, as of the last jump. */
   #wallOffset: number;
   #suspendedMs = 0;
 
-  /** There is one for each: who only waits does not look at it in between, but each keep-alive does. */
+  /** One clock is shared per environment, so that keep-alives also detect jumps for users that rarely read the clock. */
   static of(environment: Environment): SuspendAwareClock {
     let clock = SuspendAwareClock.#ofEnvironment.get(environment);
     if (clock === undefined)
@@ -33,25 +34,25 @@ export class SuspendAwareClock {
     this.#wallOffset = environment.wallNow() - environment.now();
   }
 
-  /** Now, or a little earlier: what is not surely sleep does not count. */
+  /** A lower bound on the time: a difference that may be noise does not count as suspension. */
   earliest(): number {
     const now = this.#environment.now();
     this.#detectJump(now);
     return now + this.#suspendedMs;
   }
 
-  /** Now, or a little later: what may be sleep counts. */
+  /** An upper bound on the time: a difference that may be noise counts as suspension. */
   latest(): number {
     const now = this.#environment.now();
     return now + Math.max(0, this.#detectJump(now)) + this.#suspendedMs;
   }
 
-  /** A moment of this clock as `environment.now()` will show it, if the machine does not sleep before. */
+  /** Converts a time of this clock to one of `environment.now()`, assuming no further suspension. */
   toMonotonic(moment: number): number {
     return moment - this.#suspendedMs;
   }
 
-  /** How far the wall clock has moved by itself, less than counts. */
+  /** Records a jump of the wall clock. Returns the remaining difference that is too small to count as one. */
   #detectJump(now: number): number {
     const ahead = this.#environment.wallNow() - now;
     const moved = ahead - this.#wallOffset;
@@ -73,12 +74,15 @@ export class Trust {
     this.#until = opening + this.#shortened(driftPercent);
   }
 
-  /** Until this moment (`environment.now()`) the cluster cannot have ended it. */
+  /** The cluster's TTL cannot expire before this time, by `environment.now()`. */
   get until(): number {
     return this.#clock.toMonotonic(this.#until);
   }
 
-  /** The cluster has confirmed it after `sent`: the moment *before* the question left, not the answer's. */
+  /**
+   * Extends the deadline after a confirmation. `sent` is the time before the request was sent, not the time of the
+   * answer.
+   */
   confirm(sent: number, driftPercent: number): void {
     this.#until = Math.max(this.#until, sent + this.#shortened(driftPercent));
   }
