@@ -54,6 +54,7 @@ export function rateLimitStore(
   { prefix = "rate-limit/" }: RateLimitStoreOptions = {},
 ): RateLimitStore {
   let ttlMs = 60_000;
+  const windowEnds = new RecentWindows();
   const add = (key: string, by: number) => client.increment({ key: prefix + key, by, ttlMs });
   return {
     prefix,
@@ -66,11 +67,17 @@ export function rateLimitStore(
     },
     async increment(key) {
       const { value, expiresInMs } = await add(key, 1);
+      windowEnds.set(key, performance.now() + (expiresInMs ?? ttlMs));
       return hits(Math.max(1, value), expiresInMs);
     },
     async decrement(key) {
       // A hit from a window that has ended must not give credit in the next one.
-      if ((await add(key, -1)).value < 0) await add(key, 1);
+      const endsAt = windowEnds.get(key) ?? Number.POSITIVE_INFINITY;
+      if (performance.now() >= endsAt) return;
+      const { value, expiresInMs = 0 } = await add(key, -1);
+      // The window may also end while the call is on its way. The next one ends at least `ttlMs` later.
+      const isNextWindow = performance.now() + expiresInMs > endsAt + ttlMs / 2;
+      if (value < 0 || isNextWindow) await add(key, 1);
     },
     async resetKey(key) {
       await client.delete(prefix + key);
@@ -79,6 +86,26 @@ export function rateLimitStore(
       for (let more = true; more; ) ({ more } = await client.deletePrefix(prefix));
     },
   };
+}
+
+const REMEMBER_MS = 5 * 60_000;
+
+/** When the window of each client's last hit in this process ends. An entry is forgotten five to ten minutes after its hit. */
+class RecentWindows {
+  #newer = new Map<string, number>();
+  #older = new Map<string, number>();
+  #rotatedAt = performance.now();
+
+  get(key: string): number | undefined {
+    return this.#newer.get(key) ?? this.#older.get(key);
+  }
+
+  set(key: string, endsAt: number): void {
+    if (performance.now() - this.#rotatedAt > REMEMBER_MS) {
+      [this.#older, this.#newer, this.#rotatedAt] = [this.#newer, new Map(), performance.now()];
+    }
+    this.#newer.set(key, endsAt);
+  }
 }
 
 function hits(totalHits: number, expiresInMs: number | undefined): RateLimitHits {

@@ -1,5 +1,5 @@
 /**
- * A store for Keyv on `kv`.
+ * A store for Keyv 5 and 6 on `kv`.
  *
  * @example
  * ```ts
@@ -17,11 +17,14 @@
 import type { CallsOf } from "../client/connect.ts";
 import type { kv } from "../kv/machine.ts";
 import { MAX_TTL_MS } from "../kv/values.ts";
+import { invalidOption } from "../protocol/option-checks.ts";
 
 /** Options of `keyvStore`. */
 export interface KeyvStoreOptions {
   /** Precedes every key. Default `"keyv/"`. */
   readonly prefix?: string;
+  /** For Keyv 6: pass `false` to read the keys of a Keyv 5 that had `useKeyPrefix: false`. Default `true`. */
+  readonly useKeyPrefix?: boolean;
 }
 
 /** What Keyv expects of a store. */
@@ -40,21 +43,77 @@ export interface KeyvStore {
   clear(): Promise<void>;
   /** Yields the keys and serialized values of the namespace. */
   iterator<Value>(): AsyncGenerator<[string, Awaited<Value>], void>;
-  /** Does nothing: the store reports errors by rejecting. */
-  on(): KeyvStore;
+  /** Adds a listener for `error`, which reports a failed `get` to Keyv 5. Every failed call also rejects. */
+  on(event?: string, listener?: (error: unknown) => void): KeyvStore;
 }
 
-/** Returns a store for one Keyv instance. Disconnecting Keyv does not close the client. */
+/** The default of Keyv 5. Keyv 6 has none. */
+const DEFAULT_NAMESPACE = "keyv";
+
+/**
+ * Returns a store for one Keyv instance. Disconnecting Keyv does not close the client.
+ *
+ * Keyv tells a store nothing about itself, but each version has its own way of attaching. Keyv 5 calls `on` and sets
+ * `namespace`. Keyv 6 first reads `capabilities`, then calls `on`, and sets `namespace` only if it has one.
+ */
 export function keyvStore(
   client: Pick<CallsOf<typeof kv>, "get" | "put" | "delete" | "deletePrefix" | "list">,
-  { prefix = "keyv/" }: KeyvStoreOptions = {},
+  { prefix = "keyv/", useKeyPrefix = true }: KeyvStoreOptions = {},
 ): KeyvStore {
+  const errorListeners: ((error: unknown) => void)[] = [];
+  let namespace: string | undefined;
+  let attached: 5 | 6 | undefined;
+  /** The version of an instance whose constructor may be running. */
+  let attaching: 5 | 6 | undefined;
+
   // The namespace is escaped so that none is a prefix of another.
-  const base = (): string => `${prefix}${encodeURIComponent(store.namespace ?? "")}/`;
+  const folder = (name = ""): string => `${prefix}${encodeURIComponent(name)}/`;
+  // Keyv 5 puts the namespace before each key and Keyv 6 does not, so the store does it for Keyv 6.
+  const base = (): string => {
+    if (attached !== 6) return folder(namespace);
+    const name = namespace || DEFAULT_NAMESPACE;
+    return folder(name) + (useKeyPrefix ? `${name}:` : "");
+  };
+  const beginAttaching = (version: 5 | 6): void => {
+    attaching = version;
+    queueMicrotask(() => {
+      attaching = undefined;
+    });
+  };
+
   const store: KeyvStore = {
+    get namespace() {
+      return namespace;
+    },
+    set namespace(name) {
+      if (attaching === 5 && attached !== undefined && (attached === 6 || name !== namespace)) throw sharedStore();
+      attached ??= 5;
+      attaching = undefined;
+      namespace = name;
+    },
+    on(event, listener) {
+      if (event !== "error" || listener === undefined) return store;
+      if (attaching !== 6) {
+        errorListeners.push(listener);
+        beginAttaching(5);
+        return store;
+      }
+      if (attached !== undefined) throw sharedStore();
+      attached = 6;
+      attaching = undefined;
+      return store;
+    },
     // Keyv 5 offers `iterator` only for stores that name a dialect from its fixed list.
     opts: { dialect: "etcd" },
-    get: async <Value>(key: string) => (await client.get(base() + key))?.value as Value | undefined,
+    async get<Value>(key: string) {
+      try {
+        return (await client.get(base() + key))?.value as Value | undefined;
+      } catch (error) {
+        // Keyv 5 takes a rejection for a miss.
+        for (const listener of errorListeners) listener(error);
+        throw error;
+      }
+    },
     async set(key, value, ttl) {
       const ttlMs = ttl && ttl <= MAX_TTL_MS ? Math.max(1, Math.ceil(ttl)) : undefined;
       await client.put({ key: base() + key, value, ttlMs });
@@ -73,7 +132,41 @@ export function keyvStore(
         after = page.next;
       } while (after !== undefined);
     },
-    on: () => store,
   };
-  return store;
+  return Object.defineProperty(store, "capabilities", {
+    get(): undefined {
+      beginAttaching(6);
+      if (attached === undefined) Object.assign(store, methodsForKeyv6(store));
+    },
+  });
+}
+
+/** Keyv 6 passes the namespace only to a store that has all of these. Keyv 5 expects other results from some of them. */
+function methodsForKeyv6(store: KeyvStore): object {
+  const has = async (key: string): Promise<boolean> => (await store.get(key)) !== undefined;
+  return {
+    has,
+    hasMany: async (keys: string[]) => await inBatches(keys, has),
+    getMany: async (keys: string[]) => await inBatches(keys, store.get),
+    deleteMany: async (keys: string[]) => await inBatches(keys, store.delete),
+    setMany: async (entries: { key: string; value: string; ttl?: number }[]) =>
+      await inBatches(entries, ({ key, value, ttl }) => store.set(key, value, ttl)),
+  };
+}
+
+/** Well below a client's limit on calls in progress. */
+const BATCH = 100;
+
+async function inBatches<Item, Result>(items: Item[], call: (item: Item) => Promise<Result>): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let at = 0; at < items.length; at += BATCH)
+    results.push(...(await Promise.all(items.slice(at, at + BATCH).map(call))));
+  return results;
+}
+
+function sharedStore(): Error {
+  const text =
+    "another Keyv instance already uses this store, and clear() of one would delete the keys of the other; " +
+    "call keyvStore(client) once for each instance";
+  return invalidOption("store", text);
 }

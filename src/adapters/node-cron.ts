@@ -27,17 +27,35 @@ export interface CronCoordinator {
 }
 
 /** A claim is not released when its run ends, and lasts this long at least, so that a late instance does not repeat the run. */
-const LEAST_CLAIM_MS = 5 * 60_000;
+const MIN_CLAIM_MS = 5 * 60_000;
+
+/** The end of a key of node-cron, after the name of the task. */
+const SCHEDULED_TIME = /:\d{4}-\d\d-\d\dT[\d:.]+Z$/;
 
 /** Returns a coordinator for `cron.setRunCoordinator` or a task's `runCoordinator`. */
 export function cronCoordinator(
   locks: Pick<ClusterLocks, "runOnce">,
   { prefix = "cron/" }: CronCoordinatorOptions = {},
 ): CronCoordinator {
+  /** For each task, the claim that waits for the cluster. */
+  const waiting = new Map<string, { readonly key: string; readonly superseded: AbortController }>();
   return {
     async shouldRun(key, ttlMs) {
-      const { ran } = await locks.runOnce(prefix + key, { ttlMs: Math.max(ttlMs, LEAST_CLAIM_MS) }, () => {});
-      return ran;
+      const task = key.replace(SCHEDULED_TIME, "");
+      const earlier = waiting.get(task);
+      // Otherwise all the runs that came due in an outage would start at its end.
+      if (earlier !== undefined && earlier.key < key) earlier.superseded.abort();
+      const claim = { key, superseded: new AbortController() };
+      const { signal } = claim.superseded;
+      waiting.set(task, claim);
+      try {
+        return (await locks.runOnce(prefix + key, { ttlMs: Math.max(ttlMs, MIN_CLAIM_MS), signal }, () => {})).ran;
+      } catch (error) {
+        if (signal.aborted) return false;
+        throw error;
+      } finally {
+        if (waiting.get(task) === claim) waiting.delete(task);
+      }
     },
   };
 }

@@ -30,7 +30,7 @@ export interface VerrouStore {
   save(key: string, owner: string, ttl: number | null): Promise<boolean>;
   /** Releases the lock, or rejects with `E_LOCK_NOT_OWNED`. */
   delete(key: string, owner: string): Promise<void>;
-  /** Releases the lock, whoever owns it. */
+  /** Releases the lock regardless of its owner. */
   forceDelete(key: string): Promise<void>;
   /** Whether the lock is held. */
   exists(key: string): Promise<boolean>;

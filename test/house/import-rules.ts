@@ -17,7 +17,7 @@ const law: Readonly<Record<string, readonly string[]>> = {
   gateway: ["protocol", "machine", "locks"],
   jobs: ["protocol", "machine", "client"],
   auth: ["protocol"],
-  adapters: ["client", "locks", "kv"],
+  adapters: ["protocol", "client", "locks", "kv"],
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],
   http: ["protocol", "machine", "gateway", "client", "locks", "kv", "jobs", "auth", "replica"],
   offline: ["protocol", "rsm", "storage"],
