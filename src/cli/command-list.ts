@@ -9,6 +9,7 @@ import { credential, secret } from "./commands/credentials.ts";
 import { dev } from "./commands/dev.ts";
 import { elect } from "./commands/elect.ts";
 import { health } from "./commands/health.ts";
+import { jobs } from "./commands/jobs.ts";
 import { get, list, put, remove } from "./commands/kv.ts";
 import { lock } from "./commands/lock.ts";
 import { locks } from "./commands/locks.ts";
@@ -33,6 +34,7 @@ const main: readonly Command[] = [
   list,
   watch,
   call,
+  jobs,
   locks,
   lock,
   elect,

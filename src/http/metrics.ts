@@ -3,6 +3,8 @@
  * key, a lock name or a subject.
  * @module
  */
+
+import { JOB_STATES } from "../jobs/machine/rows.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { Gauge } from "../protocol/machine.ts";
 import type { Distribution, Metrics } from "../replica/metrics.ts";
@@ -70,8 +72,10 @@ function measuredFamilies(metrics: Metrics): Family[] {
   ];
 }
 
-/** The gauges of a status that have a metric of their own: its name, its description and the name of its limit. */
-const NAMED: ReadonlyMap<string, readonly [name: string, help: string, limit?: string]> = new Map([
+type NamedMetric = readonly [name: string, help: string, limit?: string];
+
+/** The gauges of a status that have a metric of their own. */
+const NAMED: ReadonlyMap<string, NamedMetric> = new Map<string, NamedMetric>([
   ["sessions", ["sessions", "Open sessions.", "sessions_limit"]],
   ["clients", ["clients", "Client connections to this node.", "clients_limit"]],
   ["state_bytes", ["state_bytes", "The estimated memory of the replicated state.", "state_quota_bytes"]],
@@ -84,6 +88,12 @@ const NAMED: ReadonlyMap<string, readonly [name: string, help: string, limit?: s
   ["locks.held", ["locks_held", "Held locks, including cached ones."]],
   ["locks.waiters", ["lock_waiters", "Requests that wait for a lock."]],
   ["locks.once_claims", ["run_once_claims", "Claims in the runOnce table.", "run_once_claims_limit"]],
+  ...JOB_STATES.map((state) => [`viewstampJobs.${state}`, [`jobs_${state}`, `Jobs that are ${state}.`]] as const),
+  ["viewstampJobs.workers", ["job_workers", "Workers of all queues."]],
+  [
+    "viewstampJobs.oldest_due_seconds",
+    ["jobs_oldest_due_seconds", "For how long the oldest waiting job or unfired slot has been due."],
+  ],
 ]);
 
 /** The lock machine and the node report histograms as the gauges `NAME.le.BOUND`, `NAME.sum` and `NAME.count`. */

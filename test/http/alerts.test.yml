@@ -37,6 +37,7 @@ tests:
       - { series: 'viewstamp_view_changes_total{job="viewstamp", instance="a"}', values: 0+2x30 }
       - { series: 'viewstamp_backup_lag_entries{job="viewstamp", instance="a", backup="b"}', values: 20000x30 }
       - { series: 'viewstamp_usage_ratio{job="viewstamp", instance="a", resource="state_bytes"}', values: 1x30 }
+      - { series: 'viewstamp_jobs_oldest_due_seconds{job="viewstamp", instance="a"}', values: 0+60x30 }
       - { series: 'viewstamp_refusals_total{job="viewstamp", instance="a", code="QUOTA_EXCEEDED"}', values: 0+600x30 }
       - { series: 'viewstamp_commit_duration_seconds_bucket{job="viewstamp", instance="a", le="1"}', values: 0+60x30 }
       - { series: 'viewstamp_commit_duration_seconds_bucket{job="viewstamp", instance="a", le="+Inf"}', values: 0+60x30 }
@@ -56,6 +57,7 @@ tests:
           - { labels: '{alertname="ViewstampSlowCommits"}', value: 1 }
           - { labels: '{alertname="ViewstampSlowDisk"}', value: 1 }
           - { labels: '{alertname="ViewstampEventLoopBlocked"}', value: 1 }
+          - { labels: '{alertname="ViewstampJobsOverdue"}', value: 1 }
           - { labels: '{alertname="ViewstampLimitNear"}', value: 1 }
           - { labels: '{alertname="ViewstampLimitReached"}', value: 1 }
           - { labels: '{alertname="ViewstampRefusingRequests"}', value: 1 }

@@ -1,5 +1,6 @@
 // Real nodes in this process, on loopback ports, with links that a test can cut.
 import { type Replica, type ReplicaOptions, startReplica } from "../../src/entry/replica.ts";
+import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { defineMachine } from "../../src/machine/define.ts";
@@ -91,6 +92,6 @@ export function seriesOf(text: string): Record<string, number> {
 export async function fullMetrics(): Promise<string> {
   const gauges = () => [{ name: "itemCount", value: 1, limit: 10 }];
   const own = defineMachine({ name: "stock", version: 1, init: () => ({}), commands: {}, queries: {}, gauges });
-  const cluster = await Cluster.ready(["a", "b", "c"], { machines: [kv, locks, own], suspectMs: 5_000 });
+  const cluster = await Cluster.ready(["a", "b", "c"], { machines: [kv, locks, viewstampJobs, own], suspectMs: 5_000 });
   return (await cluster.get(await cluster.primary(), "/metrics")).text;
 }

@@ -183,7 +183,7 @@ test("finished jobs are retained up to a count, a size and an age, and then noth
   };
   finish(RETAINED_JOBS + 5);
   assert.is(replica.ask("counts", "q").done, RETAINED_JOBS);
-  assert.equal([replica.stateOf("~5"), replica.stateOf("~6")], [undefined, "done"]);
+  assert.equal([replica.stateOf("@5"), replica.stateOf("@6")], [undefined, "done"]);
   finish(140, new Uint8Array(128_000));
   assert.is(replica.ask("counts", "q").done, 130);
   replica.endSession(A);

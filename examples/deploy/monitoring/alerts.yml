@@ -118,3 +118,12 @@ groups:
         annotations:
           summary: '{{ $labels.job }} refuses requests with {{ $labels.code }}.'
           description: 'Check the limits, or the credentials of the clients.'
+
+      - alert: ViewstampJobsOverdue
+        expr: max by (job) (viewstamp_jobs_oldest_due_seconds and on (job, instance) viewstamp_role{role="primary"} == 1) > 300
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A job of {{ $labels.job }} has been due for more than five minutes.'
+          description: 'A queue has no worker, or too few. Run viewstamp jobs to see which.'

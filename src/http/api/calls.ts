@@ -27,6 +27,8 @@ export async function callMachine(caller: ApiCaller, rest: string): Promise<Resp
   }
   if (machine === "locks" && (name === "acquire" || name === "acquireAll"))
     throw invalidInput(`a lock from locks.${name} would end with this request: use POST /v1/locks/NAME`);
+  if (machine === "viewstampJobs" && name === "work")
+    throw invalidInput("a job from viewstampJobs.work would lose its attempt with this request: use connectJobs");
   const call = { machine, name, input: inputOf(await caller.body()), version };
   const result = await (kind === "query" ? caller.ask(call) : caller.execute(call));
   if (result === undefined) return Response.json(null, { headers: { "Viewstamp-Result": "undefined" } });

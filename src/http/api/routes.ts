@@ -7,6 +7,7 @@ import { authenticate } from "../authentication.ts";
 import { HttpError } from "../errors.ts";
 import { ApiCaller } from "./caller.ts";
 import { callMachine } from "./calls.ts";
+import { addJob } from "./jobs.ts";
 import { deleteKey, getKey, listKeys, putKey } from "./keys.ts";
 import { acquireLock, releaseLease, renewLease } from "./leases.ts";
 import { openApi } from "./openapi.ts";
@@ -23,6 +24,7 @@ const ROUTES: readonly (readonly [RegExp, Readonly<Record<string, Handler>>])[] 
   [/^\/v1\/watch$/, { GET: watchKeys }],
   [/^\/v1\/locks\/(.*)$/, { POST: acquireLock }],
   [/^\/v1\/leases\/([^/]*)$/, { PUT: renewLease, DELETE: releaseLease }],
+  [/^\/v1\/jobs\/(.*)$/, { POST: addJob }],
   [/^\/v1\/machines\/([^/]+\/[^/]+)$/, { POST: callMachine }],
 ];
 

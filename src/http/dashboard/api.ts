@@ -3,6 +3,7 @@
  * @module
  */
 import type { ClusterReport, NodeAnswer } from "../../client/admin/cluster-report.ts";
+import type { JobInfo, JobRef, JobState, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { PastView } from "../../replica/view-history.ts";
 
@@ -102,6 +103,23 @@ export interface Steal {
   readonly session: string;
 }
 
+export interface JobSearch {
+  readonly queue: string;
+  /** Only this job; empty for all. */
+  readonly id: string;
+  readonly state?: JobState | undefined;
+  readonly after?: string | undefined;
+}
+
+/** The data and the result are the beginning of their JSON. */
+export type JobRow = JobInfo<string | undefined, string>;
+
+export type ScheduleRow = Omit<ScheduleInfo, "data">;
+
+export interface JobAction extends JobRef {
+  readonly action: "retry" | "cancel";
+}
+
 /** The input and the result of each `POST /ui/api/NAME`. */
 export interface Calls {
   readonly overview: [input: object, result: Overview];
@@ -112,5 +130,9 @@ export interface Calls {
     result: Page<KeyRow, string>,
   ];
   readonly key: [input: { readonly key: string }, result: KeyRow | null];
+  readonly queues: [input: { readonly after?: string | undefined }, result: Page<QueueInfo, string>];
+  readonly schedules: [input: { readonly after?: string | undefined }, result: Page<ScheduleRow, string>];
+  readonly jobs: [input: JobSearch, result: Page<JobRow, string>];
+  readonly job: [input: JobAction, result: { readonly isChanged: boolean }];
   readonly steal: [input: Steal, result: { readonly isStolen: boolean }];
 }

@@ -5,12 +5,14 @@
 import { Hono } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import * as v from "valibot";
+import { JOB_STATES } from "../../jobs/machine/rows.ts";
 import { keySchema } from "../../kv/values.ts";
 import { MAX_NAME_LENGTH } from "../../locks/machine/messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { type Calls, PAGE_ROWS } from "./api.ts";
 import { Caller } from "./caller.ts";
+import { actOnJob, listJobs, listQueues, listSchedules } from "./jobs.ts";
 import { listKeys, readKey } from "./keys.ts";
 import { searchLocks } from "./locks.ts";
 import { Overviews } from "./overview.ts";
@@ -72,6 +74,15 @@ export function dashboardRoutes(node: HttpNode): Hono {
     listKeys(caller, prefix, after),
   );
   call("key", v.object({ key: keySchema }), (caller, { key }) => readKey(caller, key));
+  // The jobs machine checks the lengths of these texts.
+  const after = v.optional(v.string());
+  const job = { queue: v.string(), id: v.string() };
+  call("queues", v.object({ after }), (caller, page) => listQueues(caller, page.after));
+  call("schedules", v.object({ after }), (caller, page) => listSchedules(caller, page.after));
+  call("jobs", v.object({ ...job, state: v.optional(v.picklist(JOB_STATES)), after }), listJobs);
+  call("job", v.object({ ...job, action: v.picklist(["retry", "cancel"]) }), async (caller, action) => ({
+    isChanged: await actOnJob(caller, action),
+  }));
   const lockName = v.pipe(name, v.regex(/^(?!-)/));
   call("steal", v.object({ name: lockName, session: v.string() }), async (caller, steal) => ({
     isStolen: await stealLock(caller, steal),

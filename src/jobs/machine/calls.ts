@@ -33,7 +33,7 @@ export interface AddInput extends RunOptions {
   readonly queue: string;
   /** What the handler receives: up to 128 KiB of plain data. */
   readonly data?: unknown;
-  /** An id is added once while its job is retained. Default: a new id that begins with `~`. */
+  /** An id is added once while its job is retained. Default: a new id that begins with `@`. */
   readonly id?: string | undefined;
   /** The job is due after this many milliseconds. */
   readonly delayMs?: number | undefined;

@@ -30,7 +30,7 @@ export interface NewJob extends JobRef, RunOptions {
 const NO_FOLLOWERS: readonly SessionId[] = [];
 
 export function add(step: Step, input: AddInput): Added {
-  const { queue, data, key, attempts, backoffMs, id = `~${step.seqno}`, delayMs = 0 } = input;
+  const { queue, data, key, attempts, backoffMs, id = `@${step.seqno}`, delayMs = 0 } = input;
   const dataBytes = checkData(data);
   checkRoomForQueue(step.tables, queue);
   const at = Math.max(step.date, Math.ceil(input.at ?? step.date + delayMs));

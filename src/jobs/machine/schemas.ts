@@ -58,7 +58,7 @@ const runOptions = {
 export const addSchema: v.GenericSchema<AddInput> = v.pipe(
   v.strictObject({ queue, data, id: v.optional(id), delayMs: v.optional(delay), at: v.optional(date), ...runOptions }),
   v.check(({ delayMs, at }) => delayMs === undefined || at === undefined, "give either delayMs or at, not both"),
-  v.check((job) => job.id?.[0] !== "~", "ids that begin with ~ are reserved for the ids that the cluster makes"),
+  v.check((job) => job.id?.[0] !== "@", "ids that begin with @ are reserved for the ids that the cluster makes"),
 );
 
 export const jobRefSchema: v.GenericSchema<JobRef> = v.strictObject({ queue, id });
@@ -100,7 +100,6 @@ export const scheduleSchema: v.GenericSchema<ScheduleInput> = v.pipe(
   v.check(({ cron, everyMs }) => (cron === undefined) !== (everyMs === undefined), "give either cron or everyMs"),
   v.check(({ cron, timeZone }) => cron !== undefined || timeZone === undefined, "timeZone applies only to cron"),
   v.check(({ cron, nextAt }) => (cron === undefined) === (nextAt === undefined), "cron and nextAt need each other"),
-  v.check(({ name }) => name[0] !== "~", "the name of a schedule must not begin with ~"),
 );
 
 export const scheduleRefSchema: v.GenericSchema<ScheduleRef> = v.strictObject({ name: nameSchema, queue });

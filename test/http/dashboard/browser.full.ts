@@ -5,8 +5,9 @@ import { type Browser, chromium, type Page } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { defineMachine, generateSecret, issueCredential } from "../../../mod.ts";
+import { viewstampJobs } from "../../../src/entry/jobs.ts";
 import { Cluster } from "../cluster.ts";
-import { closeAll, closedAfterwards, eventually, kvOf, locksOf, pageUrl } from "./rig.ts";
+import { closeAll, closedAfterwards, eventually, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 const CALM = { suspectMs: 20_000 };
 let browser: Browser;
@@ -261,6 +262,30 @@ inBrowser("shows hostile names as text", async () => {
   await look(page, "steal-long");
   await page.getByRole("button", { name: "Steal lock" }).click();
   await row(page, "WWW").waitFor({ state: "detached" });
+});
+
+inBrowser("shows queues, jobs and schedules as text, and retries a failed job", async () => {
+  const cluster = await Cluster.ready(["a"], { ...CALM, machines: [viewstampJobs] });
+  const jobs = await jobsOf(cluster);
+  const markup = "<img src=x onerror=alert(1)>";
+  const worker = jobs.work("mail", () => Promise.reject(new Error(markup)));
+  await jobs.add("mail", { to: markup }, { id: "welcome/ada", key: "ada", attempts: 1 });
+  await jobs.result("mail", "welcome/ada").catch(() => worker.close());
+  await jobs.add("mail", 1, { delayMs: 3_600_000 });
+  await jobs.add(markup, 1);
+  await jobs.schedule("digest", { queue: "mail", cron: "0 9 * * *", timeZone: "Europe/Paris" });
+  const page = await open(pageUrl(cluster, "a"), "#jobs");
+  await row(page, "0 9 * * * (Europe/Paris)").waitFor();
+  await page.locator(".expander", { hasText: "mail" }).click();
+  await page.locator(".expander", { hasText: "welcome/ada" }).click();
+  await page.locator(".detail").getByText(`{"to":"${markup}"}`).waitFor();
+  assert.is(await page.locator("main img").count(), 0);
+  await look(page, "jobs");
+  await page.getByRole("button", { name: "Retry job" }).click();
+  await page.getByRole("button", { name: "Cancel job" }).waitFor();
+  assert.is((await jobs.get("mail", "welcome/ada"))?.state, "waiting");
+  await page.getByLabel("State").selectOption("delayed");
+  await page.getByText("1 job on page 1").waitFor();
 });
 
 inBrowser("works in a cluster without the lock and kv machines", async () => {

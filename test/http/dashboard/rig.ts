@@ -1,5 +1,6 @@
 // Clients for the dashboard's tests. Each is closed after its test.
 import { connect } from "../../../src/entry/client.ts";
+import { connectJobs } from "../../../src/entry/jobs.ts";
 import { type ConnectLocksOptions, connectLocks } from "../../../src/entry/locks.ts";
 import { kv } from "../../../src/kv/machine.ts";
 import { cleanUp } from "../../transports/recorder.ts";
@@ -24,6 +25,10 @@ export async function locksOf(cluster: Cluster, owner: string, options: Partial<
 
 export async function kvOf(cluster: Cluster, credential?: string) {
   return closedAfterwards(await connect({ cluster: cluster.urls, machine: kv, credential, sessionTtlMs: 120_000 }));
+}
+
+export async function jobsOf(cluster: Cluster, credential?: string) {
+  return closedAfterwards(await connectJobs({ cluster: cluster.urls, credential, sessionTtlMs: 120_000 }));
 }
 
 export function pageUrl(cluster: Cluster, id: string): string {

@@ -2,8 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
+import { viewstampJobs } from "../../../src/entry/jobs.ts";
 import { Cluster } from "../cluster.ts";
-import { closeAll, eventually, kvOf, locksOf, pageUrl } from "./rig.ts";
+import { closeAll, eventually, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 test.after.each(closeAll);
 
@@ -216,6 +217,20 @@ test("invalid requests are refused", async () => {
   ])
     assert.is((await refused).code, "InvalidInput");
   assert.is((await call("steal", { name: "a", session: "1.1" }, { Origin: "https://other.example" })).status, 403);
+});
+
+test("jobs are shown with the right to read their queue, and cancelled with the right to write it", async () => {
+  const secret = generateSecret();
+  const cluster = await Cluster.ready(["a"], { secret, machines: [viewstampJobs] });
+  const credentialOf = (...rights: string[]) => issueCredential({ secret, subject: "test", rights });
+  const jobs = await jobsOf(cluster, await credentialOf("admin"));
+  for (const queue of ["hidden", "mine", "shared"]) await jobs.add(queue, new Map([[1n, queue]]), { id: "j" });
+  const call = callerOf(cluster, "a", await credentialOf("viewstampJobs:write:mine", "viewstampJobs:read:shared"));
+  assert.equal(namesOf(await call("queues", {})), ["mine", "shared"]);
+  assert.is((await call("jobs", { queue: "hidden", id: "j" })).status, 403);
+  assert.is((await call("jobs", { queue: "shared", id: "" })).rows[0].data, '{"$map":[[{"$bigint":"1"},"shared"]]}');
+  assert.is((await call("job", { queue: "shared", id: "j", action: "cancel" })).status, 403);
+  assert.is((await call("job", { queue: "mine", id: "j", action: "cancel" })).isChanged, true);
 });
 
 test.run();

@@ -8,6 +8,7 @@ import type { Overview } from "../api.ts";
 import { type CallError, call, hasCredential, setCredential, setPaused, usePoll } from "./api-client.ts";
 import { clock, plural } from "./format.ts";
 import { badge, button, el, elWith, notice, type Tone, userText, type View } from "./html.ts";
+import { JobsTab } from "./jobs.ts";
 import { KeysTab } from "./keys.ts";
 import { LocksTab } from "./locks.ts";
 import { addressOf, type OverviewProps, OverviewTab, ownStatus, servingPrimary } from "./overview.ts";
@@ -55,6 +56,7 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
     },
     { label: "Sessions", isOffered: isAdmin, view: h(SessionsTab, { hasLocks: runs("locks") }) },
     { label: "Keys", isOffered: runs("kv"), view: h(KeysTab, { isAdmin }) },
+    { label: "Jobs", isOffered: runs("viewstampJobs"), view: h(JobsTab, {}) },
   ].filter(({ isOffered }) => isOffered);
   const shown = tabs.find(({ label }) => label.toLowerCase() === tab) ?? tabs[0]!;
   const links = tabs.map(({ label }) =>
