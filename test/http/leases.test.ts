@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
-import { Api, keyed } from "./api.ts";
+import { Api, keyed, until } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
 test.after.each(cleanUp);
@@ -43,11 +43,17 @@ test("HTTP and WebSocket clients stand in one queue, and get rising tokens", asy
 
 test("a lock that a client has only cached is available, and shared holders coexist", async () => {
   const { cluster, api } = await start();
-  const locks = await connectLocks({ cluster: cluster.urls });
+  const locks = await connectLocks({ cluster: cluster.urls, cache: { minReuses: 0, idleMs: 60_000 } });
   afterwards(() => locks.close());
-  for (const _ of [1, 2, 3]) await locks.request("jobs/1", () => {});
+  const untilCached = () =>
+    until("the lock is cached", async () => {
+      await locks.request("jobs/1", () => {});
+      const { requests } = await api.ok("POST /v1/machines/locks/list", { body: { name: "", index: 0 } });
+      return requests[0]?.kept !== undefined;
+    });
+  await untilCached();
   await locks.request("jobs/1", async () => assert.is(await api.outcome(LOCK), "409 LockUnavailable"));
-  for (const _ of [1, 2, 3]) await locks.request("jobs/1", () => {});
+  await untilCached();
   for (const _ of [1, 2]) await api.ok(LOCK, { body: { mode: "shared" } });
   assert.is(await api.outcome(LOCK), "409 LockUnavailable");
 });
