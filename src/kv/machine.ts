@@ -3,6 +3,7 @@
  * @module
  */
 import * as v from "valibot";
+import { builtIn } from "../machine/built-in.ts";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { CommandContext, Machine, QueryContext, Touched, VersionedInput } from "../machine/definition.ts";
 import { withShortcut } from "../machine/input.ts";
@@ -209,6 +210,8 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
   changedNames: changedKeys,
   client: { lowestVersion, errorOf, methods: methodsOf },
 }) as typeof kv;
+
+builtIn(kv);
 
 /** Version 1 refuses unknown fields even if they are `undefined`, so a plain `put` is sent without them. */
 function lowestVersion(name: string, input: unknown): VersionedInput {

@@ -15,7 +15,7 @@ import type { Transport } from "../protocol/transport.ts";
 import type { ClusterId, NodeId, Viewstamp } from "../protocol/view.ts";
 import type { CoreSetup } from "../rsm/core.ts";
 import type { CoreEvent, Effect, Happening } from "../rsm/events.ts";
-import type { SessionTable } from "../rsm/state/sessions.ts";
+import type { ReplicatedState } from "../rsm/state/state.ts";
 import type { CoreProgress } from "./metrics.ts";
 import type { HttpRoutes } from "./monitor.ts";
 
@@ -40,7 +40,7 @@ export interface CoreLike extends CoreProgress {
    */
   clusterId(mustBeDurable: boolean): ClusterId | undefined;
   news(): News;
-  readonly state?: { readonly sessions: Pick<SessionTable, "from"> };
+  readonly state?: Pick<ReplicatedState, "sessions" | "applied" | "versions">;
 }
 
 /** What a core starts with, besides the restored state. */

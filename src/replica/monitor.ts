@@ -9,7 +9,7 @@ import type { ReadScope } from "../protocol/access.ts";
 import type { NodeStatus, ServerMessage } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { Rejection } from "../protocol/hello.ts";
-import type { Gauge, ReplicatedMachine } from "../protocol/machine.ts";
+import type { Gauge, MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { Connection, ConnectionHandler, ListenOptions, Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
@@ -35,6 +35,8 @@ export interface LocalState {
   query(body: Uint8Array, scope: ReadScope | undefined): Promise<ServerMessage | undefined>;
   /** The sessions that were opened at log index `from` or later. The caller must not wait while it iterates. */
   sessions(from: number): Iterable<Session>;
+  /** The running machine versions. The cluster runs these or newer ones. */
+  versions(): readonly MachineVersion[];
 }
 
 /** What the HTTP routes need of their node. */

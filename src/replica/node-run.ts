@@ -97,6 +97,11 @@ export class NodeRun {
     query: (body, scope) =>
       new Promise((resolve) => this.#ask({ type: "query", consistency: "local", body, scope }, resolve)),
     sessions: (from) => this.#components?.core.state?.sessions.from(from) ?? [],
+    versions: () => {
+      const state = this.#components?.core.state;
+      // An empty node has its newest versions until it learns which ones the cluster runs.
+      return state === undefined || state.applied.seqno === 0 ? [] : state.versions;
+    },
   };
 
   #ask(

@@ -118,6 +118,7 @@ export class Replica implements RunOwner {
     const local: HttpNode["local"] = {
       query: (body, scope) => this.#run.local.query(body, scope),
       sessions: (from) => this.#run.local.sessions(from),
+      versions: () => this.#run.local.versions(),
     };
     return {
       ...{ id, url: listen, security, environment, transport, cluster, machines, options, local, refused, inspect },

@@ -4,6 +4,7 @@
  */
 import { type Hello, PROTOCOL_NEWEST, PROTOCOL_OLDEST } from "../../protocol/hello.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
+import { withoutSystem } from "../../protocol/machine-versions.ts";
 import type { ClusterId } from "../../protocol/view.ts";
 
 export interface Greeting {
@@ -21,7 +22,7 @@ export function clientHello({ credential, machines = [], clusterId, relay = fals
     role: "client",
     clusterId,
     node: undefined,
-    machines: machines.map(({ name, version }) => ({ name, versions: [version] })),
+    machines: withoutSystem(machines).map(({ name, version }) => ({ name, versions: [version] })),
     options: undefined,
     authentication: credential === undefined ? undefined : new TextEncoder().encode(credential),
     ...(relay ? { relay } : {}),
