@@ -185,12 +185,12 @@ function quietOnClose<T>(start: () => readonly [call: Promise<T>, closing: Abort
   });
 }
 
-/** For what is built on these locks and has to tell the time. */
+/** The client's clock and timers, for adapters. */
 export function environmentOf(locks: ClusterLocks): Environment {
   return coreIn(locks).environment;
 }
 
-/** Tells a program that lists the locks when to list them again. */
+/** Lets a tool that lists the locks wait until the listing has changed. */
 export function lockChanges(locks: ClusterLocks, options: Pick<ChangesOptions, "signal" | "onTrouble">): Changes {
   return new Changes(coreIn(locks), { ...options, query: "revision" });
 }

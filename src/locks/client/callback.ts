@@ -1,5 +1,6 @@
 /**
- * A callback that runs under a lock, or under several: whatever comes first decides, its result or the loss.
+ * Runs the callback of a request under its locks. The callback's result or the loss of a lock, whichever comes first,
+ * settles the request.
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";
@@ -7,37 +8,40 @@ import type { ViewstampError } from "../../protocol/errors.ts";
 import { closedError, isClosed, isStolen, stolenError } from "./errors.ts";
 import type { LockCallback } from "./types.ts";
 
-/** What is held while the callback runs. */
+/** The lock or group of locks that is held while the callback runs. */
 export interface Holding {
-  /** Why it is lost. */
+  /** The error with which a lock was lost, if one was. */
   readonly loss: ViewstampError | undefined;
-  /** Known when it is back: which lock was stolen before that, though nobody had heard of it. */
+  /** The name of a lock that was stolen, if only the reply to its release revealed that. */
   readonly stolenName: string | undefined;
-  /** Has this called when it is lost before it was given back. */
+  /** Sets the listener for a loss before the release. */
   onLoss(listener: (loss: ViewstampError) => void): void;
-  /** Finds out whether it is lost: its timer may not have had its turn yet. */
+  /** Reads the clock, and declares the lock lost if a deadline has passed whose timer has not run yet. */
   checkExpiry(): void;
-  /** Gives it back; a promise if others cannot have it at once. */
+  /** Releases. Returns a promise unless other clients can have the lock at once. */
   letGo(): Promise<void> | undefined;
 }
 
 type Iterations = Pick<Environment, "afterIteration">;
 
-/** As it was here first: a program may put a library's promises in its place. */
+/** The native `Promise`, captured because an application may replace the global with a library's. */
 const HostPromise = Promise;
 
-/** As `await` does: whatever the promise of a callback has made of its own `then`, the lock is given back. */
+/** Like `await`, the client uses the native `then`, so the lock is released even if a callback's promise overrides it. */
 const { then } = HostPromise.prototype;
 
-/** How the promise of a request with a callback ends. */
+/** Settles the promise of a request that has a callback. */
 export interface Ending<T> {
   readonly resolve: (result: T | Promise<T>) => void;
   readonly reject: (error: unknown) => void;
-  /** From here on it is no crime if nobody hears how it ends. */
+  /** Keeps a later rejection from being reported as unhandled. */
   readonly markHandled: () => void;
 }
 
-/** Who holds a lock for as long as he lives does not wait for the promise: when he ends, that must not end his process. */
+/**
+ * Creates a promise whose rejection can be marked as handled. An application that holds a lock for its whole run does
+ * not await the request, and losing the lock or closing the client must not crash it.
+ */
 export function requested<T>(begin: (ending: Ending<T>) => void): Promise<T> {
   let ending: Omit<Ending<T>, "markHandled"> | undefined;
   const promise = new Promise<T>((resolve, reject) => {
@@ -54,9 +58,9 @@ export function requested<T>(begin: (ending: Ending<T>) => void): Promise<T> {
 }
 
 /**
- * To be called when it is granted, or not available: runs the callback, gives back what is held, and only then says what
- * came of it. The callback runs in the context of the request (`AsyncLocalStorage`), not in that of another task of this
- * process whose release was the grant.
+ * Returns the function to call with the grant, or with `undefined` if the lock is unavailable. That runs the callback,
+ * releases, and then settles the request. The callback runs in the request's `AsyncLocalStorage` context, not in that
+ * of the task whose release caused the grant.
  */
 export function callingUnder<T, Held extends Holding>(
   callback: LockCallback<T, Held | null>,
@@ -78,7 +82,7 @@ export function callingUnder<T, Held extends Holding>(
   };
 }
 
-/** Where nothing is held. */
+/** Runs the callback of an `ifAvailable` request that got no lock. */
 function callWithNone<T>(callback: LockCallback<T, null>, { resolve, reject }: Ending<Awaited<T>>): void {
   try {
     resolve(Promise.resolve(callback(null)));
@@ -87,12 +91,12 @@ function callWithNone<T>(callback: LockCallback<T, null>, { resolve, reject }: E
   }
 }
 
-/** In the standard whoever steals a lock is called back before the robbed one's promise rejects. */
+/** Delays `report`, because the standard runs a steal's callback before it rejects the preempted request. */
 function afterSteal(environment: Iterations, report: () => void): void {
   environment.afterIteration(() => environment.afterIteration(report));
 }
 
-/** And hears what came of his callback only after that. */
+/** Delays the result of a steal likewise, so that it settles after the preempted request has rejected. */
 export function endingAfterSteal<T>(environment: Iterations, { resolve, reject, markHandled }: Ending<T>): Ending<T> {
   return {
     resolve: (result) => afterSteal(environment, () => resolve(result)),
@@ -103,12 +107,12 @@ export function endingAfterSteal<T>(environment: Iterations, { resolve, reject, 
 
 function rejectedLate(environment: Iterations, error: unknown): Promise<never> {
   const rejected = new Promise<never>((_, reject) => afterSteal(environment, () => reject(error)));
-  // Of several locks that are lost the first one counts; nobody hears of the others, which is no crime.
+  // If several locks are lost, only the first loss is reported. The others must not count as unhandled.
   rejected.catch(() => {});
   return rejected;
 }
 
-/** Whatever the callback comes to after that is of no interest. */
+/** Rejects the request as soon as a lock is lost. The callback's result is then ignored. */
 function reportLoss(held: Holding, environment: Iterations, { resolve, reject, markHandled }: Ending<never>): void {
   const report = (loss: ViewstampError): void => {
     markHandled();
@@ -117,7 +121,7 @@ function reportLoss(held: Holding, environment: Iterations, { resolve, reject, m
   };
   const { loss } = held;
   if (loss === undefined) held.onLoss(report);
-  // Whose client is closed before he is called has had nothing: he is told what all that wait are told.
+  // If the client closed before the callback ran, the request rejects like any other waiting request.
   else report(isClosed(loss) ? closedError() : loss);
 }
 
@@ -138,12 +142,12 @@ function callUnder<T, Held extends Holding>(
   then.call(
     resultOf(held, callback),
     (result: Awaited<T>) => {
-      // In a process that has just woken up a callback may be done before anybody says that its lock was lost meanwhile.
+      // After a pause of the process, the callback may finish before a timer reports that the lock was lost.
       held.checkExpiry();
       end(() => resolve(result), reject);
     },
     (error: unknown) => {
-      // What the callback throws is what counts.
+      // The callback's error takes precedence over a failed release.
       const report = (): void => reject(error);
       end(report, report);
     },
@@ -152,7 +156,8 @@ function callUnder<T, Held extends Holding>(
 
 function resultOf<T, Held extends Holding>(held: Held, callback: LockCallback<T, Held>): Promise<Awaited<T>> {
   try {
-    // By now nobody is to act under a lock that is lost; but whoever was robbed had it, and in the standard learns that.
+    // A callback does not start under a lost lock. A stolen lock is the exception, because the standard runs that
+    // callback.
     if (held.loss !== undefined && !isStolen(held.loss)) throw held.loss;
     return HostPromise.resolve(callback(held));
   } catch (error) {

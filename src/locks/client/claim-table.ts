@@ -1,5 +1,5 @@
 /**
- * The claims of one client, by number, and those of them that the cluster has not answered.
+ * The claims of one client, with indexes of those that the cluster has not decided yet.
  * @module
  */
 import type { Claim } from "./claim.ts";
@@ -7,19 +7,18 @@ import { NameCounts } from "./name-counts.ts";
 import { OrderedList } from "./ordered-list.ts";
 
 export class ClaimTable {
-  /** All but those that are back, or on their way and of no interest. By xid. */
+  /** By xid. A claim is removed once its release or cancellation has been queued. */
   readonly #claims: Map<number, Claim> = new Map();
-  /** Those of which the cluster has said nothing yet. */
+  /** The claims whose `acquire` command has no reply yet. */
   readonly #unreplied: OrderedList<Claim> = new OrderedList();
-  /** Those of which it has not said yet whether they have to wait. */
+  /** The claims that are not yet known to be granted, declined, or queued behind a lock in use. */
   readonly #unanswered: OrderedList<Claim> = new OrderedList();
-  /** Those of them that the cluster can tell more about if it inquires, and has not been asked to. */
+  /** The unanswered claims that are queued behind a possibly idle cached lock, and for which no `inquire` was sent yet. */
   readonly #open: Set<Claim> = new Set();
-  /** By name, how many are asked for and neither granted nor given up. */
+  /** For each name, the number of claims in the state `acquiring`. */
   readonly #acquiring: NameCounts = new NameCounts();
   #xids = 0;
 
-  /** How many there are. */
   get size(): number {
     return this.#claims.size;
   }
@@ -28,12 +27,12 @@ export class ClaimTable {
     return this.#unanswered.first !== undefined;
   }
 
-  /** Whether a claim of somebody who asked before this place is not answered yet. */
+  /** Whether an earlier request has a claim that is still unanswered. */
   hasUnansweredBefore(position: number): boolean {
     return this.#unanswered.hasBefore(position);
   }
 
-  /** Whether the cluster has not said anything yet to somebody who asked before this place. */
+  /** Whether an earlier request has a claim without any reply. */
   hasUnrepliedBefore(position: number): boolean {
     return this.#unreplied.hasBefore(position);
   }
@@ -46,7 +45,7 @@ export class ClaimTable {
     this.#claims.set(claim.xid, claim);
   }
 
-  /** Adds one that waits for the cluster's answer. */
+  /** Adds a claim that waits for the cluster's answer. */
   ask(claim: Claim): void {
     this.add(claim);
     this.#unreplied.add(claim);
@@ -54,30 +53,30 @@ export class ClaimTable {
     this.#acquiring.add(claim.name);
   }
 
-  /** It is asked for no more. */
+  /** Must be called before a claim leaves the state `acquiring`. */
   acquired({ name, state }: Claim): void {
     if (state === "acquiring") this.#acquiring.remove(name);
   }
 
-  /** Whether a claim to this lock is asked for. */
+  /** Whether this client is waiting for this lock at the cluster. */
   isAcquiring(name: string): boolean {
     return this.#acquiring.has(name);
   }
 
-  /** It is in line, and perhaps nobody uses the lock. */
+  /** The cluster has queued the claim, but the lock may be idle in another client's cache. */
   open(claim: Claim): void {
     this.#unreplied.remove(claim);
     this.#open.add(claim);
   }
 
-  /** Those that are so, of whoever asked before this place; each is given once. */
+  /** Removes and returns the claims of earlier requests that need an `inquire`. */
   takeOpenBefore(position: number): Claim[] {
     const open = [...this.#open].filter((claim) => claim.position < position);
     for (const claim of open) this.#open.delete(claim);
     return open;
   }
 
-  /** Says whether it was waited for. */
+  /** Marks the claim as answered. Returns whether it was unanswered until now. */
   answered(claim: Claim): boolean {
     claim.inquiryTimer?.cancel();
     this.#open.delete(claim);

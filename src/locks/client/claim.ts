@@ -1,5 +1,6 @@
 /**
- * A client's claim to a lock, and the uses that are made of it.
+ * A claim is one request at the cluster. A use is one holder of a granted claim. An uncached claim has a single use; a
+ * cached claim has many.
  * @module
  */
 
@@ -14,69 +15,69 @@ import { showFields } from "./inspect.ts";
 import type { LockSpec } from "./options.ts";
 import type { AcquiredLock } from "./types.ts";
 
-/** Whoever waits for a lock; told one of these once. */
+/** A request that waits for a lock. Exactly one of the methods is called. */
 export interface ClaimWaiter {
-  /** Among those of the same client, in the order they asked. */
+  /** The request's position among this client's requests. */
   readonly position: number;
   granted(use: Use): void;
   /** The lock was not free, and the request asked not to wait. */
   unavailable(): void;
   failed(error: unknown): void;
-  /** It has to stand in line anew: the session ended, or the lock is no longer this client's to hand out. */
+  /** The request must queue again, because the session has ended or the lock has left the cache. */
   again(): void;
 }
 
-/** A kept lock in service, and those of this client that wait for it: they need no server for that. */
+/** A cached lock, and the requests of this client that wait for it locally. */
 export interface CacheEntry {
   readonly claim: Claim;
   readonly waiting: LocalWaiter[];
-  /** In which round of the idle clock it was used last. */
+  /** The round of the cache's idle timer in which the lock was last used. */
   usedIn: number;
-  /** More tokens are on their way. */
+  /** Whether a `refill` command for more tokens is in flight. */
   isRefilling: boolean;
-  /** One after the other is let in: whoever gives the lock back at once does not let in the next himself. */
+  /** Set while waiters are being granted, so that a holder that releases at once does not re-enter that loop. */
   isGranting: boolean;
 }
 
-/** A request that can wait for a kept lock. */
+/** A request that can wait for a cached lock. */
 export interface LocalWaiter extends ClaimWaiter {
   readonly spec: LockSpec;
-  /** For how long it has waited. */
+  /** How long the request has waited. */
   readonly ageMs: number;
-  /** Where it waits. */
+  /** The cached lock that the request waits for. */
   cacheEntry: CacheEntry | undefined;
-  /** It has waited for a use to end, and its turn has come. */
+  /** Grants the lock after the request has waited for a local holder. */
   grantedAfterWait(use: Use): void;
 }
 
 /**
- * - `acquiring`: asked for, and not known to be granted; perhaps in line.
- * - `locked`: granted, and in use.
- * - `free`: granted, kept, and not in use: a cached lock.
- * - `releasing`: on its way back; but for a steal nothing that is said about it matters any more.
- * - `none`: the cluster knows of no such claim, or will not when it reads on.
+ * - `acquiring`: requested, and not known to be granted.
+ * - `locked`: granted and in use.
+ * - `free`: granted, cached and idle.
+ * - `releasing`: being released or settled. Of the cluster's notifications, only a steal still matters.
+ * - `none`: ended. The cluster has forgotten the claim, or will once it has executed the commands in flight.
  */
 export type ClaimState = "acquiring" | "locked" | "free" | "releasing" | "none";
 
-/** Whoever speaks with the cluster about claims. */
+/** What claims and uses need from `Claims`. */
 export interface ClaimOwner {
-  /** Whether the cluster cannot have given the lock to another by now. Looks at the clock. */
+  /** Whether the claim's session is certainly still alive. Reads the clock. */
   isTrusted(claim: Claim): boolean;
   /** Until when the claim's session can be relied on. Reads the clock. */
   trustedUntil(claim: Claim): number;
-  /** Ends a use that its holder has found to be lost before anyone said so. */
+  /** Ends a use whose holder found the session expired before any timer did. */
   distrust(use: Use): void;
-  /** Ends a use that has lasted for as long as its holder wanted it at most. */
+  /** Ends a use that has reached its `maxHoldMs`. */
   overdue(use: Use): void;
   /** By `environment.now()`. */
   now(): number;
-  /** A timer that keeps no process alive. */
+  /** Sets a timer that does not keep the process alive. */
   setTimer(ms: number, callback: () => void): Timer;
-  /** Ends a use; a promise if others cannot have the lock at once, as far as this use was in their way. */
+  /** Releases a use. Returns a promise if the cluster must confirm the release before others can have the lock. */
   giveBack(use: Use): Promise<void> | undefined;
 }
 
-/** One request at the cluster, and the tenure that it becomes. */
+/** One request at the cluster, and the grant that it becomes. */
 export class Claim {
   readonly keeper: ClaimOwner;
   readonly name: string;
@@ -84,30 +85,30 @@ export class Claim {
   readonly session: SessionId;
   readonly xid: number;
   state: ClaimState;
-  /** Who waits for it; nobody once it is granted. */
+  /** The waiting request. `undefined` once the claim is granted. */
   waiter: ClaimWaiter | undefined;
-  /** Of whoever asked for it. */
+  /** The position of that request. */
   position = 0;
-  /** Names the tenure, once it is granted. */
+  /** The token that identifies the grant at the cluster. */
   token = 0n;
-  /** Tokens for its uses: the first of them, how many there are, and how many are taken. */
+  /** The tokens for the uses: `block` is the first, `keep` is their number, and `taken` of them are used. */
   block = 0n;
   keep = 0;
   taken = 0;
   uses: Use[] = [];
-  /** While it is this client's to hand out: where. Only then may it be free. */
+  /** Set while the lock is cached. Only then can the state be `free`. */
   cacheEntry: CacheEntry | undefined = undefined;
-  /** Said before the grant was heard of: it is to go back, and whether somebody waits for an answer. */
+  /** Set if a revocation arrived before the grant. `settle` means that the cluster needs to know the uses at once. */
   revoked: "release" | "settle" | undefined = undefined;
-  /** Its uses have become claims of their own: these; the cluster is being told. */
+  /** The claims into which a settlement has split this one. */
   settledAs: readonly Claim[] = [];
-  /** It came to be by a settlement: whether the cluster knows of it. */
+  /** For a claim that a settlement created: resolves with whether the cluster accepted the settlement. */
   settled: Promise<boolean> | undefined = undefined;
-  /** The cluster was asked whether somebody does; that is not waited for any longer than this. */
+  /** Limits the wait for the answer to an `inquire`. */
   inquiryTimer: Timer | undefined = undefined;
-  /** It was stolen before it was back. */
+  /** Whether the reply to the release said that the lock had been stolen. */
   wasStolen = false;
-  /** Settles when a claim that is let go is back. */
+  /** Settles when the cluster has confirmed the release or cancellation. */
   returned: Promise<void> | undefined = undefined;
 
   constructor(keeper: ClaimOwner, name: string, mode: LockMode, session: SessionId, xid: number, state: ClaimState) {
@@ -132,15 +133,15 @@ const DONE: Promise<void> = Promise.resolve();
 
 type LossListener = (loss: ViewstampError) => void;
 
-/** For how long a use may last. */
+/** The deadline from `maxHoldMs`. */
 interface Limit {
   readonly until: number;
   readonly timer: Timer;
 }
 
 /**
- * From the grant of one request until its holder lets go: the lock in the holder's hands. It is made for every grant, also
- * of kept locks, so it is small; what most holders never ask for is made when it is asked for.
+ * The lock object that a holder receives. One is created for every grant, also from the cache, so it is small, and its
+ * signal and token are computed only on demand.
  */
 export class Use implements AcquiredLock {
   static {
@@ -157,7 +158,7 @@ export class Use implements AcquiredLock {
   #lossListener: LossListener | undefined = undefined;
   #limit: Limit | undefined = undefined;
 
-  /** Takes one of the claim's tokens. `now` by `environment.now()`; whole milliseconds are kept. */
+  /** Takes the claim's next token. `now` is by `environment.now()`. */
   constructor(claim: Claim, mode: LockMode, now: number) {
     this.#claim = claim;
     this.#mode = mode;
@@ -184,7 +185,7 @@ export class Use implements AcquiredLock {
     return this.#controller.signal;
   }
 
-  /** What it stands on: another claim after a settlement. */
+  /** The claim behind this use. A settlement replaces it. */
   get claim(): Claim {
     return this.#claim;
   }
@@ -193,7 +194,7 @@ export class Use implements AcquiredLock {
     return Math.max(0, this.#claim.keeper.now() - this.#since);
   }
 
-  /** Given back, or lost. */
+  /** Whether the lock was released or lost. */
   get isOver(): boolean {
     return this.#end !== undefined;
   }
@@ -202,12 +203,12 @@ export class Use implements AcquiredLock {
     return this.#claim.wasStolen ? this.name : undefined;
   }
 
-  /** Why it is lost. */
+  /** The error with which the lock was lost, if it was. */
   get loss(): ViewstampError | undefined {
     return typeof this.#end === "object" ? this.#end : undefined;
   }
 
-  /** Here V8 knows the class, and need not look for a `then`: a tenth of what it costs to take a kept lock. */
+  /** V8 knows the class here and skips the look-up of `then`, which saves a tenth of the cost of taking a cached lock. */
   promised(): Promise<Use> {
     return Promise.resolve(this);
   }
@@ -226,26 +227,26 @@ export class Use implements AcquiredLock {
     return this.release();
   }
 
-  /** Releases; a promise if others cannot have the lock at once. */
+  /** Releases. Returns a promise unless other clients can have the lock at once. */
   letGo(): Promise<void> | undefined {
     return this.#claim.keeper.giveBack(this);
   }
 
-  /** Finds out whether it is lost: its timer may not have had its turn yet. */
+  /** Reads the clock, and declares the lock lost if a deadline has passed whose timer has not run yet. */
   checkExpiry(): void {
     const { keeper } = this.#claim;
     if (!this.isOver && !keeper.isTrusted(this.#claim)) keeper.distrust(this);
     if (this.#limit !== undefined && keeper.now() >= this.#limit.until) this.expire();
   }
 
-  /** Has this called when the lock is lost before it was released, after its signal is aborted. */
+  /** Sets the listener for a loss before the release. It runs after the signal has aborted. */
   onLoss(listener: LossListener): void {
     this.#lossListener = listener;
   }
 
-  /** It begins now, and is lost after so long. */
+  /** Restarts `age`, and makes the lock expire after `maxHoldMs`. */
   limit(maxHoldMs: number): void {
-    // It may be lost before its holder has it.
+    // The lock may have been lost before it was handed over.
     if (this.isOver) return;
     const { keeper } = this.#claim;
     this.#since = Math.floor(keeper.now());
@@ -254,12 +255,12 @@ export class Use implements AcquiredLock {
     this.#limit = { until, timer };
   }
 
-  /** It has lasted for as long as its holder wanted it at most. */
+  /** Ends the use because `maxHoldMs` has passed. */
   expire(): void {
     this.#claim.keeper.overdue(this);
   }
 
-  /** Only the keeper of the claim ends a use, and moves it. */
+  /** Records the end without notifying anyone. Only the code that manages claims may call this. */
   end(how: "released" | ViewstampError): void {
     this.#end ??= how;
     this.#limit?.timer.cancel();
@@ -275,7 +276,10 @@ export class Use implements AcquiredLock {
     this.#claim = claim;
   }
 
-  /** Of several that are lost together each is over before one is told: whoever looks at another then is told at once. */
+  /**
+   * Locks that are lost together all end before any listener runs. A listener that reads another lock's signal finds it
+   * aborted.
+   */
   #check(): void {
     this.checkExpiry();
     if (this.loss !== undefined) this.#controller?.abort(this.loss);

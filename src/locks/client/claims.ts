@@ -1,6 +1,6 @@
 /**
- * A client's standing with the lock machine: one claim for each of its requests there. Replies and notices may come in
- * any order and more than once; a claim takes each step once.
+ * The client's side of the lock protocol, with one claim for each request at the cluster. Replies and notifications may
+ * arrive in any order and more than once, so each transition checks the claim's state first.
  * @module
  */
 import * as v from "valibot";
@@ -50,12 +50,13 @@ export class Claims implements ClaimOwner {
     this.#onAnswer = onAnswer;
     this.#undo = [
       core.onSession((change) => this.#onSession(change)),
-      // In its order among the replies, which come a step later through the outbox.
+      // Replies pass through the command queue, which takes one more microtask. The same delay keeps notifications in
+      // order.
       core.onNotice("locks", (notice, session) => void Promise.resolve().then(() => this.#onNotice(notice, session))),
     ];
   }
 
-  /** The session in which claims can be made now. Asking may find that one is over. */
+  /** The open session. Reading it checks the clock, which may end the session. */
   get session(): SessionId | undefined {
     return this.#core.session?.id;
   }
@@ -64,17 +65,18 @@ export class Claims implements ClaimOwner {
     return this.#table.hasUnanswered;
   }
 
-  /** Whether a claim of somebody who asked before this place is not answered yet. */
   hasUnansweredBefore(position: number): boolean {
     return this.#table.hasUnansweredBefore(position);
   }
 
-  /** Whether the cluster has said nothing yet to somebody who asked before this place. */
   hasUnrepliedBefore(position: number): boolean {
     return this.#table.hasUnrepliedBefore(position);
   }
 
-  /** Somebody in this place can go on when it is known of all who asked before whether they wait for a use of their locks. */
+  /**
+   * Asks the cluster whether the claims before `position` wait for locks that are really in use. If so, later requests
+   * may pass them.
+   */
   inquire(position: number): void {
     for (const claim of this.#table.takeOpenBefore(position)) {
       const { session, name, xid } = claim;
@@ -83,12 +85,12 @@ export class Claims implements ClaimOwner {
     }
   }
 
-  /** Tells whether the cluster has still to answer something of what it was told before this moment. */
+  /** Returns a function that tests whether any command queued before this call is still unanswered. */
   backlog(): () => boolean {
     return this.#commands.backlog();
   }
 
-  /** Asks the cluster for a lock; only while there is a session. */
+  /** Asks the cluster for a lock. */
   open(session: SessionId, spec: LockSpec, ageMs: number, waiter: ClaimWaiter): Claim {
     this.#makeRoom(1);
     const claim = this.#ask(session, spec.name, spec, waiter);
@@ -125,7 +127,7 @@ export class Claims implements ClaimOwner {
     return claims;
   }
 
-  /** What is only kept must not be why the cluster refuses a request: it goes back before. */
+  /** Evicts cached locks, so that they never cause the cluster to refuse a request for the session's limit. */
   #makeRoom(count: number): void {
     while (this.#table.size + count > MAX_REQUESTS_PER_SESSION && this.#cache.evict());
   }
@@ -140,21 +142,22 @@ export class Claims implements ClaimOwner {
 
   giveBack(use: Use): Promise<void> | undefined {
     if (!use.isOver) use.end("released");
-    // Whoever is told that it had the lock for too long may be here before it is on its way back.
+    // A loss listener may call `release` while the use is still in its claim. In that case the release below is still
+    // due.
     else if (!use.claim.uses.includes(use)) return use.claim.returned;
     return this.#leave(use);
   }
 
-  /** Its holder has it for longer than it said it would at most, and learns that before anybody else can have it. */
+  /** Notifies the holder before the lock is released, so that the holder knows before the next one starts. */
   overdue(use: Use): void {
     if (use.isOver) return;
     use.end(lossOf(use.claim.name, use.token, "maxHoldMs"));
     use.notifyLoss();
-    // Whoever was told may have closed the client.
+    // A loss listener may have closed the client.
     if (use.claim.uses.includes(use)) void this.#leave(use);
   }
 
-  /** A use is over, and its claim free or on its way back if that was the last. */
+  /** Removes a use that has ended. After its last use, a cached claim becomes idle and an uncached one is released. */
   #leave(use: Use): Promise<void> | undefined {
     const { claim } = use;
     const { uses } = claim;
@@ -169,12 +172,12 @@ export class Claims implements ClaimOwner {
     return claim.returned;
   }
 
-  /** Resolves when all of this lock that is on its way back now is back, or its session over. */
+  /** Resolves when the releases of this lock that are now in flight are confirmed, or their session has ended. */
   returned(name: string): Promise<void> {
     return this.#releases.arrived(name);
   }
 
-  /** Gives up a claim that is waited for. */
+  /** Cancels a claim that has not been granted. */
   letGo(claim: Claim): void {
     if (claim.state !== "acquiring") return;
     void this.#releases.release(claim);
@@ -193,19 +196,18 @@ export class Claims implements ClaimOwner {
     return this.trustedUntil(claim) > this.#core.environment.now();
   }
 
-  /** How long the claim's session can be relied on, as far as is known. */
   trustedUntil(claim: Claim): number {
     const session = this.#core.session;
     return session?.id === claim.session ? session.trustedUntil : Number.NEGATIVE_INFINITY;
   }
 
-  /** All of the same claim are lost with it. */
+  /** Every use of the same claim is lost too. */
   distrust(use: Use): void {
     if (use.isOver) return;
     this.#lose(use.claim, "session");
   }
 
-  /** The client is closing: nobody may rely on any claim from here on. */
+  /** Declares all locks lost and rejects all waiters, because the client is closing. */
   close(): void {
     for (const undo of this.#undo) undo();
     this.#endAll(this.#table.all(), "closed");
@@ -255,7 +257,7 @@ export class Claims implements ClaimOwner {
 
   #fail(claim: Claim, error: unknown): void {
     const { waiter } = claim;
-    // Whatever was refused, a claim that nobody waits for must not come to hold the lock.
+    // The claim is cancelled whatever the error was, because it must not be granted without a waiter.
     void this.#releases.release(claim);
     waiter?.failed(error);
     this.#answered(claim);
@@ -271,10 +273,10 @@ export class Claims implements ClaimOwner {
   #grant(claim: Claim, { token, keep }: TokenBlock): void {
     const trusted = this.isTrusted(claim);
     const { waiter } = claim;
-    // It was told before; or looking at the clock has ended the session, and the claim with it.
+    // The grant is a duplicate, or reading the clock has just ended the session and the claim.
     if (claim.state !== "acquiring") return;
     if (!trusted) {
-      // The news is older than the session's trust: it may be somebody else's by now.
+      // The grant arrived after the session's deadline, so another client may hold the lock by now.
       void this.#releases.release(claim);
       waiter?.again();
       this.#answered(claim);
@@ -297,10 +299,9 @@ export class Claims implements ClaimOwner {
     if (!parsed.success) return;
     const notice = parsed.output;
     const claim = this.#table.get(notice.xid);
-    // Notices repeat and come late: one about a claim that was let go, or of an earlier session, finds none, for a
-    // client never uses an xid again.
+    // Notifications can repeat or arrive late. Xids are never reused, so a stale one matches no claim.
     if (claim === undefined || claim.name !== notice.name || claim.session !== session) {
-      // This one stays outstanding until its client says that it has heard it.
+      // The cluster repeats a `declined` notification until the client acknowledges it.
       if (notice.type === "declined" && claim === undefined) this.#releases.acknowledge(session, notice);
     } else if (notice.type === "stolen") this.#onStolen(claim, notice);
     else if (notice.type === "revoke") this.#cache.revoked(claim, notice);
@@ -313,7 +314,7 @@ export class Claims implements ClaimOwner {
   }
 
   #onStolen(claim: Claim, { token }: GrantId): void {
-    // The news of the grant was overtaken by this: whoever is robbed has had the lock.
+    // The steal overtook the notification of the grant. The request did hold the lock, so it is granted first.
     if (claim.state === "acquiring") this.#grant(claim, { token, keep: 0 });
     if (claim.token !== token) return;
     if (claim.state === "releasing") {
@@ -323,12 +324,12 @@ export class Claims implements ClaimOwner {
     } else this.#lose(claim, "stolen");
   }
 
-  /** A granted claim is nobody's to rely on any more. */
+  /** Ends all uses of a granted claim as lost. */
   #lose(claim: Claim, reason: LossReason): void {
-    // The cluster is not told any more what it is used for.
+    // A lost claim must not be settled any more.
     claim.keep = 0;
     if (claim.cacheEntry !== undefined) this.#cache.withdraw(claim.cacheEntry);
-    // Its return is also the receipt of a steal: the cluster repeats the notice until then.
+    // The release also acknowledges a steal. The cluster repeats the notification until then.
     if (claim.state === "locked" || claim.state === "free") void this.#releases.release(claim);
     endUses([claim], reason);
   }
@@ -342,7 +343,10 @@ export class Claims implements ClaimOwner {
     this.#commands.endSession(change.id);
   }
 
-  /** Locks are lost first, all of them before anyone is told; then those that wait are sent to claim anew. */
+  /**
+   * Ends every claim before any listener runs. Then the waiting requests queue again, or are rejected if the client has
+   * closed.
+   */
   #endAll(claims: readonly Claim[], reason: LossReason): void {
     const waiting = claims.flatMap(({ waiter }) => waiter ?? []);
     for (const claim of claims) {
@@ -358,7 +362,7 @@ export class Claims implements ClaimOwner {
     this.#onAnswer();
   }
 
-  /** To be called after the request's own waiter was told. */
+  /** Must be called after the claim's own waiter was notified, so that later requests do not overtake it. */
   #answered(claim: Claim): void {
     if (this.#table.answered(claim)) this.#onAnswer();
   }

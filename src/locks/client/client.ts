@@ -141,7 +141,7 @@ export class LockClient {
     options: LockOptions | LockCallback<T>,
     ...rest: readonly LockCallback<T>[]
   ): Promise<Awaited<T>> {
-    // As in Web IDL the number of arguments decides what they are, not their types.
+    // As in Web IDL, the number of arguments selects the overload, not their types.
     const isBare = rest.length === 0;
     const callback = (isBare ? options : rest[0]) as LockCallback<T, Lock | null>;
     const read = (): LockSpec => readLockSpec(name, isBare ? undefined : options, () => readCallback(callback));
@@ -149,7 +149,7 @@ export class LockClient {
       if (!isBare) warnOfUnknownOptions(options);
       return this.#request(callback, read);
     } catch (error) {
-      // It was called without its object.
+      // The method was called detached from its client.
       return Promise.reject(error);
     }
   }
@@ -172,7 +172,7 @@ export class LockClient {
       const use = options === undefined ? this.#takePlain(name) : undefined;
       return use === undefined ? this.#acquireAs(name, options) : use.promised();
     } catch (error) {
-      // It was called without its object.
+      // The method was called detached from its client.
       return Promise.reject(error);
     }
   }
@@ -292,7 +292,7 @@ export class LockClient {
   async query(options?: LockQueryOptions): Promise<LockSnapshot> {
     const { cache, scheduler } = this.#context;
     return await querySnapshot(this.#core, readQueryOptions(options), {
-      // What is free and asked for has its user before the answer comes.
+      // An idle lock that a queued request wants will be in use before the answer arrives, so it is not shown as idle.
       reportUses: (isSelected) =>
         cache.reportUses(isSelected).filter(({ name, requests }) => requests.length > 0 || !scheduler.isWanted([name])),
       backlog: () => scheduler.backlog(),
@@ -320,8 +320,8 @@ export class LockClient {
   }
 
   /**
-   * Where most locks come from: what is kept and free has a name that is none to refuse, and there are no options. Nothing
-   * is made on this way that is not needed, closures least of all: half of its cost would be the collecting of garbage.
+   * The fast path: a cached lock without options. A cached name needs no validation. This path creates no closures,
+   * because collecting them would be half of its cost.
    */
   #takePlain(name: unknown): Use | undefined {
     return typeof name === "string" ? this.#context.scheduler.take(name, "exclusive", false) : undefined;
@@ -334,7 +334,7 @@ export class LockClient {
     });
   }
 
-  /** `read` refuses before anything is asked for. */
+  /** `read` validates the arguments, and throws before anything is sent. */
   #request<T>(run: LockCallback<T, Lock | null>, read: () => LockSpec): Promise<Awaited<T>> {
     return requested((ending) => {
       const spec = read();
@@ -346,7 +346,7 @@ export class LockClient {
     });
   }
 
-  /** That the client was closed is what its owner wanted. */
+  /** A rejection that `close` causes is intended, so it is not reported as unhandled. */
   #failing({ reject, markHandled }: Pick<Ending<never>, "reject" | "markHandled">): (error: unknown) => void {
     return (error) => {
       if (this.#context.scheduler.isClosed) markHandled();
@@ -374,19 +374,19 @@ export class LockClient {
       this.#context.scheduler.join(new GroupRequest(spec, this.#context, { granted: give, failed, isCallback }));
       return;
     }
-    // One alone can be waited for here, as any other lock that this client keeps.
+    // A group of one is an ordinary request, which can wait for a cached lock locally.
     const alone = { ...common, name: wanted[0] as string, permits: 0 };
     const giveIt = (use: Use | undefined): void => give(use === undefined ? undefined : [use]);
     this.#give(this.#take(alone, isCallback), alone, { granted: giveIt, failed, isCallback });
   }
 
-  /** A kept lock that it can have on the spot. */
+  /** Takes a cached lock if the request can have it at once. */
   #take(spec: LockSpec, isLate: boolean): Use | undefined {
     if (this.#closed !== undefined) throw closedError();
     return isPlain(spec) ? this.#context.scheduler.take(spec.name, spec.mode, isLate) : undefined;
   }
 
-  /** Hands over what it could take on the spot, or waits. */
+  /** Hands over `use`, or queues the request if there is none. */
   #give(use: Use | undefined, spec: LockSpec, outcome: Outcome): void {
     const { scheduler, environment } = this.#context;
     if (use === undefined) {
@@ -400,7 +400,7 @@ export class LockClient {
         if (spec.maxHoldMs !== undefined) use.limit(spec.maxHoldMs);
         return outcome.granted(use);
       }
-      // It has had nothing.
+      // The session ended before the callback could run, so the request queues again at its old position.
       const request = new LockRequest(spec, this.#context, outcome, since);
       request.position = position;
       scheduler.joinAgain(request);
@@ -408,20 +408,23 @@ export class LockClient {
   }
 }
 
-/** Whether it can have a kept lock on the spot. */
+/** Whether the options allow the request to take a cached lock at once. */
 function isPlain({ how, signal, permits, lockDelayMs, owner }: LockSpec): boolean {
   return how !== "steal" && signal === undefined && permits === 0 && lockDelayMs === 0 && owner === undefined;
 }
 
 /**
- * For what is built on these locks: resolves when what the client has given back of this one, or given up, is in nobody's way, not
- * even if the process ends now. It keeps none of it.
+ * For recipes: drops the lock from the cache, and resolves once the cluster has confirmed its pending releases and
+ * cancellations. Other clients can then have the lock even if this process exits.
  */
 export function whenReturned(locks: LockClient, name: string): Promise<void> {
   return returnedIn(locks, name);
 }
 
-/** For what is built on these locks, before it gives back what it holds: nobody here gets a lock that is lost at once. */
+/**
+ * For recipes that release locks while closing: rejects all waiting requests first, so that none gets a lock only to
+ * lose it.
+ */
 export function endWaits(locks: LockClient): void {
   endWaitsIn(locks);
 }

@@ -1,6 +1,6 @@
 /**
- * The lock client's commands on their way: sent in the order they were posted, a bounded number at a time, and tried
- * again until they are done or their session is over.
+ * Sends the lock client's commands in order, a bounded number at a time. A command is retried until it is done or its
+ * session ends.
  * @module
  */
 
@@ -14,13 +14,13 @@ import { OrderedList } from "./ordered-list.ts";
 
 type LockCommand = "acquire" | "acquireAll" | "cancel" | "inquire" | "refill" | "release" | "settle";
 
-/** Beyond this, commands wait here: the session's own bound is an error, and shared with its other calls. */
+/** Further commands wait here. Reaching the core's `maxOutstanding` would be an error, and other calls share that limit. */
 const MAX_IN_FLIGHT = 256;
 
-/** Trying again may help. All commands of the lock machine may be repeated in the session they were made for. */
+/** The errors after which a command is retried. Every lock command is idempotent within its session. */
 const TRANSIENT_CODES: readonly ErrorCode[] = ["Busy", "NoQuorum", "Overloaded", "Timeout"];
 
-/** Until these are done, or the session is over, nobody else can have the lock. */
+/** No other client can have the lock until these commands are done or the session ends. */
 const RELEASING_COMMANDS: readonly LockCommand[] = ["cancel", "release", "settle"];
 
 interface Command {
@@ -36,7 +36,7 @@ interface Command {
 export class CommandQueue {
   readonly #core: ClientCore;
   readonly #backoff: Backoff;
-  /** In the order of posting. */
+  /** The unsent commands, by position. */
   #waiting: Command[] = [];
   #posted = 0;
   readonly #inFlight: OrderedList<Command> = new OrderedList();
@@ -48,8 +48,8 @@ export class CommandQueue {
   }
 
   /**
-   * Sends a command in this session and no other. One that is not wanted any more when its turn comes is left out, and
-   * its promise never settles.
+   * Sends a command in the given session only. If `isWanted` returns `false` just before sending, the command is
+   * dropped and its promise never settles.
    */
   post(
     session: SessionId,
@@ -63,20 +63,20 @@ export class CommandQueue {
     });
   }
 
-  /** Tells, whenever it is asked, whether a command that was posted before this moment is still without an answer. */
+  /** Returns a function that tests whether any command posted before this call is still unanswered. */
   backlog(): () => boolean {
     const end = this.#posted;
     return () => [...this.#inFlight, ...this.#waiting].some(({ position }) => position < end);
   }
 
-  /** The session is over: its commands are answered so. */
+  /** Rejects the unsent commands of a session that has ended. */
   endSession(session: SessionId): void {
     const over = this.#waiting.filter((post) => post.session === session);
     this.#waiting = this.#waiting.filter((post) => post.session !== session);
     for (const post of over) post.reject(sessionOver(session));
   }
 
-  /** Nothing is sent from here on; the client's core ends the session. */
+  /** Rejects all unsent commands. The core then ends the session, which releases the locks. */
   close(): void {
     this.#pause?.cancel();
     this.#pause = undefined;
@@ -88,7 +88,7 @@ export class CommandQueue {
       const post = this.#waiting.shift();
       if (post === undefined) return;
       if (!post.isWanted()) continue;
-      // Opening another session is not this command's business: what it is about is gone with its own.
+      // The command's claim ended with its session, so the command must not open a new one.
       if (this.#core.session?.id !== post.session) post.reject(sessionOver(post.session));
       else this.#execute(post);
     }
@@ -114,7 +114,7 @@ export class CommandQueue {
     );
   }
 
-  /** Puts the post back where it was, and waits with all of them, so that their order is kept. */
+  /** Puts a command back at its position, and pauses the whole queue so that the order is kept. */
   #sendLater(post: Command): void {
     const index = this.#waiting.findIndex((other) => other.position > post.position);
     this.#waiting.splice(index === -1 ? this.#waiting.length : index, 0, post);
@@ -127,7 +127,7 @@ export class CommandQueue {
   }
 }
 
-/** Whether the same may succeed a little later. */
+/** Whether a retry may succeed. */
 export function isTransient(error: unknown): boolean {
   return error instanceof ViewstampError && TRANSIENT_CODES.includes(error.code);
 }

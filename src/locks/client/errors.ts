@@ -1,5 +1,5 @@
 /**
- * What the lock client rejects with.
+ * The errors of the lock client.
  * @module
  */
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
@@ -17,7 +17,7 @@ const reasons: Readonly<Record<LossReason, string>> = {
   maxHoldMs: "it was held for the maximum time (maxHoldMs)",
 };
 
-/** Why, in words, if this is the loss of a lock. */
+/** The reason for a lock's loss in words, or `undefined` for any other error. */
 export function whyLost(loss: unknown): string | undefined {
   const reason: unknown = loss instanceof ViewstampError && loss.code === "LockLost" ? loss.data["reason"] : undefined;
   return Object.hasOwn(reasons, String(reason)) ? reasons[reason as LossReason] : undefined;
@@ -29,17 +29,14 @@ export function lossOf(name: string, token: bigint, reason: LossReason): Viewsta
   });
 }
 
-/** Whether a lock is lost because another request has robbed it. */
 export function isStolen(loss: ViewstampError): boolean {
   return loss.data["reason"] === "stolen";
 }
 
-/** Whether a lock is lost because its session has ended. */
 export function isOfEndedSession(loss: ViewstampError | undefined): boolean {
   return loss?.data["reason"] === "session";
 }
 
-/** Whether a lock is lost because its client was closed. */
 export function isClosed(loss: ViewstampError): boolean {
   return loss.data["reason"] === "closed";
 }
@@ -50,7 +47,7 @@ export function releasedError(name: string, token: bigint): ViewstampError {
   });
 }
 
-/** What it is, for people: escaped, and not longer than they care to read. */
+/** Names locks in an error message, escaped and shortened. */
 export function describeLocks(names: readonly string[]): string {
   const [name = "", ...others] = names;
   if (others.length > 0) return `one of the locks ${quoted(name)} … (${names.length})`;
@@ -80,7 +77,7 @@ export function tooManyRequestsError(cause?: MachineError): ViewstampError {
   return new ViewstampError("Overloaded", text, cause === undefined ? {} : { cause });
 }
 
-/** What a lock request is refused with, for those who asked. */
+/** Translates the lock machine's refusal into the error that the caller gets. */
 export function refusalOf(error: unknown, name: string): unknown {
   if (!(error instanceof MachineError)) return error;
   if (error.code === "TooManyRequests") return tooManyRequestsError(error);
@@ -93,7 +90,7 @@ function permitsError(cause: MachineError, name: string): ViewstampError {
   return new ViewstampError("InvalidOptions", text, { cause, data: { name: shownName(name), permits } });
 }
 
-/** The session or the whole client has ended, and with it every claim of it. */
+/** Whether the error means that the session or the client has ended, and all its claims with it. */
 export function isOver(error: unknown): boolean {
   return error instanceof ViewstampError && (error.code === "SessionExpired" || error.code === "Closed");
 }

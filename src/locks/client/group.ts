@@ -1,6 +1,6 @@
 /**
- * A request for several locks, granted together. At the cluster there is a claim for each, and they are granted in one
- * step; here they are the holder's when the news of all of them has come.
+ * A request for several locks. The cluster grants their claims in one step, and the holder gets them once all grants
+ * have arrived.
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
@@ -27,7 +27,7 @@ export class GroupRequest extends ScheduledRequest {
     return this.#spec.how;
   }
 
-  /** Only what it can have at once: whoever waits for several locks holds none of them meanwhile. */
+  /** The cache serves a group only if all its locks are idle, because a waiting group must hold none of them. */
   isDecidedHere(): boolean {
     const { cache } = this.context;
     if (cache.areFree(this.#spec)) return true;
@@ -89,7 +89,7 @@ export class GroupRequest extends ScheduledRequest {
   }
 }
 
-/** What becomes of an attempt; one of these is called, once. */
+/** Exactly one of these methods is called. */
 interface AttemptOutcome {
   granted(uses: readonly Use[]): void;
   unavailable(): void;
@@ -97,7 +97,7 @@ interface AttemptOutcome {
   again(): void;
 }
 
-/** The claims of one session for a group. The first news that it fails is the end of all of them. */
+/** The claims of a group in one session. The first failure of a claim ends the attempt. */
 class Attempt {
   claims: readonly Claim[] = [];
   readonly uses: (Use | undefined)[];
@@ -124,7 +124,8 @@ class Attempt {
   #granted(index: number, use: Use): void {
     if (this.isOver) return;
     this.uses[index] = use;
-    // If it is lost before the others are heard of, they say so if its session is over; if it was stolen they come.
+    // An early loss needs no handling here. A lost session also ends the other claims, and after a steal their grants
+    // still arrive.
     const uses = this.uses.filter((one) => one !== undefined);
     if (uses.length === this.uses.length) this.#end(() => this.#outcome.granted(uses));
   }

@@ -1,5 +1,5 @@
 /**
- * Several locks in the hands of one holder.
+ * The object that the holder of several locks receives.
  * @module
  */
 
@@ -9,12 +9,12 @@ import type { Use } from "./claim.ts";
 import { showFields } from "./inspect.ts";
 import type { AcquiredLocks, Lock } from "./types.ts";
 
-/** Of locks that were released, one that was stolen before: the news may come with the answer only. */
+/** After a release, the name of a lock that had been stolen. Sometimes only the reply to the release reveals that. */
 export function stolenNameOf(held: AcquiredLocks): string | undefined {
   return held instanceof HeldLocks ? held.stolenName : undefined;
 }
 
-/** Held as long as each of them is. */
+/** The group counts as held while every one of its locks is. */
 export class HeldLocks implements AcquiredLocks {
   static {
     showFields(HeldLocks, ({ locks }) => ({ locks }));
@@ -47,7 +47,7 @@ export class HeldLocks implements AcquiredLocks {
     return this.#controller.signal;
   }
 
-  /** Why the first of those that are lost is. */
+  /** The error of the first lock that was lost. */
   get loss(): ViewstampError | undefined {
     return this.#uses.find(({ loss }) => loss !== undefined)?.loss;
   }
@@ -66,7 +66,7 @@ export class HeldLocks implements AcquiredLocks {
 
   release(): Promise<void> {
     const returned = this.letGo() ?? Promise.resolve();
-    // Whoever asks for the promise sees its rejection; nobody has to ask.
+    // The caller may ignore the promise without causing an unhandled rejection.
     returned.catch(() => {});
     return returned;
   }
@@ -75,18 +75,17 @@ export class HeldLocks implements AcquiredLocks {
     return this.release();
   }
 
-  /** Finds out whether one is lost. */
   checkExpiry(): void {
     for (const use of this.#uses) use.checkExpiry();
   }
 
-  /** Releases all of them; a promise if others cannot have one at once. */
+  /** Releases all locks. Returns a promise unless other clients can have them at once. */
   letGo(): Promise<void> | undefined {
     const returned = this.#uses.map((use) => use.letGo()).filter((one) => one !== undefined);
     return returned.length === 0 ? undefined : Promise.all(returned).then(() => {});
   }
 
-  /** Has this called when the first of them is lost before it was released. */
+  /** Sets the listener for a loss before the release. */
   onLoss(listener: (loss: ViewstampError) => void): void {
     this.#lossListener = listener;
   }
@@ -99,7 +98,7 @@ export class HeldLocks implements AcquiredLocks {
   #lost(loss: ViewstampError): void {
     this.#controller?.abort(loss);
     this.#lossListener?.(loss);
-    // They have one limit: whoever hears that it is over finds none of them in use any more.
+    // The locks share one `maxHoldMs`, so all of them end before the holder continues.
     if (loss.data["reason"] === "maxHoldMs") for (const use of this.#uses) use.expire();
   }
 }

@@ -1,17 +1,18 @@
 /**
- * How long the order of a client's grants is worth the wait for other clients, which may keep a lock unused and have not said so yet.
+ * Limits the wait for an `inquire`. To keep its grants in order, a client waits until other clients report whether they
+ * use their cached locks. A client that does not report must not stall it for long.
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";
 import type { Claim } from "./claim.ts";
 
-/** Whoever has not answered by then does not. */
+/** A client that has not answered by then is assumed to be down. */
 const ANSWER_MS = 1000;
 
-/** Then he may keep more, and what this client asks for besides is not to stand still for each: for so long others have less time. */
+/** After a timeout the limit is shortened for this long, because the silent client may have cached more locks. */
 const SHORTENED_FOR_MS = 10_000;
 
-/** But so long at least after the cluster has passed the question on, and twice what that took: the answer comes the same way. */
+/** The shortened limit is twice the inquiry's round trip, since the answer takes the same route, and at least this long. */
 const MIN_ANSWER_MS = 20;
 
 export class InquiryTimeouts {
@@ -22,7 +23,10 @@ export class InquiryTimeouts {
     this.#environment = environment;
   }
 
-  /** Calls back when `claim` is not to be waited for any longer; `isOpen` resolves to `true` once others are asked, and may answer. */
+  /**
+   * Calls `end` when later requests should stop waiting for `claim`. `isOpen` resolves to `true` if the cluster has
+   * asked other clients.
+   */
   begin(claim: Claim, isOpen: Promise<unknown>, end: () => void): void {
     const since = this.#environment.now();
     claim.inquiryTimer = this.#environment.setTimer(ANSWER_MS, () => {

@@ -1,12 +1,12 @@
 /**
- * What people see of an object whose fields are private.
+ * Makes objects with private fields or bigints readable in `console.log` and `JSON.stringify`.
  * @module
  */
 
-/** Where Node, Bun and Deno look for what `console.log` is to show. */
+/** The method that `console.log` calls on Node, Bun and Deno. */
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 
-/** `console.log` and `JSON.stringify` show these facts; the second refuses a bigint, which is a string there. */
+/** Makes `console.log` and `JSON.stringify` show the result of `fieldsOf`. JSON gets each bigint as a string. */
 export function showFields<T extends object>(type: { readonly prototype: T }, fieldsOf: (shown: T) => object): void {
   const show = (name: string | symbol, value: (this: T) => object): void => {
     Object.defineProperty(type.prototype, name, { value, configurable: true, writable: true });

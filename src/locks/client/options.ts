@@ -1,6 +1,6 @@
 /**
- * The door of the lock client, of `request` and of `acquire`: arguments are converted and refused as the Web Locks API says (W3C Web Locks,
- * "request()", and Web IDL), in its order and with its error types.
+ * Validates the arguments of the lock client. Requests are converted and refused as W3C Web Locks and Web IDL specify,
+ * in their order and with their error types.
  * @module
  */
 
@@ -64,10 +64,10 @@ export interface CacheLimits {
 
 const MAX_CACHE_SIZE = 1_000_000;
 
-/** The same, checked and with its defaults. */
+/** The validated options, with their defaults. */
 export interface LockClientSettings {
   readonly owner: string;
-  /** `undefined`: nothing is kept. */
+  /** `undefined` if the cache is off. */
   readonly cache: CacheLimits | undefined;
 }
 
@@ -112,41 +112,40 @@ function lengthOrValue(value: unknown): string {
   return typeof value === "string" ? `${value.length} characters` : shownValue(value);
 }
 
-/** What is the same for requests of every kind. */
+/** The options that every kind of request has. */
 export interface CommonOptions {
   readonly mode: LockMode;
   readonly signal: AbortSignal | undefined;
   readonly timeoutMs: number | undefined;
   readonly maxHoldMs: number | undefined;
   readonly lockDelayMs: number;
-  /** Of this request alone. */
+  /** Overrides the client's owner label for this request. */
   readonly owner: string | undefined;
 }
 
-/** A request's arguments, checked. */
+/** The validated arguments of a request for one lock or permit. */
 export interface LockSpec extends CommonOptions {
-  /** As the cluster knows it. */
+  /** The name at the cluster, which for a semaphore has a prefix. */
   readonly name: string;
   readonly how: Acquisition["how"];
-  /** Of a semaphore; 0 for a lock. */
+  /** The number of a semaphore's permits, or 0 for a lock. */
   readonly permits: number;
 }
 
-/** Those of a request for several locks. */
+/** The validated arguments of a request for several locks. */
 export interface GroupSpec extends CommonOptions {
-  /** Each once. */
+  /** Without duplicates. */
   readonly names: readonly string[];
   readonly how: GroupAcquisition["how"];
 }
 
 /**
- * Arguments are converted from the left, all of them before any of them is judged; `convertLast` converts what follows
- * the options.
- *
- * @throws {TypeError} for what cannot be converted
- * @throws {DOMException} `NotSupportedError` for what does not go together
- * @throws {ViewstampError} `InvalidInput` for a name that is too long, which the standard does not know
- * @throws the reason of a signal that is aborted already
+ * As in Web IDL, all arguments are converted from left to right before any is validated. `convertLast` converts the
+ * argument after the options.
+ * @throws {TypeError} for a value that cannot be converted
+ * @throws {DOMException} `NotSupportedError` for conflicting options
+ * @throws {ViewstampError} `InvalidInput` for a name that is too long; the standard has no such limit
+ * @throws the reason of a signal that has already aborted
  */
 export function readLockSpec(name: unknown, options: unknown, convertLast: () => void = () => {}): LockSpec {
   const text = textOf(name);
@@ -154,13 +153,13 @@ export function readLockSpec(name: unknown, options: unknown, convertLast: () =>
   convertLast();
   checkName(text);
   checkCombination(given);
-  // Each by its name: to copy an object of any shape would cost more than all else that a kept lock does.
+  // The fields are copied by name, because an object spread would cost more than the rest of taking a cached lock.
   const { ifAvailable, steal, mode, signal, timeoutMs, maxHoldMs, lockDelayMs, owner } = given;
   const how = steal ? "steal" : ifAvailable ? "ifAvailable" : "wait";
   return { name: text, how, permits: 0, mode, signal, timeoutMs, maxHoldMs, lockDelayMs, owner };
 }
 
-/** The same of a request for several locks, each of which is asked for once. */
+/** Like `readLockSpec`, for several locks. */
 export function readGroupSpec(names: unknown, options: unknown): GroupSpec {
   if (!Array.isArray(names) || names.length === 0)
     throw new TypeError(
@@ -184,7 +183,7 @@ export function readGroupSpec(names: unknown, options: unknown): GroupSpec {
 const LOCK_OPTIONS = ["mode", "ifAvailable", "steal", "signal", "timeoutMs", "maxHoldMs", "lockDelayMs", "owner"];
 
 /**
- * `request` leaves alone what it does not know, as the standard says; what is not of the standard does not.
+ * For the methods outside the standard. The standard's `request` must ignore unknown options instead.
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function refuseUnknownOptions(options: unknown, whose: string): void {
@@ -212,7 +211,7 @@ export function readQueryOptions(options: unknown): LockQueryOptions {
   return Object.fromEntries(known.map((name) => [name, given[name]]));
 }
 
-/** A semaphore's name, as the cluster knows it. */
+/** Validates the arguments of `semaphore`, and returns the semaphore's name at the cluster. */
 export function readSemaphore(name: unknown, permits: unknown): { readonly name: string; readonly permits: number } {
   const text = textOf(name);
   checkName(text, "semaphore", MAX_NAME_LENGTH - semaphoreName("").length);
@@ -222,7 +221,7 @@ export function readSemaphore(name: unknown, permits: unknown): { readonly name:
   return { name: semaphoreName(text), permits };
 }
 
-/** @throws {ViewstampError} `InvalidOptions` for an option that permits have not; and as `readTerms` */
+/** @throws {ViewstampError} `InvalidOptions` for an option that permits do not have, and the errors of `readLockSpec` */
 export function readPermitSpec(
   semaphore: { readonly name: string; readonly permits: number },
   options: unknown,
@@ -240,7 +239,7 @@ export function readPermitSpec(
   return { ...common, ...semaphore, mode: "shared", how: ifAvailable ? "ifAvailable" : "wait" };
 }
 
-/** A template, not String(): a symbol is no string. */
+/** A template literal throws for a symbol, as Web IDL requires. `String()` would not. */
 function textOf(name: unknown): string {
   return `${name as string}`;
 }
@@ -278,7 +277,7 @@ interface Options extends CommonOptions {
   readonly steal: boolean;
 }
 
-/** Members are read in the order of the alphabet, unknown ones are left alone: so Web IDL reads a dictionary. */
+/** Reads the members in alphabetical order and ignores unknown ones, as Web IDL does for a dictionary. */
 function readOptions(options: unknown): Options {
   const given = readDictionary(options);
   return {
@@ -293,7 +292,7 @@ function readOptions(options: unknown): Options {
   };
 }
 
-/** Where nothing is given nothing is read, whatever somebody has made of the prototype of all objects. */
+/** Has no prototype, so that additions to `Object.prototype` are not read as options. */
 const NO_OPTIONS: Readonly<Record<string, unknown>> = Object.freeze(Object.create(null));
 
 function readDictionary(options: unknown): Readonly<Record<string, unknown>> {

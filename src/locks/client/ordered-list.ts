@@ -1,5 +1,5 @@
 /**
- * A list sorted by `place`. Most items join at the end and leave from the front. For short-lived items it is cheaper
+ * A list sorted by `position`. Most items join at the end and leave from the front. For short-lived items it is cheaper
  * than a `Set`: V8 replaces a set's table as items come and go, and the old tables keep those items alive until a full
  * garbage collection.
  * @module
@@ -24,14 +24,14 @@ export class OrderedList<One extends { readonly position: number }> implements I
     return this.#all.values();
   }
 
-  /** Behind those of the same place. */
+  /** Inserts the item after all others with the same position. */
   add(one: One): void {
     const { last } = this;
     if (last === undefined || last.position <= one.position) this.#all.push(one);
     else this.#all.splice(this.#indexOf(one.position + 1), 0, one);
   }
 
-  /** Whether it was there. */
+  /** Returns whether the item was in the list. */
   remove(one: One): boolean {
     if (this.#all[0] === one) {
       this.#all.shift();
@@ -45,13 +45,13 @@ export class OrderedList<One extends { readonly position: number }> implements I
     return false;
   }
 
-  /** Whether there is one before this place. */
+  /** Whether any item has a lower position. */
   hasBefore(position: number): boolean {
     const { first } = this;
     return first !== undefined && first.position < position;
   }
 
-  /** The first that is not before this place. */
+  /** The index of the first item at or after this position. */
   #indexOf(position: number): number {
     let low = 0;
     let high = this.#all.length;

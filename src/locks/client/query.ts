@@ -1,6 +1,6 @@
 /**
- * `query`: who uses a lock and who waits for it. The cluster knows who has the locks; where a client may keep one unused
- * it is asked, which makes uses of what it keeps.
+ * Implements `query`. The cluster cannot tell whether a cached lock is in use, so a survey asks the caching clients.
+ * They release their idle locks and report the others.
  * @module
  */
 import * as v from "valibot";
@@ -25,31 +25,32 @@ import type { CachedLock } from "./cache/lock-cache.ts";
 import { withJson } from "./inspect.ts";
 import type { LockInfo, LockQueryOptions, LockSnapshot } from "./types.ts";
 
-/** Clients that do not answer for so long are taken to use what they keep: the cluster cannot give it away either. */
+/** A client that does not answer within this time counts as using its cached locks, since no other client can have them. */
 const ANSWER_MS = 1000;
 const MIN_PAUSE_MS = 1;
 const MAX_PAUSE_MS = 50;
 
-/** More requests than a page ever has. */
+/** A page limit above the number of requests that the machine ever returns. */
 const FULL_PAGE = 1024;
 
 /** The first page for a single name. The machine fills a page with the locks that follow, so it is kept small. */
 const SMALL_PAGE = 8;
 
-/** What the client that asks knows of its own. */
+/** What a query needs from the client that makes it. */
 export interface OwnClient {
-  /** Has the cluster know what is used of its kept locks; gives all of them as they are now. */
+  /** Reports the uses of the client's cached locks to the cluster, and returns those locks as they were before. */
   reportUses(isSelected: (name: string) => boolean): readonly CachedLock[];
-  /** Tells whether the cluster has still to hear of something that came before this moment. */
+  /** Returns a function that tests whether anything requested before this call has yet to reach the cluster. */
   backlog(): () => boolean;
 }
 
-/** By `keyOf`, what this client kept when it asked. */
+/** This client's cached locks at the time of the query, by `keyOf`. */
 type CachedLocks = ReadonlyMap<string, CachedLock>;
 
 /**
- * What this client uses is shown as it was at the call, but not before the cluster knows of it: nobody is to be shown an older
- * token after that. Where other clients keep locks all pages are read twice: all of them are asked before any is waited for.
+ * Shows this client's own uses as they were at the call, but only once the cluster knows of them, so that no later
+ * query shows an older token. If other clients have cached locks, the pages are read twice, so that all those clients
+ * are asked before any is awaited.
  */
 export async function querySnapshot(
   core: ClientCore,
@@ -70,11 +71,12 @@ export async function querySnapshot(
   const isUnreported = own.backlog();
   await survey.catchUp(isBehind);
   const [listed] = await Promise.all([survey.list(), survey.catchUp(isUnreported)]);
-  // What it never came to know of is not shown either.
+  // Uses that never reached the cluster are not shown.
   if (isUnreported() || core.session?.id !== session) mine.clear();
   const end = core.environment.now() + ANSWER_MS;
   let requests = withOwn(listed, mine);
-  // Whoever was asked keeps nothing for a moment: what is kept anew then is mostly that of clients that were not.
+  // A surveyed client caches nothing for a moment, so the next round mostly finds locks of clients that were not asked
+  // yet.
   for (
     let cached = cachedIn(requests);
     cached.length > 0 && core.environment.now() < end;
@@ -86,13 +88,16 @@ export async function querySnapshot(
   return snapshotOf(requests);
 }
 
-/** With what this client kept as it was: what was free is there for all, unless somebody has come to wait for it since. */
+/**
+ * Replaces this client's cached locks in the listing with their uses. An idle lock is left out, unless a request now
+ * waits for it.
+ */
 function withOwn(requests: readonly Listed[], mine: CachedLocks): readonly Listed[] {
   if (mine.size === 0) return requests;
   const ownOf = (one: Listed): CachedLock | undefined =>
     one.kept === undefined ? undefined : mine.get(keyOf({ ...one, xid: one.kept }));
   const wanted = new NameSet(requests.filter(isWaiting).map(({ name }) => name));
-  // Those that waited here may have come to the cluster meanwhile.
+  // Local waiters may have moved to the cluster meanwhile, and must not be listed twice.
   const moved = new NameSet(requests.flatMap((one) => ownOf(one)?.requests.filter(isWaiting) ?? []).map(queueKeyOf));
   return requests.flatMap((one) => {
     const own = ownOf(one);
@@ -105,7 +110,7 @@ function isWaiting({ token }: Listed): boolean {
   return token === undefined;
 }
 
-/** Where requests of one client for one lock stand. */
+/** Identifies the requests of one client for one lock. */
 function queueKeyOf({ session, name }: Listed): string {
   return `${session} ${name}`;
 }
@@ -126,11 +131,11 @@ class Survey {
     this.#since = core.environment.now();
   }
 
-  /** A query sees what its own client has asked for and given back before, as in the standard. */
+  /** Waits until the client's earlier requests and releases are executed, because in the standard a query sees them. */
   async catchUp(isBehind: () => boolean): Promise<void> {
     const end = this.#core.environment.now() + ANSWER_MS;
     while (isBehind()) {
-      // A command like any other: it is done after all that were sent before.
+      // An empty survey serves as a barrier: it is executed after all commands sent before it.
       await this.#ask([]);
       if (!isBehind() || this.#core.environment.now() >= end) return;
       await this.#pause(MIN_PAUSE_MS);
@@ -141,13 +146,13 @@ class Survey {
     return this.#all((from) => this.#page(from));
   }
 
-  /** Has the clients of these tenures say what they use. */
+  /** Asks the clients of these cached locks which of them are in use. */
   async ask(cached: readonly CachedGrantId[]): Promise<void> {
     const { maxBodyBytes } = await this.#retryingOverload(() => this.#core.openSession(this.#remainingCallOptions()));
     for (const part of partsOf(cached, maxBodyBytes)) await this.#ask(part);
   }
 
-  /** Lists them as far as their clients have answered in time; others may be kept by now. */
+  /** Lists the locks, and rereads each page until its surveyed clients have answered or their time is up. */
   answered(cached: readonly CachedGrantId[], mine: CachedLocks): Promise<Listed[]> {
     const { environment } = this.#core;
     const asked = new Set([...mine.keys(), ...cached.map(keyOf)]);
@@ -174,7 +179,7 @@ class Survey {
     return pages.flat();
   }
 
-  /** Where `maxBodyBytes` is small a full page is no reply: then they get shorter. */
+  /** Reads one page. If the reply exceeds `maxBodyBytes`, it tries again with half the page size. */
   async #page(from: ListCursor): Promise<ListPage> {
     for (;;) {
       const part = { ...from, limit: Math.min(this.#limit, from.limit ?? FULL_PAGE) };
@@ -192,7 +197,10 @@ class Survey {
     }
   }
 
-  /** What this client tells of its kept locks counts among its calls, and is none of the asker's doing. */
+  /**
+   * Retries after `Overloaded`. The client's own settlements count towards `maxOutstanding`, and must not make the
+   * query fail.
+   */
   async #retryingOverload<T>(call: () => Promise<T>): Promise<T> {
     const end = this.#core.environment.now() + ANSWER_MS;
     for (;;) {
@@ -213,7 +221,7 @@ class Survey {
         await this.#retryingOverload(() => this.#core.execute("locks", "survey", cached, this.#remainingCallOptions()));
         break;
       } catch (error) {
-        // Asking twice is asking once.
+        // A survey is idempotent, so it can be repeated in a new session.
         if (!(error instanceof ViewstampError && error.code === "SessionExpired")) throw error;
       }
     }
@@ -225,7 +233,7 @@ class Survey {
     return sleep(this.#core.environment, Math.min(ms, timeoutMs));
   }
 
-  /** The options of one step of several: all of them have to be done within the time limit. */
+  /** The options for the next step, with the time that is left of the query's limit. */
   #remainingOptions(): QueryOptions {
     const { timeoutMs } = this.#options;
     if (timeoutMs === undefined) return this.#options;
@@ -246,7 +254,7 @@ function onlyOf(name: string, { requests, next }: ListPage): ListPage {
   return { requests: requests.filter((one) => one.name === name), next: next?.name === name ? next : undefined };
 }
 
-/** Each fits into one command. */
+/** Splits a survey into parts that each fit into one command. */
 function* partsOf(cached: readonly CachedGrantId[], maxBytes: number): Generator<readonly CachedGrantId[], void> {
   let part: CachedGrantId[] = [];
   let bytes = 0;

@@ -1,5 +1,5 @@
 /**
- * A client's requests that stand here, in the order they were made.
+ * The requests that the scheduler holds back, in the order they were made.
  * @module
  */
 
@@ -8,7 +8,7 @@ import type { LockMode } from "../machine/messages.ts";
 import { NameCounts } from "./name-counts.ts";
 import { OrderedList } from "./ordered-list.ts";
 
-/** What the client's queue needs from a request. `LineRequest` implements and documents the members. */
+/** What the scheduler needs from a request. `ScheduledRequest` implements and documents the members. */
 export interface QueuedRequest {
   position: number;
   isDeferred: boolean;
@@ -31,9 +31,9 @@ export interface QueuedRequest {
 
 export class RequestQueue {
   readonly #all: OrderedList<QueuedRequest> = new OrderedList();
-  /** Of them, those of which it is not known what they come to. None changes that while it stands here. */
+  /** The queued requests whose outcome is unknown. A request's `isDecided` does not change while it is queued. */
   readonly #undecided: OrderedList<QueuedRequest> = new OrderedList();
-  /** How many of those ask for each name: nobody looks through all of them for what most do not ask for. */
+  /** The number of undecided requests for each name, so that `isWanted` needs no scan. */
   readonly #counts: NameCounts = new NameCounts();
 
   get first(): QueuedRequest | undefined {
@@ -55,20 +55,20 @@ export class RequestQueue {
     for (const name of request.names) this.#counts.add(name);
   }
 
-  /** Nothing, if it does not stand here. */
+  /** Does nothing if the request is not queued. */
   remove(request: QueuedRequest): void {
     if (!this.#all.remove(request) || !this.#undecided.remove(request)) return;
     for (const name of request.names) this.#counts.remove(name);
   }
 
-  /** Takes out those that `isTaken`, in their order. */
+  /** Removes and returns the matching requests, in order. */
   take(isTaken: (request: QueuedRequest) => boolean): QueuedRequest[] {
     const taken = [...this.#all].filter(isTaken);
     for (const request of taken) this.remove(request);
     return taken;
   }
 
-  /** Whether one that is not decided asks for any of these. */
+  /** Whether an undecided request asks for any of these names. */
   isWanted(names: readonly string[]): boolean {
     return names.some((name) => this.#counts.has(name));
   }

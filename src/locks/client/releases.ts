@@ -1,5 +1,5 @@
 /**
- * How claims go back to the cluster, and how a kept one becomes the claims of its uses.
+ * Releases and cancels claims at the cluster.
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
@@ -30,7 +30,7 @@ export class Releases {
     this.#commands = commands;
   }
 
-  /** Gives a claim back, whatever it was. Resolves when others can have the lock. */
+  /** Releases a granted claim, or cancels a waiting one. Resolves when other clients can have the lock. */
   release(claim: Claim): Promise<void> {
     const { session, name, xid, settled } = claim;
     const grant = grantIdOf(claim);
@@ -54,14 +54,15 @@ export class Releases {
     );
     this.#inFlight.add(claim);
     const ended = (): unknown => this.#inFlight.remove(claim);
-    // Whoever asks for the promise sees its rejection; nobody has to ask.
+    // This handler also lets the caller ignore the promise without causing an unhandled rejection.
     claim.returned.then(ended, ended);
     return claim.returned;
   }
 
   /**
-   * The release leaves at once, before whatever this client asks for next. Where its settlement had to be sent again behind it,
-   * the cluster did not know of the claim yet; what it never came to know of was stolen before.
+   * Releases a claim that a settlement created. The release is sent at once, ahead of later requests. If the settlement
+   * was retried behind it, the cluster did not know the claim yet, so the release is repeated. A refused settlement
+   * means that the lock was stolen.
    */
   async #afterSettling(settled: Promise<boolean>, release: () => Promise<unknown>): Promise<unknown> {
     const [isDone, reply] = await Promise.all([settled, release()]);
@@ -69,14 +70,14 @@ export class Releases {
     return reply === "none" ? release() : reply;
   }
 
-  /** Resolves when all claims to this lock that are on their way back now have arrived, or cannot any more. */
+  /** Resolves when the releases of this lock that are now in flight are confirmed, or their session has ended. */
   async arrived(name: string): Promise<void> {
     await Promise.allSettled(
       [...this.#inFlight].filter((claim) => claim.name === name).map(({ returned }) => returned),
     );
   }
 
-  /** Tells the cluster that it need not say again what became of a request. */
+  /** Lets the cluster stop repeating its notification about a request. */
   acknowledge(session: SessionId, { name, xid }: Request): void {
     this.#commands.post(session, "cancel", { name, xid }).catch(() => {});
   }
@@ -86,7 +87,7 @@ export function grantIdOf({ name, xid, token }: Claim): GrantId {
   return { name, xid, token };
 }
 
-/** All of them are over before anyone is told. */
+/** Declares all uses of these claims lost. Every use ends before any listener runs. */
 export function endUses(claims: readonly Claim[], reason: LossReason): void {
   const uses = claims.flatMap((claim) => claim.uses.splice(0));
   for (const use of uses) use.end(lossOf(use.claim.name, use.token, reason));

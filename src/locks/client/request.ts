@@ -1,5 +1,6 @@
 /**
- * One request for a lock, from the call until it is granted or given up. It outlives sessions; its claims do not.
+ * A request for a lock, from the call until it is granted or abandoned. A request outlives sessions, and makes a new
+ * claim in each.
  * @module
  */
 import { offAbort, onAbort } from "../../client/aborts.ts";
@@ -14,22 +15,25 @@ import type { CommonOptions, LockSpec } from "./options.ts";
 import type { QueuedRequest } from "./queue.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** How a request ends: one of the two is called, once. */
+/** Exactly one of `granted` and `failed` is called. */
 export interface Outcome<Given = Use> {
-  /** `undefined`: not available. */
+  /** Receives `undefined` if an `ifAvailable` request finds the lock taken. */
   granted(given: Given | undefined): void;
   failed(error: unknown): void;
-  /** It calls back, which the standard does in a task of its own; else nothing comes between the grant and its holder. */
+  /**
+   * Whether the request has a callback, which the standard runs in a separate task. Other requests get their lock at
+   * once.
+   */
   readonly isCallback: boolean;
 }
 
-/** What a request has been granted, and how it is handed over. */
+/** The uses that a request was granted, and the function that hands them over. */
 interface Grant {
   readonly uses: readonly Use[];
   readonly give: () => void;
 }
 
-/** Where requests stand. */
+/** The parts of the lock client that a request works with. */
 export interface RequestContext {
   readonly environment: Environment;
   readonly scheduler: Scheduler;
@@ -37,29 +41,35 @@ export interface RequestContext {
   readonly claims: Claims;
 }
 
-/** What stands in a client's line: a request for one lock, or for several at once. */
+/** The common part of requests for one lock and for several. */
 export abstract class ScheduledRequest implements QueuedRequest {
-  /** Among this client's requests, in the order they were made; given by the line. */
+  /** The position among this client's requests. The scheduler assigns it. */
   position = 0;
-  /** Where it stood before it was let in to a kept lock. */
+  /**
+   * The position before `grantedAfterWait` changed it. The request returns there if its session ends before the
+   * hand-over.
+   */
   protected formerPosition: number | undefined;
-  /** It was made in this turn, and gets no kept lock before its end. */
+  /** Whether the request must wait for the end of this event-loop iteration before it gets a cached lock. */
   isDeferred = false;
-  /** It does not wait, and cannot have what it asks for: it is told so in its turn. */
+  /** Whether this is an `ifAvailable` request that gets no lock. */
   isDeclined = false;
-  /** Whether the line counts it among the requests that an `ifAvailable` request must not pass. */
+  /** Whether the scheduler counts this request among those that an `ifAvailable` request must not pass. */
   isCounted = false;
   protected readonly context: RequestContext;
   readonly #options: CommonOptions;
   readonly #isCallback: boolean;
   readonly #since: number;
   #timer: Timer | undefined;
-  /** Granted, and not handed over yet. */
+  /** Set between the grant and the hand-over. */
   #grant: Grant | undefined;
-  /** On its way to its holder, or given up. While a loss is being told, a listener may end a request that is about to be moved. */
+  /**
+   * Set at the hand-over or when the request is abandoned. A loss listener can end a request that is about to queue
+   * again.
+   */
   #isOver = false;
 
-  /** `since`: by `environment.now()`. */
+  /** `since` is the time of the call, by `environment.now()`. */
   constructor(
     options: CommonOptions,
     context: RequestContext,
@@ -73,7 +83,7 @@ export abstract class ScheduledRequest implements QueuedRequest {
     this.#watch();
   }
 
-  /** Its session ended before it was told of its lock: it has had nothing, and waits on, from where it stood. */
+  /** Queues the request again at its old position, because its session ended during the hand-over. */
   waitAgain(): void {
     this.#isOver = false;
     this.#goBack();
@@ -86,7 +96,7 @@ export abstract class ScheduledRequest implements QueuedRequest {
     this.formerPosition = undefined;
   }
 
-  /** Whatever may end the wait. */
+  /** Starts watching the signal and the time limit. */
   #watch(): void {
     const { signal, timeoutMs } = this.#options;
     if (signal !== undefined) onAbort(signal, this.#aborted);
@@ -99,22 +109,22 @@ export abstract class ScheduledRequest implements QueuedRequest {
     return this.#isOver;
   }
 
-  /** It is known what it comes to, and it is to be told in its turn. */
+  /** Whether the outcome is known and only waits to be delivered in order. */
   get isDecided(): boolean {
     return this.#grant !== undefined || this.isDeclined;
   }
 
-  /** It waits for as long as it takes, or robs: whoever comes after it finds the lock in use, or somebody in line. */
+  /** Whether the request waits or steals. A later `ifAvailable` request then finds the lock taken or awaited. */
   get canWait(): boolean {
     return this.how !== "ifAvailable";
   }
 
-  /** Whether it does not wait, and what it asks for is in use here, or waited for. */
+  /** Whether this is an `ifAvailable` request for a lock that this client already uses or waits for. */
   get isExcluded(): boolean {
     return !this.canWait && (this.findsInUse || this.context.scheduler.isBehindWaiter(this));
   }
 
-  /** Whether somebody here uses what it asks for. */
+  /** Whether this client uses one of the requested locks from its cache, in a conflicting mode. */
   get findsInUse(): boolean {
     return this.names.some((name) => this.context.cache.isInUse(name, this.#options.mode));
   }
@@ -123,25 +133,23 @@ export abstract class ScheduledRequest implements QueuedRequest {
     return this.#options.mode;
   }
 
-  /** Whoever made it may take it back. */
   get hasSignal(): boolean {
     return this.#options.signal !== undefined;
   }
 
-  /** What it asks for. */
   abstract get names(): readonly string[];
-  /** What it does when it cannot have that at once. */
+  /** What the request does if its locks are not free. */
   protected abstract get how(): LockSpec["how"];
-  /** Whether kept locks are there for it. If not, none of what it asks for is in service here afterwards. */
+  /** Whether the cache can serve the request. If not, the requested locks are withdrawn from the cache. */
   abstract isDecidedHere(): boolean;
-  /** Its turn has come, and kept locks are there for it. */
+  /** Lets the cache serve the request. */
   abstract decideHere(): void;
-  /** Its turn has come: it stands in line at the cluster now. */
+  /** Sends the request to the cluster. */
   abstract claim(session: SessionId): void;
   abstract failed(error: unknown): void;
-  /** It waits nowhere any more. */
+  /** Stops waiting, both in the cache and at the cluster. */
   protected abstract letGo(): void;
-  /** Tells whoever made it that he cannot have what he asks for. */
+  /** Gives the caller of an `ifAvailable` request its `null`. */
   protected abstract reportUnavailable(): void;
 
   unavailable(): void {
@@ -149,7 +157,7 @@ export abstract class ScheduledRequest implements QueuedRequest {
     this.#deliverInOrder();
   }
 
-  /** Its turn has come to be told what was decided. */
+  /** Delivers the outcome to the caller. */
   deliver(): void {
     if (this.#grant !== undefined) {
       this.#handOver(this.#grant);
@@ -162,7 +170,7 @@ export abstract class ScheduledRequest implements QueuedRequest {
     );
   }
 
-  /** For how long it has waited. */
+  /** How long the request has waited. */
   get ageMs(): number {
     return Math.max(0, this.context.environment.now() - this.#since);
   }
@@ -175,7 +183,7 @@ export abstract class ScheduledRequest implements QueuedRequest {
     if (signal !== undefined) offAbort(signal, this.#aborted);
   }
 
-  /** It is granted: `give` hands over. */
+  /** Records the grant. `give` hands the uses over when earlier requests have been delivered. */
   protected grant(uses: readonly Use[], give: () => void): void {
     this.#grant = { uses, give };
     this.#deliverInOrder();
@@ -187,12 +195,13 @@ export abstract class ScheduledRequest implements QueuedRequest {
       this.deliver();
       return;
     }
-    // Whoever was robbed meanwhile has had it in his turn.
+    // A lock that is stolen meanwhile is still delivered, because the request did hold it. After any other loss it is
+    // requested again.
     for (const use of this.#grant?.uses ?? []) use.onLoss((loss) => isStolen(loss) || this.#requestAgain());
     scheduler.rejoin(this);
   }
 
-  /** The session ended before it was told of its lock: it has had nothing, and waits on. */
+  /** Queues the request again at its old position, because its session ended before the grant was delivered. */
   #requestAgain(): void {
     if (this.#isOver || this.#grant === undefined) return;
     const { scheduler } = this.context;
@@ -205,14 +214,14 @@ export abstract class ScheduledRequest implements QueuedRequest {
   }
 
   /**
-   * A signal counts until the lock is handed over, which in the standard is never in the turn of the grant: whoever gives a
-   * lock back, or has it together with this request, may abort it in that turn.
+   * The signal applies until the hand-over. As in the standard, a request with a signal is never handed over in the
+   * iteration of its grant, so the previous holder or a fellow shared holder can still abort it.
    */
   #handOver({ uses, give }: Grant): void {
     const { signal, maxHoldMs } = this.#options;
     this.settle();
     if (signal?.aborted === true) {
-      // The abort is being told, and whoever was told before this request has given the lock back.
+      // The signal is just notifying its listeners, and an earlier listener's release caused this grant.
       this.#aborted();
       return;
     }
@@ -242,7 +251,7 @@ export abstract class ScheduledRequest implements QueuedRequest {
 
   #abandon(reason: unknown): void {
     this.settle();
-    // It may be in more than one: sending a claim can be what finds that the session is over.
+    // The request can be both queued and claimed, because sending a claim may reveal that the session has ended.
     this.context.scheduler.leave(this);
     this.letGo();
     const { uses = [] } = this.#grant ?? {};
@@ -292,7 +301,10 @@ export class LockRequest extends ScheduledRequest implements LocalWaiter {
     this.grant([use], () => this.#outcome.granted(use));
   }
 
-  /** What was asked for before the use ended, and is free, comes first; but nobody who stands behind it for the same lock. */
+  /**
+   * Moves the request behind those made while it waited, since their locks were free first. It stays ahead of any for
+   * the same lock.
+   */
   grantedAfterWait(use: Use): void {
     const { scheduler } = this.context;
     this.formerPosition = this.position;

@@ -1,8 +1,7 @@
 /**
- * The order of a client's requests, across names: each is decided or sent after all that were made before it, and told after
- * them what it has come to, but for those that wait until somebody else has used a lock. Here stand those that have no
- * session to claim in (before the first, and between one that was lost and the next), and those that could have their lock
- * while it is still to be known whether an earlier request has to wait.
+ * Keeps a client's requests in order, also across names. Each request is sent or decided after all earlier ones, and
+ * gets its outcome after them, except that it may pass a request that waits for a lock in use. The queue holds requests
+ * while there is no session, and while it is unknown whether an earlier request must wait.
  * @module
  */
 
@@ -30,11 +29,11 @@ export class Scheduler {
   /** The requests without `ifAvailable` that still wait: here, for a cached lock, or at the cluster. */
   readonly #waiters: Readonly<Record<LockMode, NameCounts>> = { exclusive: new NameCounts(), shared: new NameCounts() };
   #positions = 0;
-  /** Granted, and handed over in a turn to come. */
+  /** The number of hand-overs that wait for the end of this event-loop iteration. */
   #late = 0;
   #isOpening = false;
   #pause: Timer | undefined;
-  /** Nobody gets anything any more. */
+  /** Once set, no request is granted any more. */
   isClosed = false;
   #openError: ViewstampError | undefined;
 
@@ -54,66 +53,70 @@ export class Scheduler {
     return this.#core.trouble ?? this.#openError ?? (isUnanswered ? this.#core.unanswered?.() : undefined);
   }
 
-  /** A use of a lock that is kept and free, if nobody stands before whoever asks; `isLate`: it is handed over late. */
+  /**
+   * Takes an idle cached lock, unless an earlier request is pending. `isLate` means that the hand-over will be
+   * deferred.
+   */
   take(name: string, mode: LockMode, isLate: boolean): Use | undefined {
     if (this.#waiting.first !== undefined || (this.#late > 0 && !isLate) || this.#claims.hasUnanswered)
       return undefined;
     return this.#cache.take(name, mode);
   }
 
-  /** A new request: to the end. */
+  /** Adds a new request behind all others. */
   join(request: QueuedRequest): void {
     request.position = this.nextPosition();
-    // Only the cluster can decide it, so there is no reason to hold it back.
+    // Only the cluster can decide this request, so there is no reason to hold it back.
     if (request.canWait && this.#cache.isEmpty) {
       this.#begun(request);
       this.#sendOrQueue(request);
       return;
     }
-    // Whoever has a signal may use it in the turn of the request, and no kept lock is faster than that.
+    // The caller may abort the signal later in this iteration, and even a cached lock must not be granted before that.
     const isHeldBack = request.hasSignal || this.#cache.isLongIteration;
-    // By its turn the use may be over: it would have what it could not have when it was made. To look is to look at the clock
-    // anew: whether the turn is a long one has to be known before.
+    // `ifAvailable` is judged now, because the lock may be free by the time it is delivered. This reads the clock, so
+    // it must come after `isLongIteration`.
     request.isDeclined = request.isExcluded;
     if (request.canWait) this.#begun(request);
-    // With a signal, it has what is in use here a turn later in any case: held back it would find it free, and go before those
-    // that waited for it. Without one, tasks could pass a lock among themselves and never let the turn end.
+    // A request with a signal gets a lock in use an iteration later anyway, and deferring it would let it pass earlier
+    // waiters. A request without a signal must be deferred, or tasks could pass a lock around and never end the
+    // iteration.
     const isLateAnyway = request.hasSignal && request.findsInUse;
     const isAtHand = !isLateAnyway && request.names.some((name) => this.#cache.has(name));
     if (isHeldBack && (request.isDeclined || isAtHand)) this.#deferToIterationEnd(request);
     this.rejoin(request);
   }
 
-  /** One that had its lock, and lost it before it was told: back to where it was, as if it had waited on. */
+  /** Queues a request again at its old position, after it lost its lock before the hand-over. */
   joinAgain(request: QueuedRequest): void {
     if (request.canWait) this.#begun(request);
     this.rejoin(request);
   }
 
-  /** Behind all that was asked for until now. */
+  /** Returns a position behind all requests so far. */
   nextPosition(): number {
     return this.#positions++;
   }
 
-  /** Whether somebody who is not decided stands here for any of these. */
+  /** Whether an undecided request in the queue asks for any of these names. */
   isWanted(names: readonly string[]): boolean {
     return this.#waiting.isWanted(names);
   }
 
-  /** Whether an earlier request that will have its lock, and has not yet, excludes this one. */
+  /** Whether an earlier request that still waits conflicts with this one. */
   isBehindWaiter({ names, mode }: QueuedRequest): boolean {
     const { exclusive, shared } = this.#waiters;
     return names.some((name) => exclusive.has(name) || (mode === "exclusive" && shared.has(name)));
   }
 
-  /** It has what it asked for, or will not get it. */
+  /** Stops counting a request that was granted or abandoned. */
   ended(request: QueuedRequest): void {
     if (!request.isCounted) return;
     request.isCounted = false;
     for (const name of request.names) this.#waiters[request.mode].remove(name);
   }
 
-  /** One that has lost its claim, or what it waited for: back to where it was among the others. */
+  /** Queues a request at its existing position, and advances it if possible. */
   rejoin(request: QueuedRequest): void {
     if (request.isOver) return;
     if (this.isClosed) {
@@ -128,15 +131,15 @@ export class Scheduler {
     this.#waiting.remove(request);
   }
 
-  /** It cannot wait for its turn: it is told now what it comes to, after those before it of which that is known, too. */
+  /** Delivers a decided request whose time limit has passed, after the earlier requests that are decided too. */
   deliverNow(request: QueuedRequest): void {
     if (request.isOver) return;
-    // Whoever is told looks at the clock: the session may be over, and what the others were to be told with it.
+    // Each delivery reads the clock, which may end the session and undo the remaining grants.
     for (const one of this.#waiting.take((one) => one.isDecided && one.position <= request.position))
       if (one.isDecided && !one.isOver) one.deliver();
   }
 
-  /** More is known of a request: whoever stood behind it may go on. */
+  /** Advances the queue after the cluster has answered an earlier request. */
   answered(): void {
     const { undecided } = this.#waiting;
     for (let { first } = undecided; first !== undefined; { first } = undecided) {
@@ -149,15 +152,16 @@ export class Scheduler {
     }
   }
 
-  /** Whether it is known what all that were made before it have come to, and nobody can take it back in the same turn. */
+  /** Whether the request's outcome can be delivered: it is not deferred, and no earlier request is queued or unanswered. */
   isDue({ position, isDeferred }: QueuedRequest): boolean {
     const isFirst = (this.#waiting.first?.position ?? position) >= position;
     return isFirst && !isDeferred && !this.#claims.hasUnansweredBefore(position);
   }
 
   /**
-   * What is handed over late has those that are granted after it wait, so that callbacks keep the order of grants. Since the
-   * grant the machine may have slept: whoever gets these uses need not ask the clock himself.
+   * Calls `give` now, or at the end of the iteration if `isLate`. A deferred hand-over defers all later ones, so that
+   * callbacks keep the order of grants. The uses are checked first, because the process may have been paused since the
+   * grant.
    */
   handOver(isLate: boolean, uses: readonly Use[], give: () => void): void {
     const look = (): void => {
@@ -175,7 +179,7 @@ export class Scheduler {
     });
   }
 
-  /** Tells whether anything that was asked for before this moment has not come before the cluster yet. */
+  /** Returns a function that tests whether any request made before this call has yet to reach the cluster. */
   backlog(): () => boolean {
     const end = this.#positions;
     const areWaiting = (): boolean => (this.#waiting.first?.position ?? end) < end;
@@ -183,7 +187,7 @@ export class Scheduler {
     let isUnanswered = this.#claims.backlog();
     return () => {
       if (areWaiting()) return true;
-      // What stood here has been sent since.
+      // The requests that were queued have been sent since, so their commands count too.
       if (haveWaited) isUnanswered = this.#claims.backlog();
       haveWaited = false;
       return isUnanswered();
@@ -204,7 +208,7 @@ export class Scheduler {
 
   /** With an empty cache and an empty queue, a new request goes straight to the cluster. */
   #sendOrQueue(request: QueuedRequest): void {
-    // First, because this can end the session and run listeners that change the rest.
+    // Read the session first: that can end it, and run listeners that change the other conditions.
     const { session } = this.#claims;
     if (session !== undefined && !this.isClosed && this.#waiting.first === undefined) request.claim(session);
     else this.rejoin(request);
@@ -219,9 +223,9 @@ export class Scheduler {
   }
 
   /**
-   * Sends one if the cluster has to decide. Else it has its place at the lock as soon as the cluster has heard of what was asked
-   * for before, and so before whoever comes after that: if the lock is wanted back sooner, others have come before. It is
-   * told what it came to when its turn has come.
+   * Advances one queued request. A request that the cache cannot serve goes to the cluster. Any other joins its cached
+   * lock once all earlier claims have a reply; a revocation before that means that another client asked first. A
+   * decided request is delivered when it is due.
    */
   #consider(request: QueuedRequest): void {
     if (!request.isDecided) {
@@ -247,7 +251,10 @@ export class Scheduler {
     return isNext && !request.isDeferred && !this.#claims.hasUnrepliedBefore(request.position);
   }
 
-  /** What it asks for is not kept any more: those that came before it for any of that go before, with all that they ask for. */
+  /**
+   * Sends a request to the cluster. Its locks leave the cache, so the earlier requests for any of them are sent first,
+   * and so on for their locks.
+   */
   #send(request: QueuedRequest, session: SessionId): void {
     this.#waiting.remove(request);
     if (!this.#waiting.isWanted(request.names)) {
@@ -267,7 +274,7 @@ export class Scheduler {
     for (const one of sent.reverse()) one.claim(session);
   }
 
-  /** There is a session. */
+  /** Reconsiders all queued requests after an attempt to open a session. */
   #advance(): void {
     for (const request of this.#waiting.take(() => true)) this.rejoin(request);
   }
@@ -294,7 +301,7 @@ export class Scheduler {
     );
   }
 
-  /** A wait for a lock has no other limit than its own, so an attempt that ends without a session is repeated. */
+  /** Tries to open a session again after a back-off, because only a request's own `timeoutMs` limits its wait. */
   #openLater(): void {
     this.#backoff.tried();
     this.#pause = this.#core.environment.setTimer(this.#backoff.delay(), () => {

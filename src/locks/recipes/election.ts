@@ -89,12 +89,12 @@ export class Election implements AsyncIterable<Leadership> {
   readonly name: string;
   readonly #host: ElectionHost;
   readonly #stop: LinkedSignal;
-  /** It stands no more, and another can be elected. */
+  /** Resolves when the campaign has ended and another leader can be elected. */
   readonly #left: Promise<void>;
   #term: Term | undefined;
   #trouble: unknown;
   #isOver = false;
-  /** Why it will never lead again, whatever it tries. */
+  /** The permanent error that ended the election. */
   #failure: unknown;
   #changed: () => void = () => {};
   #change: Promise<void> = Promise.resolve();
@@ -110,7 +110,7 @@ export class Election implements AsyncIterable<Leadership> {
       this.#isOver = true;
       this.#notify();
     });
-    // It may have been elected just then, and not have heard of it.
+    // The lock may have been granted just before the campaign ended, so the cancellation must be confirmed too.
     this.#left = done.then(() => host.returned());
   }
 
@@ -124,7 +124,7 @@ export class Election implements AsyncIterable<Leadership> {
    * election keeps trying, unless the error is one that the iteration throws.
    */
   get trouble(): unknown {
-    // In line one waits for as long as it takes, also for a cluster that is not there: no attempt fails by that.
+    // A queued candidate waits through an outage without failing, so the outage comes from the client.
     return this.#trouble ?? (this.#isOver ? undefined : this.#host.trouble());
   }
 
@@ -208,7 +208,7 @@ class Term implements Leadership {
     showFields(Term, ({ name, term }) => ({ name, term }));
   }
 
-  /** Settles when another can be elected, as far as this term was in the way; never rejects. */
+  /** Resolves when this term no longer keeps another leader from being elected. Never rejects. */
   readonly over: Promise<void>;
   readonly #lock: AcquiredLock;
   readonly #controller: CheckedController = checkedController(() => this.#check());
@@ -242,7 +242,8 @@ class Term implements Leadership {
   }
 
   resign(): Promise<void> {
-    // Whoever works under this term hears of its end before the next one's begins; if it is lost already, of that.
+    // The signal aborts before the release, so the leader knows before the next term begins. An earlier loss keeps its
+    // own reason.
     if (!this.signal.aborted) this.#controller.abort(releasedError(this.name, this.term));
     this.#returned ??= this.#lock.release();
     this.#settle(this.#returned.catch(() => {}));

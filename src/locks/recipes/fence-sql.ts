@@ -147,7 +147,7 @@ export function fenceSql(
     check: (changed: number | bigint | null): void => {
       const count = Number(changed);
       if (count === 0) throw unchangedError(token, bind === "bigint" && style !== "$1");
-      // Whatever a driver gives where it does not know, it is no promise that the row was written.
+      // A driver that does not know the count may give -1 or `undefined`. Neither shows that the row was written.
       if (!(count > 0)) throw notCountedError(changed);
     },
   });
@@ -170,7 +170,7 @@ function readColumn(column: unknown, option: string): string {
   return column;
 }
 
-/** Only one table is written, so most databases refuse its name where a column is assigned to. */
+/** Strips the table name, which most databases refuse on the left side of an assignment. */
 function assigned(column: string): string {
   return column.slice(column.indexOf(".") + 1);
 }

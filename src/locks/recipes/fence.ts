@@ -93,7 +93,7 @@ export class Fence {
     return [...this.#seen].map(([key, marks]) => withJson({ key, ...marks }));
   }
 
-  /** The smallest token that is let in. */
+  /** The smallest token that is accepted. */
   #blocking(key: string, mode: LockMode): bigint {
     const { exclusive, shared } = this.#seen.get(key) ?? UNSEEN;
     return mode === "shared" || exclusive > shared ? exclusive : shared;

@@ -37,7 +37,7 @@ export interface Leader {
 /** A client has this long to say whether it uses a cached lock. A polling observer reads every `ASKING_MS` meanwhile. */
 const ANSWER_MS = 1000;
 const ASKING_MS = 20;
-/** The least time between two such questions, each of which is a log entry and takes the lock out of the cache. */
+/** The minimum time between two surveys. Each is a log entry and takes the lock out of its client's cache. */
 const SURVEY_GAP_MS = 100;
 const RETRY_MS = 1000;
 const MIN_INTERVAL_MS = 10;
@@ -62,7 +62,10 @@ export function observeLeader(
   return begun(() => new Observer(core, name, intervalMs, firstOf([ended, signal])));
 }
 
-/** An observation that nobody ever asks for anything has no end either, and so must hold on to nothing. */
+/**
+ * Creates the observer at the first `next`. A generator that never starts never runs `finally`, so it must not hold
+ * listeners.
+ */
 async function* begun(begin: () => Observer): AsyncGenerator<Leader | undefined, void, undefined> {
   yield* begin().leaders();
 }
@@ -154,7 +157,7 @@ class Observer {
   }
 }
 
-/** What asking again does not change; all else passes. */
+/** Whether a retry cannot help. All other errors are retried. */
 function isPermanent(error: unknown): boolean {
   return isFinal(error) || hasCode(error, ["InvalidInput", "UnknownCommand", "WrongMachine"]);
 }

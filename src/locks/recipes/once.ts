@@ -1,5 +1,5 @@
 /**
- * Doing something once in the whole cluster, for schedulers.
+ * `runOnce`: claims a key in the cluster, and runs a callback if the claim succeeds.
  * @module
  */
 
@@ -22,7 +22,7 @@ export interface RunOnceOptions {
   readonly signal?: AbortSignal;
 }
 
-/** So often it is claimed, and heard of too late, before that is said. */
+/** `runOnce` fails after this many claims in a row whose replies arrived after their TTL. */
 const MAX_CLAIMS = 3;
 
 /** The result of `runOnce`. */
@@ -47,7 +47,8 @@ export async function runOnceWith<T>(
   for (let n = 0; n < MAX_CLAIMS; n++) {
     const trust = await claimed(core, claim, signal);
     if (trust === undefined) return { ran: false };
-    // Else the time of the claim may be over by now, and another may run it on a claim of its own.
+    // After a late reply the claim may have expired, and another client may be running the job. So the key is claimed
+    // again.
     if (!trust.isOver()) return { ran: true, value: await callback() };
     claim = { key, id: core.environment.randomId(), ttlMs, instead: claim.id };
   }
@@ -58,8 +59,9 @@ export async function runOnceWith<T>(
 }
 
 /**
- * How long the claim can be relied on, if it counts: from before it was said first, for it may be executed at once. It is the
- * same in each session, so it may be made again where nobody knows whether it was.
+ * Claims the key. Returns how long the claim can be relied on, or `undefined` if another call has the key. The time
+ * counts from the first attempt, which may have been executed at once. A claim has its own id, so it can be repeated in
+ * a new session.
  */
 async function claimed(
   core: ClientCore,

@@ -84,9 +84,9 @@ export type RedlockCallback<T> = (error: Error | null, result?: T) => void;
 const CONTENTION_MESSAGE = "The operation was unable to achieve a quorum during its retry window.";
 /** Allowance for a slow reply, on top of twice the last round trip. */
 const REPLY_SLACK_MS = 50;
-/** So long the cluster may take to say whether a lock is free. */
+/** The time that the cluster gets to answer whether a lock is free. */
 const TRY_MS = 3000;
-/** Who waits for so long is told in time also from far away, and stands in line at once. */
+/** A wait of at least this length allows for a round trip to a distant cluster, so the request queues at once. */
 const LONG_MS = 1000;
 const SETTINGS: readonly string[] = [
   "retryCount",
@@ -105,9 +105,9 @@ interface Listener {
 /** What a lock needs from the `Redlock` that created it. */
 interface RedlockHost {
   readonly environment: Environment;
-  /** Resolves when others can have this resource, not only through this client. */
+  /** Resolves when other clients can acquire this resource, even if this process exits. */
   returned(resource: string): Promise<void>;
-  /** Takes why a lock was lost, or could not be had. */
+  /** Notifies the listeners of a lost lock or a failed acquisition. */
   report(error: Error): void;
 }
 
@@ -189,7 +189,7 @@ export class RedlockLock {
   async #extend(durationMs: number): Promise<RedlockLock> {
     checkDuration(durationMs);
     this.assertHeld();
-    // In `using` it lasts for longer than that.
+    // Inside `using` the lock has no expiry to extend.
     if (this.#expiresAt === Number.POSITIVE_INFINITY) return this;
     this.#expiresAt = this.#host.environment.now() + durationMs;
     this.#arm();
@@ -225,7 +225,7 @@ export class RedlockLock {
     throw this.#end;
   }
 
-  /** A timer may not have had its turn yet. */
+  /** Reads the clock, because the expiry timer may not have run yet. */
   #checkExpiry(): void {
     if (this.#end !== undefined) return;
     if (this.#host.environment.now() >= this.#expiresAt) this.#expire();
@@ -235,7 +235,7 @@ export class RedlockLock {
   #arm(): void {
     const { environment } = this.#host;
     this.#timer?.cancel();
-    // Redlock's durations may be longer than a timer can wait: it is set anew then.
+    // A duration may exceed the longest timer. The timer is then set again when it fires.
     const ms = Math.min(MAX_TIMEOUT_MS, Math.max(0, this.#expiresAt - environment.now()));
     this.#timer = environment.setTimer(ms, () => {
       if (this.#end !== undefined) return;
@@ -253,7 +253,7 @@ export class RedlockLock {
     );
   }
 
-  /** Whoever works under it hears of its end before it is given back. */
+  /** Aborts the signal before the release, so that the holder knows before the next one starts. */
   #lose(reason: unknown): void {
     if (this.#end !== undefined) return;
     const error = asExecutionError(reason);
@@ -269,7 +269,7 @@ export class RedlockLock {
   async #giveBack(): Promise<void> {
     this.#timer?.cancel();
     await this.#held.release();
-    // Programs that come from Redis may end now without a word: nobody could ask them for what they keep.
+    // Applications written for Redis may exit now without closing the client, so the locks must not stay cached.
     await Promise.all(this.resources.map((resource) => this.#host.returned(resource)));
   }
 }
@@ -483,7 +483,7 @@ export class Redlock {
       throw failure;
     });
     const lock = new RedlockLock(this.#host, held, lasts ? Number.POSITIVE_INFINITY : durationMs);
-    // It may be lost again already.
+    // The lock may have been lost since the grant.
     lock.assertHeld();
     return lock;
   }
@@ -491,7 +491,7 @@ export class Redlock {
   async #takeAll(names: readonly string[], waitMs: number): Promise<AcquiredLocks> {
     if (waitMs === Number.POSITIVE_INFINITY) return this.#locks.acquireAll(names);
     if (waitMs >= LONG_MS) return this.#locks.acquireAll(names, { timeoutMs: Math.min(MAX_TIMEOUT_MS, waitMs) });
-    // So little time may not do for an answer. With none at all it is still tried once, as redlock does.
+    // The wait may be shorter than a round trip. As in redlock, one attempt is made even if the wait is 0.
     const { environment } = this.#host;
     const start = environment.now();
     const free = await this.#locks.acquireAll(names, { ifAvailable: true, timeoutMs: TRY_MS });
@@ -523,7 +523,7 @@ function checkDuration(durationMs: number): void {
   throw invalidOption("duration", `the duration must be a finite number above 0, not ${shownValue(durationMs)}`);
 }
 
-/** What is not set counts as it usually does. */
+/** Returns the total wait in milliseconds. Settings that are absent come from `usual`. */
 function readWait(settings: RedlockSettings, usual: RedlockSettings = {}): number {
   refuseUnknown(settings, SETTINGS, "Redlock");
   const { retryCount = usual.retryCount ?? 10, retryDelay = usual.retryDelay ?? 200 } = settings;
@@ -535,7 +535,7 @@ function readWait(settings: RedlockSettings, usual: RedlockSettings = {}): numbe
 }
 
 function asExecutionError(error: unknown): Error {
-  // Stolen in the moment of the grant.
+  // The lock was stolen at the moment of its grant.
   if (error instanceof DOMException && error.name === "AbortError") {
     return new ExecutionError("LockLost", error.message, { cause: error });
   }

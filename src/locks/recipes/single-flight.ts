@@ -1,5 +1,5 @@
 /**
- * `singleFlight`: its options, and the callers of one client. Concurrent callers of a key take turns, so that the
+ * `singleFlight`: its options, and the callers of one client. Concurrent callers of a key queue locally, so that the
  * cluster sees one caller however many there are.
  * @module
  */
@@ -31,14 +31,14 @@ export interface SingleFlightOptions {
   readonly maxHoldMs?: number;
 }
 
-/** Gives a waiting caller the outcome, or its turn if there is none. */
+/** Gives a waiting caller the outcome. With `undefined`, that caller must contact the cluster itself. */
 type Follower = (outcome: FlightOutcome | undefined) => void;
 
 export class SingleFlights {
   readonly #core: ClientCore;
   readonly #ended: AbortSignal;
   readonly #client: FlightClient;
-  /** By `retry` and key: the callers behind the one whose turn it is. */
+  /** By `retry` and key: the callers that wait behind the one that is contacting the cluster. */
   readonly #followers: Map<string, Set<Follower>> = new Map();
 
   constructor(core: ClientCore, ended: AbortSignal) {

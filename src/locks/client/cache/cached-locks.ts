@@ -1,6 +1,6 @@
 /**
- * The locks that a client keeps after use (docs/internals/lock-protocol.md): hands them out without a message, and gives them back when
- * others want them, when they are idle for too long, or when there are too many.
+ * The locks that a client keeps after use (docs/internals/lock-protocol.md). They are granted without a message, and
+ * released when another client wants them, when they have been idle for too long, or when the cache is full.
  * @module
  */
 
@@ -25,11 +25,11 @@ import { Settlements } from "./settlements.ts";
 
 /** After a survey nothing is cached for this long, which is usually enough for the surveyor to read a complete listing. */
 const SURVEY_MS = 20;
-/** The idle clock goes round so often in `idleMs`. */
+/** The idle timer fires this many times in `idleMs`. */
 const ROUNDS = 4;
 /**
- * Both clocks of a session are looked at so often within a turn, and in each turn; in between only the monotonic one.
- * Whoever holds a lock and asks has both looked at.
+ * The full session check reads two clocks. It runs once in each event-loop iteration and then at this interval; in
+ * between, taking a lock reads only the monotonic clock. A holder's own checks are always full ones.
  */
 const CHECK_EVERY_MS = 1;
 
@@ -40,16 +40,16 @@ export class CachedLocks implements LockCache {
   readonly #settlements: Settlements;
   readonly #limits: CacheLimits;
   readonly #entries: NameMap<CacheEntry> = new NameMap();
-  /** The one that was taken last, if it is still there: who takes a lock often takes the same one again. */
+  /** The entry that was taken last. It saves a look-up, because callers often take the same lock again. */
   #recent: CacheEntry | undefined;
-  /** Until then the session of all that is kept can be relied on without a closer look. */
+  /** Until this time, cached locks are granted without a full session check. */
   #trustedUntil = Number.NEGATIVE_INFINITY;
-  /** The turn in which a closer look was taken has not ended. */
+  /** Whether a full check has run in this event-loop iteration. */
   #isInIteration = false;
-  /** It has gone on until the next one was due. */
+  /** Whether this iteration has lasted until the next full check was due. */
   #isLongIteration = false;
   #round = 0;
-  /** So many wait here, for all locks together. */
+  /** The number of local waiters of all cached locks. */
   #waiters = 0;
   #timer: Timer | undefined;
   #surveyEndsAt = 0;
@@ -242,7 +242,7 @@ export class CachedLocks implements LockCache {
   #add(claim: Claim): void {
     if (this.#entries.has(claim.name)) return;
     if (this.#entries.size >= this.#limits.size && !this.evict()) return;
-    // To give another back is to look at the clock: the session may be found over, and this claim with it.
+    // Evicting reads the clock, which may have ended the session and this claim.
     if (claim.uses.length === 0) return;
     const entry = { claim, waiting: [], usedIn: this.#round, isRefilling: false, isGranting: false };
     claim.cacheEntry = entry;
@@ -279,14 +279,14 @@ export class CachedLocks implements LockCache {
   }
 
   /**
-   * Beside shared uses the cluster lets in those of other clients; they must not overtake a request that waits for the end
-   * of these uses. So it does not wait here.
+   * The cluster admits other clients' shared requests beside shared uses. They must not overtake a request that waits
+   * for those uses to end, so that request moves to the cluster's queue.
    */
   #withdrawIfShared(entry: CacheEntry): void {
     if (entry.claim.uses[0]?.mode === "shared") this.withdraw(entry);
   }
 
-  /** The cluster can be told of one use more, all in one message. */
+  /** Whether the claim has a token for another use, and a settlement with that use would still fit into one command. */
   #hasRoom(claim: Claim): boolean {
     if (!hasTokens(claim)) return false;
     const { maxBodyBytes = 0 } = this.#context.core.session ?? {};
@@ -300,7 +300,10 @@ export class CachedLocks implements LockCache {
     return use;
   }
 
-  /** To be called after a use is made: sending may find that the session is over, and every use has to hear of that. */
+  /**
+   * Asks for more tokens when half are used. Must be called after the use exists: sending may end the session, and the
+   * use with it.
+   */
   #refillInTime(entry: CacheEntry): void {
     const { claim, isRefilling } = entry;
     if (claim.taken <= claim.keep / 2 || isRefilling) return;
@@ -349,7 +352,7 @@ export class CachedLocks implements LockCache {
     }
   }
 
-  /** Whether the turn of the last closer look is over. */
+  /** Returns whether this is the first full check of the event-loop iteration. Otherwise it marks the iteration as long. */
   #isNewIteration(): boolean {
     this.#isLongIteration = this.#isInIteration;
     if (this.#isInIteration) return false;
@@ -357,20 +360,21 @@ export class CachedLocks implements LockCache {
     this.#environment.afterIteration(() => {
       this.#isInIteration = false;
       this.#isLongIteration = false;
-      // Whatever comes next may come after a sleep of the whole machine.
+      // The computer may be suspended before the next iteration.
       this.#trustedUntil = Number.NEGATIVE_INFINITY;
     });
     return true;
   }
 
-  /** Looks at the clocks, which may end the session and clear everything here. */
+  /** The full session check. It may end the session and clear the cache. */
   #isTrusted({ claim }: CacheEntry): boolean {
     const until = claim.keeper.trustedUntil(claim);
     const now = this.#environment.now();
-    // Whoever looks again before that does not put off the moment at which the turn is a long one.
+    // An early check does not postpone the time at which the iteration counts as long.
     const isDue = now >= this.#trustedUntil;
     if (this.#isInIteration && isDue) {
-      // The time may have gone by under the lock: then it is a release that finds it, and the next request has to know.
+      // If the time passed while a lock was held, the release gets here first. The next request must still see a long
+      // iteration.
       this.#isLongIteration ||= Number.isFinite(this.#trustedUntil);
       this.#trustedUntil = Math.min(until, now + CHECK_EVERY_MS);
     }
@@ -391,7 +395,7 @@ export class CachedLocks implements LockCache {
     return this.#environment.setTimer(this.#limits.idleMs / ROUNDS, () => this.#roundIsOver(), true);
   }
 
-  /** A lock that was in use in none of the last rounds goes back. */
+  /** Withdraws the locks that have been idle for `ROUNDS` full rounds. */
   #roundIsOver(): void {
     this.#timer = undefined;
     this.#round++;

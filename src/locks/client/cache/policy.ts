@@ -23,7 +23,7 @@ interface History {
   isReleased: boolean;
   /** The number of coming requests that stay uncached because of a revocation. */
   skipsLeft: number;
-  /** The value that `sparedLeft` started from. It doubles with each useless caching. */
+  /** The value that `skipsLeft` started from. It doubles with each useless caching. */
   skips: number;
 }
 
@@ -55,7 +55,7 @@ export class CachePolicy {
     history.skipsLeft = history.skips;
   }
 
-  /** Counts a request, and says whether to ask the cluster to let this client cache the lock. */
+  /** Counts a request, and returns whether to ask the cluster for permission to cache the lock. */
   mayCache(name: string): boolean {
     const { idleMs, minReuses } = this.#limits;
     const history = this.#young.get(name) ?? this.#old.get(name);

@@ -20,7 +20,7 @@ export class Settlements {
     this.#releases = releases;
   }
 
-  /** Makes each use a claim of its own, as it would be if nothing were kept, and says so. */
+  /** Gives each use its own claim, as if the lock had never been cached. */
   settle(claim: Claim): void {
     const { uses, session } = claim;
     if (uses.length === 0) return;
@@ -39,12 +39,16 @@ export class Settlements {
         return this.#onSettled(claim, false);
       },
     );
-    // Its claims hear of the session's end by themselves, but for those that wait for this to be released.
+    // The new claims learn of a lost session by themselves. Only a release that awaits the settlement needs this
+    // rejection.
     settled.catch(() => {});
     for (const own of claim.settledAs) own.settled = settled;
   }
 
-  /** The cluster never came to know of the claims that this one was settled as; or of one less, if it was asked twice. */
+  /**
+   * Ends the claims that `settle` created, because the lock was stolen. They are released too, since a repeated
+   * settlement may have succeeded the first time.
+   */
   endSettled({ settledAs }: Claim): void {
     for (const own of settledAs) {
       if (!this.#table.has(own)) continue;
@@ -62,7 +66,7 @@ export class Settlements {
     return own;
   }
 
-  /** If the cluster knew nothing of the tenure any more, it was stolen before. */
+  /** If the cluster no longer knew the grant, the lock had been stolen. */
   #onSettled(claim: Claim, isDone: boolean): boolean {
     if (!this.#table.has(claim)) return isDone;
     this.#table.forget(claim);
