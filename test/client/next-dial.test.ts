@@ -36,6 +36,13 @@ test("a primary without a working address is sought through a relay, but not twi
   assert.is(dials(1, { primary: { url: undefined }, current: { ...atB, canRelay: false } }), "a+");
 });
 
+test("a relay whose address keeps failing is not the only one tried, however long each dial takes", () => {
+  const failedAtB = { ...history, lastUrl: "b", relayAskedAt: 0 };
+  const state = { primary: { url: undefined }, current: atB, history: failedAtB };
+  assert.is(dials(1, state), "b+");
+  assert.is(dials(1, { ...state, hasDialFailed: true }), "a+");
+});
+
 test("a single given address may be a load balancer, and gets at least every second dial", () => {
   assert.is(dials(4, { given: ["a"], history: { ...history, nextKnown: 1 } }), "a+ b+ a+ c+");
 });

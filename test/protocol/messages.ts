@@ -138,7 +138,7 @@ const peerMessages: OneOfEach<PeerMessage> = {
   decided: record({ view: anyView }),
   fetch: vidOnly,
   fresh: record({ able }),
-  genesis: record({ clusterId: hexId, origin: versions, view: viewOf(fc.constant(1)) }),
+  genesis: record({ clusterId: hexId, origin: versions, view: viewOf(positive) }),
   join: record({ vid: count, url }),
   joinRefused: record({
     vid: count,

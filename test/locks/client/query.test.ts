@@ -91,6 +91,16 @@ test("a query of many pages waits a second in all for clients that do not answer
   assert.ok(took >= 1000 && took < 1100, `it took ${took} ms`);
 });
 
+test("query does not show a use that its client could not report before the session was lost", async () => {
+  const { world, a } = setUp();
+  await keep(world, a, "x");
+  const { token } = await a.locks.acquire("x");
+  const query = a.locks.query();
+  a.core.lose("the session has expired");
+  const { held } = await inTime(world, query);
+  assert.not(held.some((one) => one.token === token));
+});
+
 test("a query with a time limit waits for no client beyond it", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
