@@ -18,7 +18,7 @@ export const QUICK = {
     "simulation/memory.",
     "simulation/scenarios/operations.",
     "simulation/scenarios/replication.",
-    "simulation/simulate-outside.",
+    "simulation/simulate-nondeterminism.",
     "simulation/simulate-plans.",
     "simulation/simulate-upgrade.",
     "simulation/simulate.",

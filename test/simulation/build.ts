@@ -1,7 +1,6 @@
 /**
- * Bundles a program with the simulator into one file, which starts at once and runs faster than sources that are
- * translated one by one. Patches are planted while the sources are read: nothing in `src` knows of them, and nothing that is
- * shipped has them.
+ * Bundles a program with the simulator into one file, which starts and runs faster than separately compiled sources.
+ * Mutants' patches are applied during bundling, so no shipped code contains them.
  * @module
  */
 import { build, type Plugin } from "esbuild";
@@ -14,7 +13,7 @@ export interface BundleOptions {
   readonly patches?: readonly Patch[];
 }
 
-/** @throws if a patch does not fit, or if what comes out is no program */
+/** @throws if a patch does not match, or the patched code does not compile */
 export async function bundleSimulator({ entry, outfile, patches = [] }: BundleOptions): Promise<void> {
   const patched = await patchedFiles(patches);
   await build({

@@ -1,5 +1,5 @@
 /**
- * Many seeds, one after another, and what they came to together.
+ * Runs consecutive seeds and sums up their outcomes.
  * @module
  */
 

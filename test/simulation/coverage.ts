@@ -1,5 +1,5 @@
 /**
- * What a campaign must have met to mean anything: every kind of fault, and every rare path of the code under test.
+ * The events that a campaign must have covered: every kind of fault, and every rare path of the code under test.
  * @module
  */
 
@@ -27,23 +27,23 @@ const RARE_PATHS: readonly string[] = [
   ...["divergedLive", "divergedInReplay", "divergenceRepaired", "leadPassedOn"],
 ];
 
-/** What becomes of copies of the state, and what is made of them. */
-const COPIES: readonly string[] = [
+/** Outcomes of backups and restores. */
+const BACKUP_EVENTS: readonly string[] = [
   ...["copy taken", "copy interrupted", "copy refused"],
   ...["restored from a copy", "recovered by force"],
 ];
 
-/** What an operator does to the membership. */
+/** Outcomes of membership changes. */
 const CHANGES: readonly string[] = ["remove decided", "lift decided", "add decided", "change refused"];
 
-/** What becomes of locks that clients keep, or ask for in other ways. */
-const KEPT_LOCKS: readonly string[] = [
+/** Events of the lock machine and the lock cache. */
+const LOCK_EVENTS: readonly string[] = [
   ...["kept", "revoked", "asked for its use", "settled", "declined after an answer"],
   ...["granted", "revoke"].map((type) => `"${type}" said again`),
   ...["granted in a group", "permit", "delay over", "stolen in use", "refilled"],
 ].map((what) => `lock ${what}`);
 
-/** How locks are asked for, and what becomes of that. */
+/** Kinds of lock requests, and their outcomes. */
 const REQUESTS: readonly string[] = [
   ...["lock", "group", "permit", "redlock"].flatMap((kind) => [`${kind} taken`, `${kind} called back`]),
   ...["threw under a callback", "lost under a callback"],
@@ -53,12 +53,12 @@ const REQUESTS: readonly string[] = [
   ...["observed with a leader", "observed without a leader"],
 ].map((what) => `lock ${what}`);
 
-const TROUBLES: readonly string[] = [
+const FRAME_AND_DISK_FAULTS: readonly string[] = [
   ...["frame dropped", "frame reordered", "frame repeated", "message lost"],
   ...LOSSES,
 ];
 
-/** Wait for what does not come in every seed. */
+/** These faults wait for a situation that not every seed has. */
 const PATIENT_FAULTS: readonly string[] = ["comes back with another log", "two accepted values"];
 const RARER_FAULTS: readonly string[] = ["interrupted transfer", "misses a new primary"];
 const RAREST_FAULTS: readonly string[] = [
@@ -69,30 +69,30 @@ const RAREST_FAULTS: readonly string[] = [
 ];
 const LATE_FAULTS: ReadonlySet<string> = new Set([...PATIENT_FAULTS, ...RARER_FAULTS, ...RAREST_FAULTS]);
 
-/** Happen in a few hundred seeds already. */
+/** These occur within a few hundred seeds. */
 export const FAULT_KINDS: readonly string[] = [
   ...[FAULTS, BOOTSTRAP_FAULTS, LASTING_FAULTS].flatMap((kinds) => Object.keys(kinds)),
   ...["restarted beside", "all restarted beside", "several missing"],
-  ...TROUBLES,
+  ...FRAME_AND_DISK_FAULTS,
 ].filter((kind) => !LATE_FAULTS.has(kind));
 
 const REQUIRED: readonly string[] = [
   ...[...PATIENT_FAULTS, ...VIEW_CHANGES, "torn end cut off", "data set aside", "several kinds of missing"],
   ...RARE_PATHS.map((name) => `path ${name}`),
-  ...COPIES,
+  ...BACKUP_EVENTS,
   ...CHANGES,
-  ...KEPT_LOCKS,
+  ...LOCK_EVENTS,
   ...REQUESTS,
 ];
 
-/** Met by two seeds in a thousand. */
+/** These occur in about two of a thousand seeds. */
 const RARER: readonly string[] = [
   ...["far apart", "long transfer", "several missing from a shrunken view"],
   ...["path acceptedValueMet", "path transferResumed", "path oldNodeRefused", "path noMemberHasResults"],
   ...RARER_FAULTS,
 ];
 
-/** Met by one seed in thousands. */
+/** These occur in one of several thousand seeds. */
 const RAREST: readonly string[] = [
   "path receptionGivenUp",
   "path acceptorRenewed",
@@ -103,8 +103,7 @@ const RAREST: readonly string[] = [
 ];
 
 /**
- * A chunk that cannot be restored is one of a machine that is not whole, and an entry is known to be a repetition before it is
- * stamped: where that is missed its execution says so.
+ * Only a broken machine makes a chunk that cannot be restored. A duplicate request is recognised before it is appended.
  */
 const NEVER: readonly string[] = ["path badSnapshotChunk", "path duplicateRecognised"];
 
@@ -112,30 +111,30 @@ export const KNOWN_PATHS: readonly string[] = [...REQUIRED, ...RARER, ...RAREST,
   .filter((kind) => kind.startsWith("path "))
   .map((kind) => kind.slice("path ".length));
 
-/** As many as the gate runs. */
-const LEAST_SEEDS = 400;
+/** As many seeds as the full gate runs. */
+const MIN_SEEDS = 400;
 
-/** From so many seeds of the usual draw on, chance has no part in it any more: one campaign in ten thousand may miss something. */
+/** With this many seeds of the default mix, about one campaign in ten thousand misses an event by chance. */
 const DEMANDS: readonly { readonly seeds: number; readonly kinds: readonly string[] }[] = [
-  { seeds: LEAST_SEEDS, kinds: FAULT_KINDS },
+  { seeds: MIN_SEEDS, kinds: FAULT_KINDS },
   { seeds: 1000, kinds: REQUIRED },
   { seeds: 5000, kinds: RARER },
   { seeds: 50_000, kinds: RAREST },
 ];
 
-/** Why nothing is demanded of a campaign, if that is so. */
+/** Why this campaign's coverage is not checked, or `undefined` if it is. */
 export function whyNotJudged(overrides: CampaignOverrides, { seeds, failures }: Totals): string | undefined {
   if (failures.length > 0) return "a seed has failed";
   if (Object.keys(overrides).length > 0) return "this is not the usual draw";
-  return seeds < LEAST_SEEDS ? `${seeds} seeds may miss something by chance, ${LEAST_SEEDS} do not` : undefined;
+  return seeds < MIN_SEEDS ? `${seeds} seeds may miss something by chance, ${MIN_SEEDS} do not` : undefined;
 }
 
-/** What has not happened, of all that must in so many seeds. */
+/** The events that did not occur but are required at this number of seeds. */
 export function missing(totals: Totals): string[] {
   return absent(totals, ({ seeds }) => totals.seeds >= seeds);
 }
 
-/** What has not happened, and need not in so few. */
+/** The events that did not occur and are not required yet. */
 export function notMet(totals: Totals): string[] {
   return absent(totals, ({ seeds }) => totals.seeds < seeds);
 }

@@ -1,5 +1,5 @@
 /**
- * The real parts, in a world that asks the runtime when promises have come to rest. The run is the same (`trace-hash.test.ts`).
+ * The real parts, with a faster way to wait for promises to settle. The run is the same (`trace-hash.test.ts`).
  * @module
  */
 
@@ -12,7 +12,7 @@ export function fastParts(plan: CampaignPlan): Parts {
   return { ...realParts(plan), drained };
 }
 
-/** A tick that a microtask asks for comes when no microtask is left. */
+/** A `nextTick` that a microtask requests runs only when no microtask is left. */
 export function drained(): Promise<void> {
   return new Promise((resolve) => void Promise.resolve().then(() => process.nextTick(resolve)));
 }

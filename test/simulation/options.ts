@@ -45,9 +45,9 @@ export interface SimOptions {
   readonly listFaults: boolean;
 }
 
-const MOST_SEEDS = 1e9;
+const MAX_SEEDS = 1e9;
 
-/** What may be said beside `--mutants`. */
+/** The options that can be combined with `--mutants`. */
 const WITH_MUTANTS: ReadonlySet<string> = new Set(["mutants", "seeds", "seed", "workers", "runtime", "json", "help"]);
 
 /** @throws {TypeError} with what is wrong, as a message for the user */
@@ -97,9 +97,9 @@ export function parseOptions(args: readonly string[]): SimOptions {
   if (values.work === "calls" && ofPrograms !== undefined)
     throw new TypeError(`--work calls has no fault ${JSON.stringify(ofPrograms)}: nothing is upgraded`);
   return {
-    firstSeed: count("seed", values.seed, 0, Number.MAX_SAFE_INTEGER - MOST_SEEDS) ?? Date.now() * 1000,
+    firstSeed: count("seed", values.seed, 0, Number.MAX_SAFE_INTEGER - MAX_SEEDS) ?? Date.now() * 1000,
     seeds:
-      count("seeds", values.seeds, 1, MOST_SEEDS) ??
+      count("seeds", values.seeds, 1, MAX_SEEDS) ??
       (values.mutants !== undefined ? 2000 : values.seed === undefined ? 100 : 1),
     workers: alone ? 1 : (count("workers", values.workers, 1, 64) ?? 2),
     runtime: runtime(values.runtime),
@@ -122,7 +122,7 @@ export function parseOptions(args: readonly string[]): SimOptions {
   };
 }
 
-/** What has to be typed to draw the same plans. */
+/** The command-line arguments that give these overrides. */
 export function overrideArguments(overrides: CampaignOverrides): string[] {
   const given = Object.entries({ ...overrides, faults: overrides.faults && (overrides.faults.join(",") || "none") });
   return given.filter(([, value]) => value !== undefined).map(([name, value]) => `--${name}=${value}`);

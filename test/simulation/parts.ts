@@ -1,5 +1,5 @@
 /**
- * The real parts that the simulator runs by default: the core, the client, and the tester machine.
+ * What a campaign runs: the real core and client, the machines, and all workloads, rules and operators.
  * @module
  */
 
@@ -34,13 +34,13 @@ export function realParts(plan: CampaignPlan): Parts {
   let workload: CampaignWorkload;
   const dryRunSlices = plan.newestBuild > 1 && plan.faults.includes(RESTARTED_IN_UPGRADE) ? LONG_DRY_RUN_SLICES : 0;
   let watched: AnyMachine | undefined;
-  // A run with upgrades takes kv and locks from version 1 to 2 with its second program.
+  // In a run with upgrades, the second build takes kv and locks from version 1 to 2.
   const builtIn = (build: number, lockMachine: AnyMachine): AnyMachine[] =>
     build === 1 && plan.newestBuild > 1 ? [lockMachine.previous!, kvVersion1] : [lockMachine, kv];
   const { addingBuild } = plan;
   const adds = (build: number): boolean => addingBuild !== undefined && build >= addingBuild;
   const testerVersion = (build: number): number => (adds(build) ? build - 1 : build);
-  // The programs before the one that adds a machine also lack the system machine, as the first release does.
+  // The builds before the one that adds a machine also lack the system machine, as the first release does.
   const machineOf = (build: number, lockMachine: AnyMachine): ReplicatedMachine => {
     const machines = [testerOf(testerVersion(build)), ...builtIn(build, lockMachine)];
     if (addingBuild === undefined) return replicated(withSystem(machines));
@@ -84,7 +84,7 @@ export function realParts(plan: CampaignPlan): Parts {
   return parts;
 }
 
-/** To try whether a state can be migrated takes so many slices more, as if it were larger. */
+/** Adds slices to the migration dry run, as if the state were larger. */
 function withLongDryRun(slices: number, machine: ReplicatedMachine): ReplicatedMachine {
   if (slices === 0) return machine;
   const rehearse = machine.rehearse.bind(machine);

@@ -16,20 +16,20 @@ const INTERRUPTIONS = [
   ["SIGTERM", 143],
 ] as const;
 
-function say(line: string): void {
+function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
 async function run(options: SimOptions): Promise<Totals> {
   const { firstSeed, seeds, overrides, keepGoing, trace, hash, workers, json } = options;
   const found = (failure: Failure): void => {
-    // Whatever ends the campaign before its time, what it has found is known.
+    // Report at once, so that an interrupted campaign still shows its failures.
     process.exitCode = 1;
     (json ? process.stderr : process.stdout).write(linesOf(failure, options));
   };
   if (!trace && !hash) {
-    // Before there is anything to be seen of it: whoever interrupts it then is told, too.
-    const { count, end } = tellProgress(seeds);
+    // Start before the workers, so that an early interruption also prints the progress.
+    const { count, end } = reportProgress(seeds);
     const done = (_seed: number, { failures }: Totals): void => {
       count();
       for (const failure of failures) found(failure);
@@ -44,40 +44,40 @@ async function run(options: SimOptions): Promise<Totals> {
     }
   }
   return campaign({ firstSeed, seeds, overrides, tracing: trace, failFast: !keepGoing }, realParts, (outcome) => {
-    for (const line of outcome.trace) say(line);
-    if (hash) say(`${outcome.seed} ${outcome.hash}`);
+    for (const line of outcome.trace) print(line);
+    if (hash) print(`${outcome.seed} ${outcome.hash}`);
     if (outcome.violation !== undefined) found({ seed: outcome.seed, ...outcome.violation });
   });
 }
 
-/** A campaign of an hour that says nothing looks like one that hangs; beside what it prints, which may be read by a program. */
-function tellProgress(seeds: number): { readonly count: () => void; readonly end: () => void } {
+/** Prints progress, so that a long campaign does not look hung. It uses stderr, because a program may parse stdout. */
+function reportProgress(seeds: number): { readonly count: () => void; readonly end: () => void } {
   const began = performance.now();
   let done = 0;
-  const tell = (): void => {
+  const printProgress = (): void => {
     const seconds = (performance.now() - began) / 1000;
     process.stderr.write(
       `${done} of ${seeds} seeds after ${seconds.toFixed(0)} s (${(done / seconds).toFixed(1)}/s)\n`,
     );
   };
-  const timer = setInterval(tell, PROGRESS_MS);
-  process.once("exit", tell);
+  const timer = setInterval(printProgress, PROGRESS_MS);
+  process.once("exit", printProgress);
   const end = (): void => {
     clearInterval(timer);
-    process.off("exit", tell);
+    process.off("exit", printProgress);
   };
   return { count: () => void done++, end };
 }
 
 function report(totals: Totals, seconds: number): void {
   const counts = Object.entries(totals.counts).sort(([a], [b]) => (a < b ? -1 : 1));
-  for (const [kind, count] of counts) say(`  ${kind.padEnd(32)} ${count}`);
+  for (const [kind, count] of counts) print(`  ${kind.padEnd(32)} ${count}`);
   const rate = (totals.seeds / seconds).toFixed(1);
   const hours = (totals.simulatedMs / 3_600_000).toFixed(2);
-  say(
+  print(
     `${totals.seeds} seeds in ${seconds.toFixed(1)} s (${rate}/s), ${hours} simulated hours, ${totals.steps} steps, ${totals.calls} calls answered`,
   );
-  if (totals.failures.length > 0) say(`FAILED: ${totals.failures.length} seeds`);
+  if (totals.failures.length > 0) print(`FAILED: ${totals.failures.length} seeds`);
 }
 
 function linesOf({ seed, rule, statement, text }: Failure, { overrides }: SimOptions): string {
@@ -86,16 +86,16 @@ function linesOf({ seed, rule, statement, text }: Failure, { overrides }: SimOpt
 
 async function main(): Promise<number> {
   const options = parseOptions(process.argv.slice(2));
-  // Where seeds run in this very process there is no time to hear of an interruption, and nothing to clear away.
+  // A seed in this process never yields to a signal handler, and there are no workers to clean up.
   if (!options.trace && !options.hash)
     for (const [name, code] of INTERRUPTIONS) process.once(name, () => process.exit(code));
-  if (options.help) say(USAGE);
-  else if (options.listFaults) for (const kind of Object.keys({ ...FAULTS, ...OPT_IN_FAULTS })) say(kind);
+  if (options.help) print(USAGE);
+  else if (options.listFaults) for (const kind of Object.keys({ ...FAULTS, ...OPT_IN_FAULTS })) print(kind);
   else if (options.mutants !== undefined) {
     const { firstSeed, seeds, workers, runtime, mutants, json } = options;
     const only = mutants === "" ? {} : { only: mutants.split(",") };
-    const result = await runMutants({ ...only, firstSeed, seeds, workers, runtime, say: json ? () => {} : say });
-    if (json) say(JSON.stringify(result));
+    const result = await runMutants({ ...only, firstSeed, seeds, workers, runtime, print: json ? () => {} : print });
+    if (json) print(JSON.stringify(result));
     return result.survivors.length > 0 || result.broken.length > 0 ? 1 : 0;
   } else {
     const began = performance.now();
@@ -107,20 +107,20 @@ async function main(): Promise<number> {
       ...failure,
       replay: replayOf(failure.seed, options.overrides),
     }));
-    if (options.json) say(JSON.stringify({ ...totals, failures, seconds, never }));
+    if (options.json) print(JSON.stringify({ ...totals, failures, seconds, never }));
     else report(totals, seconds);
     const isMissing = never !== null && never.length > 0;
-    if (isMissing && !options.json) say(`FAILED: never happened: ${never.join(", ")}`);
-    if (notJudged !== undefined && !options.json) say(`coverage not judged: ${notJudged}`);
+    if (isMissing && !options.json) print(`FAILED: never happened: ${never.join(", ")}`);
+    if (notJudged !== undefined && !options.json) print(`coverage not judged: ${notJudged}`);
     const rare = notJudged === undefined ? notMet(totals) : [];
     if (rare.length > 0 && !options.json)
-      say(`rare events that did not occur (normal for this few seeds): ${rare.join(", ")}`);
+      print(`rare events that did not occur (normal for this few seeds): ${rare.join(", ")}`);
     return totals.failures.length > 0 || isMissing ? 1 : 0;
   }
   return 0;
 }
 
-// A story is long, and whoever reads it may have read enough: `| head` closes the pipe.
+// A reader such as `head` may close the pipe before the trace ends.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (error.code !== "EPIPE") throw error;
   process.exit();
@@ -130,7 +130,7 @@ try {
   process.exitCode = await main();
 } catch (error) {
   if (!(error instanceof TypeError)) throw error;
-  say(error.message);
-  say(USAGE);
+  print(error.message);
+  print(USAGE);
   process.exitCode = 2;
 }

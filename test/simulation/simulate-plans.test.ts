@@ -1,9 +1,12 @@
-// What `simulate` draws fits what a user's machine may do and what was asked for.
+// The plans that `simulate` generates must suit any machine and the requested faults.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine } from "../../src/machine/define.ts";
+import { generatePlan, type Plan, type PlanOverrides } from "../../src/simulator/plan.ts";
 import { simulate } from "../../src/simulator/simulate.ts";
+import { Random } from "../../src/simulator/world/random.ts";
 
 const texts = v.pipe(v.string(), v.maxLength(10_000));
 
@@ -14,10 +17,17 @@ const page = defineMachine({
   commands: { put: command(texts, (state, text) => void (state.text = text)) },
 });
 
+/** The first seed whose cluster has this trait, before `simulate` adjusts it. */
+function seedWith(hasTrait: (plan: Plan) => boolean, overrides: PlanOverrides): number {
+  for (let seed = 1; seed < 10_000; seed++)
+    if (hasTrait(generatePlan(new Random(seed).fork("plan"), overrides))) return seed;
+  throw new Error("no seed has this trait");
+}
+
 test("inputs may be as long as they are anywhere, in every seed", async () => {
   const report = await simulate({
     machine: page,
-    firstSeed: 7,
+    firstSeed: seedWith(({ options }) => options.maxPendingBytes < 6000, { versions: 1 }),
     seeds: 1,
     rounds: 3,
     workload: ({ client }) => client.put("x".repeat(6000)),
@@ -27,10 +37,11 @@ test("inputs may be as long as they are anywhere, in every seed", async () => {
 
 test("a fault that lasts leaves enough nodes to go on, in every seed", async () => {
   const workload = ({ client }: { client: { put(text: string): Promise<void> } }): Promise<void> => client.put("x");
-  for (const firstSeed of [25, 57, 99]) {
-    const report = await simulate({ machine: page, firstSeed, seeds: 1, rounds: 3, faults: ["stays down"], workload });
-    assert.ok(report.ok, report.text);
-  }
+  const faults = ["stays down"];
+  const firstSeed = seedWith(({ nodes, options }) => nodes === 3 && options.minCopies === 3, { versions: 1, faults });
+  const report = await simulate({ machine: page, firstSeed, seeds: 1, rounds: 3, faults, workload });
+  assert.ok(report.ok, report.text);
+  assert.is(report.faults["stays down"], 1);
 });
 
 test("a machine with an older version is upgraded, also where nodes are far apart", async () => {
@@ -44,7 +55,7 @@ test("a machine with an older version is upgraded, also where nodes are far apar
   });
   const report = await simulate({
     machine,
-    firstSeed: 54,
+    firstSeed: seedWith(({ distance }) => distance > 0, { versions: 2 }),
     seeds: 1,
     rounds: 3,
     workload: ({ client }) => client.put("x\ny"),

@@ -1,22 +1,19 @@
-/**
- * Prints the hash of everything that happens in a few seeds, faults included: a line for each. With `--fast` they run as in
- * the workers of a campaign.
- */
+/** Prints the trace hash of a few seeds, one per line. With `--fast` they run as in a campaign's workers. */
+
 import { campaign } from "./campaign.ts";
 import { fastParts } from "./fast-parts.ts";
 import { realParts } from "./parts.ts";
+import { campaignPlan } from "./plan.ts";
 
 const parts = process.argv.includes("--fast") ? fastParts : realParts;
 
-const ranges = [
-  // Among these are some with copies of the state, and new clusters made of them.
-  { firstSeed: 8, seeds: 6 },
-  // In these the promise chains of one event are longer on one runtime than on another.
-  { firstSeed: 2033, seeds: 4 },
-];
+const SEEDS = 10;
+const SEEDS_WITH_BACKUPS = 2;
+const candidates = Array.from({ length: 100 }, (_, index) => index + 1);
+const withBackups = candidates.filter((seed) => campaignPlan(seed).copies > 0).slice(0, SEEDS_WITH_BACKUPS);
 
-for (const range of ranges) {
-  await campaign(range, parts, ({ seed, hash, steps }) => {
+for (const firstSeed of [...new Set([...withBackups, ...candidates])].slice(0, SEEDS)) {
+  await campaign({ firstSeed, seeds: 1 }, parts, ({ seed, hash, steps }) => {
     process.stdout.write(`${seed} ${hash} ${steps}\n`);
   });
 }

@@ -1,10 +1,10 @@
 /**
- * On which runtime workers run. A seed is the same run on each, so the fastest one that is here is taken.
+ * Chooses the workers' runtime. A seed is the same run on each, so the fastest installed one is used.
  * @module
  */
 import { findRuntime, type RuntimeName } from "../runtimes.ts";
 
-/** A young generation that holds a whole run: little of it outlives the run. */
+/** A young generation that holds a whole run, because little outlives the run. */
 const V8_FLAG = "--max-semi-space-size=64";
 
 const FLAGS: Readonly<Record<RuntimeName, readonly string[]>> = {
@@ -18,8 +18,8 @@ const FLAGS: Readonly<Record<RuntimeName, readonly string[]>> = {
 const FASTEST_FIRST: readonly RuntimeName[] = ["deno", "node"];
 
 /**
- * How a bundled program is started: append its file and its arguments.
- * @throws if that runtime, or with none named any, is not here
+ * The command that starts a bundled program; append its file and arguments.
+ * @throws if the runtime is not installed
  */
 export function workerCommand(name?: RuntimeName): readonly string[] {
   for (const one of name === undefined ? FASTEST_FIRST : [name]) {

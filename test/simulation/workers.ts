@@ -1,5 +1,6 @@
 /**
- * Campaigns on several processes: the simulator is bundled once, and each worker is given the next seed when it is done with one.
+ * Runs a campaign on several processes. The simulator is bundled once, and each worker gets the next seed when it is
+ * free.
  */
 
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
@@ -17,7 +18,6 @@ import { overrideArguments } from "./options.ts";
 import type { CampaignOverrides } from "./plan.ts";
 import { workerCommand } from "./worker-runtime.ts";
 
-/** What a worker is asked for. */
 export interface Run {
   readonly seed: number;
   readonly overrides: CampaignOverrides;
@@ -26,27 +26,27 @@ export interface Run {
 export interface RunOptions {
   /** How many processes share the runs; 1 by default. */
   readonly workers?: number;
-  /** Else none is begun after the first that has failed. */
+  /** By default no seed is started after a failure. */
   readonly keepGoing?: boolean;
-  /** Is told what each came to. */
+  /** Called with each seed's outcome. */
   readonly done?: (seed: number, totals: Totals) => void;
 }
 
 export interface ProgramOptions {
-  /** Planted while it is bundled. */
+  /** Applied during bundling. */
   readonly patches?: readonly Patch[];
-  /** A seed that takes longer is ended, and has failed. */
+  /** A seed that takes longer is killed and counts as failed. */
   readonly limitMs?: number;
-  /** On which it runs; the fastest that is here by default. */
+  /** Defaults to the fastest installed runtime. */
   readonly runtime?: RuntimeName | undefined;
 }
 
-const MOST_COMPLAINT = 2000;
+const MAX_STDERR_LENGTH = 2000;
 
-/** No seed takes nearly as long, on whatever machine. */
+/** Far more than any seed needs, even on a slow machine. */
 const SEED_LIMIT_MS = 300_000;
 
-/** A worker was ended because a seed had come to no end in its time. */
+/** A worker was killed because its seed exceeded the time limit. */
 export class WorkerHangs extends Error {
   readonly seed: number;
 
@@ -56,18 +56,16 @@ export class WorkerHangs extends Error {
   }
 }
 
-/** So many seeds, one after another. */
 export function* runsFrom(firstSeed: number, seeds: number, overrides: CampaignOverrides): Generator<Run> {
   for (let index = 0; index < seeds; index++) yield { seed: firstSeed + index, overrides };
 }
 
-/** What shows a seed again, typed by a person. */
+/** The command that replays a seed. */
 export function replayOf(seed: number, overrides: CampaignOverrides): string {
   const quoted = overrideArguments(overrides).map((one) => (one.includes(" ") ? `"${one}"` : one));
   return ["npm run sim --", `--seed=${seed}`, "--trace", ...quoted].join(" ");
 }
 
-/** A bundled worker, for as long as it is needed. */
 export class WorkerProgram {
   readonly #folder: string;
   readonly #file: string;
@@ -89,7 +87,7 @@ export class WorkerProgram {
     return program;
   }
 
-  /** @throws if a worker ends by itself, with what it complained of; {@link WorkerHangs} if it had to be ended */
+  /** @throws if a worker exits, with its stderr; {@link WorkerHangs} if it had to be killed */
   async run(runs: Iterable<Run>, { workers = 1, keepGoing = false, done }: RunOptions = {}): Promise<Totals> {
     const all = noTotals();
     const waiting = runs[Symbol.iterator]();
@@ -113,7 +111,7 @@ export class WorkerProgram {
     return all;
   }
 
-  /** Whoever ends before that leaves nothing either. */
+  /** Removes the bundle. This also runs when the process exits. */
   readonly remove = (): void => {
     process.off("exit", this.remove);
     rmSync(this.#folder, { recursive: true, force: true });
@@ -121,16 +119,16 @@ export class WorkerProgram {
 }
 
 /**
- * A process that runs one seed at a time. It is ended with this process; if that is killed it ends with its input, unless its seed
- * spins.
+ * A process that runs one seed at a time. It is killed when this process exits. If this process is killed instead, the
+ * worker exits when its input closes, unless its seed spins.
  */
 class Worker {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #lines: AsyncIterator<string>;
-  /** With its exit code or signal, or why it could not be started. */
+  /** Resolves with the exit code, the signal, or why the worker could not be started. */
   readonly #ended: Promise<string>;
   readonly #limitMs: number;
-  #complaint = "";
+  #stderr = "";
 
   constructor([binary = "", ...args]: readonly string[], limitMs: number) {
     const child = spawn(binary, args);
@@ -139,21 +137,21 @@ class Worker {
     this.#lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
     this.#ended = once(child, "close").then(([code, signal]) => String(signal ?? code), String);
     process.once("exit", this.#kill);
-    // It may have ended in this moment.
+    // The worker may just have exited.
     child.stdin.on("error", () => {});
-    child.stderr.on("data", (chunk) => (this.#complaint = `${this.#complaint}${chunk}`.slice(0, MOST_COMPLAINT)));
+    child.stderr.on("data", (chunk) => (this.#stderr = `${this.#stderr}${chunk}`.slice(0, MAX_STDERR_LENGTH)));
   }
 
   async run({ seed, overrides }: Run): Promise<Totals> {
     this.#child.stdin.write(`${JSON.stringify({ seed, overrides } satisfies Run)}\n`);
-    const patience = setTimeout(this.#kill, this.#limitMs);
+    const timer = setTimeout(this.#kill, this.#limitMs);
     const line = await this.#lines.next();
-    clearTimeout(patience);
+    clearTimeout(timer);
     if (line.done !== true) return JSON.parse(line.value) as Totals;
     const how = await this.#ended;
     const isStuck = this.#child.killed;
     const what = isStuck ? `comes to no end in ${this.#limitMs / 1000} s` : `ends its process (${how})`;
-    const text = `seed ${seed} ${what}; replay: ${replayOf(seed, overrides)}\n${this.#complaint}`;
+    const text = `seed ${seed} ${what}; replay: ${replayOf(seed, overrides)}\n${this.#stderr}`;
     throw isStuck ? new WorkerHangs(seed, text) : new Error(text);
   }
 

@@ -1,15 +1,15 @@
 /**
- * What clients asked and were told, with the moments in between: the input of the checkers.
+ * The operations that clients performed, with their start and end times: the input of the checker.
  * @module
  */
 
 /** An operation on one register. Absent is `null`. */
 export type RegisterOp =
   | { readonly type: "get"; readonly value: string | null }
-  /** `found`, if it is there: what the value was before; `hadValue`: that there was one, whatever it was. */
+  /** `found` is the previous value, if known. `hadValue` says only that there was one. */
   | { readonly type: "put"; readonly value: string | null; readonly found?: string | null; readonly hadValue?: true }
   | { readonly type: "append"; readonly value: string }
-  /** Sets `to` if the value is `from`; `done` says whether it was, `found`, if it is there, what the value was. */
+  /** Sets `to` if the value is `from`, which `done` reports. `found` is the previous value, if known. */
   | {
       readonly type: "cas";
       readonly from: string | null;
@@ -18,12 +18,15 @@ export type RegisterOp =
       readonly found?: string | null;
     };
 
-/** Made at `call`, answered at `end`; without an end the outcome was never learned: it may happen at any time, or never. */
+/**
+ * An operation from time `call` to `end`. Without an end its outcome is unknown: it may take effect at any time, or
+ * never.
+ */
 export interface HistoryEntry<Op> {
   readonly client: number;
   readonly call: number;
   readonly end: number | undefined;
-  /** An operation without an end has the answer it would give if it happened with success. */
+  /** An operation without an end is recorded as if it had succeeded. */
   readonly op: Op;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Is the history of one register linearizable? The search of Wing and Gong with the memory of Lowe ("Testing for
- * linearizability", 2017): operations are taken one after another in an order that real time allows, and a set of taken
- * operations with the value they leave is never tried twice. Values that nobody can have seen count as one.
+ * Checks that a register's history is linearizable, by Wing and Gong's search with Lowe's memoisation ("Testing for
+ * linearizability", 2017). It tries the operations in every order that real time allows, and never retries a set of
+ * operations with the same resulting value. All values that no operation observed count as one.
  * @module
  */
 import { Random } from "../../../src/simulator/world/random.ts";
@@ -10,7 +10,7 @@ import type { HistoryEntry, RegisterOp } from "./history.ts";
 export type Verdict = "linearizable" | "violated" | "unknown";
 
 export interface CheckLimits {
-  /** So many tries, then the verdict is `unknown`: a run fails by it, for nothing was proved. */
+  /** After this many steps the verdict is `unknown`, which fails the run because nothing was proved. */
   readonly steps?: number;
   /** Whether absent and empty are the same. */
   readonly absentIsEmpty?: boolean;
@@ -20,7 +20,7 @@ const DEFAULT_STEPS = 5_000_000;
 
 type Value = string | null;
 
-/** A choice that was made. `forced`: no other would have been better, so going back goes on behind it. */
+/** A step of the search. If it is `forced`, no alternative could be better, so backtracking skips it. */
 interface Choice {
   readonly node: Node;
   readonly value: Value;
@@ -64,14 +64,14 @@ export function checkRegister(history: readonly HistoryEntry<RegisterOp>[], limi
       const after = visible.simplest(apply(value, op));
       if (after === undefined) node = node.next;
       else if (observes(op) || visible.isInvisibleWrite(op, value, after)) {
-        // What changes nothing is best taken as soon as it fits.
+        // An operation without a visible effect is best taken as soon as it fits.
         taken.flip(entry);
         take(node, after, true);
       } else if (firstTime(seen, taken, entry, after)) take(node, after, false);
       else node = node.next;
       continue;
     }
-    // An end whose call has not been taken (or nothing more to take): the last choice was wrong.
+    // An operation has ended without being taken, or none is left to try, so backtrack.
     let last: Choice | undefined;
     do {
       last = stack.pop();
@@ -107,11 +107,11 @@ function observes(op: RegisterOp): boolean {
   return op.type === "get" || (op.type === "cas" && !op.done);
 }
 
-/** Which values anybody can see, of those that a register may have on the way: all others are as good as one. */
+/** The values that some operation can observe. The search treats all others as one. */
 class VisibleValues {
   readonly #named: readonly string[];
   readonly #isSeen: Map<string, boolean> = new Map();
-  /** Somebody saw that there was a value, or that it was not a certain one. */
+  /** Some operation saw only that a value existed, or that it differed from a given one. */
   readonly #indirect: boolean;
   #unseen: string | undefined;
 
@@ -121,13 +121,13 @@ class VisibleValues {
     this.#indirect = ops.some(({ op }) => seesIndirectly(op));
   }
 
-  /** The same value, or the one that stands for all that no later operation can see, whatever is appended. */
+  /** Returns the value, or one representative if no operation can observe it, even after appends. */
   simplest(value: Value | undefined): Value | undefined {
     if (typeof value !== "string" || this.#has(value)) return value;
     return (this.#unseen ??= value);
   }
 
-  /** Whether it writes what nobody can see over what nobody can see: an order that has it later is as good without it there. */
+  /** Whether the operation replaces one unobserved value with another. Taking it now is as good as taking it later. */
   isInvisibleWrite(op: RegisterOp, before: Value, after: Value): boolean {
     if (this.#indirect || before !== after || after !== this.#unseen) return false;
     return op.type !== "append" || !this.#named.some((value) => value.includes(op.value));
@@ -154,8 +154,8 @@ function seesIndirectly(op: RegisterOp): boolean {
 }
 
 /**
- * What has no end matters only if somebody saw what it wrote. (Nothing is left out where it could be seen indirectly: by
- * an `append`, or by who says that he found something, or not what he compared with, and not what.)
+ * Drops operations with an unknown outcome whose value was never observed. All writes stay if a value could be observed
+ * indirectly: through an append, or a reply that reveals only part of it.
  */
 function relevant(history: readonly Entry[]): Entry[] {
   const seen = new Set<Value>();
@@ -205,7 +205,7 @@ function applyWithEmpty(value: Value, op: RegisterOp): Value | undefined {
   return after === "" ? null : after;
 }
 
-/** Takes `entry`; false, with nothing taken, if that set of operations was tried before with this value. */
+/** Takes `entry`, unless that set of operations was already tried with this value. Returns whether it was taken. */
 function firstTime(seen: Map<number, Set<Value>>, taken: Taken, entry: number, value: Value): boolean {
   taken.flip(entry);
   const values = seen.get(taken.key);
@@ -215,7 +215,7 @@ function firstTime(seen: Map<number, Set<Value>>, taken: Taken, entry: number, v
   return values === undefined || taken.has(entry);
 }
 
-/** A set of operations, known by a hash of 53 bits (Zobrist's: each operation has a number, the set their sum modulo 2). */
+/** A set of operations with a 53-bit Zobrist hash: the XOR of a random number for each member. */
 class Taken {
   readonly #in: Uint8Array;
   readonly #high: Uint32Array;
@@ -242,7 +242,7 @@ class Taken {
     return this.#in[entry] === 1;
   }
 
-  /** Takes it, or takes it back. */
+  /** Adds or removes an operation. */
   flip(entry: number): void {
     this.#in[entry] = 1 - (this.#in[entry] as number);
     this.#keyHigh = (this.#keyHigh ^ (this.#high[entry] as number)) >>> 0;
@@ -250,7 +250,7 @@ class Taken {
   }
 }
 
-/** Calls and ends in the order of time; at one moment calls come first, so that they overlap. */
+/** Calls and ends in time order. At equal times calls come first, so that the operations overlap. */
 function linkedEvents(ops: readonly HistoryEntry<RegisterOp>[]): Node {
   const events: { readonly time: number; readonly node: Node }[] = [];
   ops.forEach((op, entry) => {

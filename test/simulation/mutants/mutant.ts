@@ -1,5 +1,5 @@
 /**
- * What a mutant is: a bug that a tired programmer could plant, as a change of the sources.
+ * A mutant is a plausible bug, written as patches of the sources.
  * @module
  */
 
@@ -16,8 +16,8 @@ export interface Mutant {
   /** The rules of docs/internals/invariants.md, any of which is expected to catch it. */
   readonly rules: readonly number[];
   readonly patches: readonly Patch[];
-  /** Only where the usual draw would take too long, with the reason in `why`. */
+  /** Only for a mutant that the default mix exposes too rarely. `why` must give the reason. */
   readonly overrides?: CampaignOverrides;
-  /** How it comes to harm, where that is not plain. */
+  /** How the bug does harm, if that is not obvious. */
   readonly why?: string;
 }

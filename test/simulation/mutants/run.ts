@@ -1,6 +1,6 @@
 /**
- * The campaign of the mutants: each is bundled, and run seed after seed until a rule catches it. A catch counts only if the
- * real code passes the same seed.
+ * Bundles each mutant and runs seeds until a rule catches it. A catch counts only if the real code passes the same
+ * seed.
  * @module
  */
 
@@ -19,11 +19,11 @@ export interface MutantsOptions {
   readonly only?: readonly string[];
   /** How many seeds each gets at most. */
   readonly seeds?: number;
-  /** So many at a time. */
+  /** How many mutants run at a time. */
   readonly workers?: number;
   readonly firstSeed?: number;
   readonly runtime?: RuntimeName | undefined;
-  readonly say?: (line: string) => void;
+  readonly print?: (line: string) => void;
 }
 
 export type Verdict =
@@ -37,41 +37,41 @@ export interface Trial {
   readonly verdict: Verdict;
   readonly seeds: number;
   readonly seconds: number;
-  /** Seeds that the real code fails too: they say nothing. */
+  /** Seeds that the real code fails too, so they prove nothing. */
   readonly voidSeeds: readonly number[];
 }
 
 export interface MutantsResult {
   readonly trials: readonly Trial[];
   readonly survivors: readonly string[];
-  /** By another rule than was expected. */
+  /** Caught by a rule that the mutant does not name. */
   readonly byAnother: readonly string[];
   readonly broken: readonly string[];
 }
 
 const DEFAULT_SEEDS = 2000;
-/** The rule that is broken when nothing goes on any more. */
+/** The rule that a hanging run breaks. */
 const HANGS = 15;
-/** A seed takes a fraction of a second, on a busy machine a few; this long only if the code spins. */
-const MOST_MS_PER_SEED = 60_000;
+/** A seed takes seconds at most, unless the code spins. */
+const MAX_MS_PER_SEED = 60_000;
 
 export async function runMutants(options: MutantsOptions = {}): Promise<MutantsResult> {
-  const { mutants = MUTANTS, only, workers = 1, runtime, say = () => {} } = options;
+  const { mutants = MUTANTS, only, workers = 1, runtime, print = () => {} } = options;
   const waiting = mutants.filter(({ name }) => only === undefined || only.some((part) => name.includes(part)));
   if (waiting.length === 0) throw new TypeError(`--mutants: no mutant has ${only?.join(" or ")} in its name`);
-  const real = await WorkerProgram.build({ limitMs: MOST_MS_PER_SEED, runtime });
+  const real = await WorkerProgram.build({ limitMs: MAX_MS_PER_SEED, runtime });
   try {
     const trials: Trial[] = [];
     const work = async (): Promise<void> => {
       for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
         const trial = await tried(next, real, options);
         trials.push(trial);
-        say(lineOf(trial));
+        print(lineOf(trial));
       }
     };
     await Promise.all(Array.from({ length: workers }, work));
     const result = resultOf(trials);
-    say(summaryOf(result));
+    print(summaryOf(result));
     return result;
   } finally {
     real.remove();
@@ -81,7 +81,7 @@ export async function runMutants(options: MutantsOptions = {}): Promise<MutantsR
 async function tried(mutant: Mutant, real: WorkerProgram, options: MutantsOptions): Promise<Trial> {
   const program = await WorkerProgram.build({
     patches: mutant.patches,
-    limitMs: MOST_MS_PER_SEED,
+    limitMs: MAX_MS_PER_SEED,
     runtime: options.runtime,
   });
   try {
@@ -91,7 +91,7 @@ async function tried(mutant: Mutant, real: WorkerProgram, options: MutantsOption
   }
 }
 
-/** Seed after seed, in processes of their own: a mutant may hang, or take its process with it. */
+/** Runs the seeds in a separate process, because a mutant may hang or crash. */
 async function hunted(
   mutant: Mutant,
   program: WorkerProgram,
@@ -112,7 +112,6 @@ async function hunted(
     } catch (error) {
       const text = (error as Error).message;
       if (!(error instanceof WorkerHangs)) return over({ kind: "broke", text });
-      // Code that spins lets no client go on.
       failure = { seed: error.seed, rule: HANGS, statement: "Every run ends.", text };
     }
     done = failure === undefined ? seeds : failure.seed - firstSeed + 1;

@@ -1,5 +1,5 @@
 /**
- * An operator who asks for copies of the state while things go wrong, and for one more when all is well.
+ * An operator that requests backups during the fault phase, and one more afterwards.
  * @module
  */
 
@@ -14,7 +14,7 @@ import type { CampaignPlan } from "../plan.ts";
 import type { BackupFile, KnownBackup, RestoreCheck } from "./restore-check.ts";
 
 const RETRY_MS = 200;
-/** An operator may give up in the middle, or his machine may. */
+/** The chance that the operator's process dies during a backup. */
 const ABORT_CHANCE = 0.1;
 const MAX_ABORT_DELAY_MS = 300;
 
@@ -108,7 +108,7 @@ export class BackupOperator implements Operator {
   }
 }
 
-/** `InvalidInput`: the primary has lost its place, and with it the copy. */
+/** `InvalidInput` means that the primary was replaced and has dropped the backup. */
 const EXPECTED: readonly string[] = ["NoQuorum", "Timeout", "Busy", "InvalidInput"];
 
 function isExpected(error: unknown): boolean {

@@ -1,6 +1,5 @@
 /**
- * What comes after a run in which copies were taken: a new cluster, from one of the copies or by force from what one node has
- * on its disk.
+ * Ends a run by starting a new cluster, either from one of its backups or by a forced recovery of one node's disk.
  * @module
  */
 
@@ -33,7 +32,7 @@ export interface BackupFile extends Pick<CopiedState, "at" | "machines"> {
   readonly chunks: readonly Uint8Array[];
 }
 
-/** A copy, and the state that it restores to. */
+/** A backup, and the state that it restores to. */
 export interface KnownBackup {
   readonly copy: BackupFile;
   readonly state: ObservedState;
@@ -85,7 +84,7 @@ export class RestoreCheck {
     };
   }
 
-  /** All has healed, and every node is a member: what any of them has durably is all that was ever committed. */
+  /** Every node is a member by now, so each one durably holds everything committed. */
   async #fromNode(node: SimNode, machine: ReplicatedMachine): Promise<RestoredData | undefined> {
     const { oracle, world, violated } = this.#cluster;
     node.autoRestart = false;
@@ -111,7 +110,7 @@ export class RestoreCheck {
   }
 }
 
-/** What `viewstamp recover --force` makes of a disk, on which nothing is damaged. */
+/** What `viewstamp recover --force` makes of an intact disk. */
 function readRemains(disk: DiskReader, machine: ReplicatedMachine, done: Callback<NewCluster>): void {
   const failed: Done = (error) => done(error, undefined);
   salvage(
@@ -128,7 +127,7 @@ function readRemains(disk: DiskReader, machine: ReplicatedMachine, done: Callbac
   );
 }
 
-/** The disk is not there any more when the chunks are wanted. */
+/** Reads all chunks now, because the disk is gone when they are needed. */
 function readAll(cluster: NewCluster, done: Callback<NewCluster>): void {
   const { snapshot } = cluster;
   if (snapshot === undefined) return done(undefined, cluster);

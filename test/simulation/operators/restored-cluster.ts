@@ -1,6 +1,6 @@
 /**
- * A new cluster from old data, in a small world of its own in which nothing fails: it becomes whole, gives the answers that
- * the old state would give, takes commands, and uses no place again.
+ * A new cluster from old data, in its own world without faults. All nodes must become equal members, give the old
+ * state's answers, and reuse no log index.
  * @module
  */
 
@@ -23,15 +23,15 @@ import type { Question } from "../workloads/load.ts";
 export interface RestoredData {
   /** Its members are the first of `MEMBERS`; the others are new nodes. */
   readonly cluster: NewCluster;
-  /** What is asked, and what the old state says. */
+  /** Queries, with the old state's results. */
   readonly known: readonly (readonly [question: Question, answer: unknown])[];
-  /** No place up to this one may be used again. */
+  /** No log index up to this one may be reused. */
   readonly usedThrough: number;
 }
 
 const IDS = ["a", "b", "c"];
 
-/** The nodes of a new cluster, as far as they begin with the data. */
+/** The nodes that can start with the data. */
 export const MEMBERS: readonly Member[] = IDS.map((id, index) => ({
   ...{ id, url: `memory://${id}` },
   incarnation: `${index}`.padStart(16, "0"),
@@ -41,7 +41,7 @@ const STEP_MS = 50;
 const LIMIT_MS = 60_000;
 const RETRY_MS = 50;
 
-/** Knows nothing of a history that began elsewhere. */
+/** Checks nothing, because the oracle cannot follow a history that began in another cluster. */
 class NoOracle extends Oracle {
   override recovered(): void {}
   override written(): void {}
@@ -131,7 +131,7 @@ export class RestoredCluster {
     });
   }
 
-  /** The operator's program writes the data, and says that it has; then the power goes. */
+  /** Writes a node's data as the CLI does, and then cuts the power to test that it is durable. */
   async #fill({ id, host, disk }: SimNode, cluster: NewCluster, incarnation: string): Promise<void> {
     let isDone = false;
     const fail = (error: Error): void => this.#violated(0, `the data of ${id} cannot be made: ${String(error)}`);
@@ -156,7 +156,7 @@ export class RestoredCluster {
     host.die("power");
   }
 
-  /** A client of the new cluster is told what the old state says, and has a command executed. */
+  /** Checks that a client of the new cluster gets the old state's results. */
   async #isAnswered(known: RestoredData["known"]): Promise<boolean> {
     let isOver = false;
     const host = new Host(this.world, "client", { promises: true });

@@ -1,6 +1,6 @@
 /**
- * Rule 12. Looked at three times: in the lock table of every replica, in what the committed history tells clients, and in
- * what clients believe when they act.
+ * Rule 12: mutual exclusion. It is checked in every replica's lock table, in the committed replies and notifications,
+ * and in what clients believe when they act.
  * @module
  */
 
@@ -53,7 +53,7 @@ function faultOfGrant({ lock, grant, beside, tooEarlyMs }: GrantEvent): string |
   return `${lock.name} is granted to ${nameOf(grant)} while ${nameOf(other)} holds it`;
 }
 
-/** What is wrong with the holders of a lock, as a replica has them. */
+/** Checks the holders in a replica's lock table. */
 export function faultOfHolders(name: string, { holders, barred }: Lock): string | undefined {
   const [first] = holders;
   if (first === undefined) return undefined;
@@ -64,7 +64,7 @@ export function faultOfHolders(name: string, { holders, barred }: Lock): string 
   return `${name} is held by ${holders.map(nameOf).join(" and ")}`;
 }
 
-/** A session is over, and a replica has let go of what it had. */
+/** Checks that a replica has released everything of an ended session. */
 export function faultOfEnded(session: string, name: string, { holders, queue }: Lock): string | undefined {
   const isLeft = [...holders, ...queue].some((one) => one.session === session);
   return isLeft ? `session ${session} is over and still holds or waits for ${name}` : undefined;

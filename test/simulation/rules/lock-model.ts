@@ -1,6 +1,6 @@
 /**
- * What the history of committed entries says about locks, read from requests, replies and notices alone: a second opinion
- * that shares no code with the lock machine.
+ * A model of the locks, built only from committed requests, replies and notifications. It shares no code with the lock
+ * machine.
  * @module
  */
 import { decodeCall, decodeNotice, decodeReply } from "../../../src/protocol/calls.ts";
@@ -36,13 +36,13 @@ export type {
   Outstanding,
 } from "./lock-types.ts";
 
-/** A steal has its answer, or does without one, after so many milliseconds. */
+/** A steal waits at most this long for clients that cache the lock to answer. */
 const STEAL_WAITS_MS = 1000;
 
 export class LockModel {
   readonly sessions: Set<string> = new Set();
   readonly ended: Set<string> = new Set();
-  /** How often kept locks came to be, were revoked, and so on. */
+  /** Counts of lock events, for the coverage report. */
   readonly counts: Map<string, number> = new Map();
   readonly #locks: Map<string, ModelLock> = new Map();
   #time = 0;
@@ -56,7 +56,7 @@ export class LockModel {
     return this.#locks.values();
   }
 
-  /** `undefined` if nobody has ever asked for it. */
+  /** `undefined` if the lock was never requested. */
   named(name: string): ModelLock | undefined {
     return this.#locks.get(name);
   }
@@ -65,7 +65,7 @@ export class LockModel {
     this.counts.set(`lock ${kind}`, (this.counts.get(`lock ${kind}`) ?? 0) + 1);
   }
 
-  /** What the session has to be told about kept and stolen locks, again and again until it has acted on it. */
+  /** The notifications about cached and stolen locks that must be repeated until the session acts on them. */
   *outstanding(session: string): Generator<Outstanding> {
     for (const { name, holders, queue, inquiring, declined, preempted } of this.#locks.values()) {
       const answer = queue.some((one) => one.probes || one.stealsSince !== undefined || inquiring.includes(one));
@@ -166,7 +166,7 @@ export class LockModel {
     }
   }
 
-  /** One of a group that waits takes the others along. */
+  /** Cancelling one queued request of a group cancels the whole group. */
   #cancel(lock: ModelLock, matches: (one: LockRequest) => boolean): void {
     const group = lock.queue.find(matches)?.group;
     if (group === undefined) this.#drop(lock, matches);
@@ -191,7 +191,7 @@ export class LockModel {
     const standing = lock.history.findLast(matches);
     if (standing !== undefined && standing.state !== "over" && standing.token === reply.token) return;
     if (reply.status === "queued" && !lock.queue.some(matches)) {
-      // Those who have to wait in any case wait for a thief, too; but it passes no earlier thief, wherever that stands.
+      // A steal goes ahead of requests that must wait anyway, but never ahead of an earlier steal.
       const isFirst = stealsSince !== undefined && isStuck(this, lock);
       const position = isFirst ? lock.queue.findLastIndex(isSteal) + 1 : fairPosition(this, lock, asked);
       lock.queue.splice(position, 0, asked);
@@ -203,7 +203,7 @@ export class LockModel {
     this.#grant(lock, asked, reply.token, reply.keep ?? 0, overtaken, false);
   }
 
-  /** Whoever else may have it unused is asked first, and has time to answer: from the first thief on. */
+  /** Other clients that cache the lock must have had time to answer, counted from the first queued steal. */
   #steal(lock: ModelLock, stealer: string, since: number): void {
     const unasked = lock.holders.find(({ isKept, session }) => isKept && session !== stealer);
     const first = Math.min(since, ...lock.queue.map(({ stealsSince = since }) => stealsSince));
@@ -216,7 +216,10 @@ export class LockModel {
     lock.delayedUntil = undefined;
   }
 
-  /** A kept tenure becomes its uses, which are no grants: its client had all that. */
+  /**
+   * Replaces a cached grant with its current uses. They are not new grants, because the client already had their
+   * tokens.
+   */
   #settle(lock: ModelLock, session: string, { xid, token, uses = [] }: LockInput, isDone: boolean): void {
     const kept = lock.holders.find((one) => one.session === session && one.xid === xid && one.token === token);
     const isAgain = uses.some(({ xid }) => lock.history.some((one) => one.session === session && one.xid === xid));
@@ -251,7 +254,7 @@ export class LockModel {
     this.#touched.add(lock);
   }
 
-  /** It waits for a use. */
+  /** An inquiring request is notified that it waits for a use. */
   #wait(lock: ModelLock, session: string, { xid }: LockNotice): void {
     const asked = lock.inquiring.find((one) => one.session === session && one.xid === xid);
     if (asked === undefined) this.#fault = `${session}/${xid} is told that it waits for ${lock.name}, and did not ask`;
@@ -285,7 +288,7 @@ export class LockModel {
     lock.preempted = lock.preempted.filter((one) => !isGone(one));
   }
 
-  /** Those in line are told by notices. */
+  /** Applies the step's notifications, through which queued requests learn their outcome. */
   #finish(result: AppliedEntry, ended: string | undefined): LockStep {
     for (const { session, body } of result.notices) {
       const notice = decodeNotice(body);
@@ -301,7 +304,7 @@ export class LockModel {
       lock.queue = lock.queue.filter((one) => one !== asked);
       const mode = asked?.mode ?? "exclusive";
       const { permits = 0, delayMs = 0, group, probes = false, stealsSince } = asked ?? {};
-      // Whoever has no answer for so long overtakes those who would wait for it.
+      // A steal may overtake the queue.
       const overtaken = first === asked || stealsSince !== undefined ? undefined : first;
       const one: LockRequest = { session, xid: received.xid, mode, probes, stealsSince, permits, delayMs, group };
       this.#grant(lock, one, received.token, received.keep ?? 0, overtaken, asked === undefined);
@@ -312,7 +315,7 @@ export class LockModel {
     return { grants: this.#grants, refills, fault, stuck: undefined, touched: this.#touched, ended };
   }
 
-  /** A group is granted in one step, all of it. */
+  /** All locks of a group must be granted in one step. */
   #faultOfGroups(): string | undefined {
     for (const { grant } of this.#grants) {
       const { group } = grant;
@@ -376,12 +379,12 @@ export class LockModel {
   }
 }
 
-/** Whether the token is that of a tenure that lasts, or one that its client may use. */
+/** Whether the token belongs to a grant that has not ended. */
 export function isHeldUnder(lock: ModelLock, token: bigint): boolean {
   return lock.history.some(({ state, blocks }) => state !== "over" && blocks.some((block) => isIn(block, token)));
 }
 
-/** Whether this session has, or has had, a tenure with the token. */
+/** Whether the token belongs to a current or past grant of this session. */
 export function wasHeldUnder(lock: ModelLock | undefined, token: bigint, session: string): boolean {
   const matches = (one: ModelGrant): boolean =>
     one.session === session && one.blocks.some((block) => isIn(block, token));

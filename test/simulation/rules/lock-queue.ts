@@ -1,16 +1,16 @@
 /**
- * Who stands in whose way at a lock of the lock model.
+ * The lock model's rules for its wait queues.
  * @module
  */
 import type { LockRequest, ModelGrant, ModelLock } from "./lock-types.ts";
 
 /** Where the locks of a group are found. */
 export interface NamedLocks {
-  /** `undefined` if nobody has ever asked for it. */
+  /** `undefined` if the lock was never requested. */
   named(name: string): ModelLock | undefined;
 }
 
-/** Whether two may not hold a lock at the same time. */
+/** Whether the two cannot hold the lock at the same time. */
 export function isConflict(a: Pick<LockRequest, "mode">, b: Pick<LockRequest, "mode">): boolean {
   return a.mode === "exclusive" || b.mode === "exclusive";
 }
@@ -20,14 +20,14 @@ export function blockersOf(first: LockRequest, { holders }: ModelLock): ModelGra
   return holders.filter((holder) => holder.isKept || isConflict(holder, first));
 }
 
-/** All that a request stands for, if it does so here. */
+/** The locks of the request's group, or only this lock. */
 export function locksOf(locks: NamedLocks, { group }: LockRequest, lock: ModelLock): ModelLock[] {
   return group === undefined ? [lock] : group.names.flatMap((name) => locks.named(name) ?? []);
 }
 
 /**
- * Whether the first in line has to wait whatever others keep unused: for a use, or at another of its locks behind one who has
- * to. What its own client has it uses.
+ * Whether the head of the queue must wait even if all cached locks turn out to be unused. It then waits for a use, a
+ * lock delay, or a stuck request at another of its locks. A lock that its own client caches counts as used.
  */
 export function isStuck(locks: NamedLocks, lock: ModelLock, seen: Set<ModelLock> = new Set()): boolean {
   const [first] = lock.queue;
@@ -41,10 +41,10 @@ export function isStuck(locks: NamedLocks, lock: ModelLock, seen: Set<ModelLock>
   });
 }
 
-/** Beyond so many a client's requests stand at the end. */
+/** A client's requests beyond this many go to the end of the queue. */
 const MAX_ROUNDS = 64;
 
-/** Where a new request stands, so that a client has its first turn before others have their second, and so on. */
+/** The queue position of a new request. Clients are served round-robin. */
 export function fairPosition(locks: NamedLocks, lock: ModelLock, asked: LockRequest): number {
   const { holders, queue } = lock;
   const isFixed = ({ group, probes, stealsSince }: LockRequest): boolean =>
@@ -56,11 +56,11 @@ export function fairPosition(locks: NamedLocks, lock: ModelLock, asked: LockRequ
     rounds.set(session, round + 1);
     return round;
   };
-  // Others come and go beside what is shared: who has it for long is not to wait for the next behind all of them. And a steal does
-  // not put off what its client has asked for before.
+  // Only exclusive grants count as a round, because shared ones block no other sharer. Only earlier grants count, so a
+  // steal does not delay its client's earlier requests.
   const heldBefore = ({ session, xid }: LockRequest): number =>
     holders.filter((one) => one.mode === "exclusive" && one.session === session && one.xid < xid).length;
-  // Whoever could have the lock if it turns out that nobody uses it would have it already, had nobody kept it.
+  // Requests that would already hold the lock, had it not been cached, keep their positions.
   const firstAlone = queue.findIndex(({ mode, probes }) => !probes && mode === "exclusive");
   const first = queue.findIndex(({ probes }) => !probes);
   const end = firstAlone === -1 ? queue.length : firstAlone === first ? first + 1 : firstAlone;

@@ -1,5 +1,5 @@
 /**
- * What the lock model speaks of: requests, tenures, and the words of clients and the lock machine as it reads them.
+ * The types of the lock model: its requests and grants, and the messages that it decodes.
  * @module
  */
 
@@ -16,13 +16,13 @@ export interface LockRequest {
   readonly session: string;
   readonly xid: number;
   readonly mode: Mode;
-  /** It waits for an answer, not for the lock. */
+  /** An `ifAvailable` request, which waits only for the answer of clients that cache the lock. */
   readonly probes: boolean;
-  /** It steals, and has waited since then for the answer of those who may have the lock unused. */
+  /** For a `steal` request, since when it has waited for the answer of clients that cache the lock. */
   readonly stealsSince: number | undefined;
-  /** Of a semaphore; 0 for a lock. */
+  /** The permits of a semaphore; 0 for a lock. */
   readonly permits: number;
-  /** For how long nobody may have the lock if its session is lost. */
+  /** The lock delay that applies if the session is lost. */
   readonly delayMs: number;
   readonly group: Group | undefined;
 }
@@ -35,12 +35,12 @@ export interface Block {
 
 export interface ModelGrant extends LockRequest {
   readonly token: bigint;
-  /** What its client may use, refills included. */
+  /** The tokens that its client may use, including refills. */
   readonly blocks: Block[];
-  /** Its client may have the lock without using it. */
+  /** Its client caches the lock, and may not be using it. */
   readonly isKept: boolean;
   state: "held" | "stolen" | "over";
-  /** Its client was told to give a kept lock back, or to say at once what it is used for. */
+  /** Whether its client was notified to release the cached lock, or to report its uses at once. */
   told: "nothing" | "revoke" | "answer";
 }
 
@@ -49,43 +49,43 @@ export interface ModelLock {
   readonly name: string;
   holders: ModelGrant[];
   queue: LockRequest[];
-  /** Those of the line whose client is to hear if they wait for a use. */
+  /** Queued requests whose client wants to know whether they wait for a use. */
   inquiring: LockRequest[];
-  /** Those whose client has not said yet that it knows. */
+  /** Declined requests whose client has not acknowledged that yet. */
   declined: LockRequest[];
-  /** Those from whom it was stolen, and whose client has not said yet that it knows. */
+  /** Stolen grants whose client has not acknowledged that yet. */
   preempted: ModelGrant[];
-  /** All there ever were, in the order of their grants. */
+  /** Every grant so far, in order. */
   readonly history: ModelGrant[];
   /** No token above this one was given out. */
   issuedThrough: bigint | undefined;
-  /** Nobody may have it before this moment of replicated time, and nobody has until a tick says that it has come. */
+  /** The replicated time at which a lock delay ends. The delay lasts until a tick has reached it. */
   delayedUntil: number | undefined;
 }
 
 export interface GrantEvent {
   readonly lock: ModelLock;
   readonly grant: ModelGrant;
-  /** Who else held the lock at that moment. */
+  /** The other holders at that moment. */
   readonly beside: readonly ModelGrant[];
-  /** Who stood in line before it. */
+  /** A request that was ahead in the queue. */
   readonly overtaken: LockRequest | undefined;
-  /** The greatest token that anybody could use on this lock before. */
+  /** The greatest token that was issued for this lock before. */
   readonly before: bigint | undefined;
-  /** It was told to have the lock and had not asked, or not any more. */
+  /** The grant was for a request that was not in the queue. */
   readonly isUnasked: boolean;
-  /** For so long nobody was to have it. */
+  /** How much of a lock delay was still left. */
   readonly tooEarlyMs: number;
 }
 
 /** What one entry did. */
 export interface LockStep {
   readonly grants: readonly GrantEvent[];
-  /** Tokens that were given to a tenure later, and what was given out before. */
+  /** Further tokens for cached grants, each with the greatest token issued before. */
   readonly refills: readonly (Block & { readonly name: string; readonly before: bigint | undefined })[];
-  /** What cannot be said of a kept lock, and was. */
+  /** A reply or notification that contradicts the model. */
   readonly fault: string | undefined;
-  /** Who waits for longer than anybody should. */
+  /** A steal that has waited too long. */
   readonly stuck: string | undefined;
   /** The locks in which anything changed. */
   readonly touched: ReadonlySet<ModelLock>;

@@ -1,6 +1,6 @@
 /**
  * The rule of `singleFlight`, judged from the commands, replies and notifications in the log. The workload checks what
- * the callers get (`workload/single-flights.ts`).
+ * the callers get (`workloads/locks/single-flights.ts`).
  * @module
  */
 import type { FlightFinish, FlightNotice, FlightStatus } from "../../../src/locks/machine/flight-messages.ts";

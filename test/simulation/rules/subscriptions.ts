@@ -1,5 +1,5 @@
 /**
- * Rules 19 to 23. They concern what a client's iterators yield, so the workload checks them (workload/watching.ts).
+ * Rules 19 to 23. They concern what a client's iterators yield, so the workload checks them (workloads/watching.ts).
  * @module
  */
 import type { Rule } from "../../../src/simulator/oracle/rule.ts";

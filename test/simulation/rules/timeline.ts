@@ -1,5 +1,5 @@
 /**
- * When entries were stamped, by true time: what lasts by replicated time must not be over too soon.
+ * Checks that replicated time never runs faster than true time, so that nothing expires early.
  * @module
  */
 import type { Entry } from "../../../src/protocol/entry.ts";
@@ -16,17 +16,17 @@ interface Appended {
 }
 
 export class Timeline {
-  /** By seqno, the last entry that was stamped there. */
+  /** The view and true time of the last append at each log index. */
   readonly #appended: Map<number, Appended> = new Map();
   #last: { readonly time: number; readonly at: number } | undefined;
 
-  /** A primary has stamped all after this place just now. */
+  /** A primary has just appended the entries after `after`. */
   recordAppend({ view, log }: ObservedCore, after: number, at: number): void {
     const vid = view?.vid ?? 0;
     for (let seqno = after + 1; seqno <= log.end; seqno++) this.#appended.set(seqno, { vid, at });
   }
 
-  /** The next entry of the history: what is wrong with its time. */
+  /** Checks the time of the next committed entry. */
   faultOf({ vid, seqno, time }: Entry): string | undefined {
     const appended = this.#appended.get(seqno);
     this.#appended.delete(seqno);

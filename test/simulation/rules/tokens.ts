@@ -1,7 +1,6 @@
 /**
- * Rule 13. Tokens are looked at in the committed history and at clients; trust is looked at in the moment in which the
- * history ends a session or gives a lock to another, and whenever a client acts: one that stood still in that moment may do
- * so late.
+ * Rule 13: fencing. Tokens are checked in the committed history. The clients' trust is checked when an entry ends a
+ * session or grants a lock. A client that is paused at that moment is checked when it next acts (`lock-witness.ts`).
  * @module
  */
 
@@ -46,7 +45,7 @@ function faultOfToken({ lock, grant, before }: GrantEvent): string | undefined {
   return `token ${grant.token} of ${lock.name} is granted after ${before}`;
 }
 
-/** A holder that was robbed learns it by a notice; every other knows by its own clock that it has nothing any more. */
+/** A preempted holder learns of its loss by a notification. Every other must already know it from its own clock. */
 function stillTrusted(clients: ObservedClients, { touched, ended }: LockStep): string | undefined {
   const client = ended === undefined ? undefined : clients.trusting(ended);
   if (client !== undefined) return `client ${client} trusts session ${ended}, which is over`;

@@ -1,6 +1,6 @@
 /**
- * Rule 14. Looked at in the lock table of every replica, in what the committed history tells clients, and in what a primary
- * tells a client that has come to it.
+ * Rule 14: no lost wake-up. It is checked in every replica's lock table, in the committed replies and notifications,
+ * and in what a primary sends to a client that connects.
  * @module
  */
 
@@ -95,7 +95,7 @@ function faultOfModelQueue(model: LockModel, lock: ModelLock): string | undefine
     : `${nameOf(unnotified)} keeps ${name} and is not told that others want it`;
 }
 
-/** Of a group all must be first in line. */
+/** A group must head the queue of each of its locks. */
 function isRoomFor(model: LockModel, first: LockRequest, lock: ModelLock): boolean {
   const { group } = first;
   return locksOf(model, first, lock).every(
@@ -106,7 +106,7 @@ function isRoomFor(model: LockModel, first: LockRequest, lock: ModelLock): boole
   );
 }
 
-/** The same, as a replica has it. Of a group all must be first in line, and find room. */
+/** The same check on a replica's lock table. */
 export function faultOfQueue(table: LockTable, name: string, lock: Lock): string | undefined {
   const [first] = lock.queue;
   if (first === undefined) return undefined;

@@ -17,7 +17,7 @@ import { PARTS, Visitor } from "./visitor.ts";
 /** How long one step of a scenario may take with default options. */
 export const STEP_MS = 2_000;
 const START_GAP_MS = 50;
-const MOST_CLIENTS = 12;
+const MAX_CLIENTS = 12;
 
 export interface StageOptions {
   readonly nodes: number;
@@ -36,7 +36,7 @@ export interface Load {
   ends(): Promise<void>;
 }
 
-export interface ViewWish {
+export interface ExpectedView {
   readonly primary?: string;
   readonly withinMs?: number;
 }
@@ -56,7 +56,7 @@ export class Stage {
 
   constructor(seed: number, options: StageOptions, tracing: boolean, parts: ClusterParts = PARTS) {
     this.random = new Random(seed).fork("script");
-    this.cluster = new SimCluster(seed, drawn(this.random, options), parts, tracing);
+    this.cluster = new SimCluster(seed, generateOptions(this.random, options), parts, tracing);
     this.world = this.cluster.world;
     this.#cache = options.cache ?? (this.random.fork("cache").chance(0.5) ? { minReuses: 0, idleMs: 10_000 } : false);
     this.moments = new Moments(this.cluster);
@@ -192,7 +192,7 @@ export class Stage {
   }
 
   /** Waits until exactly these are the members of a view, all of them know it, and a write is answered in it. */
-  async writableView(members: string, { primary, withinMs = STEP_MS }: ViewWish = {}): Promise<View> {
+  async writableView(members: string, { primary, withinMs = STEP_MS }: ExpectedView = {}): Promise<View> {
     const end = this.world.now + withinMs;
     const isActive = (): boolean => {
       const cores = [...members].map((id) => this.node(id).core);
@@ -287,11 +287,11 @@ export function membersOf(view: View): string {
 }
 
 /** What a seed varies, beside delays and moments. */
-function drawn(random: Random, { nodes, core }: StageOptions): ConstructorParameters<typeof SimCluster>[1] {
+function generateOptions(random: Random, { nodes, core }: StageOptions): ConstructorParameters<typeof SimCluster>[1] {
   const snapshotEveryBytes = random.pick([3_000, CORE_DEFAULTS.snapshotEveryBytes]);
   return {
     nodes,
-    clients: MOST_CLIENTS,
+    clients: MAX_CLIENTS,
     options: { ...CORE_DEFAULTS, snapshotEveryBytes, ...core },
     iterationMs: random.pick([0, 0.2, 1]),
     segmentBytes: random.pick([4_000, 1 << 20]),

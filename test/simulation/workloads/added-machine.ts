@@ -1,5 +1,5 @@
 /**
- * The machine that a newer program adds to a running cluster, and the calls to it.
+ * The machine that a newer build adds to a running cluster, and the calls to it.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * Calls of the kv machine as a load: each key is a register whose values have versions. A version stands for one value for
- * ever, and no later write of a key has a smaller one.
+ * Calls of the kv machine. Each key is a register with versions. A version always has the same value, and a key's
+ * versions never decrease.
  * @module
  */
 
@@ -14,9 +14,9 @@ import { KvVersion2Calls } from "./kv-version-2.ts";
 interface Known {
   /** By version. */
   readonly values: Map<number, string>;
-  /** The version last seen by anybody, 0 if there was none. */
+  /** The version that any client saw last; 0 for none. */
   seen: number;
-  /** The newest that anybody was told of: whoever asks after that sees no older one, and writes a newer one. */
+  /** The newest acknowledged version. A later read must see at least this one, and a later write must exceed it. */
   acknowledged: number;
 }
 
@@ -39,7 +39,7 @@ export class KvCalls {
     this.#version2 = new KvVersion2Calls(Math.ceil(keys.length / 2), history, violated);
   }
 
-  /** Pages go by the order of texts. */
+  /** Zero-padded, because pages are sorted as strings. */
   static keys(count: number = MIN_KV_KEYS): string[] {
     const digits = `${count}`.length;
     return Array.from({ length: count }, (_, index) => `${PREFIX}${`${index + 1}`.padStart(digits, "0")}`);
@@ -74,7 +74,7 @@ export class KvCalls {
     }
   }
 
-  /** Pages, each a look at the keys from where the last one ended. */
+  /** Lists all pages. Each page counts as a read of the keys that it covers. */
   async #list(client: number, core: ClientCore, limit: number, options: { timeoutMs: number }): Promise<void> {
     for (let after: string | undefined = PREFIX; after !== undefined; ) {
       const from: string = after;
@@ -148,7 +148,7 @@ export class KvCalls {
     }
   }
 
-  /** What somebody has read, as the value of a register. */
+  /** Records a read, and returns its value as a register's. */
   #sees(key: string, found: KvVersioned | undefined, before: number): string | null {
     const known = this.#of(key);
     known.seen = found?.version ?? 0;
@@ -167,7 +167,7 @@ export class KvCalls {
     this.#learn(key, version, value);
   }
 
-  /** `before`: what anybody had been told when this was asked. A key without a value has no version. */
+  /** `before` is the newest version that was acknowledged when the call began. A missing key has version 0. */
   #checkVersion(key: string, version: number, before: number): void {
     if (version !== 0 && version < before) this.#violated(8, `${key} has version ${version}, and had ${before} before`);
     const known = this.#of(key);

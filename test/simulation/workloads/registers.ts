@@ -1,6 +1,6 @@
 /**
- * The load of a run: clients that read and write registers and add to tallies, with values that never repeat, and write
- * down what they were told.
+ * Clients that read and write registers and add to tallies. Values never repeat, and every outcome is recorded for the
+ * checker.
  * @module
  */
 
@@ -20,19 +20,19 @@ export interface RegisterPlan {
   /** How many calls all clients together make. */
   readonly calls: number;
   readonly keys: number;
-  /** Milliseconds between a lane's calls, at most. */
+  /** The longest pause between a lane's calls. */
   readonly thinkMs: number;
-  /** Of the calls, how many are reads. */
+  /** The share of calls that are reads. */
   readonly reads: number;
-  /** How long each value is at least; not longer than it must be by default. */
+  /** The minimum size of a value. */
   readonly valueBytes: number;
-  /** Of the calls, how many are for the kv machine. */
+  /** The share of calls that go to the kv machine. */
   readonly kv: number;
   readonly kvKeys: number;
   readonly timeoutMs: number;
-  /** Whether clients may know a newer machine than the cluster runs; not by default. */
+  /** Whether a client may know a newer machine version than the cluster runs. */
   readonly mayBeTooNew: boolean;
-  /** Whether some reads are answered by any node; not by default. */
+  /** Whether some reads have `local` consistency. */
   readonly readsLocally: boolean;
 }
 
@@ -70,7 +70,7 @@ export function generateRegisterPlan(random: Random, plan: CampaignPlan): Regist
 export const registerLoad: LoadFactory = ({ plan, random, now, violated, witness }) =>
   new Registers(generateRegisterPlan(random, plan), now, violated, witness);
 
-/** What was called and answered, by all clients over all their lives. */
+/** The calls and replies of all clients, across their restarts. */
 export class Registers implements Load {
   readonly options: RegisterPlan;
   readonly histories: Map<string, HistoryEntry<RegisterOp>[]> = new Map();
@@ -78,7 +78,7 @@ export class Registers implements Load {
   readonly #violated: (rule: number, text: string) => void;
   readonly #witness: LockWitness;
   readonly #open: Map<number, OpenOp> = new Map();
-  /** Sums of a tally: what was confirmed, and what may have been added beyond. */
+  /** For each tally, the additions that were acknowledged and those whose outcome is unknown. */
   readonly tallies: Map<string, { sure: number; perhaps: number }> = new Map();
   /** Commands whose reply a client has seen. */
   readonly #acknowledged: number[] = [];
@@ -135,7 +135,7 @@ export class Registers implements Load {
     );
   }
 
-  /** When all is over: what was answered was done, nothing was done twice, and tallies are what was added to them. */
+  /** Checks that acknowledged commands executed exactly once, and that the histories are linearizable. */
   judge(ask: AskState): void {
     const repeated = ask("tester", "repeated", null) as number[];
     if (repeated.length > 0) this.#violated(9, `commands ${repeated.join(", ")} were executed more than once`);
@@ -156,7 +156,7 @@ export class Registers implements Load {
       );
   }
 
-  /** One lane of a client: calls one after another until the load is done. */
+  /** Makes calls one after another until none is left. */
   async #lane(client: number, core: ClientCore, random: Random, sleep: (ms: number) => Promise<void>): Promise<void> {
     while (this.#left > 0) {
       this.#left--;
@@ -165,7 +165,7 @@ export class Registers implements Load {
     }
   }
 
-  /** A client is dead: what it had asked may happen at any time, or never. */
+  /** A dead client's pending calls may execute at any time, or never. */
   died(client: number): void {
     for (const [op, open] of [...this.#open]) if (open.client === client) this.#close(op, undefined);
     for (const [op, add] of [...this.#adds]) {
@@ -220,7 +220,7 @@ export class Registers implements Load {
     }
   }
 
-  /** Any node answers, from its own state: late, perhaps, but never with what nobody has asked for. */
+  /** A local read may be stale, but must never include an addition that was not requested. */
   async #readLocally(core: ClientCore, key: string): Promise<void> {
     try {
       const options = { timeoutMs: this.options.timeoutMs, consistency: "local" } as const;
@@ -263,7 +263,7 @@ export class Registers implements Load {
     }));
   }
 
-  /** No two commands write the same one. */
+  /** No two commands write the same value. */
   #value(op: number): string {
     return `v${op}`.padEnd(this.options.valueBytes, ".");
   }
@@ -334,7 +334,7 @@ export class Registers implements Load {
     else this.#open.delete(number);
   }
 
-  /** Whether the outcome is unknown; an error that no client may ever meet is a violation. */
+  /** Returns whether the call's outcome is unknown. An error that faults cannot cause is a violation. */
   #expected(error: unknown): boolean {
     if (!(error instanceof ViewstampError)) {
       this.#violated(9, `a client was given ${String(error)}`);

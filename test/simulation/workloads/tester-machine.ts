@@ -1,6 +1,6 @@
 /**
- * The machine that simulated clients call: registers for the linearizability checker, and tallies that say from inside how
- * often each command was executed.
+ * The machine that simulated clients call. It has registers for the linearizability checker, and counts how often each
+ * command executes.
  * @module
  */
 import * as v from "valibot";
@@ -8,7 +8,7 @@ import { command, defineMachine, query } from "../../../src/machine/define.ts";
 import type { Command, Machine, Query } from "../../../src/machine/definition.ts";
 
 export interface TesterState {
-  /** Of the machine whose state this is. */
+  /** The machine version that this state belongs to. */
   readonly version: number;
   readonly registers: Map<string, string>;
   readonly tallies: Map<string, number>;
@@ -35,7 +35,7 @@ interface Add {
   readonly by: number;
 }
 
-/** Looked at by hand: a schema of the same takes ten times as long, on every replica. */
+/** Checked by hand, because an equivalent schema takes ten times as long on every replica. */
 const PUT = checkedBy<Put>(({ op, key, value }) => isOp(op) && typeof key === "string" && typeof value === "string");
 const CAS = checkedBy<CompareAndSet>(
   ({ op, key, from, to }) =>
@@ -53,7 +53,7 @@ function isOp(op: unknown): op is number {
   return typeof op === "number";
 }
 
-/** `times`: how often this command was executed, this time included. `version`: by which machine, from the second on. */
+/** `times` counts the executions of this command so far. From version 2 on, `version` is the machine's version. */
 interface Did {
   readonly times: number;
   readonly version?: number;
@@ -79,8 +79,8 @@ export type Tester = Machine<"tester", TesterState, TesterCommands, TesterQuerie
 const known: Map<number, Tester> = new Map();
 
 /**
- * The tester of this version, with all those before it. From version 2 on replies say their version, so that what another
- * version executes gives another hash; and no version executes anything on the state of another.
+ * The tester in this version, with all earlier ones. From version 2 on, replies include the version, so executing an
+ * entry in the wrong version changes the hash. Each version refuses another's state.
  */
 export function testerOf(version: number): Tester {
   let machine = known.get(version);

@@ -1,6 +1,6 @@
 /**
- * A request with a callback: that runs once, what it gives is what the request gives, and the loss of the lock ends the
- * request while the callback still runs.
+ * Checks a request with a callback. The callback runs once, its outcome is the request's, and losing the lock ends the
+ * request at once.
  * @module
  */
 
@@ -10,12 +10,12 @@ import type { LockWitness } from "../../rules/lock-witness.ts";
 import { believes, type Hold } from "./holds.ts";
 import { isRefusal } from "./waits.ts";
 
-/** How a callback ends: the first two in the turn in which it is called. */
+/** How a callback ends. The first two are synchronous. */
 export type Ending = "returns" | "throws" | "resolves" | "rejects";
 
 export const ENDINGS: readonly Ending[] = ["returns", "throws", "resolves", "rejects"];
 
-/** By then a request has heard of the loss. */
+/** A request must have noticed the loss within this time. */
 const SOON_MS = 1;
 
 export class CallbackCheck {
@@ -28,7 +28,7 @@ export class CallbackCheck {
   readonly #result: object = {};
   readonly #error: Error = new Error("the callback throws");
   #holds: readonly Hold[] | undefined;
-  /** When the callback was done. */
+  /** Whether the locks were still held when the callback ended. */
   #wasHeld: boolean | undefined;
   #isSettled = false;
 
@@ -40,28 +40,28 @@ export class CallbackCheck {
     this.#witness = witness;
   }
 
-  /** The callback is called, with nothing if that is not available. */
+  /** The callback has been called. `holds` is empty if the lock was not available. */
   begin(holds: readonly Hold[]): void {
     if (this.#holds !== undefined) this.#violated(9, "a lock request calls back twice");
     if (this.#isSettled) this.#violated(12, "a lock request calls back after its end");
     this.#holds = holds;
   }
 
-  /** The callback is done: gives what it returns, or throws. */
+  /** Ends the callback: returns its result, or throws. */
   end(): object {
     this.#wasHeld = this.#holds?.every(believes) === true;
     if (this.#throws) throw this.#error;
     return this.#result;
   }
 
-  /** The callback has found that its lock is lost, and takes its time. */
+  /** The callback has noticed the loss of its lock, and keeps running. */
   async goesOn(sleep: (ms: number) => Promise<void>): Promise<void> {
     await sleep(SOON_MS);
     if (this.#endsWithLoss && !this.#isSettled) this.#violated(13, "a lock request goes on after the loss of its lock");
     this.#witness.met("lost under a callback");
   }
 
-  /** @throws what it is refused with before it has called back */
+  /** @throws the request's error, if it was refused before the callback ran */
   async judge(request: Promise<unknown>): Promise<void> {
     try {
       const given = await request;
@@ -82,7 +82,7 @@ export class CallbackCheck {
       this.#witness.met("threw under a callback");
       return;
     }
-    // A steal may come between the end of the callback and the release, and its news after both.
+    // A steal may come between the end of the callback and the release, and be reported after both.
     const cause = error instanceof ExecutionError ? error.cause : error;
     const isStolen = cause instanceof DOMException && cause.name === "AbortError";
     const hadIt = (this.#wasHeld === true && !isStolen) || (this.#wasHeld === undefined && holds.every(believes));

@@ -58,7 +58,7 @@ function watchedVersion(machine: LockMachine, violated: Violated): AnyMachine {
   return Object.freeze({ ...machine, commands, sessionEnded, tick }) as unknown as AnyMachine;
 }
 
-/** A step may let somebody in at another lock than its own. */
+/** A step may grant other locks than its own, so all are checked. */
 function checkAll(table: LockTable, violated: Violated): void {
   for (const [name, lock] of table.from("")) {
     const held = faultOfHolders(name, lock);

@@ -1,6 +1,5 @@
 /**
- * Elections and things to be done once, as a load: candidates that lead for a while and resign, those who look on, and
- * schedulers of which one may run.
+ * Candidates that lead for a while and resign, observers of their elections, and callers of `runOnce`.
  * @module
  */
 
@@ -15,16 +14,16 @@ import { isExpectedRefusal } from "./refusals.ts";
 import { SingleFlightCalls } from "./single-flights.ts";
 
 export interface ElectionPlan {
-  /** How often all clients together lead or look on, */
+  /** How many times all clients together lead or observe. */
   readonly rounds: number;
-  /** and how often they call `runOnce`, sometimes together with `singleFlight`. */
+  /** How many times they call `runOnce`, sometimes together with `singleFlight`. */
   readonly runs: number;
   readonly names: number;
-  /** Milliseconds that a leader leads, at most. */
+  /** The longest time between two acts of a leader. */
   readonly termMs: number;
-  /** For so long nobody else runs what was run. */
+  /** The TTL of `runOnce` and `singleFlight`. */
   readonly ttlMs: number;
-  /** By how much clocks run fast or slow at most. */
+  /** The largest error of a clock's rate. */
   readonly drift: number;
 }
 
@@ -35,19 +34,22 @@ interface Office {
 
 interface Run {
   readonly client: number;
-  /** It was claimed after this. */
+  /** The claim was made after this time. */
   readonly askedAt: number;
 }
 
 const POLL_MS = 20;
-/** Nobody looks on for longer at a time. */
+/** The longest time that a client observes an election. */
 const WATCH_MS = 500;
-/** Between two things that one lane has run once. */
-const LONGEST_REST_MS = 100;
-/** As many acts of a leader last longer than most sessions live on by themselves. */
+/** The longest pause between two calls of `runOnce`. */
+const MAX_REST_MS = 100;
+/** A leader with this many acts outlasts most session TTLs. */
 const LONG_ACTS = 80;
 const ANSWER_MS = 2_000;
-/** Some observe an election for which nobody stands; those with leaders come right after it in the order of names. */
+/**
+ * An election without candidates. Its name sorts directly before those with leaders, which exposes a lookup that
+ * overruns.
+ */
 const VACANT = "chief0";
 const VACANT_SHARE = 0.2;
 
@@ -57,7 +59,7 @@ export class Elections {
   readonly #witness: LockWitness;
   readonly #now: () => number;
   readonly #offices: Map<string, Set<Office>> = new Map();
-  /** The greatest term of each name that a leader has had, and that somebody who looked on has seen. */
+  /** The greatest term that each election has had. `#seen` has the greatest that an observer has seen. */
   readonly #terms: Map<string, bigint> = new Map();
   readonly #seen: Map<string, bigint> = new Map();
   readonly #runs: Map<string, Run> = new Map();
@@ -97,7 +99,7 @@ export class Elections {
     while (this.#runsLeft > 0) {
       this.#runsLeft--;
       await Promise.all([this.#runOnce(client, locks, random), ...(flights.chance(0.4) ? [fly(), fly()] : [])]);
-      await sleep(random.between(0, Math.min(this.options.ttlMs, LONGEST_REST_MS)));
+      await sleep(random.between(0, Math.min(this.options.ttlMs, MAX_REST_MS)));
     }
   }
 
@@ -128,13 +130,12 @@ export class Elections {
     await election.close().catch((error: unknown) => this.#expected(error));
   }
 
-  /** The terms under which clients believe to lead at this moment. */
+  /** The terms in which clients believe that they lead right now. */
   believed(name: string, inside: Inside): bigint[] {
     const offices = [...(this.#offices.get(name) ?? [])];
     return offices.filter(({ client, term }) => inside(client, () => leads(term))).map(({ term }) => term.term);
   }
 
-  /** A dead client leads nobody. */
   died(client: number): void {
     for (const offices of this.#offices.values())
       for (const office of [...offices]) if (office.client === client) offices.delete(office);
@@ -149,12 +150,12 @@ export class Elections {
   ): Promise<void> {
     const office = { client, term };
     this.#takes(name, office);
-    // Some outlive their session, if something befalls it.
+    // Some leaders stay long enough for a fault to end their session.
     const longer = random.chance(0.03) ? LONG_ACTS : 0;
     for (let acts = random.integer(1, 4) + longer; acts > 0 && this.#acts(name, office); acts--)
       await sleep(longer > 0 ? POLL_MS : random.between(0, this.options.termMs));
     this.#offices.get(name)?.delete(office);
-    // Some lead for as long as they can.
+    // Some leaders never resign.
     if (random.chance(0.8)) await term.resign().catch((error: unknown) => this.#expected(error));
   }
 
@@ -168,7 +169,7 @@ export class Elections {
     offices.add(office);
   }
 
-  /** Whether it still believes to lead; then nobody else may. */
+  /** Returns whether the client still believes that it leads. If so, no other client may. */
   #acts(name: string, { client, term }: Office): boolean {
     if (!leads(term)) {
       if (!term.signal.aborted)
@@ -184,7 +185,7 @@ export class Elections {
     return true;
   }
 
-  /** What somebody sees who looks on is never older than what anybody had seen before. */
+  /** A query must never show an older term than any client saw before. */
   async #query(locks: ClusterLocks, name: string): Promise<void> {
     const before = this.#seen.get(name) ?? -1n;
     try {
@@ -198,7 +199,7 @@ export class Elections {
     }
   }
 
-  /** The same, told of changes for a while. */
+  /** Like `#query`, but follows the changes for a while. */
   async #observe(
     locks: ClusterLocks,
     name: string,
@@ -221,7 +222,7 @@ export class Elections {
     }
   }
 
-  /** Whoever is shown to lead does so or did, and nobody was shown a later one before. */
+  /** A leader that is shown must have had that term, and no later term may have been shown before. */
   #sees(name: string, term: bigint, session: string, before: bigint): void {
     this.#witness.sees(name, term, session);
     if (term < before) this.#violated(13, `${name} is shown with term ${term} after ${before}`);
@@ -229,9 +230,8 @@ export class Elections {
   }
 
   /**
-   * Two that ran were claimed `ttlMs` apart, by the cluster's time, which is no faster than the fastest clock, and who runs
-   * does so while its claim lasts: so runs begin in the order of their claims, and the later one more than `ttlMs` after the
-   * earlier one was asked for.
+   * Two runs were claimed at least `ttlMs` of replicated time apart, which is no faster than the fastest clock. A run
+   * starts while its claim lasts. So the later run starts more than `ttlMs` after the earlier one was requested.
    */
   async #runOnce(client: number, locks: ClusterLocks, random: Random): Promise<void> {
     const { ttlMs, drift } = this.options;

@@ -1,6 +1,6 @@
 /**
- * What the clients of the lock tester hold, and whether they may: whoever acts under a lock that it believes to hold is
- * alone with it, and its tokens only ever grow.
+ * Tracks the locks that clients hold. A client that acts under a lock must have no conflicting holder, and tokens must
+ * increase.
  * @module
  */
 
@@ -11,24 +11,24 @@ import type { Violated } from "../../../../src/simulator/workload/contract.ts";
 import type { Inside } from "../../rules/client-beliefs.ts";
 import type { LockWitness } from "../../rules/lock-witness.ts";
 
-/** What one round has in its hands. */
+/** The locks that one round holds. */
 export interface Taken {
-  /** As the cluster calls them. */
+  /** With the names that the cluster uses. */
   readonly locks: readonly { readonly name: string; readonly lock: Lock }[];
   readonly maxHoldMs: number | undefined;
-  /** Lets what would end by itself last for as long once more. */
+  /** Extends a lock that has a time limit. */
   prolong?(): Promise<void>;
 }
 
 export interface Hold {
   readonly client: number;
-  /** As the cluster calls it. */
+  /** The name that the cluster uses. */
   readonly name: string;
   readonly lock: Lock;
   readonly maxHoldMs: number | undefined;
 }
 
-/** What was given out of one lock. */
+/** The tokens that clients have seen for one lock. */
 interface Tokens {
   readonly seen: Set<bigint>;
   exclusive: bigint;
@@ -42,29 +42,28 @@ export class Holds {
   readonly #holds: Map<string, Set<Hold>> = new Map();
   readonly #tokens: Map<string, Tokens> = new Map();
   readonly #stolen: Set<string> = new Set();
-  /** Tenures of which a client has heard that they were stolen, by name and token. */
+  /** The grants whose client has been notified of a steal, by name and token. */
   readonly #notifiedStolen: Set<string> = new Set();
 
-  /** `permits`: how many may hold what is no lock. */
+  /** `permits` is the size of the workload's semaphore. */
   constructor(permits: number, violated: Violated, witness: LockWitness) {
     this.#permits = permits;
     this.#violated = violated;
     this.#witness = witness;
   }
 
-  /** The tokens under which clients believe to hold the lock at this moment. */
+  /** The tokens under which clients believe that they hold the lock right now. */
   believed(name: string, inside: Inside): bigint[] {
     const holds = [...this.#of(name)];
     return holds.filter((hold) => inside(hold.client, () => believes(hold))).map(({ lock }) => lock.token);
   }
 
-  /** A dead client believes nothing. */
   died(client: number): void {
     for (const holds of this.#holds.values())
       for (const hold of [...holds]) if (hold.client === client) holds.delete(hold);
   }
 
-  /** From here on somebody may have the lock who does not know yet that it was stolen. */
+  /** From now on, a client may hold this lock without knowing yet that it was stolen. */
   markStolen(name: string): void {
     this.#stolen.add(name);
   }
@@ -77,14 +76,14 @@ export class Holds {
     if (type === "stolen" && "token" in fields) this.#notifiedStolen.add(`${name} ${fields.token}`);
   }
 
-  /** `hasWaited`: the grant is news. */
+  /** `hasWaited` says that the grant came from the cluster instead of the cache. */
   take(client: number, { locks, maxHoldMs }: Taken, hasWaited: boolean): readonly Hold[] {
     const holds = locks.map((one): Hold => ({ client, ...one, maxHoldMs }));
     for (const hold of holds) this.#takes(hold, hasWaited);
     return holds;
   }
 
-  /** Whether all of them are still believed to be held; then nobody else may believe so. */
+  /** Returns whether the client still believes that it holds them all. If so, no conflicting holder may. */
   act(holds: readonly Hold[]): boolean {
     return holds.every((hold) => this.#acts(hold));
   }
@@ -94,9 +93,9 @@ export class Holds {
   }
 
   /**
-   * A grant is news: its token is new and greater than all that it must exclude. Whoever has waited for it and was not told
-   * otherwise may rely on it at once, without a look at the clock, which asking its signal is. (What is kept is taken after
-   * a look at the wall clock that may be a millisecond old: time enough for the machine to sleep.)
+   * A grant's token must be new, and greater than all that it excludes. A client that waited for the grant may rely on
+   * it without reading its clock, which `signal` would do. A cached lock is exempt: its clock check may be a
+   * millisecond old, and the host may have been suspended since.
    */
   #takes(hold: Hold, hasWaited: boolean): void {
     const { name } = hold;

@@ -1,6 +1,6 @@
 /**
- * The lock tester as a load: tasks that take locks, act while they hold them, and give them back. At every act nobody else
- * may believe to hold the same lock.
+ * Tasks that acquire locks, act while they hold them, and release them. At each act, no other client may believe that
+ * it holds a conflicting lock.
  * @module
  */
 
@@ -19,14 +19,14 @@ import { RequestGenerator, type RequestMix, type RequestOptions } from "./reques
 import { isRefusal, type Wait, Waits } from "./waits.ts";
 
 export interface LockingOptions {
-  /** How often all tasks together take a lock. */
+  /** How many times all tasks together acquire a lock. */
   readonly rounds: number;
   readonly names: number;
-  /** Milliseconds that a lock is held, at most. */
+  /** The longest time between two acts of a holder. */
   readonly holdMs: number;
   readonly shared: number;
   readonly steals: boolean;
-  /** How many of the clients keep locks, and how. */
+  /** The share of clients with a lock cache, and its settings. */
   readonly cache: {
     readonly share: number;
     readonly size: number;
@@ -35,19 +35,19 @@ export interface LockingOptions {
   readonly mix: RequestMix;
 }
 
-/** A client of the lock tester, in one life. */
+/** One client process's part of this workload. */
 export interface LockTester {
   readonly proc: ClientProcess;
   readonly locks: ClusterLocks;
   readonly waits: Waits;
 }
 
-/** Of the rounds, how many begin with more tokens for a kept lock. */
+/** The chance that a round first refills the tokens of a cached lock. */
 const REFILL_CHANCE = 0.02;
 const SOON = { timeoutMs: 2000 };
-/** So long at least a request is waited for that asks whether others use what they keep: a second, by a clock that may run fast. */
+/** An `ifAvailable` request waits up to a second for clients that cache the lock. This allows for a fast clock. */
 const ANSWER_MS = 900;
-/** No lock client ever comes to such numbers here. */
+/** Above every number that the lock client itself uses in a run. */
 const FIRST_XID = 1_000_000_000;
 
 export class Locking {
@@ -74,7 +74,7 @@ export class Locking {
     return this.#left;
   }
 
-  /** A client begins a life. Its locks may be kept after use. */
+  /** Called when a client process starts. */
   connect(proc: ClientProcess, random: Random): LockTester {
     const { share, size, idleMs } = this.options.cache;
     // Most clients cache from the first use, so that short runs exercise the cache.
@@ -102,12 +102,11 @@ export class Locking {
     }
   }
 
-  /** The tokens under which clients believe to hold the lock at this moment. */
+  /** The tokens under which clients believe that they hold the lock right now. */
   believed(name: string, inside: Inside): bigint[] {
     return this.#holds.believed(name, inside);
   }
 
-  /** A dead client believes nothing. */
   died(client: number): void {
     this.#holds.died(client);
   }
@@ -120,7 +119,10 @@ export class Locking {
     if (late !== undefined) this.#violated(8, late);
   }
 
-  /** A lock client asks for more tokens after millions of uses only: so they are asked for by hand. The ledger looks at them. */
+  /**
+   * A lock client refills its tokens only after millions of uses, so the workload sends the commands itself. Rule 13
+   * checks them.
+   */
   async #refill({ number, core }: ClientProcess): Promise<void> {
     const fields = { name: `refilled${number}`, xid: this.#nextXid++ };
     const wanted = { ...fields, mode: "exclusive", owner: "", how: "wait", keep: true, ageMs: 0 };
@@ -134,7 +136,7 @@ export class Locking {
     const requested = this.#requestOptions(random);
     const name = random.pick(this.#names);
     if (requested.steal) this.#holds.markStolen(name);
-    // Who does not wait cannot take it back.
+    // Only a request that waits can be aborted.
     const waits = !requested.steal && !requested.ifAvailable;
     const controller = waits && generator.isAbortable ? new AbortController() : undefined;
     const wanted = generator.generate(
@@ -198,7 +200,7 @@ export class Locking {
     return holds;
   }
 
-  /** Acts for a while; whether it had all of it until the end. */
+  /** Acts for a while, and returns whether the locks were held throughout. */
   async #stay({ proc }: LockTester, taken: Taken, holds: readonly Hold[], random: Random): Promise<boolean> {
     let isHeld = true;
     for (let acts = random.integer(1, 3); acts > 0; acts--) {

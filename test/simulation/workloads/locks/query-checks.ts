@@ -1,10 +1,10 @@
 /**
- * What somebody who looks on is shown of the lock tester's locks.
+ * Checks the results of `locks.query`.
  * @module
  */
 import type { LockInfo, LockSnapshot } from "../../../../src/locks/client/types.ts";
 
-/** Whether two are shown that exclude each other. */
+/** Reports holders that exclude each other. */
 export function faultOfHeld({ held }: LockSnapshot): string | undefined {
   const byName = new Map<string, LockInfo[]>();
   for (const info of held) byName.set(info.name, [...(byName.get(info.name) ?? []), info]);
@@ -17,7 +17,7 @@ export function faultOfHeld({ held }: LockSnapshot): string | undefined {
   return undefined;
 }
 
-/** Whether a lock is shown to stay barred for longer than anybody ever asked for. */
+/** Reports a lock delay that is longer than any client requested. */
 export function faultOfDelays({ held }: LockSnapshot, lockDelayMs: number): string | undefined {
   const late = held.find(({ availableInMs = 0 }) => availableInMs > lockDelayMs);
   return late && `${late.name} is shown to be available in ${late.availableInMs} ms, and ${lockDelayMs} was the most`;

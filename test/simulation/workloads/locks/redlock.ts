@@ -1,5 +1,5 @@
 /**
- * What the lock tester asks for as programs do that come from redlock.
+ * Lock requests through the Redlock-compatible API.
  * @module
  */
 import type { Lock } from "../../../../src/locks/client/types.ts";
@@ -11,7 +11,7 @@ import type { Wanted } from "./request.ts";
 
 interface RedlockRequest {
   readonly names: readonly string[];
-  /** For as long as it takes, if there is no limit. */
+  /** `undefined` waits without a limit. */
   readonly waitMs: number | undefined;
   readonly durationMs: number;
 }
@@ -23,14 +23,14 @@ export function byRedlock(locks: ClusterLocks, environment: Environment, request
     kind: "redlock",
     names,
     mode: "exclusive",
-    // Who waits for a short time only asks first whether they are free.
+    // With a short wait, Redlock only asks whether the locks are free, so it holds no queue position.
     keepsPosition: false,
     endsWithLoss: false,
     async acquire() {
       const lock = await redlock.acquire(names, durationMs);
       const extended = { since: environment.now() };
       return {
-        // The duration is over at its end; what is held for longer was held for too long.
+        // The lock may be held for its whole duration, but no longer.
         ...takenOf(lock, () => environment.now() - extended.since, durationMs + 1),
         async prolong() {
           await redlock.extend(lock, durationMs);
@@ -48,7 +48,7 @@ function takenOf(lock: RedlockLock, age: () => number, maxHoldMs?: number): Take
   return { locks, maxHoldMs };
 }
 
-/** One of its resources, as the locks of the lock client are. */
+/** Presents one of a Redlock's resources as a `Lock`. */
 function inShape(lock: RedlockLock, name: string, token: bigint, age: () => number): Lock {
   return {
     name,

@@ -1,5 +1,5 @@
 /**
- * What a lock client may be given under faults; anything else is a violation.
+ * The errors that faults can cause for a lock client. Any other is a violation.
  * @module
  */
 import { ViewstampError } from "../../../../src/protocol/errors.ts";

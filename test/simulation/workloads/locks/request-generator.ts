@@ -1,6 +1,6 @@
 /**
- * What the lock tester asks for: a lock, several at once or a permit, with limits and delays, by each door of the lock
- * client. Drawn apart from all else, so that what is added here changes no other draw.
+ * Generates lock requests: single locks, groups and permits, with hold limits and lock delays, through each API of the
+ * lock client.
  * @module
  */
 
@@ -14,21 +14,21 @@ import { byRedlock } from "./redlock.ts";
 import type { Acquired, Wanted } from "./request.ts";
 
 export interface RequestMix {
-  /** Of the rounds, how many take several locks at once, and how many a permit. */
+  /** The share of requests for several locks. `permitRounds` is the share for a permit. */
   readonly groups: number;
   readonly permitRounds: number;
   readonly permits: number;
-  /** Of the rounds, how many ask as redlock does, and for how long they have the locks then. */
+  /** The share of requests through Redlock, which hold for `durationMs`. */
   readonly redlocks: number;
   readonly durationMs: number;
-  /** The share of the requests with a callback, */
+  /** The share of requests with a callback. */
   readonly callbacks: number;
-  /** and of those that may be taken back. */
+  /** The share of requests with a signal. */
   readonly abortable: number;
-  /** The share of the requests with a limit, and that. */
+  /** The share of requests with `maxHoldMs`. */
   readonly limited: number;
   readonly maxHoldMs: number;
-  /** The same of delays. */
+  /** The share of requests with `lockDelayMs`. */
   readonly delayed: number;
   readonly lockDelayMs: number;
 }
@@ -65,7 +65,7 @@ interface HoldLimits {
 
 const QUEUED = { keepsPosition: true, endsWithLoss: true };
 
-/** What a round of one client asks for, and how it gets that. */
+/** Generates one client's requests. */
 export class RequestGenerator {
   readonly mix: RequestMix;
   readonly #random: Random;
@@ -79,22 +79,22 @@ export class RequestGenerator {
     this.#environment = environment;
   }
 
-  /** Whether the next request has a callback, */
+  /** Whether the next request has a callback. */
   get callsBack(): boolean {
     return this.#random.chance(this.mix.callbacks);
   }
 
-  /** whether it may be taken back, */
+  /** Whether the next request has a signal. */
   get isAbortable(): boolean {
     return this.#random.chance(this.mix.abortable);
   }
 
-  /** and after how many milliseconds; `undefined`: in the turn in which it is made. */
+  /** When to abort a request; `undefined` aborts it synchronously. */
   get abortAfterMs(): number | undefined {
     return this.#random.chance(0.2) ? undefined : this.#random.between(0, this.#random.pick([5, 50, 500]));
   }
 
-  /** Of these locks: the one that was drawn, several, or something else. */
+  /** A request for `name`, for several of `names`, or for a permit. */
   generate(name: string, names: readonly string[], requested: RequestOptions): Wanted {
     const { groups, permitRounds, redlocks } = this.mix;
     if (requested.steal) return this.#lock(name, requested);
@@ -117,7 +117,7 @@ export class RequestGenerator {
       names: [name],
       mode,
       ...QUEUED,
-      // Whoever has nothing to say says nothing: that is the fastest way.
+      // A request without options takes the client's fast path.
       acquire: async () => acquired(await (isPlain ? locks.acquire(name) : locks.acquire(name, options)), takenOf),
       request: (callback) =>
         isPlain
@@ -165,14 +165,13 @@ export class RequestGenerator {
     return byRedlock(this.#locks, this.#environment, { names, waitMs, durationMs: this.mix.durationMs });
   }
 
-  /** Two of them at least, in any order. */
+  /** At least two of the names, starting at a random one. */
   #several(names: readonly string[]): string[] {
     const first = this.#random.integer(0, names.length - 1);
     const count = this.#random.integer(2, names.length);
     return Array.from({ length: count }, (_, index) => names[(first + index) % names.length] as string);
   }
 
-  /** Limits and delays, for one request more. */
   #limits(mode: LockMode): HoldLimits {
     const { limited, maxHoldMs, delayed, lockDelayMs } = this.mix;
     return {

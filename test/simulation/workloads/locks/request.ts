@@ -5,7 +5,7 @@
 import type { LockMode } from "../../../../src/locks/client/types.ts";
 import type { Taken } from "./holds.ts";
 
-/** What a holder without a callback has to give back. */
+/** A lock that was acquired without a callback, and must be released. */
 export interface Acquired extends Taken {
   release(): Promise<void>;
 }
@@ -13,10 +13,10 @@ export interface Acquired extends Taken {
 /** One request, made with `acquire` or with a callback. */
 export interface Wanted {
   readonly kind: "lock" | "group" | "permit" | "redlock";
-  /** As the cluster calls them. */
+  /** The names that the cluster uses. */
   readonly names: readonly string[];
   readonly mode: LockMode;
-  /** Whether it stands in line from the moment in which it is made until it is granted. */
+  /** Whether the request stays in the queue from the call until it is granted. */
   readonly keepsPosition: boolean;
   /** Whether the loss of a lock ends the request while the callback still runs. */
   readonly endsWithLoss: boolean;

@@ -1,6 +1,6 @@
 /**
- * The requests of the lock tester that are not granted yet. One client's requests for a lock are granted in the order in
- * which it made them, and one that is taken back is never granted.
+ * Tracks the requests that are not granted yet. One client's requests for a lock must be granted in order, and an
+ * aborted one never.
  * @module
  */
 
@@ -14,25 +14,24 @@ import { isExpectedRefusal } from "./refusals.ts";
 export interface Wait {
   readonly names: readonly string[];
   readonly mode: LockMode;
-  /** Whether it stands in line from the moment in which it is made until it is granted. */
+  /** Whether the request stays in the queue from the call until it is granted. */
   readonly keepsPosition: boolean;
   readonly steals: boolean;
   /**
-   * Until when later ones wait for it to be answered: others that keep a lock unused, and are asked for it, are not waited for any
-   * longer than a second. Of one that stands in line there is no end.
+   * Until when later requests must not overtake this one. An `ifAvailable` request holds them up for a second at most.
    */
   readonly keepsPositionUntil: number;
-  /** Of a request that may be taken back. */
+  /** Set if the request may be aborted. */
   readonly controller: AbortController | undefined;
   /** What it was granted. */
   holds: readonly Hold[];
   isAborted: boolean;
 }
 
-/** By then all that a moment has brought about has come to pass. */
+/** The immediate consequences of an event have all happened within this time. */
 const SOON_MS = 1;
 
-/** One client's requests in one life. */
+/** The requests of one client process. */
 export class Waits {
   readonly #violated: Violated;
   readonly #witness: LockWitness;
@@ -60,7 +59,6 @@ export class Waits {
     return wait;
   }
 
-  /** It has what it asked for. */
   granted(wait: Wait, holds: readonly Hold[], now: number): void {
     const overtaken: Wait[] = [];
     for (const earlier of this.#waiting) {
@@ -73,7 +71,7 @@ export class Waits {
     if (overtaken.length > 0) void this.#mustEndNow(overtaken, wait);
   }
 
-  /** It is told that it cannot have that now. */
+  /** An `ifAvailable` request has found the lock unavailable. */
   declined(wait: Wait): void {
     this.#waiting.delete(wait);
     if (wait.isAborted) this.#violated(12, `a request for ${wait.names} is answered after it was taken back`);
@@ -87,7 +85,7 @@ export class Waits {
     else if (!isReason && !isRefusal(error)) this.#violated(12, `a lock client was given ${String(error)}`);
   }
 
-  /** After so long, or in the turn in which it was made. Once it is granted that changes nothing. */
+  /** Aborts after `afterMs`, or at once. Aborting a granted request must have no effect. */
   async abort(wait: Wait, afterMs: number | undefined): Promise<void> {
     if (afterMs !== undefined) await this.#sleep(afterMs);
     if (this.#waiting.has(wait)) return this.#abort(wait, afterMs === undefined ? "in its turn" : "while it waits");
@@ -97,7 +95,9 @@ export class Waits {
     if (held.length > 0) this.#witness.met("taken back when it was granted");
   }
 
-  /** To be called in the turn in which this client gives a lock back: perhaps another request has it by that. */
+  /**
+   * Called synchronously after this client releases a lock, when another of its requests may just have been granted.
+   */
   abortOne(): void {
     for (const wait of this.#waiting) {
       if (wait.controller === undefined || wait.isAborted) continue;
@@ -115,8 +115,8 @@ export class Waits {
   }
 
   /**
-   * Whoever gives up in the moment in which another is let in by that may hear of it last. And whoever had the lock and was
-   * robbed while its client heard nothing hears of both when the cluster says them again.
+   * An overtaken request must end at once: it may have timed out just as the later one was granted. Stolen locks are
+   * exempt, because a disconnected client learns of the grant and the steal together.
    */
   async #mustEndNow(overtaken: readonly Wait[], by: Wait): Promise<void> {
     await this.#sleep(SOON_MS);
@@ -130,7 +130,7 @@ function isConflict(one: Wait, other: Wait): boolean {
   return isAlone && one.names.some((name) => other.names.includes(name));
 }
 
-/** A request that is robbed of its lock in the moment of the grant is told so as the Web Locks API does. */
+/** A request whose lock is stolen as it is granted gets an `AbortError`, as in the Web Locks API. */
 export function isRefusal(error: unknown): boolean {
   return isExpectedRefusal(error) || (error instanceof Error && error.name === "AbortError");
 }

@@ -5,7 +5,7 @@ import * as assert from "uvu/assert";
 import { Random } from "../../src/simulator/world/random.ts";
 import type { HistoryEntry, RegisterOp } from "./checkers/history.ts";
 import { checkRegister, checkRegisters } from "./checkers/linearizability.ts";
-import { drawHistories, drawSmallHistory, hasOrder, withStaleRead } from "./generated-histories.ts";
+import { generateHistories, generateSmallHistory, hasOrder, withStaleRead } from "./generated-histories.ts";
 
 type Entry = HistoryEntry<RegisterOp>;
 
@@ -131,7 +131,7 @@ checker("takes the empty value for an absent one where it is told to, whoever na
 checker("decides long histories of many clients, right ones and those with one stale read", () => {
   for (const seed of [1, 2, 3]) {
     const random = new Random(seed);
-    for (const history of drawHistories(random)) {
+    for (const history of generateHistories(random)) {
       assert.is(checkRegister(history), "linearizable");
       assert.is(checkRegister(withStaleRead(history, random)), "violated");
     }
@@ -142,7 +142,7 @@ checker("agrees with a search of all orders", () => {
   const random = new Random(1);
   const verdicts = { linearizable: 0, violated: 0 };
   for (let i = 0; i < 20_000; i++) {
-    const history = drawSmallHistory(random);
+    const history = generateSmallHistory(random);
     const verdict = hasOrder(history, null) ? "linearizable" : "violated";
     assert.is(checkRegister(history), verdict, JSON.stringify(history));
     verdicts[verdict]++;

@@ -1,4 +1,4 @@
-// Where the lab's design itself fails, and ours must not (scenarios 20 to 27).
+// Quick restarts, pauses and hanging disks (scenarios 20 to 27).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { CORE_DEFAULTS } from "../../../src/protocol/options.ts";
