@@ -4,6 +4,7 @@
  */
 import type { ClusterReport, NodeAnswer } from "../../client/admin/cluster-report.ts";
 import type { JobInfo, JobRef, JobState, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
+import type { Gauge } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { PastView } from "../../replica/view-history.ts";
 
@@ -97,6 +98,44 @@ export interface KeyRow {
   readonly expiresInMs?: number | undefined;
 }
 
+export interface KeyDetail extends KeyRow {
+  readonly mayWrite: boolean;
+}
+
+export interface FolderRow {
+  /** The common prefix of the folder's keys, which ends with a slash. */
+  readonly folder: string;
+}
+
+export interface KeySearch {
+  readonly prefix: string;
+  /** The `next` of the previous page. */
+  readonly after?: string | undefined;
+  /** Whether keys that have a slash after `prefix` are grouped into folders. */
+  readonly hasFolders?: boolean | undefined;
+}
+
+export interface KeyWrite {
+  readonly key: string;
+  /** The version that the operator saw. */
+  readonly version: number;
+  /** Without a value, the key is deleted. */
+  readonly value?: string | undefined;
+}
+
+export interface MachineRow {
+  readonly name: string;
+  /** The running version, whose calls are listed. */
+  readonly version: number;
+  /** The newest version that the serving node supports. */
+  readonly newestVersion: number;
+  /** The estimated memory of the machine's state; absent before the first measurement. */
+  readonly bytes?: number | undefined;
+  readonly gauges: readonly Gauge[];
+  readonly commands: readonly string[];
+  readonly queries: readonly string[];
+}
+
 export interface Steal {
   readonly name: string;
   /** The session of the holder that the operator saw. */
@@ -125,11 +164,10 @@ export interface Calls {
   readonly overview: [input: object, result: Overview];
   readonly locks: [input: LockSearch, result: Page<LockRow, string>];
   readonly sessions: [input: { readonly from: number }, result: SessionPage];
-  readonly keys: [
-    input: { readonly prefix: string; readonly after?: string | undefined },
-    result: Page<KeyRow, string>,
-  ];
-  readonly key: [input: { readonly key: string }, result: KeyRow | null];
+  readonly machines: [input: object, result: { readonly rows: readonly MachineRow[] }];
+  readonly keys: [input: KeySearch, result: Page<KeyRow | FolderRow, string>];
+  readonly key: [input: { readonly key: string }, result: KeyDetail | null];
+  readonly write: [input: KeyWrite, result: { readonly isWritten: boolean }];
   readonly queues: [input: { readonly after?: string | undefined }, result: Page<QueueInfo, string>];
   readonly schedules: [input: { readonly after?: string | undefined }, result: Page<ScheduleRow, string>];
   readonly jobs: [input: JobSearch, result: Page<JobRow, string>];

@@ -1,15 +1,22 @@
 /**
- * One authenticated request of the dashboard: its rights, and its reads of the node's own state.
+ * One authenticated request of the dashboard: its rights, its reads of the node's own state, and its client for
+ * changes.
  * @module
  */
 import type { Principal } from "../../auth/credentials.ts";
 import { forbiddenText, missingRight, readScope } from "../../auth/rights.ts";
+import type { ClientCore } from "../../client/contract.ts";
+import { startCore } from "../../client/core.ts";
+import type { CalledMachine } from "../../client/options.ts";
 import { outcomeOf } from "../../client/session/outcome.ts";
 import type { Need } from "../../protocol/access.ts";
 import { encodeCall } from "../../protocol/calls.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { HttpNode, Inspection } from "../../replica/monitor.ts";
 import { authenticate } from "../authentication.ts";
+
+/** The time limit of each call that the node makes as a client. */
+export const CALL_TIMEOUT_MS = 5000;
 
 export class Caller {
   readonly node: HttpNode;
@@ -30,12 +37,25 @@ export class Caller {
     this.credential = credential;
   }
 
+  may(need: Need): boolean {
+    return this.principal === undefined || missingRight(this.principal.rights, [need]) === undefined;
+  }
+
   /** @throws {ViewstampError} `Forbidden` */
   require(need: Need): void {
     const { principal } = this;
-    if (principal === undefined || missingRight(principal.rights, [need]) === undefined) return;
+    if (principal === undefined || this.may(need)) return;
     this.node.refused("FORBIDDEN");
     throw new ViewstampError("Forbidden", forbiddenText(principal.subject, need));
+  }
+
+  /** Starts a client with the caller's credential, so that the primary checks the rights too. The client must be closed. */
+  async connect(machine: CalledMachine): Promise<ClientCore> {
+    const { node, credential } = this;
+    const { transport, environment } = node;
+    const { acceptors } = (await this.inspect()).status;
+    const cluster = [...new Set([node.advertised(), ...acceptors.map(({ url }) => url)])];
+    return startCore({ cluster, credential, transport, environment, machines: [machine], timeoutMs: CALL_TIMEOUT_MS });
   }
 
   async inspect(): Promise<Inspection> {

@@ -1,8 +1,3 @@
-/**
- * Reads queues, jobs and schedules for the dashboard, and retries or cancels a job.
- * @module
- */
-import { connectClient } from "../../client/connect.ts";
 import { toJson } from "../../client/http/json.ts";
 import type { JobInfo, JobPage, NamePage, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
@@ -11,7 +6,6 @@ import type { Caller } from "./caller.ts";
 
 const MACHINE = viewstampJobs.name;
 const PREVIEW_LENGTH = 4000;
-const ACTION_MS = 5000;
 
 export async function listQueues(caller: Caller, after: string | undefined): Promise<Page<QueueInfo, string>> {
   const { items, next } = await caller.query<NamePage<QueueInfo>>(MACHINE, "queues", { after });
@@ -33,16 +27,10 @@ export async function listJobs(caller: Caller, { queue, id, ...page }: JobSearch
   return { rows: jobs.map(rowOf), next };
 }
 
-/** The node connects as a client with the caller's credential, so the primary checks the right too. */
 export async function actOnJob(caller: Caller, { action, queue, id }: JobAction): Promise<boolean> {
   caller.require({ machine: MACHINE, mode: "write", name: queue, isPrefix: false });
-  const { node, credential } = caller;
-  const { transport, environment } = node;
-  const { acceptors } = (await caller.inspect()).status;
-  const cluster = [...new Set([node.advertised(), ...acceptors.map(({ url }) => url)])];
-  const options = { cluster, credential, transport, environment, machine: viewstampJobs, timeoutMs: ACTION_MS };
-  const client = await connectClient(options);
-  return client[action]({ queue, id }).finally(() => client.close());
+  const core = await caller.connect(viewstampJobs);
+  return (await core.execute(MACHINE, action, { queue, id }).finally(() => core.close())) === true;
 }
 
 function rowOf({ data, result, ...job }: JobInfo): JobRow {

@@ -1,38 +1,82 @@
 /**
- * Reads the key-value store for the dashboard.
+ * Browses and edits the key-value store for the dashboard.
  * @module
  */
-import type { KvExpiring } from "../../kv/calls.ts";
+import type { KvExpiring, KvTransacted } from "../../kv/calls.ts";
+import { kv } from "../../kv/machine.ts";
 import type { KvPage } from "../../kv/pages.ts";
-import { type KeyRow, PAGE_ROWS, type Page } from "./api.ts";
+import {
+  type FolderRow,
+  type KeyDetail,
+  type KeyRow,
+  type KeySearch,
+  type KeyWrite,
+  PAGE_ROWS,
+  type Page,
+} from "./api.ts";
 import type { Caller } from "./caller.ts";
 
 const PREVIEW_LENGTH = 120;
-/** The machine ends a page at 64 KiB, so large values take several. */
-const MAX_READS = 16;
+/** One request ends its page early after this many queries, or after it has read values of this total length. */
+const MAX_READS = 128;
+const MAX_READ_LENGTH = 1024 * 1024;
+/** The entries to read after a folder. The next entry probably begins another folder, which makes the rest useless. */
+const ENTRIES_AFTER_FOLDER = 8;
+/** A folder's name followed by this character sorts after nearly every key in the folder. */
+const LAST_CHARACTER = "\uffff";
 
-export async function listKeys(
-  caller: Caller,
-  prefix: string,
-  from: string | undefined,
-): Promise<Page<KeyRow, string>> {
-  const rows: KeyRow[] = [];
-  let after = from;
-  for (let reads = 0; reads < MAX_READS && rows.length < PAGE_ROWS; reads++) {
-    const page = await caller.query<KvPage>("kv", "list", { prefix, after, limit: PAGE_ROWS - rows.length });
-    rows.push(...page.entries.map((entry) => rowOf(entry.key, entry, PREVIEW_LENGTH)));
-    after = page.next;
-    if (after === undefined) break;
+/** A folder costs one seek, however many keys it has. */
+export async function listKeys(caller: Caller, search: KeySearch): Promise<Page<KeyRow | FolderRow, string>> {
+  const { prefix } = search;
+  const folderOf = (key: string): string | undefined => {
+    const slash = search.hasFolders === true ? key.indexOf("/", prefix.length) : -1;
+    return slash < 0 ? undefined : key.slice(0, slash + 1);
+  };
+  const rows: (KeyRow | FolderRow)[] = [];
+  let { after } = search;
+  let lastFolder = after === undefined ? undefined : folderOf(after);
+  let length = 0;
+  for (let reads = 0; reads < MAX_READS && length < MAX_READ_LENGTH && rows.length < PAGE_ROWS; reads++) {
+    const limit = Math.min(PAGE_ROWS - rows.length, lastFolder === undefined ? PAGE_ROWS : ENTRIES_AFTER_FOLDER);
+    const page: KvPage = await caller.query("kv", "list", { prefix, after, limit });
+    for (const entry of page.entries) {
+      const folder = folderOf(entry.key);
+      if (folder === undefined) rows.push(rowOf(entry.key, entry, PREVIEW_LENGTH));
+      else if (folder !== lastFolder) rows.push({ folder });
+      lastFolder = folder;
+      length += entry.value.length;
+    }
+    if (page.next === undefined) return { rows };
+    const pastFolder = lastFolder === undefined ? "" : lastFolder + LAST_CHARACTER;
+    after = pastFolder > page.next ? pastFolder : page.next;
   }
   return { rows, next: after };
 }
 
-export async function readKey(caller: Caller, key: string): Promise<KeyRow | null> {
+export async function readKey(caller: Caller, key: string): Promise<KeyDetail | null> {
   caller.require({ machine: "kv", mode: "read", name: key, isPrefix: false });
   const found = await ((await caller.versionOf("kv")) >= 2
     ? caller.query<KvExpiring | undefined>("kv", "getWithTtl", key, 2)
     : caller.query<KvExpiring | undefined>("kv", "get", key));
-  return found === undefined ? null : rowOf(key, found, found.value.length);
+  const mayWrite = caller.may({ machine: "kv", mode: "write", name: key, isPrefix: false });
+  return found === undefined ? null : { ...rowOf(key, found, found.value.length), mayWrite };
+}
+
+/** Returns `false`, and changes nothing, unless the key still has `version`. An edited key keeps the rest of its TTL. */
+export async function writeKey(caller: Caller, { key, version, value }: KeyWrite): Promise<boolean> {
+  caller.require({ machine: "kv", mode: "write", name: key, isPrefix: false });
+  const hasTtls = (await caller.versionOf("kv")) >= 2;
+  const core = await caller.connect(kv);
+  try {
+    const found = hasTtls ? ((await core.ask("kv", "getWithTtl", key)) as KvExpiring | undefined) : undefined;
+    const ttlMs = found?.expiresInMs === undefined ? undefined : Math.max(1, Math.ceil(found.expiresInMs));
+    const result = await (ttlMs === undefined || value === undefined
+      ? core.execute("kv", "compareAndSet", { key, version, value })
+      : core.execute("kv", "transact", { checks: [{ key, version }], writes: [{ key, value, ttlMs }] }));
+    return (result as KvTransacted).done;
+  } finally {
+    await core.close();
+  }
 }
 
 function rowOf(key: string, { value, version, expiresInMs }: KvExpiring, maxLength: number): KeyRow {

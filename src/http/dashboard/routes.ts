@@ -6,21 +6,22 @@ import { Hono } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import * as v from "valibot";
 import { JOB_STATES } from "../../jobs/machine/rows.ts";
-import { keySchema } from "../../kv/values.ts";
+import { keySchema, MAX_KEY_LENGTH } from "../../kv/values.ts";
 import { MAX_NAME_LENGTH } from "../../locks/machine/messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { type Calls, PAGE_ROWS } from "./api.ts";
 import { Caller } from "./caller.ts";
 import { actOnJob, listJobs, listQueues, listSchedules } from "./jobs.ts";
-import { listKeys, readKey } from "./keys.ts";
+import { listKeys, readKey, writeKey } from "./keys.ts";
 import { searchLocks } from "./locks.ts";
+import { listMachines } from "./machines.ts";
 import { Overviews } from "./overview.ts";
 import { listSessions } from "./sessions.ts";
 import { stealLock } from "./steal.ts";
 
-/** Room for a search text and a cursor of the longest length, with every character escaped. */
-const MAX_BODY_BYTES = 256 * 1024;
+/** Room for the longest key and value, with every character escaped. */
+const MAX_BODY_BYTES = 512 * 1024;
 /** Counted apart from `maxClients`, because an operator needs the dashboard most when that limit is reached. */
 const MAX_RUNNING = 64;
 
@@ -70,9 +71,12 @@ export function dashboardRoutes(node: HttpNode): Hono {
   call("overview", v.object({}), (caller) => overviews.of(caller));
   call("locks", search, searchLocks);
   call("sessions", v.object({ from: count }), (caller, { from }) => listSessions(caller, from));
-  call("keys", v.object({ prefix: keySchema, after: v.optional(keySchema) }), (caller, { prefix, after }) =>
-    listKeys(caller, prefix, after),
-  );
+  call("machines", v.object({}), async (caller) => ({ rows: await listMachines(caller) }));
+  // The cursor after a folder is one character longer than the folder's name.
+  const cursor = v.optional(v.pipe(v.string(), v.maxLength(MAX_KEY_LENGTH + 1)));
+  call("keys", v.object({ prefix: keySchema, after: cursor, hasFolders: v.optional(v.boolean()) }), listKeys);
+  const write = v.object({ key: keySchema, version: v.pipe(count, v.minValue(1)), value: v.optional(v.string()) });
+  call("write", write, async (caller, input) => ({ isWritten: await writeKey(caller, input) }));
   call("key", v.object({ key: keySchema }), (caller, { key }) => readKey(caller, key));
   // The jobs machine checks the lengths of these texts.
   const after = v.optional(v.string());

@@ -231,7 +231,13 @@ inBrowser("shows hostile names as text", async () => {
   for (const name of ["Locks", "Keys"]) {
     await tab(page, name);
     await page.locator("th", { hasText: name === "Keys" ? "Key" : "Name" }).waitFor();
-    const shown = await page.locator(".expander").allTextContents();
+    if (name === "Keys") {
+      await page.getByLabel("Group by folder").uncheck();
+      await row(page, "100%/../").waitFor();
+    }
+    const opener = name === "Keys" ? "td a" : ".expander";
+    const detail = page.locator(name === "Keys" ? ".body" : ".detail");
+    const shown = await page.locator(opener).allTextContents();
     for (const text of [
       markup,
       "admin\\u{202e}gnp.exe",
@@ -241,17 +247,21 @@ inBrowser("shows hostile names as text", async () => {
       "100%/../?a=b#c",
     ])
       assert.ok(shown.includes(text), `${name} has ${text}`);
-    await page.locator(".expander", { hasText: "<img" }).click();
-    await page
-      .locator(".detail")
-      .getByText(name === "Keys" ? "no TTL" : "worker-2")
-      .waitFor();
-    assert.is(await page.locator(".detail pre").first().textContent(), markup);
+    await page.locator(opener, { hasText: "<img" }).click();
+    await detail.getByText(name === "Keys" ? "no TTL" : "worker-2").waitFor();
+    assert.is(await detail.locator("pre").first().textContent(), markup);
     assert.is(await page.locator("main img, main script").count(), 0);
     await look(page, name.toLowerCase());
   }
-  await page.locator(".expander", { hasText: "bytes" }).click();
-  await page.locator(".detail").getByText("3c 69 6d 67").waitFor();
+  for (const [link, text] of [
+    ["bytes", "3c 69 6d 67"],
+    ["\\u{d800}", "no TTL"],
+    ["(empty)", "no TTL"],
+  ]) {
+    await tab(page, "Keys");
+    await page.locator("td a", { hasText: link }).click();
+    await page.locator(".body").getByText(text).waitFor();
+  }
   await tab(page, "Sessions");
   await row(page, markup).waitFor();
   await look(page, "sessions");
@@ -288,11 +298,69 @@ inBrowser("shows queues, jobs and schedules as text, and retries a failed job", 
   await page.getByText("1 job on page 1").waitFor();
 });
 
+inBrowser("browses folders, links to a key, and changes it only when confirmed and unchanged", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const kv = await kvOf(cluster);
+  const [key, value] = ["config/app/limits?a=1&b", '{"id":12345678901234567890,"tags":[],"rate":{"max":5}}'];
+  for (const one of [key, "config/color", "config/db/url", "flags/beta", "motd"]) await kv.put({ key: one, value });
+  const page = await open(pageUrl(cluster, "a"), "#machines");
+  const press = (name: string) => page.getByRole("button", { name }).last().click();
+  const stored = async () => (await kv.get(key))?.value;
+  await page.getByRole("region", { name: "kv" }).getByText("compareAndSet").waitFor();
+  await look(page, "machines");
+  await tab(page, "Keys");
+  await page.getByRole("link", { name: "config/" }).click();
+  await row(page, "color").waitFor();
+  assert.equal(await page.locator("td a").allTextContents(), ["app/", "color", "db/"]);
+  await look(page, "folder");
+  await page.getByRole("link", { name: "app/" }).click();
+  await page.getByRole("link", { name: "limits" }).click();
+  await page.reload();
+  await page.getByText("no TTL").waitFor();
+  assert.is(
+    await page.locator(".body pre").last().textContent(),
+    '{\n  "id": 12345678901234567890,\n  "tags": [],\n  "rate": {\n    "max": 5\n  }\n}',
+  );
+  await look(page, "key");
+
+  await press("Edit");
+  await page.getByLabel("Value").fill("{broken");
+  await page.getByText("but this text is not").waitFor();
+  await kv.put({ key, value: "theirs" });
+  await page.getByText("has changed since you began").waitFor();
+  await look(page, "edit");
+  await press("Save…");
+  await press("Save value");
+  await page.getByText("nothing was changed").waitFor();
+  await look(page, "edit-refused");
+  assert.is(await stored(), "theirs");
+  await press("Close");
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  await press("Cancel");
+
+  await press("Edit");
+  await page.getByLabel("Value").fill("mine");
+  await press("Save…");
+  await press("Save value");
+  await page.getByText("4 chars").waitFor();
+  assert.is(await stored(), "mine");
+  await press("Delete…");
+  await page.keyboard.press("Enter");
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  assert.is(await stored(), "mine");
+  await press("Delete…");
+  await press("Delete key");
+  await page.getByText("This key does not exist.").waitFor();
+  assert.is(await stored(), undefined);
+});
+
 inBrowser("works in a cluster without the lock and kv machines", async () => {
   const stock = defineMachine({ name: "stock", version: 1, init: () => ({}), commands: {}, queries: {} });
   const page = await open(pageUrl(await Cluster.ready(["a"], { machines: [stock] }), "a"), "#locks");
   await page.getByText("stock v1").waitFor();
-  assert.equal(await page.locator("nav a").allTextContents(), ["Overview", "Sessions"]);
+  assert.equal(await page.locator("nav a").allTextContents(), ["Overview", "Sessions", "Machines"]);
+  await tab(page, "Machines");
+  await page.getByRole("region", { name: "stock" }).getByText("version 1").waitFor();
   await tab(page, "Sessions");
   await page.getByText("No session is open.").waitFor();
 });

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { GENERATED, generate } from "../../../scripts/dashboard.mjs";
-import { bytes, duration, hexDump, latency } from "../../../src/http/dashboard/page/format.ts";
+import { bytes, duration, formattedJson, hexDump, latency } from "../../../src/http/dashboard/page/format.ts";
 import { sampleOf } from "../../../src/http/dashboard/page/samples.ts";
 import { HTML } from "../../../src/http/dashboard/page.generated.ts";
 
@@ -13,6 +13,12 @@ test("the generated page is up to date", async () => {
 
 test("the page carries the licences of its libraries", () => {
   assert.match(HTML, /preact \d[^<]*Jason Miller[^<]*uplot \d[^<]*Leon Sorokin/);
+});
+
+test("formatting JSON changes only white space outside strings, and stays small for deep nesting", () => {
+  assert.is(formattedJson(' {"a, \\"[b": 1.0 ,"e":{ }}'), '{\n  "a, \\"[b": 1.0,\n  "e": {}\n}');
+  for (const other of ["7", "null", '"text"', "{broken"]) assert.is(formattedJson(other), undefined);
+  assert.ok(formattedJson("[".repeat(1000) + "]".repeat(1000))!.length < 100_000);
 });
 
 function primary(id: string, at: number, commit: number, gauges: Record<string, number> = {}) {

@@ -117,6 +117,51 @@ test("locks are searched by prefix, text, holder, session and contention, page b
   assert.equal(namesOf(await search({ session: contended.rows[0].waiters[0].session })), ofOther);
 });
 
+test("folders group their keys, across pages and whatever characters the keys have", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const folders = Array.from({ length: 130 }, (_, at) => `d${100 + at}/`);
+  const keys = [
+    ...["a", "a/", "a0", "z"],
+    ...Array.from({ length: 300 }, (_, at) => `a/${at % 2 ? "\uffff" : ""}${at}`),
+    ...folders.flatMap((folder) => [`${folder}x`, `${folder}y/z`]),
+  ];
+  await (await kvOf(cluster)).transact({ writes: keys.map((key) => ({ key, value: "" })) });
+  const call = callerOf(cluster, "a");
+  const names = async (prefix: string, after?: string): Promise<string[]> => {
+    const { rows, next } = await call("keys", { prefix, after, hasFolders: true });
+    return [...rows.map(({ key, folder }) => key ?? `[${folder}]`), ...(next ? await names(prefix, next) : [])];
+  };
+  assert.equal(await names(""), ["a", "[a/]", "a0", ...folders.map((folder) => `[${folder}]`), "z"]);
+  assert.equal(await names("d100/"), ["d100/x", "[d100/y/]"]);
+});
+
+test("a key is edited or deleted only at the version that was seen, and keeps its TTL", async () => {
+  const cluster = await Cluster.ready(["a", "b", "c"], CALM);
+  const [kv, call] = [await kvOf(cluster), callerOf(cluster, await backupOf(cluster))];
+  const { version } = await kv.put({ key: "k", value: "old", ttlMs: 600_000 });
+  const value = "\0".repeat(65_536);
+  assert.is((await call("write", { key: "k", version, value: `${value}!` })).code, "InvalidInput");
+  assert.ok((await call("write", { key: "k", version, value })).isWritten);
+  for (const stale of [{ value: "lost update" }, {}])
+    assert.is((await call("write", { key: "k", version, ...stale })).isWritten, false);
+  const edited = (await kv.getWithTtl("k"))!;
+  assert.ok(edited.value === value && edited.expiresInMs! > 0 && edited.expiresInMs! <= 600_000);
+  assert.ok((await call("write", { key: "k", version: edited.version })).isWritten);
+  assert.is(await kv.get("k"), undefined);
+});
+
+test("each machine is listed with its version, size, gauges and calls", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  await (await kvOf(cluster)).put({ key: "k", value: "v".repeat(50_000) });
+  const listed = async (name: string) =>
+    (await callerOf(cluster, "a")("machines", {})).rows.find((row) => row.name === name);
+  await eventually("the value is measured", async () => (await listed("kv")).bytes > 50_000);
+  const { version, gauges, commands, queries } = await listed("kv");
+  assert.equal([version, gauges[0]], [2, { name: "keys", value: 1 }]);
+  assert.ok(commands.includes("put") && queries.includes("get") && !commands.includes("get"));
+  assert.ok((await listed("locks")).bytes < 50_000);
+});
+
 test("keys are listed with a preview and read in full", async () => {
   const cluster = await Cluster.ready(["a"], CALM);
   const kv = await kvOf(cluster);
@@ -157,7 +202,7 @@ test("a credential sees only what it may read, and only an admin sees sessions o
   const [, mine] = await Promise.all(["hidden", "mine/1", "secret"].map((name) => locks.acquire(name)));
   await eventually("the backup has the locks", async () => (await admin("locks", ALL)).rows.length === 3);
 
-  for (const name of ["overview", "locks", "sessions", "keys", "key", "steal"])
+  for (const name of ["overview", "locks", "sessions", "machines", "keys", "key", "write", "steal"])
     assert.is((await callerOf(cluster, backup)(name, {})).status, 401, name);
   const { subject, isAdmin, problems } = await user("overview", {});
   assert.equal([subject, isAdmin, problems], ["ada", false, []]);
@@ -169,7 +214,12 @@ test("a credential sees only what it may read, and only an admin sees sessions o
     ["mine/1"],
   );
   const steal = { name: "mine/1", session: visible.rows[0].holders[0].session };
-  for (const refused of [user("key", { key: "secret" }), user("sessions", { from: 0 }), user("steal", steal)])
+  for (const refused of [
+    user("key", { key: "secret" }),
+    user("write", { key: "secret", version: 1 }),
+    user("sessions", { from: 0 }),
+    user("steal", steal),
+  ])
     assert.is((await refused).code, "Forbidden");
 
   assert.is((await admin("steal", { ...steal, session: "9.9" })).isStolen, false);

@@ -48,3 +48,28 @@ export function hexDump(hex: string): string {
   });
   return lines.join("\n");
 }
+
+/** Deeper levels get no further indentation, or a long run of brackets would take quadratic space. */
+const MAX_INDENT_LEVELS = 20;
+
+/**
+ * Indents a JSON object or array; `undefined` for any other text. Only white space changes, because `JSON.parse` would round
+ * large numbers and drop repeated keys.
+ */
+export function formattedJson(text: string): string | undefined {
+  try {
+    if (!(JSON.parse(text) instanceof Object)) return undefined;
+  } catch {
+    return undefined;
+  }
+  let depth = 0;
+  const newLine = (): string => `\n${"  ".repeat(Math.min(depth, MAX_INDENT_LEVELS))}`;
+  return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === "{" || token === "[") depth++;
+    if (token === "}" || token === "]") depth--;
+    if (token === "{" || token === "[" || token === ",") return token + newLine();
+    if (token === "}" || token === "]") return newLine() + token;
+    if (token === ":") return ": ";
+    return token.startsWith('"') ? token : token.replace(/\s/g, "");
+  });
+}

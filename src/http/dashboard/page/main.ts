@@ -11,6 +11,7 @@ import { badge, button, el, elWith, notice, type Tone, userText, type View } fro
 import { JobsTab } from "./jobs.ts";
 import { KeysTab } from "./keys.ts";
 import { LocksTab } from "./locks.ts";
+import { MachinesTab } from "./machines.ts";
 import { addressOf, type OverviewProps, OverviewTab, ownStatus, servingPrimary } from "./overview.ts";
 import { sampleOf } from "./samples.ts";
 import { SessionsTab } from "./sessions.ts";
@@ -31,7 +32,7 @@ function App(): View {
 
 function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }): View {
   const { data, error } = useOverview();
-  const [tab = "", query] = useHash().split("?");
+  const [tab = "", query] = useHash().split(/\?(.*)/);
   const [isPaused, pause] = useState(false);
   const [tone, health] = healthOf(data?.overview, error);
   useEffect(() => {
@@ -46,7 +47,8 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
   const { isAdmin, self, subject } = overview;
   const runs = (machine: string): boolean =>
     ownStatus(overview)?.machines.some(({ name }) => name === machine) ?? false;
-  const session = new URLSearchParams(query).get("session") ?? "";
+  const parameters = new URLSearchParams(query);
+  const session = parameters.get("session") ?? "";
   const tabs = [
     { label: "Overview", isOffered: true, view: h(OverviewTab, data) },
     {
@@ -55,8 +57,9 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
       view: h(LocksTab, { isAdmin, session: /^[\d.]{1,40}$/.test(session) ? session : "" }),
     },
     { label: "Sessions", isOffered: isAdmin, view: h(SessionsTab, { hasLocks: runs("locks") }) },
-    { label: "Keys", isOffered: runs("kv"), view: h(KeysTab, { isAdmin }) },
+    { label: "Keys", isOffered: runs("kv"), view: h(KeysTab, { isAdmin, query: parameters }) },
     { label: "Jobs", isOffered: runs("viewstampJobs"), view: h(JobsTab, {}) },
+    { label: "Machines", isOffered: true, view: h(MachinesTab, {}) },
   ].filter(({ isOffered }) => isOffered);
   const shown = tabs.find(({ label }) => label.toLowerCase() === tab) ?? tabs[0]!;
   const links = tabs.map(({ label }) =>

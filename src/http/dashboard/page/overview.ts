@@ -92,6 +92,7 @@ function nodesPanel(overview: Overview): View {
         { label: "State", width: "8.5rem", cell: (row) => stateOf(overview, row) },
         { label: "Lag", style: ".number", width: "5.5rem", cell: lag },
         { label: "Applied", style: ".number", width: "8.5rem", cell: ({ status }) => number(status?.applied) },
+        { label: "Release", width: "6rem", cell: ({ status }) => (status ? (status.release ?? "< 0.3.0") : NONE) },
         { label: "Runtime", width: "9rem", cell: ({ status }) => status?.runtime ?? NONE },
         { label: "Address", style: ".mono", cell: addressOf },
       ],

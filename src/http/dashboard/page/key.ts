@@ -1,0 +1,120 @@
+/**
+ * One key: its value, and editing and deleting it. A change applies only to the version that the operator saw.
+ * @module
+ */
+import { h } from "preact";
+import { useState } from "preact/hooks";
+import type { KeyDetail, KeyRow, KeyWrite } from "../api.ts";
+import { call, usePoll } from "./api-client.ts";
+import { CHANGE_TIMEOUT_MS, Confirm } from "./confirm.ts";
+import { bytes, duration, formattedJson, hexDump, plural } from "./format.ts";
+import { button, el, elWith, notice, userBlock, type View } from "./html.ts";
+import { breadcrumbs } from "./key-links.ts";
+
+interface Draft {
+  /** The key as it was when the editor opened. */
+  readonly base: KeyDetail;
+  readonly text: string;
+}
+
+export function sizeOf({ isText, length }: KeyRow): string {
+  return isText ? plural(length, "char") : bytes(length);
+}
+
+export function KeyPanel({ name }: { readonly name: string }): View {
+  const [changes, setChanges] = useState(0);
+  const [draft, setDraft] = useState<Draft | undefined>(undefined);
+  const [write, setWrite] = useState<KeyWrite | undefined>(undefined);
+  const { data, error } = usePoll("listing", [name, changes], () => call("key", { key: name }));
+  const onClose = (isChanged: boolean): void => {
+    setWrite(undefined);
+    if (!isChanged) return;
+    setDraft(undefined);
+    setChanges(changes + 1);
+  };
+  const content = (): View => {
+    if (draft !== undefined) return editor(draft, data, setDraft, setWrite);
+    if (!data) return !error && el("p.dim", data === null ? "This key does not exist." : "Loading…");
+    const onEdit = (): void => setDraft({ base: data, text: data.value });
+    return h(Value, { data, onEdit, onDelete: () => setWrite({ key: name, version: data.version }) });
+  };
+  return [
+    el(
+      "section.panel",
+      el("div.toolbar", breadcrumbs(name)),
+      el("div.body", el("h3", "Key"), userBlock(name), error && notice("bad", error.message), content()),
+    ),
+    write && confirmation(write, onClose),
+  ];
+}
+
+interface ValueProps {
+  readonly data: KeyDetail;
+  readonly onEdit: () => void;
+  readonly onDelete: () => void;
+}
+
+function Value({ data, onEdit, onDelete }: ValueProps): View {
+  const [isFormatted, setFormatted] = useState(true);
+  const { isText, value, version, expiresInMs, mayWrite } = data;
+  const formatted = isText ? formattedJson(value) : undefined;
+  const expiry = expiresInMs === undefined ? "no TTL" : `expires in ${duration(expiresInMs)}`;
+  const noRight = mayWrite ? undefined : "This needs the right to write the key";
+  // A text area would silently turn each carriage return into a line feed.
+  const noEditor = noRight ?? (isText && !value.includes("\r") ? undefined : "Use viewstamp put for this value");
+  const checkbox = elWith("input", {
+    type: "checkbox",
+    checked: isFormatted,
+    onChange: () => setFormatted(!isFormatted),
+  });
+  return [
+    el("h3", "Value ", el("span.dim", `version ${version} · ${sizeOf(data)} · ${expiry}`)),
+    isText ? userBlock((isFormatted && formatted) || value) : elWith("pre.dump", { tabIndex: 0 }, hexDump(value)),
+    el(
+      "div.toolbar",
+      button("Edit", onEdit, { disabled: noEditor !== undefined, title: noEditor }),
+      button("Delete…", onDelete, { disabled: !mayWrite, title: noRight }),
+      formatted !== undefined && el("label", checkbox, "Format JSON"),
+    ),
+  ];
+}
+
+function editor(
+  { base, text }: Draft,
+  current: KeyDetail | null | undefined,
+  setDraft: (draft: Draft | undefined) => void,
+  setWrite: (write: KeyWrite) => void,
+): View {
+  const onInput = ({ target }: Event): void => setDraft({ base, text: (target as HTMLTextAreaElement).value });
+  const save = (): void => setWrite({ key: base.key, version: base.version, value: text });
+  const isOutdated = current !== undefined && current?.version !== base.version;
+  const breaksJson = formattedJson(base.value) !== undefined && formattedJson(text) === undefined;
+  return [
+    el("h3", "Value ", el("span.dim", `editing version ${base.version}`)),
+    elWith("textarea", { "aria-label": "Value", rows: 12, spellcheck: false, value: text, onInput }),
+    isOutdated && notice("warn", "The key has changed since you began. Copy your text, cancel, and edit again."),
+    breaksJson && notice("warn", "The stored value is a JSON object or array, but this text is not."),
+    el(
+      "div.toolbar",
+      button("Save…", save, { class: "primary", disabled: text === base.value }),
+      button("Cancel", () => setDraft(undefined)),
+    ),
+  ];
+}
+
+function confirmation(write: KeyWrite, onClose: (isChanged: boolean) => void): View {
+  const { key, version, value } = write;
+  const effect = "The key keeps its TTL. An ephemeral key no longer ends with its session.";
+  return h(Confirm, {
+    title: value === undefined ? "Delete this key?" : "Replace this key's value?",
+    content: [
+      userBlock(key),
+      value !== undefined && [userBlock(value), el("p.dim", effect)],
+      el("p", `This applies only if the key still has version ${version}. It cannot be undone.`),
+    ],
+    action: value === undefined ? "Delete key" : "Save value",
+    change: async () => (await call("write", write, CHANGE_TIMEOUT_MS)).isWritten,
+    outdatedText: `The key no longer has version ${version}, so nothing was changed.`,
+    onClose,
+  });
+}
