@@ -184,10 +184,10 @@ class LogStorage implements Storage {
 
   #writerEnded(writer: SnapshotFileWriter): void {
     this.#writers.delete(writer);
-    this.#lookForWriters();
+    this.#notifyIfNoWriters();
   }
 
-  #lookForWriters(): void {
+  #notifyIfNoWriters(): void {
     if (this.#writers.size > 0) return;
     const whenNone = this.#whenNoWriters;
     this.#whenNoWriters = undefined;
@@ -218,7 +218,7 @@ class LogStorage implements Storage {
       );
     this.#whenNoWriters = () => this.#resultFile!.close(closeLog);
     for (const writer of [...this.#writers]) writer.abort();
-    this.#lookForWriters();
+    this.#notifyIfNoWriters();
   }
 }
 

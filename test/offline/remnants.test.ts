@@ -1,4 +1,4 @@
-// Damaged data among which lie files of another cluster, or an older snapshot.
+// Corrupt data, mixed with files of another cluster or with an older snapshot.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type Salvaged, salvage } from "../../src/offline/salvage.ts";

@@ -1,4 +1,4 @@
-// What can be read of damaged data: everything before the damage, as it was, or nothing.
+// A salvage of corrupt data gives everything before the corruption unchanged, or nothing.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { type Salvaged, salvage } from "../../src/offline/salvage.ts";

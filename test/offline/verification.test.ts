@@ -1,4 +1,4 @@
-// What offline tools say of a data directory is what a start of the node makes of it.
+// Offline verification predicts what a node's start does with a data directory.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { Piece } from "../../src/offline/survey.ts";

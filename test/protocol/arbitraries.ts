@@ -1,4 +1,4 @@
-/** What the tests of codecs share: random values, damage, and comparing bytes. */
+/** Helpers for the codec tests: random values, corruption, and comparing bytes. */
 import fc from "fast-check";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 

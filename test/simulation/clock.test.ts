@@ -1,4 +1,4 @@
-// The monotonic clock of a simulated machine.
+// The monotonic clock of a simulated host.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Host } from "../../src/simulator/world/process.ts";

@@ -1,4 +1,4 @@
-// A campaign knows of every rare path that the code tells of.
+// The coverage check knows every rare path that the code reports.
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";

@@ -1,4 +1,4 @@
-// A cluster that nobody asks for anything keeps no more after an hour than before: whatever is forgotten, in any of its tables, is seen.
+// An idle cluster uses no more memory after an hour than before.
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { test } from "uvu";

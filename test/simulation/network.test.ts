@@ -1,4 +1,4 @@
-// The simulated network with toy processes: order, cuts, refusals, half-open connections, harshness.
+// The simulated network with toy processes: order, cuts, refusals, half-open connections and frame faults.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { Connection, ConnectionHandler } from "../../src/protocol/transport.ts";

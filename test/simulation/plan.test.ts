@@ -1,4 +1,4 @@
-// What a seed draws fits what clients ask for.
+// The generated plan of the register workload scales with the number of clients.
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";

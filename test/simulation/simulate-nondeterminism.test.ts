@@ -1,4 +1,4 @@
-// What replicas in one process agree on by mistake, and on machines of their own would not.
+// Nondeterminism that replicas in one process would hide, because they share it.
 import { randomUUID } from "node:crypto";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";

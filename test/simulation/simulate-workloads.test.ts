@@ -1,4 +1,4 @@
-// What people write into their first simulations, right and wrong.
+// Typical first simulations of users, correct and mistaken.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";

@@ -1,4 +1,4 @@
-// A user's machine in the simulator: what is found, how it is said, and that it can be seen again.
+// What `simulate` finds in a user's machine, how it reports that, and that the failure can be replayed.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";

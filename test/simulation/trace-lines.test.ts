@@ -1,4 +1,4 @@
-// The story of a run, for people: whom each fault befalls, and who says what to whom, clients included.
+// The readable trace of a run names each fault's victim, and the sender and receiver of each message.
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";

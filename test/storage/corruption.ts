@@ -1,6 +1,6 @@
 /**
- * Damages the files of a log in every way a disk knows, and judges what a start makes of them: the data is set aside, or
- * it is all there.
+ * Corrupts a log's files in every way that a disk can, and checks that a start either recovers all data or quarantines
+ * it.
  */
 import * as assert from "uvu/assert";
 import type { Entry } from "../../src/protocol/entry.ts";

@@ -1,4 +1,4 @@
-// Holds a data directory and writes to it until it is killed. Prints the last acknowledged place on each line.
+// Holds a data directory and writes to it until it is killed. Prints the last acknowledged log index on each line.
 import process from "node:process";
 import { fileStorage } from "../../src/storage/file.ts";
 import { open, write } from "./drive.ts";

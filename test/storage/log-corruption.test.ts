@@ -1,4 +1,4 @@
-// The log on a disk that rots: damage is neither data nor absence.
+// A corrupt log is never mistaken for a valid or a missing one.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { type Verification, verify } from "../../src/offline/verification.ts";

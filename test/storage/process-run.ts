@@ -1,4 +1,4 @@
-/** A node's life on the crashing disk, and what may be found of it afterwards. */
+/** One run of a node on the crashing disk, and the states that may be recovered afterwards. */
 import * as assert from "uvu/assert";
 import type { DurableState, Storage } from "../../src/protocol/storage.ts";
 import type { Viewstamp } from "../../src/protocol/view.ts";

@@ -1,4 +1,4 @@
-// Bytes that the disk cannot give back are damage, like bytes that are not what was written; a disk that fails as a whole is not.
+// Unreadable bytes count as corruption. A disk that fails as a whole does not.
 import fs, { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";

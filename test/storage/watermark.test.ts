@@ -1,4 +1,4 @@
-// The log's end, which nobody can miss from inside of it: what was acknowledged there is known from another file.
+// The watermark file exposes a lost end of the log, which the log itself cannot show.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { logStorage } from "../../src/storage/log-storage.ts";

@@ -294,8 +294,8 @@ export class Oracle {
 
   /** The machine versions that the log starts with. Every node that knows a view has the same. */
   #origin(): readonly MachineVersion[] {
-    const founded = [...this.facts.nodes.values()].find(({ data }) => data.durable.view !== undefined);
-    return founded?.data.durable.machines?.origin ?? [];
+    const bootstrapped = [...this.facts.nodes.values()].find(({ data }) => data.durable.view !== undefined);
+    return bootstrapped?.data.durable.machines?.origin ?? [];
   }
 
   #moves(node: NodeFacts, core: ObservedCore, event: CoreEvent): void {

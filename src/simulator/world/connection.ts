@@ -335,11 +335,11 @@ export class SimConnection {
   }
 
   /** The process of an end has died. Its kernel closes the connection, unless the host lost power. */
-  #orphan(end: End, kernelLives: boolean): void {
+  #orphan(end: End, hasPower: boolean): void {
     if (end.state === "closed") return;
     const was = end.state;
     end.vanish();
-    if (!kernelLives || was !== "open") return;
+    if (!hasPower || was !== "open") return;
     this.notifyClose(end, "the process died", this.network.random.chance(0.5));
   }
 

@@ -1,5 +1,5 @@
 /**
- * Mutants of copies of the state, and of the new clusters that are made of them or of what one node has left.
+ * Mutants of backups, restores and forced recovery.
  * @module
  */
 import type { Mutant } from "./mutant.ts";

@@ -1,5 +1,5 @@
 /**
- * Mutants of the client: its session's deadline, and what it says of calls (docs/internals/replication.md).
+ * Mutants of the client: its session's deadline, and the outcomes that it reports (docs/internals/replication.md).
  * @module
  */
 import type { Mutant } from "./mutant.ts";

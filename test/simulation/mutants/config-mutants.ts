@@ -1,5 +1,5 @@
 /**
- * Mutants of the sequence of views: who is in them, who proposes them, who is suspected (docs/internals/view-change.md).
+ * Mutants of view changes: membership, proposers and failure detection (docs/internals/view-change.md).
  * @module
  */
 import type { Mutant } from "./mutant.ts";

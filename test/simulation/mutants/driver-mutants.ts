@@ -1,5 +1,5 @@
 /**
- * Mutants of what is durable when it is said, of starting after a crash, and of what clients are told, more of them.
+ * Mutants of the I/O driver, of recovery after a crash, and of answers to clients.
  * @module
  */
 import type { Mutant } from "./mutant.ts";

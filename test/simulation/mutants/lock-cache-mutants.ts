@@ -1,5 +1,5 @@
 /**
- * Mutants of locks that clients keep after use: the cache, and what the lock machine does about it (docs/internals/lock-protocol.md).
+ * Mutants of the lock cache, in the client and in the lock machine (docs/internals/lock-protocol.md).
  * @module
  */
 import type { Mutant } from "./mutant.ts";

@@ -1,6 +1,5 @@
 /**
- * Mutants that only show where locks are asked for with a callback or a signal, looked at from outside, or taken in the shape
- * of redlock.
+ * Mutants of lock requests with a callback or a signal, of observers, and of the Redlock API.
  * @module
  */
 import type { Mutant } from "./mutant.ts";

@@ -1,5 +1,5 @@
 /**
- * Mutants of the machines and the lock client, more of them: steals, groups, refills.
+ * Mutants of steals, groups, refills and replicated time.
  * @module
  */
 import type { Mutant } from "./mutant.ts";

@@ -1,6 +1,5 @@
 /**
- * Mutants of what is asked for beside plain locks: several at once, semaphores, limits, delays after a lost session,
- * elections.
+ * Mutants of lock groups, semaphores, hold limits, lock delays and elections.
  * @module
  */
 import type { Mutant } from "./mutant.ts";

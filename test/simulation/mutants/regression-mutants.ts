@@ -1,6 +1,5 @@
 /**
- * Bugs that were really there, and that the simulator found: planted again, so that it would find them again however
- * seeds are drawn.
+ * Real bugs that the simulator found. Unlike their seeds, these mutants stay valid when the code or the plans change.
  */
 import type { Mutant } from "./mutant.ts";
 

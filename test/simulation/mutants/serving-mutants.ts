@@ -1,5 +1,6 @@
 /**
- * Mutants of what clients are served: reads, sessions, replies, the replicated state and its snapshot (docs/internals/replication.md), and of the order in which the hands let things leave.
+ * Mutants of reads, sessions, replies and snapshots (docs/internals/replication.md), and of the order in which the
+ * driver sends messages.
  * @module
  */
 import type { Mutant } from "./mutant.ts";

@@ -1,5 +1,5 @@
 /**
- * Mutants of the storage: what is durable when it says so, and what it reads when it starts (docs/internals/storage.md).
+ * Mutants of the storage: durability and recovery (docs/internals/storage.md).
  * @module
  */
 import type { Mutant } from "./mutant.ts";

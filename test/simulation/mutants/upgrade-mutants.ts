@@ -1,5 +1,5 @@
 /**
- * Mutants of machine versions: when a cluster switches, who comes along, and which code executes what.
+ * Mutants of machine upgrades: when a cluster switches, which nodes may join, and which version executes an entry.
  * @module
  */
 import type { CampaignOverrides } from "../plan.ts";

@@ -1,5 +1,5 @@
 /**
- * Mutants of Paxos and the sequence of views, more of them: off by one, an earlier instance's message, what operators ask for.
+ * Mutants of ballots, instances, the choice of the next view, and membership changes.
  * @module
  */
 import type { Mutant } from "./mutant.ts";

@@ -220,7 +220,7 @@ nine("a request that stands twice in the log is executed once, and in an open se
   assert.is(found.length, 2);
 });
 
-nine("the ledger's own execution counts a repeated request once", () => {
+nine("the oracle's own execution counts a repeated request once", () => {
   const replay = new Replay(machine);
   for (const one of [OPEN, ADD, entry(1, 3, { number: 1, body: ADD.body })]) replay.apply(one);
   assert.is(replay.ask("tester", "total", "k"), 1);
@@ -240,7 +240,7 @@ nine("a retry with another reply is seen, with the same it is not", () => {
   assert.equal(scene.broken, [9]);
 });
 
-nine("a reply other than the one of the ledger's own execution is seen", () => {
+nine("a reply other than the one of the oracle's own execution is seen", () => {
   const scene = Scene.of("a* b", { machine });
   scene.append("ab", OPEN, ADD);
   const replay = new Replay(machine);

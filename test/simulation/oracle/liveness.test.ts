@@ -1,4 +1,4 @@
-// Rule 15: how it all ends.
+// Rule 15: the cluster recovers, and nothing grows.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { grown } from "../../../src/simulator/oracle/rules/liveness.ts";

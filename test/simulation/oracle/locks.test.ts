@@ -1,4 +1,4 @@
-// Rules 12 to 14: what the history tells clients of locks, whom they trust, and who is woken.
+// Rules 12 to 14: mutual exclusion, fencing tokens and wake-ups.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { Queue } from "../../../src/locks/machine/queue.ts";

@@ -1,7 +1,4 @@
-/**
- * A ledger that is told a made-up story: nodes a, b, c … whose disks, messages and steps the test invents, and what the
- * ledger finds in it.
- */
+/** Feeds an oracle with invented disks, messages and steps of nodes a, b, c, …, and collects its violations. */
 
 import type { Ballot } from "../../../src/protocol/ballot.ts";
 import type { ClientMessage, ServerMessage } from "../../../src/protocol/client-messages.ts";

@@ -1,4 +1,4 @@
-// Rules 3 to 6: who belongs to a view, who leads it, and whose word counts.
+// Rules 3 to 6: members, primaries, old views and lost data.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { viewOf } from "../../config/views.ts";

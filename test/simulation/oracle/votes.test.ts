@@ -1,4 +1,4 @@
-// Rules 1 and 2: Paxos, and what is durable before it is said.
+// Rules 1 and 2: Paxos, and what must be durable before it is sent.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import type { StorageRecord } from "../../../src/protocol/storage.ts";

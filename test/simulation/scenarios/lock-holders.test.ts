@@ -1,4 +1,4 @@
-// Clients that die or stand still with a lock, and notices that are lost (scenarios 28 to 30).
+// Clients that die or pause while they hold a lock, and lost notifications (scenarios 28 to 30).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { AcquiredLock } from "../../../src/locks/client/types.ts";

@@ -1,4 +1,4 @@
-// Exact moments: what a node is about to say, or says of itself. Scripts wait for them, and let nodes die in them.
+// Lets a script wait for a node's next message or event, and kill the node at that instant.
 import type { ServerMessage } from "../../../src/protocol/client-messages.ts";
 import { decodePeerFrame, decodeServerFrame } from "../../../src/protocol/codec/wire.ts";
 import type { PeerMessage } from "../../../src/protocol/messages.ts";

@@ -1,4 +1,4 @@
-// Asks one node for a session and listens to what it says, without a client library that would try again.
+// Asks one node for a session and records its answers, without the client library's retries.
 import * as assert from "uvu/assert";
 import type { ServerMessage } from "../../../src/protocol/client-messages.ts";
 import { encodeHello } from "../../../src/protocol/codec/hello-codec.ts";

@@ -227,7 +227,7 @@ export class Stage {
       throw new Error(`view ${this.newest.vid} {${membersOf(this.newest)}} was chosen, and must not be`);
   }
 
-  /** All nodes that run are members, have applied the same, and are equal. (That equal places are equal the ledger sees.) */
+  /** All nodes that run are members, have applied the same, and are equal. (That equal places are equal the oracle sees.) */
   async agree(): Promise<void> {
     const { oracle, nodes } = this.cluster;
     await this.until("all nodes that run are equal", () =>

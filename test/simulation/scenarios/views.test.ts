@@ -1,4 +1,4 @@
-// Views: who belongs, who is primary, and what a crash of a proposer leaves behind (scenarios 0 to 7).
+// View changes: members, primaries, and crashes of proposers (scenarios 0 to 7).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { refusesWrites } from "./refusals.ts";

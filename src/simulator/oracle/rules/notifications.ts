@@ -32,7 +32,7 @@ export function watchNotifications(violated: Violated, hooks?: NotificationHooks
   /** The hashes of all notifications sent so far. */
   const ever = new Set<number>();
   /** The sessions kept alive in the current step, with their connections. */
-  const kept: (readonly [session: string, connection: string])[] = [];
+  const extended: (readonly [session: string, connection: string])[] = [];
   return {
     asked(node, _core, client, message) {
       const { type } = message;
@@ -59,10 +59,10 @@ export function watchNotifications(violated: Violated, hooks?: NotificationHooks
       const question = `${connection} ${message.xid}`;
       const session = keepAlives.get(question);
       keepAlives.delete(question);
-      if (session !== undefined && type === "keptAlive") kept.push([session, connection]);
+      if (session !== undefined && type === "keptAlive") extended.push([session, connection]);
     },
     answeredAll(node, core) {
-      for (const [session, connection] of kept) {
+      for (const [session, connection] of extended) {
         if (lastConnection.get(session) !== connection) continue;
         const sent = delivered.get(connection);
         const outstanding = core.state.machine.outstanding(session);
@@ -72,7 +72,7 @@ export function watchNotifications(violated: Violated, hooks?: NotificationHooks
           );
         hooks?.keptAlive(node, core, session, outstanding);
       }
-      kept.length = 0;
+      extended.length = 0;
     },
   };
 }
