@@ -164,7 +164,9 @@ test("followers are told the outcome, and fetch a large one", () => {
   const [small, large] = replica.work(A, 2).jobs;
   replica.work(A, 0, [done(small, 7), done(large, "x".repeat(60_000))]);
   assert.equal(
-    replica.notices.map(({ session, id, outcome }) => [session, id, outcome?.result]),
+    replica.notices
+      .filter(({ type }) => type === "finished")
+      .map(({ session, id, outcome }) => [session, id, outcome?.result]),
     [
       [B, "small", 7],
       [B, "large", undefined],

@@ -5,6 +5,7 @@
 
 import { startCore } from "../../src/client/core.ts";
 import { withSystem } from "../../src/gateway/system.ts";
+import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { kvVersion1 } from "../../src/kv/v1.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
@@ -19,6 +20,7 @@ import { RestoreCheck } from "./operators/restore-check.ts";
 import type { CampaignPlan } from "./plan.ts";
 import { allRules } from "./rules/all.ts";
 import { clientBeliefs } from "./rules/client-beliefs.ts";
+import { JobModel } from "./rules/jobs.ts";
 import { LockModel } from "./rules/lock-model.ts";
 import { LockWitness } from "./rules/lock-witness.ts";
 import { added } from "./workloads/added-machine.ts";
@@ -31,6 +33,8 @@ const LONG_DRY_RUN_SLICES = 200;
 
 export function realParts(plan: CampaignPlan): Parts {
   const model = new LockModel();
+  const jobModel = new JobModel();
+  const jobs = plan.hasJobs ? [viewstampJobs] : [];
   let workload: CampaignWorkload;
   const dryRunSlices = plan.newestBuild > 1 && plan.faults.includes(RESTARTED_IN_UPGRADE) ? LONG_DRY_RUN_SLICES : 0;
   let watched: AnyMachine | undefined;
@@ -42,7 +46,7 @@ export function realParts(plan: CampaignPlan): Parts {
   const testerVersion = (build: number): number => (adds(build) ? build - 1 : build);
   // The builds before the one that adds a machine also lack the system machine, as the first release does.
   const machineOf = (build: number, lockMachine: AnyMachine): ReplicatedMachine => {
-    const machines = [testerOf(testerVersion(build)), ...builtIn(build, lockMachine)];
+    const machines = [testerOf(testerVersion(build)), ...builtIn(build, lockMachine), ...jobs];
     if (addingBuild === undefined) return replicated(withSystem(machines));
     return replicated(adds(build) ? withSystem([added, ...machines]) : machines);
   };
@@ -59,6 +63,7 @@ export function realParts(plan: CampaignPlan): Parts {
         machines: [
           kv,
           locks,
+          ...jobs,
           {
             name: "tester",
             version: plan.newestBuild === 1 ? 1 : 1 + Math.floor(proc.random() * testerVersion(plan.newestBuild)),
@@ -68,13 +73,14 @@ export function realParts(plan: CampaignPlan): Parts {
       }),
     workload: (now, violated) =>
       (workload = new CampaignWorkload(
-        { plan, now, violated, witness: new LockWitness(model, violated) },
+        { plan, now, violated, jobModel, witness: new LockWitness(model, violated) },
         model.counts,
       )),
     rules: (cluster) =>
       allRules(
         model,
         clientBeliefs(cluster, (name, inside) => workload.believed(name, inside)),
+        jobModel,
       ),
     operators: (cluster) =>
       plan.copies > 0

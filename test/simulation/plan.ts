@@ -5,8 +5,8 @@
 import { generatePlan, type Plan, type PlanOverrides, withoutOperations } from "../../src/simulator/plan.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 
-/** `calls` runs only plain calls and faults. `locks` spends most calls on locks. */
-export const WORKS = ["calls", "locks"] as const;
+/** `calls` runs only plain calls and faults. `locks` spends most calls on locks, and `jobs` on jobs. */
+export const WORKS = ["calls", "locks", "jobs"] as const;
 export type Work = (typeof WORKS)[number];
 
 export interface CampaignOverrides extends PlanOverrides {
@@ -28,9 +28,12 @@ export interface CampaignPlan extends Plan {
   readonly addingBuild: number | undefined;
   /** How many backups an operator requests during the fault phase. If any, the run ends with a restore. */
   readonly copies: number;
+  /** Whether the nodes run the jobs machine, and the clients use it. */
+  readonly hasJobs: boolean;
 }
 
 const DEFAULT_CALLS = 200;
+const JOBS_CHANCE = 0.15;
 const ADDED_MACHINE_CHANCE = 0.4;
 /** Large values make a snapshot longer than the window of chunks that is sent to a learner at once. */
 const LARGE_VALUE_BYTES = 20_000;
@@ -43,16 +46,19 @@ export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): C
   const random = new Random(seed).fork("campaign");
   const { work, calls = DEFAULT_CALLS } = overrides;
   const shared = { seed, work, calls, lanes: random.pick([1, 2, 4, 8, 16]) };
-  const plain = { ...shared, work: "calls", valueBytes: 0, addingBuild: undefined, copies: 0 } as const;
+  const plain = { ...shared, work: "calls", valueBytes: 0, addingBuild: undefined, copies: 0, hasJobs: false } as const;
   if (work === "calls") return { ...withoutOperations(plan), ...plain, distance: 0 };
   // The lock workload's timeouts assume a local network, and more calls would not finish in time.
   if (plan.distance > 0) return { ...plan, ...plain, calls: Math.min(calls, DEFAULT_CALLS) };
   const { options, newestBuild } = plan;
   const valueBytes = random.chance(LARGE_VALUES_CHANCE) ? LARGE_VALUE_BYTES : 0;
   const addsMachine = overrides.versions === undefined && newestBuild > 1 && random.chance(ADDED_MACHINE_CHANCE);
+  // The jobs machine needs the calendar, which the builds before an added machine lack.
+  const wantsJobs = work === undefined ? new Random(seed).fork("jobs").chance(JOBS_CHANCE) : work === "jobs";
   return {
     ...plan,
     ...shared,
+    hasJobs: wantsJobs && !addsMachine,
     valueBytes,
     addingBuild: addsMachine ? random.integer(2, newestBuild) : undefined,
     copies: random.pick([0, 0, 0, 0, 0, 0, 0, 1, 3, 8]),

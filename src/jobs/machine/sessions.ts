@@ -42,6 +42,7 @@ export function work(step: Step, session: SessionId, input: WorkInput): WorkRepl
     if (old !== undefined) removeWorker(step, old, "the worker closed before the attempt ended");
     return { jobs: [], isIdle: false, stale, cancelled: [], due: [], date };
   }
+  enrol(step, session);
   if (input.running !== undefined) loseAttempts(step, key, "the worker never received the job", new Set(input.running));
 
   const held = tables.heldBy(key);
@@ -72,13 +73,14 @@ function take(step: Step, worker: string, queue: string, wanted: number, maxByte
 }
 
 /** Answers for the first ids, as many as fit into the reply. */
-export function follow({ tables }: Step, session: SessionId, input: FollowInput): FollowAnswer[] {
+export function follow(step: Step, session: SessionId, input: FollowInput): FollowAnswer[] {
+  const { tables } = step;
   const answers: FollowAnswer[] = [];
   let bytes = 0;
   for (const id of input.ids) {
     const job = tables.job(input.queue, id);
     if (job === undefined) answers.push("missing");
-    else if (!isFinished(job.state)) answers.push(addFollower(tables, job, session) ? "followed" : "tooManyFollowers");
+    else if (!isFinished(job.state)) answers.push(addFollower(step, job, session) ? "followed" : "tooManyFollowers");
     else {
       bytes += sizeOf(job) - job.dataBytes;
       if (bytes > (input.maxBytes ?? MAX_REPLY_BYTES) && answers.length > 0) break;
@@ -88,8 +90,17 @@ export function follow({ tables }: Step, session: SessionId, input: FollowInput)
   return answers;
 }
 
-function addFollower(tables: Tables, job: Job, session: SessionId): boolean {
+/** From now on `notices` lists a `resync` for the session. Whatever enters that list must also be sent once. */
+function enrol({ tables, notify }: Step, session: SessionId): void {
+  if (tables.sessions.has(session)) return;
+  tables.session(session);
+  notify(session, { type: "resync" });
+}
+
+function addFollower(step: Step, job: Job, session: SessionId): boolean {
+  const { tables } = step;
   if (job.followers.includes(session)) return true;
+  enrol(step, session);
   const hasRoom =
     job.followers.length < MAX_FOLLOWERS_PER_JOB &&
     tables.follows < MAX_FOLLOWS &&

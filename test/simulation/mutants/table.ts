@@ -9,6 +9,7 @@ import { CONFIG_MUTANTS } from "./config-mutants.ts";
 import { DIVERGENCE_MUTANTS } from "./divergence-mutants.ts";
 import { DRIVER_MUTANTS } from "./driver-mutants.ts";
 import { FLIGHT_MUTANTS } from "./flight-mutants.ts";
+import { JOB_MUTANTS } from "./job-mutants.ts";
 import { KV_MUTANTS } from "./kv-mutants.ts";
 import { CACHE_MUTANTS } from "./lock-cache-mutants.ts";
 import { LOCK_MUTANTS } from "./lock-mutants.ts";
@@ -44,6 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FLIGHT_MUTANTS,
   ...MACHINE_MUTANTS,
   ...KV_MUTANTS,
+  ...JOB_MUTANTS,
   ...DIVERGENCE_MUTANTS,
   ...SUBSCRIPTION_MUTANTS,
 ];

@@ -8,6 +8,7 @@ import { RULES } from "../../../src/simulator/oracle/rules.ts";
 import type { ObservedClients } from "./client-beliefs.ts";
 import { exclusion } from "./exclusion.ts";
 import { expiry } from "./expiry.ts";
+import { JobModel } from "./jobs.ts";
 import { LockModel } from "./lock-model.ts";
 import { oneResult } from "./one-result.ts";
 import { servedResults } from "./served-results.ts";
@@ -16,7 +17,11 @@ import { tokens } from "./tokens.ts";
 import { wakeUps } from "./wake-ups.ts";
 
 /** The rules for one run. A rule listed here replaces the general one with the same number. */
-export function allRules(model: LockModel = new LockModel(), clients?: ObservedClients): readonly Rule[] {
+export function allRules(
+  model: LockModel = new LockModel(),
+  clients?: ObservedClients,
+  jobs: JobModel = new JobModel(),
+): readonly Rule[] {
   const own: readonly Rule[] = [
     exclusion(model),
     tokens(model, clients),
@@ -25,6 +30,7 @@ export function allRules(model: LockModel = new LockModel(), clients?: ObservedC
     oneResult,
     servedResults,
     ...subscriptionRules,
+    ...jobs.rules(),
     freshMirrors,
   ];
   const general = RULES.filter(({ number }) => !own.some((rule) => rule.number === number));

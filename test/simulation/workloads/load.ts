@@ -7,6 +7,7 @@ import type { AskState, ClientProcess, Violated } from "../../../src/simulator/w
 import type { Random } from "../../../src/simulator/world/random.ts";
 import type { CampaignPlan } from "../plan.ts";
 import type { Inside } from "../rules/client-beliefs.ts";
+import type { JobModel } from "../rules/jobs.ts";
 import type { LockWitness } from "../rules/lock-witness.ts";
 
 /** Longer than any run. */
@@ -22,6 +23,7 @@ export interface LoadContext {
   readonly now: () => number;
   readonly violated: Violated;
   readonly witness: LockWitness;
+  readonly jobModel: JobModel;
 }
 
 /** Returns `undefined` if the workload takes no part in this run. */

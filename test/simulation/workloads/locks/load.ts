@@ -13,7 +13,7 @@ const FINISH_MS_PER_ROUND = 400;
 
 export const lockLoad: LoadFactory = ({ plan, random, now, violated, witness }) => {
   const { work, calls, lanes, drift } = plan;
-  if (work === "calls") return undefined;
+  if (work === "calls" || work === "jobs") return undefined;
   const isMain = work === "locks";
   const lockPlan = {
     rounds: Math.round(calls * (isMain ? 0.4 : random.pick([0, 0.1, 0.25]))),

@@ -1,0 +1,148 @@
+/**
+ * Jobs as a load, on the real jobs client. Each client adds, cancels and retries jobs, works on them and waits for their results.
+ * It also declares the same schedule as all others, and works on its jobs.
+ * @module
+ */
+import { typedClient } from "../../../src/client/connect.ts";
+import { JobClient } from "../../../src/jobs/client/client.ts";
+import type { Job, ScheduleOptions } from "../../../src/jobs/client/types.ts";
+import { viewstampJobs } from "../../../src/jobs/machine/machine.ts";
+import { ViewstampError } from "../../../src/protocol/errors.ts";
+import type { ClientProcess, Violated } from "../../../src/simulator/workload/contract.ts";
+import type { Random } from "../../../src/simulator/world/random.ts";
+import { JOBS_MACHINE, type JobModel } from "../rules/jobs.ts";
+import type { Load, LoadFactory } from "./load.ts";
+
+const QUEUE = "work";
+const SLOT_QUEUE = "slots";
+const JOBS_PER_CLIENT = 10;
+const SLOTS_PER_CLIENT = 2;
+const RETRY_MS = 100;
+/** The number of a worker that the jobs client never has. */
+const STRAY_WORKER = 999;
+
+export const jobLoad: LoadFactory = ({ plan, random, violated, jobModel }) => {
+  if (!plan.hasJobs) return undefined;
+  const timing = random.pick([{ everyMs: 300 }, { everyMs: 700 }, { everyMs: 700 }, { cron: "* * * * * *" }]);
+  return new JobLoad(jobModel, violated, { queue: SLOT_QUEUE, ...timing, missed: random.pick(["once", "skip"]) });
+};
+
+class JobLoad implements Load {
+  readonly extraMs = 30_000;
+  answered = 0;
+  readonly #model: JobModel;
+  readonly #violated: Violated;
+  readonly #schedule: ScheduleOptions;
+  /** The ids that each client has begun to add. A later process of the client waits for them too. */
+  readonly #ids: Map<number, string[]> = new Map();
+
+  constructor(model: JobModel, violated: Violated, schedule: ScheduleOptions) {
+    this.#model = model;
+    this.#violated = violated;
+    this.#schedule = schedule;
+  }
+
+  begin(client: ClientProcess): Promise<void>[] {
+    const { core } = client;
+    const jobs = new JobClient(typedClient(core, viewstampJobs) as never, core.environment);
+    return [this.#jobLane(client, jobs), this.#scheduleLane(client, jobs)];
+  }
+
+  async #jobLane(client: ClientProcess, jobs: JobClient): Promise<void> {
+    const random = client.random.fork("jobs");
+    const ids = this.#ids.get(client.number) ?? [];
+    this.#ids.set(client.number, ids);
+    const work = () => this.#work(client, jobs, QUEUE, random.pick([1, 1, 3]));
+    let worker = work();
+    const results = ids.map((id) => this.#awaitResult(jobs, id));
+    while (ids.length < JOBS_PER_CLIENT) {
+      await client.sleep(random.pick([0, 0, 30, 500]));
+      const id = `${client.number}.${ids.length}`;
+      ids.push(id);
+      const options = {
+        id,
+        key: random.pick([undefined, "a", "b"]),
+        delayMs: random.pick([0, 0, 0, 200]),
+        attempts: random.pick([1, 2, 4]),
+        backoffMs: random.pick([0, 50]),
+      };
+      await insist(client, () => jobs.add(QUEUE, id, options));
+      results.push(this.#awaitResult(jobs, id));
+      if (random.chance(0.3)) {
+        const managed = random.pick(ids.slice(-3));
+        await client.sleep(random.pick([0, 20, 100]));
+        await insist(client, () => jobs.cancel(QUEUE, managed));
+        if (random.chance(0.6) && (await insist(client, () => jobs.retry(QUEUE, managed))))
+          results.push(this.#awaitResult(jobs, managed));
+      }
+      if (!random.chance(0.1)) continue;
+      await worker.close();
+      worker = work();
+    }
+    await Promise.all(results);
+    await worker.close();
+  }
+
+  async #scheduleLane(client: ClientProcess, jobs: JobClient): Promise<void> {
+    await client.sleep(client.random.fork("schedule").pick([0, 1000]));
+    await insist(client, () => jobs.schedule("tick", this.#schedule));
+    const worker = this.#work(client, jobs, SLOT_QUEUE, 1);
+    for (const wanted = this.#model.slots + SLOTS_PER_CLIENT; this.#model.slots < wanted; )
+      await client.sleep(RETRY_MS);
+    await worker.close();
+  }
+
+  #work(client: ClientProcess, jobs: JobClient, queue: string, concurrency: number) {
+    const random = client.random.fork(`worker of ${queue}`);
+    const onError = (error: unknown, job?: Job): void => {
+      if (job === undefined) this.#violated(27, `a worker is refused with ${String(error)}`);
+    };
+    return jobs.work(queue, (job) => this.#handle(client, random, queue, job), { concurrency, onError });
+  }
+
+  async #handle(client: ClientProcess, random: Random, queue: string, { id, token, signal }: Job): Promise<bigint> {
+    const isTrusted = (): boolean => {
+      if (signal.aborted) return false;
+      if (this.#model.job(queue, id)?.live?.token !== token)
+        this.#violated(28, `client ${client.number} runs ${id} with token ${token}, and that attempt has ended`);
+      return true;
+    };
+    const stepMs = queue === QUEUE ? random.pick([0, 10, 100, 300]) : 0;
+    for (let step = 0; step < 3 && isTrusted(); step++) await client.sleep(stepMs);
+    // The real client never sends the outcome of an attempt that it has lost, so the refusal needs a call of its own.
+    if (!isTrusted()) void this.#sendStaleOutcome(client, queue, id, token);
+    if (random.chance(0.25)) throw new Error("planned");
+    return token;
+  }
+
+  async #sendStaleOutcome(client: ClientProcess, queue: string, id: string, token: bigint): Promise<void> {
+    const input = { queue, worker: STRAY_WORKER, outcomes: [{ id, token, ok: true }], take: 0, leave: true };
+    await client.core.execute(JOBS_MACHINE, "work", input).catch(() => {});
+  }
+
+  async #awaitResult(jobs: JobClient, id: string): Promise<void> {
+    const wasAdded = this.#model.job(QUEUE, id) !== undefined;
+    try {
+      const result = await jobs.result(QUEUE, id);
+      if (result !== this.#model.job(QUEUE, id)?.result)
+        this.#violated(27, `a client is told that ${id} gave ${result}`);
+    } catch (error) {
+      const { code } = error as ViewstampError;
+      if (code !== "JobFailed" && code !== "JobCancelled" && (code !== "JobNotFound" || wasAdded))
+        this.#violated(27, `waiting for ${id} ends with ${String(error)}`);
+    }
+    this.answered++;
+  }
+}
+
+/** Every call of this workload is safe to repeat. */
+async function insist<Result>({ sleep }: ClientProcess, call: () => Promise<Result>): Promise<Result> {
+  for (;;) {
+    try {
+      return await call();
+    } catch (error) {
+      if (!(error instanceof ViewstampError)) throw error;
+      await sleep(RETRY_MS);
+    }
+  }
+}
