@@ -2,6 +2,7 @@
  * The options with which every client command reaches a cluster.
  * @module
  */
+
 import { type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
 import { ADDRESS_FORM, parseAddress } from "../../transports/websocket-address.ts";
 import {
@@ -10,7 +11,8 @@ import {
   parseClusterList,
   parseNamedCluster,
 } from "../client/connection/cluster-list.ts";
-import { type ClientCredential, MAX_TIMEOUT_MS } from "../client/options.ts";
+import type { ClientCredential } from "../client/options.ts";
+import { MAX_TIMEOUT_MS } from "../protocol/option-checks.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./exit-codes.ts";

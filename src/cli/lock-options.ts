@@ -2,12 +2,13 @@
  * The options and helpers that `lock` and `elect` share.
  * @module
  */
+
 import { hostname } from "node:os";
 import { firstOf } from "../client/aborts.ts";
-import { MAX_TIMEOUT_MS } from "../client/options.ts";
 import { type ClusterLocks, connectLocks } from "../entry/locks.ts";
 import { whyLost } from "../locks/client/errors.ts";
 import { MAX_LOCK_DELAY_MS, MAX_OWNER_LENGTH } from "../locks/machine/messages.ts";
+import { MAX_TIMEOUT_MS } from "../protocol/option-checks.ts";
 import { CORE_DEFAULTS, CORE_OPTIONS } from "../protocol/options.ts";
 import type { Arguments } from "./arguments.ts";
 import { accessOf } from "./connection.ts";

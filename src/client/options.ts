@@ -20,8 +20,7 @@ import type { Transport } from "../protocol/transport.ts";
 import { addressesOf, type ClusterAddresses, type GivenAddress } from "./connection/cluster-list.ts";
 import type { CallOptions, CommandOptions, QueryOptions } from "./contract.ts";
 
-export { isSignal, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
-export { type ClusterAddresses, canonicalUrl } from "./connection/cluster-list.ts";
+export type { ClusterAddresses } from "./connection/cluster-list.ts";
 
 /** A credential (a JWT), or a function that returns a fresh one each time it is called. */
 export type ClientCredential = string | (() => string | Promise<string>);
@@ -87,15 +86,15 @@ export interface ClientSettings extends Readonly<Record<NumberOption, number>> {
 export const MAX_CREDENTIAL_LENGTH = 8192;
 
 /** The widest range of session TTLs that nodes can be configured with. The cluster checks its own range. */
-export const TTL_LIMITS: { readonly least: number; readonly most: number } = { least: 50, most: 24 * 60 * 60 * 1000 };
+const TTL_LIMITS: { readonly min: number; readonly max: number } = { min: 50, max: 24 * 60 * 60 * 1000 };
 
-const limits: Readonly<Record<NumberOption, { least: number; most: number; usual: number }>> = {
-  sessionTtlMs: { ...TTL_LIMITS, usual: 10_000 },
-  timeoutMs: { least: 1, most: MAX_TIMEOUT_MS, usual: 30_000 },
+const limits: Readonly<Record<NumberOption, { min: number; max: number; fallback: number }>> = {
+  sessionTtlMs: { ...TTL_LIMITS, fallback: 10_000 },
+  timeoutMs: { min: 1, max: MAX_TIMEOUT_MS, fallback: 30_000 },
   // The cluster limits the commands beyond the last acknowledgement it has executed, which can lag by a full window.
-  maxOutstanding: { least: 1, most: SESSION_DEFAULTS.maxSessionReplies / 2 - 1, usual: 1024 },
-  silenceMs: { least: 1, most: MAX_TIMEOUT_MS, usual: 1000 },
-  closeMs: { least: 0, most: MAX_TIMEOUT_MS, usual: 1000 },
+  maxOutstanding: { min: 1, max: SESSION_DEFAULTS.maxSessionReplies / 2 - 1, fallback: 1024 },
+  silenceMs: { min: 1, max: MAX_TIMEOUT_MS, fallback: 1000 },
+  closeMs: { min: 0, max: MAX_TIMEOUT_MS, fallback: 1000 },
 };
 
 /** The names of the options in `ClientTuning`. */
@@ -112,10 +111,10 @@ export function settingsOf(
   checkOption(onTrouble === undefined || typeof onTrouble === "function", "onTrouble", "a function", onTrouble);
   const numbers = {} as Record<NumberOption, number>;
   for (const name of Object.keys(limits) as NumberOption[]) {
-    const { least, most, usual } = limits[name];
-    const value = tuning[name] === undefined ? usual : tuning[name];
+    const { min, max, fallback } = limits[name];
+    const value = tuning[name] === undefined ? fallback : tuning[name];
     const isWhole = name !== "maxOutstanding" || Number.isInteger(value);
-    checkOption(typeof value === "number" && value >= least && value <= most && isWhole, name, rangeOf(name), value);
+    checkOption(typeof value === "number" && value >= min && value <= max && isWhole, name, rangeOf(name), value);
     // A session's TTL is a whole number of milliseconds.
     numbers[name] = name === "sessionTtlMs" ? Math.floor(value) : value;
   }
@@ -123,8 +122,8 @@ export function settingsOf(
 }
 
 function rangeOf(name: NumberOption): string {
-  const { least, most } = limits[name];
-  if (name !== "sessionTtlMs") return `a ${name === "maxOutstanding" ? "whole " : ""}number from ${least} to ${most}`;
+  const { min, max } = limits[name];
+  if (name !== "sessionTtlMs") return `a ${name === "maxOutstanding" ? "whole " : ""}number from ${min} to ${max}`;
   const { minSessionTtlMs, maxSessionTtlMs } = SESSION_DEFAULTS;
   return `a number from ${minSessionTtlMs} to ${maxSessionTtlMs} (nodes can widen this range with minSessionTtlMs and maxSessionTtlMs)`;
 }
@@ -178,8 +177,4 @@ function checkOptions(options: CallOptions, known: readonly string[]): void {
     );
   }
   if (signal !== undefined) checkSignal(signal);
-}
-
-export function invalid(text: string, data: Readonly<Record<string, unknown>>): ViewstampError {
-  return new ViewstampError("InvalidOptions", text, { data });
 }

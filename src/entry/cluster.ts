@@ -2,13 +2,15 @@
  * A whole cluster in one process, for tests and experiments.
  * @module
  */
+
 import { type MemoryNetwork, memory, memoryNetwork } from "../../transports/memory.ts";
 import type { MachineClient, MachinesClient } from "../client/connect.ts";
-import { type ClientTuning, shownValue } from "../client/options.ts";
+import type { ClientTuning } from "../client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
+import { shownValue } from "../protocol/option-checks.ts";
 import type { Storage } from "../protocol/storage.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";

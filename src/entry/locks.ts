@@ -15,18 +15,14 @@
  * ```
  * @module
  */
+
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
 import { connectCore } from "../client/core.ts";
-import {
-  type ClientTuning,
-  type ClusterAddresses,
-  refuseUnknown,
-  settingsOf,
-  TUNING_NAMES,
-} from "../client/options.ts";
+import { type ClientTuning, type ClusterAddresses, settingsOf, TUNING_NAMES } from "../client/options.ts";
 import { type LockClientOptions, readClientOptions } from "../locks/client/options.ts";
 import { ClusterLocks } from "../locks/cluster-locks.ts";
 import { LOCK_MACHINE } from "../locks/machine/messages.ts";
+import { refuseUnknown } from "../protocol/option-checks.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { systemEnvironment } from "./environment.ts";
 

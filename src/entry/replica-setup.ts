@@ -3,8 +3,7 @@
  * @module
  */
 import { webSocket } from "../../transports/websocket.ts";
-import { normalizeAddress, parseNamedCluster } from "../client/connection/cluster-list.ts";
-import { canonicalUrl } from "../client/options.ts";
+import { canonicalUrl, normalizeAddress, parseNamedCluster } from "../client/connection/cluster-list.ts";
 import { withSystem } from "../gateway/system.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";

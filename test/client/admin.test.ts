@@ -1,4 +1,4 @@
-// What an operator asks.
+// Status requests and membership changes.
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";

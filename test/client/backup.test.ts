@@ -1,4 +1,4 @@
-// A copy of the state: from the primary, chunk by chunk, whole or not at all.
+// Downloading the state from the primary: in chunks, and whole or not at all.
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";

@@ -1,4 +1,4 @@
-// The typed client, and the checks at its door.
+// The typed client and its input checks.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";

@@ -1,4 +1,4 @@
-// Whom a client talks to, and what it does where it is refused.
+// Which nodes a client accepts, and what it does when they refuse it.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { cluster, numbers, World, watch } from "./world.ts";

@@ -1,4 +1,4 @@
-// What a client does about addresses that take long, or never answer.
+// Addresses that answer slowly or never.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { cluster, type Node, World, watch } from "./world.ts";

@@ -1,4 +1,4 @@
-// Clients over slow connections, whose own batches are in the way, and clients of a primary that is busy for long.
+// Clients whose own batches fill a slow connection, and clients of a primary that stays busy.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Request } from "../../src/protocol/client-messages.ts";

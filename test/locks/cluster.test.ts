@@ -46,13 +46,16 @@ eitherWay("the lock tester passes while the primary is killed and comes back", a
   }
 });
 
-test("a query counts among a client's calls, and what it tells of its kept locks does not", async () => {
+test("a query counts among a client's calls, and the settlements of its cached locks do not", async () => {
   const cluster = await startCluster({ nodes: 1, machine: locks });
   try {
     const { urls, transport } = cluster;
-    const client = await connectLocks({ cluster: urls, transport, maxOutstanding: 1 });
+    const client = await connectLocks({ cluster: urls, transport, maxOutstanding: 1, cache: { minReuses: 0 } });
     const held = [await client.acquire("a"), await client.acquire("b")];
+    const cached = async () => (await client.query({ showsKept: true })).held.filter(({ isKept }) => isKept).length;
+    assert.is(await cached(), held.length);
     assert.is((await client.query()).held.length, held.length);
+    assert.is(await cached(), 0);
     await client.close();
   } finally {
     await cluster.close();

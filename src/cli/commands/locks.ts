@@ -2,8 +2,8 @@
  * `viewstamp locks`: lists the holders and waiters, once or on every change.
  * @module
  */
+
 import { sleep } from "../../client/aborts.ts";
-import { MAX_TIMEOUT_MS } from "../../client/options.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import {
   type ClusterLocks,
@@ -14,6 +14,7 @@ import {
   ViewstampError,
 } from "../../entry/locks.ts";
 import { lockChanges } from "../../locks/cluster-locks.ts";
+import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";

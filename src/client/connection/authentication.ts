@@ -87,7 +87,7 @@ export class Authentication {
     return new ViewstampError("Unauthorized", "the credential function has not returned a valid credential yet");
   }
 
-  /** Whether a node can be dialed now. If not, the owner is told when that changes. */
+  /** Whether a node can be dialed now. If not, the owner is notified when that changes. */
   prepareDial(): boolean {
     if (!this.#lacksCredential) return true;
     this.#fetchNow();
@@ -95,7 +95,7 @@ export class Authentication {
   }
 
   /**
-   * Whether messages can be sent on the current connection. If not, the owner is told when that changes. Timers stop while a
+   * Whether messages can be sent on the current connection. If not, the owner is notified when that changes. Timers stop while a
    * process is suspended, so the credential can expire before its renewal has begun.
    */
   prepareSend(): boolean {

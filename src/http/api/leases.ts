@@ -2,13 +2,14 @@
  * The routes under `/v1/locks` and `/v1/leases` (docs/internals/http-gateway.md).
  * @module
  */
+
 import * as v from "valibot";
 import { quoted } from "../../auth/rights.ts";
-import { MAX_TIMEOUT_MS } from "../../client/options.ts";
 import { acquireCall, GATEWAY_CALL, type LeaseReply, type LeaseRequest } from "../../gateway/calls.ts";
 import { MAX_NAME_LENGTH, MAX_OWNER_LENGTH } from "../../locks/machine/messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
+import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import { HttpError, invalidInput } from "../errors.ts";
 import { type ApiCaller, cancelledError } from "./caller.ts";
 import { inputOf, nameOf, parametersOf } from "./request.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 import { nodeCredential } from "../../auth/node-credential.ts";
+import { canonicalUrl } from "../../client/connection/cluster-list.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { startCore } from "../../client/core.ts";
-import { canonicalUrl } from "../../client/options.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { Transport } from "../../protocol/transport.ts";

@@ -149,7 +149,7 @@ export class FlightClient {
     }
   }
 
-  /** If the command fails for good, the session is over, and the cluster removes the caller by itself. */
+  /** If the command fails permanently, the session is over, and the cluster removes the caller by itself. */
   #leave(member: Membership, failure: string | undefined): void {
     this.#repeat(member, "leaveFlight", failure === undefined ? {} : { failure }).catch(() => {});
   }

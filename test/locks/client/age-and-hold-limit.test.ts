@@ -1,4 +1,4 @@
-// How a lock is held: its age, the limit that its holder sets itself, and who has had it that is robbed.
+// The age of a lock, maxHoldMs, and holders whose lock is stolen.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Use } from "../../../src/locks/client/claim.ts";

@@ -1,4 +1,4 @@
-// Locks that a client keeps after use, when sessions end, requests are given up, answers are lost.
+// Cached locks when sessions end, requests are cancelled and replies are lost.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { LockClient } from "../../../src/locks/client/client.ts";

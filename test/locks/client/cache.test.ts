@@ -1,4 +1,4 @@
-// Locks that a client keeps after use: fast for itself, as if they were free for everybody else.
+// Cached locks are fast for their client, and count as free for all others.
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";

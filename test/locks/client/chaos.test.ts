@@ -1,4 +1,4 @@
-// Lock clients under random trouble: whatever happens, nobody overlaps, everybody gets an end, and nothing remains.
+// Lock clients under random faults: no holders overlap, every request ends, and nothing is left behind.
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";

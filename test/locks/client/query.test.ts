@@ -1,4 +1,4 @@
-// Who holds and who waits, where clients keep locks after use.
+// Listing holders and waiters while clients have cached locks.
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";

@@ -1,4 +1,4 @@
-// What one client asks for and gives back counts in the order in which it does so, whether it keeps locks or not.
+// A client's requests and releases take effect in order, with the cache on or off.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClient } from "../../../src/locks/client/client.ts";

@@ -1,4 +1,4 @@
-// Fences: whoever comes with an old token changes nothing.
+// A writer with an old fencing token changes nothing.
 import process from "node:process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
