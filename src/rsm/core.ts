@@ -23,10 +23,10 @@ import { SeededRandom } from "../util/random.ts";
 import { AwakeClock } from "./awake-clock.ts";
 import { Following } from "./backup/following.ts";
 import { SnapshotReceiver } from "./backup/snapshot-receiver.ts";
+import { type Components, createComponents, type StoredNode } from "./components.ts";
 import type { CoreEvent, Effect } from "./events.ts";
 import type { LogDurability } from "./log/durability.ts";
 import type { Log } from "./log/log.ts";
-import { type LogStart, ReplicatedLog } from "./log/replicated-log.ts";
 import { MembershipChanges } from "./membership/changes.ts";
 import { JoinAndLeave } from "./membership/join-and-leave.ts";
 import { Output } from "./output.ts";
@@ -35,22 +35,20 @@ import { Serving } from "./primary/serving.ts";
 import { LocalReads } from "./reads/local-reads.ts";
 import { Digests } from "./results/digests.ts";
 import { ResultRecord } from "./results/result-record.ts";
+import { Scheduler, type SliceLimits } from "./scheduler.ts";
 import { StateExports } from "./snapshots/exports.ts";
 import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
 import { newsOf, statusOf } from "./status.ts";
 
-export interface CoreSetup extends LogStart {
+export interface CoreSetup extends StoredNode, SliceLimits {
   readonly self: Member;
   /** Every node named in the `cluster` option, this one included. */
   readonly cluster: readonly Invitation[];
   readonly options: CoreOptions;
-  readonly durable: DurableState;
-  /** Restored from the newest snapshot, if there is one. */
-  readonly state: ReplicatedState;
+
   readonly seed: number;
   readonly now: number;
-  /** `"node 20.20.2"`, for status. */
-  readonly runtime: string;
+
   /** Whether this node's data was never anything but empty. */
   readonly mayFound: boolean;
 }
@@ -60,7 +58,7 @@ export class Core {
   readonly config: Config;
   readonly output: Output = new Output();
   readonly #setup: CoreSetup;
-  readonly #replica: ReplicatedLog;
+  readonly #node: Components;
   readonly #reception: SnapshotReceiver;
   readonly #changes: MembershipChanges;
   readonly #attendance: JoinAndLeave;
@@ -86,14 +84,20 @@ export class Core {
     this.options = setup.options;
     this.config = new Config({ ...setup, able: state.machine.able, random: new SeededRandom(seed) }, this.output);
     this.#clock = new AwakeClock(now, this.tickMs, 2 * setup.options.heartbeatMs);
-    this.#replica = new ReplicatedLog({ ...setup, config: this.config, output: this.output, clock: this.#clock });
-    this.#reception = new SnapshotReceiver(this.#replica);
-    this.#changes = new MembershipChanges(this.#replica);
-    this.#attendance = new JoinAndLeave(this.#replica);
-    this.#copies = new StateExports(this.#replica);
-    this.#localReads = new LocalReads(this.#replica);
-    this.#digests = new Digests(this.#replica);
-    this.#resultRecord = new ResultRecord(this.#replica);
+    const context = {
+      options: this.options,
+      config: this.config,
+      output: this.output,
+      scheduler: new Scheduler(setup, this.output),
+    };
+    this.#node = createComponents(context, setup, this.#clock);
+    this.#reception = new SnapshotReceiver(this.#node);
+    this.#changes = new MembershipChanges(this.#node);
+    this.#attendance = new JoinAndLeave(this.#node);
+    this.#copies = new StateExports(this.#node);
+    this.#localReads = new LocalReads(this.#node);
+    this.#digests = new Digests(this.#node);
+    this.#resultRecord = new ResultRecord(this.#node);
     const { view } = this.config;
     if (view !== undefined) this.#followFromDisk(view, durable);
     this.#tellPeers();
@@ -110,23 +114,23 @@ export class Core {
   }
 
   get log(): Log {
-    return this.#replica.log;
+    return this.#node.log;
   }
 
   get durability(): LogDurability {
-    return this.#replica.durability;
+    return this.#node.durability;
   }
 
   get state(): ReplicatedState {
-    return this.#replica.state;
+    return this.#node.state;
   }
 
   get commit(): number {
-    return this.#replica.commit;
+    return this.#node.log.commit;
   }
 
   get snapshot(): SnapshotInfo | undefined {
-    return this.#replica.snapshot;
+    return this.#node.snapshots.newest;
   }
 
   get view(): View | undefined {
@@ -139,7 +143,7 @@ export class Core {
   }
 
   get applied(): number {
-    return this.#replica.applied;
+    return this.#node.state.appliedSeqno;
   }
 
   get role(): NodeStatus["role"] {
@@ -150,12 +154,12 @@ export class Core {
 
   /** Whether this replica has diverged and is not repaired yet. */
   get differs(): boolean {
-    return this.#replica.results.differs;
+    return this.#node.results.differs;
   }
 
   /** The index of the newest served result that this node knows. */
   get servedThrough(): number | undefined {
-    return this.#replica.results.newest?.seqno;
+    return this.#node.results.newest?.seqno;
   }
 
   get isTaking(): boolean {
@@ -182,7 +186,14 @@ export class Core {
 
   status(): NodeStatus {
     const active = !this.differs && (this.#serving?.isTaking ?? this.#following?.isLevel ?? false);
-    const status = statusOf(this.#replica, this.#setup, this.role, active, this.durability.waitedMs(this.#now));
+    const status = statusOf(
+      this.#node,
+      this.#setup,
+      this.role,
+      active,
+      this.durability.waitedMs(this.#now),
+      this.#reception,
+    );
     if (this.#leadership === undefined || this.#serving === undefined) return status;
     return {
       ...status,
@@ -198,7 +209,7 @@ export class Core {
     const now = this.#clock.at(at);
     this.#now = now;
     // While the hands are asked for time, what comes meanwhile lets nothing long go on: it would be one long turn.
-    const mayGoOn = event.type === "continue" || !this.#replica.isGoingOn;
+    const mayGoOn = event.type === "continue" || !this.#node.scheduler.isContinuePending;
     try {
       this.#dispatch(event, now);
       if (this.#hasOnlyQueued(event)) return this.output.drain();
@@ -234,7 +245,7 @@ export class Core {
         return this.config.linkDown(event.id, event.refused, now);
       case "heardUp":
         this.config.suspicions.heardUp(event.peer);
-        this.#replica.meter.setPeerQuota(event.peer.id, event.maxStateBytes);
+        this.#node.meter.setPeerQuota(event.peer.id, event.maxStateBytes);
         return this.#learnUrl(event.peer);
       case "heardDown":
         this.config.heardDown(event.id);
@@ -260,11 +271,13 @@ export class Core {
       case "snapshotInstalled":
         return this.#onInstalled(event.snapshot, now);
       case "snapshotSaved":
+        return this.#node.snapshots.saved(event.snapshot, event.pauseMs);
       case "snapshotFailed":
+        return this.#node.snapshots.policy.failed(event.reason);
       case "measured":
-        return this.#replica.toldOfState(event);
+        return this.#node.snapshots.measured(event.work, event.ms);
       case "continue":
-        this.#replica.continued();
+        this.#node.scheduler.continued();
         this.#following?.continued();
         this.#serving?.continued(now);
         this.#localReads.continued(now);
@@ -462,7 +475,7 @@ export class Core {
 
   #noteServed(): void {
     const vid = this.activeVid;
-    if (vid !== undefined) this.#replica.results.serve(vid);
+    if (vid !== undefined) this.#node.results.serve(vid);
   }
 
   #recordResult(now: number, isStopping: boolean): void {
@@ -475,8 +488,8 @@ export class Core {
     const leadership = this.#leadership;
     const serving = this.#serving;
     leadership?.advanceCommit(now);
-    this.#replica.execute(mayGoOn, this.#executed);
-    this.#replica.stopIfBeyondRepair();
+    this.#node.applier.execute(mayGoOn, this.#executed);
+    this.#node.resultExchange.stopIfBeyondRepair();
     this.#following?.acknowledgeIfMoved();
     if (leadership === undefined || serving === undefined) return this.#tellFollowing();
     if (leadership.activate(now)) {
@@ -510,7 +523,7 @@ export class Core {
   /** A newer view is known and on its way to the disk: older ones are not acknowledged from now on. */
   #enterView(view: View, now: number): void {
     const { config } = this;
-    this.#replica.begin();
+    this.#node.applier.initializeState();
     const wasMember =
       this.#following?.view.members.some((member) => sameIdentity(member, config.self)) ??
       this.#leadership !== undefined;
@@ -518,7 +531,7 @@ export class Core {
     this.#noteServed();
     const hasServed = this.activeVid !== undefined;
     this.#serving?.end();
-    this.#replica.persistStamped();
+    this.#node.log.write();
     this.#leadership = undefined;
     this.#serving = undefined;
     this.#following = undefined;
@@ -526,17 +539,17 @@ export class Core {
     if (config.leads) {
       this.#impaired = false;
       this.#reception.giveUp();
-      this.#leadership = new Leadership(this.#replica, view, now);
-      this.#serving = new Serving(this.#replica, this.#leadership, this.#copies);
+      this.#leadership = new Leadership(this.#node, view, now);
+      this.#serving = new Serving(this.#node, this.#leadership, this.#copies);
       this.#leadership.begin(now);
     } else {
       this.#reception.follow(view, 0);
-      this.#following = new Following(this.#replica, view, this.#reception);
+      this.#following = new Following(this.#node, view, this.#reception);
       if (config.isMember()) this.#following.sendLocated();
       else this.#notMember(view, wasMember, now);
       // Nobody else may know this node's last results. A member has just sent them.
-      if (hasServed && !config.isMember() && this.#replica.hasSwitchedBy(this.commit))
-        this.#replica.sendResults(view.primary, view.vid);
+      if (hasServed && !config.isMember() && this.#node.resultExchange.isEnabledAt(this.commit))
+        this.#node.resultExchange.send(view.primary, view.vid);
     }
     this.#changes.onView(view);
     this.#tellPeers();
@@ -546,7 +559,7 @@ export class Core {
     this.output.happened({ event: "view", view });
     if (this.config.isPrimary()) return;
     this.#reception.follow(view, durable.level?.vid === view.vid ? durable.level.through.seqno : 0);
-    this.#following = new Following(this.#replica, view, this.#reception);
+    this.#following = new Following(this.#node, view, this.#reception);
   }
 
   #notMember(view: View, wasMember: boolean, now: number): void {
@@ -562,13 +575,13 @@ export class Core {
   /** Not while one is being received, nor while the log is kept for a learner. */
   #maybeSaveSnapshot(now: number): void {
     if (this.#reception.position !== undefined || this.#leadership?.keepsLog(now) === true) return;
-    this.#replica.maybeSaveSnapshot();
+    if (this.#node.results.maySave) this.#node.snapshots.saveIfDue();
   }
 
   #measureState(at: number): void {
-    const replica = this.#replica;
-    const enforced = this.#serving && replica.meter.quota(this.config.view);
-    if (replica.meter.advance(at, enforced, () => replica.newSlice())) replica.goOn();
+    const node = this.#node;
+    const enforced = this.#serving && node.meter.quota(this.config.view);
+    if (node.meter.advance(at, enforced, () => node.scheduler.newSlice())) node.scheduler.requestContinue();
   }
 
   #announce(): void {

@@ -8,7 +8,8 @@ import type { Gauge } from "../protocol/machine.ts";
 import { versionOf, versionsOf, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
-import type { ReplicatedLog } from "./log/replicated-log.ts";
+import type { SnapshotReceiver } from "./backup/snapshot-receiver.ts";
+import type { Components } from "./components.ts";
 import { divergedText } from "./results/texts.ts";
 
 /** To be said once the view is durable; the cluster's id was written before it. */
@@ -21,15 +22,16 @@ export function newsOf({ view, clusterId = "" }: Pick<Config, "view" | "clusterI
 }
 
 export function statusOf(
-  replica: ReplicatedLog,
+  node: Components,
   { runtime, durable }: { readonly runtime: string; readonly durable: DurableState },
   role: NodeStatus["role"],
   active: boolean,
   writingMs: number,
+  receiver: SnapshotReceiver,
 ): NodeStatus {
-  const { config, log, commit, state } = replica;
+  const { config, log, state } = node;
   const { view, self } = config;
-  const pending = withoutSystem(replica.able).filter(({ name }) => versionOf(state.versions, name) === 0);
+  const pending = withoutSystem(node.state.machine.able).filter(({ name }) => versionOf(state.versions, name) === 0);
   return {
     id: self.id,
     incarnation: self.incarnation,
@@ -44,24 +46,24 @@ export function statusOf(
     barred: view?.barred ?? [],
     invited: view?.invited ?? [],
     viewstamp: log.last,
-    commit,
+    commit: log.commit,
     applied: state.applied.seqno,
     hash: state.hash,
     sessions: state.sessions.size,
-    snapshotPauseMs: replica.snapshotPauseMs,
-    restorePauseMs: replica.restorePauseMs,
-    trouble: stateProblem(replica) || hangText(writingMs, replica.options.suspectMs) || lossOf(replica, durable),
+    snapshotPauseMs: node.snapshots.longestPauseMs.copy,
+    restorePauseMs: node.snapshots.longestPauseMs.restore,
+    trouble: stateProblem(node, receiver) || hangText(writingMs, node.options.suspectMs) || lossOf(node, durable),
     machines: withoutSystem(state.versions).map((running) => ({
       ...running,
-      able: versionsOf(replica.able, running.name),
+      able: versionsOf(node.state.machine.able, running.name),
     })),
     ...(pending.length > 0 && { pendingMachines: pending.map(({ name }) => name) }),
-    gauges: gaugesOf(replica),
-    ...(replica.results.divergence && { divergence: replica.results.divergence }),
+    gauges: gaugesOf(node),
+    ...(node.results.divergence && { divergence: node.results.divergence }),
   };
 }
 
-function gaugesOf({ state, options, meter, config, results }: ReplicatedLog): readonly Gauge[] {
+function gaugesOf({ state, options, meter, config, results }: Components): readonly Gauge[] {
   const { sessions, machine } = state;
   return [
     { name: "sessions", value: sessions.size, limit: options.maxSessions },
@@ -78,13 +80,13 @@ function gaugesOf({ state, options, meter, config, results }: ReplicatedLog): re
 /** A learner that has begun this many snapshot transfers without finishing one is reported. */
 const MANY_LOADS = 3;
 
-function stateProblem({ snapshots, whyUnrestored, loadsBegun, readiness, results }: ReplicatedLog): string {
-  if (snapshots.failure !== "")
-    return `it cannot take a snapshot, so its log keeps growing on disk and in memory: ${snapshots.failure}`;
-  if (whyUnrestored !== "") return `it cannot restore the snapshot that the primary sent: ${whyUnrestored}`;
+function stateProblem({ snapshots, readiness, results }: Components, receiver: SnapshotReceiver): string {
+  if (snapshots.policy.failure !== "")
+    return `it cannot take a snapshot, so its log keeps growing on disk and in memory: ${snapshots.policy.failure}`;
+  if (receiver.failure !== "") return `it cannot restore the snapshot that the primary sent: ${receiver.failure}`;
   if (results.divergence?.repaired === false) return divergedText(results.divergence);
-  if (loadsBegun >= MANY_LOADS)
-    return `it has started ${loadsBegun} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
+  if (receiver.transfersStarted >= MANY_LOADS)
+    return `it has started ${receiver.transfersStarted} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
   return readiness.hasFailed
     ? "it cannot upgrade its machines because migrate fails; its log output has the error"
     : "";
@@ -95,7 +97,7 @@ function hangText(writingMs: number, suspectMs: number): string {
 }
 
 /** While it holds nothing. A view it may know, and then lose all who have a copy. */
-function lossOf({ config, log }: ReplicatedLog, { setAside }: DurableState): string {
+function lossOf({ config, log }: Components, { setAside }: DurableState): string {
   if (setAside === undefined || config.isMember() || log.last.seqno > 0) return "";
   const missing = config.view === undefined ? "no node it reaches has a copy" : "it has not caught up since";
   return `its data was quarantined, and ${missing}: ${setAside.reason}`;

@@ -11,18 +11,23 @@ import type {
   Invoke,
   Level,
   Located,
+  PeerMessage,
   Ready,
   Results,
   SnapshotChunk,
   SnapshotOffer,
 } from "../../protocol/messages.ts";
 import { primaryOf, type View, type Viewstamp } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
+
+type Dependencies = Uses<
+  "log" | "durability" | "state" | "time" | "readiness" | "machinesRecord" | "results" | "resultExchange"
+>;
 
 export class Following {
   readonly view: View;
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   readonly #reception: SnapshotReceiver;
   /** The last place compared equal with this primary's log. */
   #matched = 0;
@@ -41,8 +46,8 @@ export class Following {
   /** Known once the primary has sent `results`. */
   #primaryRuntime: string | undefined;
 
-  constructor(replica: ReplicatedLog, view: View, reception: SnapshotReceiver) {
-    this.#replica = replica;
+  constructor(node: Dependencies, view: View, reception: SnapshotReceiver) {
+    this.#node = node;
     this.view = view;
     this.#reception = reception;
   }
@@ -59,7 +64,7 @@ export class Following {
 
   /** Tells the primary where this log is: asked, or unasked when the view begins. */
   sendLocated(): void {
-    const { log, readiness } = this.#replica;
+    const { log, readiness } = this.#node;
     this.#isUnwilling = readiness.isUnwilling;
     const located: Located = {
       type: "located",
@@ -67,7 +72,7 @@ export class Following {
       base: log.base,
       runs: log.runs,
       snapshot: this.#reception.position,
-      able: this.#replica.readiness.willing,
+      able: this.#node.readiness.willing,
     };
     // The primary needs this to activate the view.
     this.#sendResults();
@@ -76,18 +81,18 @@ export class Following {
 
   onResults({ served, runtime }: Results): void {
     this.#primaryRuntime = runtime;
-    this.#replica.heardResults();
-    if (served !== undefined) this.#replica.results.learn(served, false);
+    this.#node.resultExchange.received();
+    if (served !== undefined) this.#node.results.learn(served, false);
   }
 
   onInvoke(message: Invoke): void {
     if ((message.entries.at(-1)?.vid ?? 0) > this.view.vid || !this.#reception.yieldToLog()) return;
     this.#learnStart(message.start);
-    const { log, durability, options } = this.#replica;
+    const { log, durability, options } = this.#node;
     // A learner whose disk hangs would take in the log of a view that goes on without it: it is sent again later.
     if (durability.pendingBytes > 2 * options.maxPendingBytes) return;
     if (message.previous.seqno >= log.base.seqno && !log.contains(message.previous)) {
-      this.#replica.output.path("previousMissing");
+      this.#node.output.path("previousMissing");
       // Whatever else is on its way misses it too: one answer is enough, the primary asks again if that is lost.
       if (!this.#isLost) this.sendLocated();
       this.#isLost = true;
@@ -103,11 +108,11 @@ export class Following {
   }
 
   onHeartbeat(message: Heartbeat, now: number): void {
-    const { results, applied } = this.#replica;
+    const { results, state } = this.#node;
     this.#learnStart(message.start);
     if (message.active) {
       this.#activeKnown = true;
-      this.#replica.time.heard(message.vid, message.time);
+      this.#node.time.heard(message.vid, message.time);
       results.learn(
         { vid: message.vid, seqno: message.applied, hash: message.hash, runtime: this.#primaryRuntime ?? "" },
         true,
@@ -115,7 +120,7 @@ export class Following {
     }
     this.#follow(message.commit);
     this.#toPrimary({ type: "alive", vid: this.view.vid });
-    if (results.differs) this.#sendResults(this.#reception.isRepairDue(now) ? applied : undefined);
+    if (results.differs) this.#sendResults(this.#reception.isRepairDue(now) ? state.appliedSeqno : undefined);
     else if (!message.active) this.#sendResults();
   }
 
@@ -127,21 +132,21 @@ export class Following {
 
   /** The member's promise: durable before it is said. */
   onReady({ versions }: Ready): void {
-    const { config } = this.#replica;
+    const { config } = this.#node;
     if (!config.isMember()) return;
-    if (!this.#replica.canPromise(versions)) {
-      if (this.#replica.readiness.hasFailed && !this.#isUnwilling) this.sendLocated();
+    if (!this.#node.readiness.canPromise(versions, this.#node.log.commit)) {
+      if (this.#node.readiness.hasFailed && !this.#isUnwilling) this.sendLocated();
       return;
     }
-    const after = Math.max(this.#replica.machinesRecord.promise(versions), config.viewWrite);
-    this.#replica.output.send(this.view.primary, { type: "readied", vid: this.view.vid, versions }, after);
+    const after = Math.max(this.#node.machinesRecord.promise(versions), config.viewWrite);
+    this.#node.output.send(this.view.primary, { type: "readied", vid: this.view.vid, versions }, after);
   }
 
   onOffer(message: SnapshotOffer, now: number): void {
-    const { log, config, output, commit, results, applied } = this.#replica;
+    const { log, config, output, results, state } = this.#node;
     if (results.differs && this.#activeKnown && log.contains(message.at)) {
-      if (message.at.seqno >= applied) this.#reception.onOffer(message, now);
-    } else if (message.at.seqno <= commit || log.contains(message.at)) {
+      if (message.at.seqno >= state.appliedSeqno) this.#reception.onOffer(message, now);
+    } else if (message.at.seqno <= log.commit || log.contains(message.at)) {
       this.sendLocated();
     } else if (config.isMember()) {
       // A member holds everything committed; this one was offered what it must already have.
@@ -169,17 +174,17 @@ export class Following {
 
   tick(now: number): void {
     this.#reception.tick(now);
-    if (this.#isUnwilling && !this.#replica.readiness.isUnwilling) this.sendLocated();
+    if (this.#isUnwilling && !this.#node.readiness.isUnwilling) this.sendLocated();
   }
 
   /** After each event: a completed write may have made more of the log durable. */
   acknowledgeIfMoved(): void {
-    if (Math.min(this.#matched, this.#replica.durability.seqno) > this.#acked) this.acknowledge();
+    if (Math.min(this.#matched, this.#node.durability.seqno) > this.#acked) this.acknowledge();
   }
 
   /** Whether `acknowledge` may have something to say. */
   get awaitsTurn(): boolean {
-    return this.#ackDue || Math.min(this.#matched, this.#replica.durability.seqno) > this.#acked;
+    return this.#ackDue || Math.min(this.#matched, this.#node.durability.seqno) > this.#acked;
   }
 
   /**
@@ -187,7 +192,7 @@ export class Following {
    * answer that was lost. What is on its way to the disk is acknowledged when it is there.
    */
   acknowledge(): void {
-    const { durability, config } = this.#replica;
+    const { durability, config } = this.#node;
     const seqno = Math.min(this.#matched, durability.seqno);
     const isAnswerDue = this.#ackDue && this.#matched <= durability.seqno;
     if (seqno <= this.#acked && !isAnswerDue) return;
@@ -197,7 +202,7 @@ export class Following {
     this.#ackDue = false;
     this.#acked = seqno;
     this.#toPrimary({ type: "invoked", vid: this.view.vid, seqno });
-    if (this.#deferredCommit > this.#replica.commit) this.#replica.goOn("afterSending");
+    if (this.#deferredCommit > this.#node.log.commit) this.#node.scheduler.requestContinue("afterSending");
   }
 
   continued(): void {
@@ -206,18 +211,18 @@ export class Following {
 
   #learnStart(start: number): void {
     this.#start = start;
-    const { log } = this.#replica;
+    const { log } = this.#node;
     if (log.end <= start || start < log.base.seqno) return;
     // Views never fall along a log: if the first place beyond the start is of this view, all beyond it are.
     const vid = log.vidAt(start + 1);
     if (vid !== undefined && vid < this.view.vid) {
-      this.#replica.output.path("staleTailDropped");
-      this.#replica.truncate(start);
+      this.#node.output.path("staleTailDropped");
+      this.#truncate(start);
     }
   }
 
   #appendMissing(message: Invoke): void {
-    const { log, output } = this.#replica;
+    const { log, output } = this.#node;
     const missing = message.entries.findIndex(
       (entry) => entry.seqno > log.base.seqno && log.vidAt(entry.seqno) !== entry.vid,
     );
@@ -227,9 +232,10 @@ export class Following {
     const first = entries[0]?.seqno ?? 0;
     if (first <= log.end) {
       output.path("conflictDropped");
-      this.#replica.truncate(first - 1);
+      this.#truncate(first - 1);
     }
-    this.#replica.append(entries);
+    log.append(entries);
+    log.write();
   }
 
   /**
@@ -237,9 +243,9 @@ export class Following {
    * view began with does not count: it has to be executed anyway, and waiting for that would only cost its membership.
    */
   #isOverrun(): boolean {
-    const { commit, applied, options, results } = this.#replica;
+    const { log, state, options, results } = this.#node;
     if (results.differs) return false;
-    return commit - Math.max(applied, this.#start ?? 0) > options.maxPendingEntries;
+    return log.commit - Math.max(state.appliedSeqno, this.#start ?? 0) > options.maxPendingEntries;
   }
 
   /**
@@ -247,21 +253,26 @@ export class Following {
    * knows what programs can do and sends none such; this is the second lock on that door.
    */
   #refuseUnknownVersions(entries: readonly Entry[]): void {
-    const { able } = this.#replica;
+    const { state } = this.#node;
     for (const { kind, body } of entries) {
       if (kind !== "upgrade") continue;
       const { to } = decodeUpgrade(body);
-      if (!canRun(able, to)) throw cannotRun(able, to, "the cluster's log upgrades to");
+      if (!canRun(state.machine.able, to)) throw cannotRun(state.machine.able, to, "the cluster's log upgrades to");
     }
   }
 
+  #truncate(seqno: number): void {
+    this.#node.log.truncate(seqno);
+    this.#node.readiness.truncated(seqno);
+  }
+
   #follow(commit: number): void {
-    this.#replica.commitThrough(Math.min(commit, this.#matched));
+    this.#node.log.commitThrough(Math.min(commit, this.#matched));
   }
 
   #answerLevel(): void {
     const through = this.#levelAsked;
-    const { log, output, config } = this.#replica;
+    const { log, output, config } = this.#node;
     if (through === undefined || config.isMember() || this.#matched < through.seqno || !log.contains(through)) return;
     this.#levelAsked = undefined;
     this.#reception.bindTo(through.seqno);
@@ -271,12 +282,12 @@ export class Following {
 
   #sendResults(needs?: number): void {
     // A switch that is not committed may be missing from this primary's log, and the primary may be of an older release.
-    if (this.#primaryRuntime === undefined && !this.#replica.hasSwitchedBy(this.#replica.commit)) return;
-    this.#replica.sendResults(this.view.primary, this.view.vid, needs);
+    if (this.#primaryRuntime === undefined && !this.#node.resultExchange.isEnabledAt(this.#node.log.commit)) return;
+    this.#node.resultExchange.send(this.view.primary, this.view.vid, needs);
   }
 
-  #toPrimary(message: Parameters<ReplicatedLog["output"]["send"]>[1]): void {
-    const { output, config } = this.#replica;
+  #toPrimary(message: PeerMessage): void {
+    const { output, config } = this.#node;
     output.send(this.view.primary, message, config.viewWrite);
   }
 }

@@ -10,7 +10,9 @@ import type { SnapshotChunk, SnapshotOffer } from "../../protocol/messages.ts";
 import type { SnapshotInfo } from "../../protocol/storage.ts";
 import { type NodeId, sameViewstamp, type View, type Viewstamp } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
+
+type Dependencies = Uses<"log" | "state" | "applier" | "snapshots" | "results">;
 
 /** In `suspectMs`: it is asked again after this at the latest. */
 const LONGEST_PATIENCE = 8;
@@ -43,7 +45,11 @@ interface Receiving {
 }
 
 export class SnapshotReceiver {
-  readonly #replica: ReplicatedLog;
+  /** Why the last snapshot could not be restored. Empty once one is installed or none is needed. */
+  failure = "";
+  /** The transfers that were started since this node last caught up. */
+  transfersStarted = 0;
+  readonly #node: Dependencies;
   #vid = 0;
   #primary: NodeId = "";
   /** The learner has promised to hold the log through this place. */
@@ -57,8 +63,8 @@ export class SnapshotReceiver {
   #repairs = 0;
   #nextRepairAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: ReplicatedLog) {
-    this.#replica = replica;
+  constructor(node: Dependencies) {
+    this.#node = node;
   }
 
   /** A newer view: its primary may go on with the same snapshot. `boundTo` is this view's promise, if any. */
@@ -68,7 +74,7 @@ export class SnapshotReceiver {
     this.#vid = view.vid;
     this.#primary = view.primary;
     this.#boundTo = boundTo;
-    if (this.#receiving !== undefined) this.#receiving.patienceMs = this.#replica.options.suspectMs;
+    if (this.#receiving !== undefined) this.#receiving.patienceMs = this.#node.options.suspectMs;
   }
 
   /** Where to resume, for the primary. */
@@ -97,13 +103,15 @@ export class SnapshotReceiver {
     const { info: begun } = this.#receiving ?? {};
     // In another number of chunks it is cut otherwise: no part of the one fits into the other.
     if (begun === undefined || !sameViewstamp(begun.at, at) || begun.chunks !== chunks) {
-      const restoration = this.#replica.state.restore(at);
-      const { suspectMs: patienceMs } = this.#replica.options;
+      const restoration = this.#node.state.restore(at);
+      const { suspectMs: patienceMs } = this.#node.options;
       const info = { at, chunks };
       const progress = { waiting: [], next: 0, stored: 0, heardAt: now, patienceMs, installing: false };
-      this.#receiving = { info, restoration, isRepair: this.#replica.log.contains(at), ...progress };
-      this.#replica.beginReception(at);
-      this.#replica.loadsBegun++;
+      this.#receiving = { info, restoration, isRepair: this.#node.log.contains(at), ...progress };
+      // The storage abandons any snapshot that this node is saving.
+      this.#node.snapshots.policy.abandoned();
+      this.#node.output.push({ type: "receiveSnapshot", at });
+      this.transfersStarted++;
     }
     if (this.#receiving !== undefined) this.#want(this.#receiving);
   }
@@ -114,7 +122,7 @@ export class SnapshotReceiver {
     receiving.heardAt = now;
     if (index !== nextToCome(receiving) || index >= receiving.info.chunks) return;
     receiving.waiting.push(bytes);
-    this.#replica.goOn();
+    this.#node.scheduler.requestContinue();
   }
 
   /** Restores one of the chunks that have come. */
@@ -122,7 +130,7 @@ export class SnapshotReceiver {
     const receiving = this.#receiving;
     const bytes = receiving?.waiting.shift();
     if (receiving === undefined || bytes === undefined) return;
-    const { output } = this.#replica;
+    const { output } = this.#node;
     try {
       receiving.restoration.chunk(bytes);
       // Before it is durable: what is no state must not take the place of one.
@@ -134,13 +142,13 @@ export class SnapshotReceiver {
       // The first time it may be that parts of two snapshots have met: the next one is whole.
       if (this.#failures === 0) this.#failures = 1;
       else this.#postpone(now);
-      this.#replica.whyUnrestored = error instanceof Error ? error.message : String(error);
+      this.failure = error instanceof Error ? error.message : String(error);
       return;
     }
     output.push({ type: "measure", work: "restore" });
     output.push({ type: "storeChunk", at: receiving.info.at, index: receiving.next, bytes });
     receiving.next++;
-    if (receiving.waiting.length > 0) this.#replica.goOn();
+    if (receiving.waiting.length > 0) this.#node.scheduler.requestContinue();
   }
 
   onStored(at: Viewstamp, index: number, now: number): void {
@@ -153,7 +161,7 @@ export class SnapshotReceiver {
       this.#want(receiving);
     } else if (!receiving.installing) {
       receiving.installing = true;
-      this.#replica.output.push({ type: "installSnapshot", at });
+      this.#node.output.push({ type: "installSnapshot", at });
     }
   }
 
@@ -162,13 +170,13 @@ export class SnapshotReceiver {
     const receiving = this.#receiving;
     if (receiving === undefined || !sameViewstamp(receiving.info.at, at)) return;
     this.#receiving = undefined;
-    this.#replica.whyUnrestored = reason;
+    this.failure = reason;
     this.#postpone(now);
   }
 
   #postpone(now: number): void {
     this.#notBefore =
-      now + backoffMs(FIRST_WAIT * this.#replica.options.suspectMs, this.#failures, { maxDoublings: MAX_DOUBLINGS });
+      now + backoffMs(FIRST_WAIT * this.#node.options.suspectMs, this.#failures, { maxDoublings: MAX_DOUBLINGS });
     this.#failures++;
   }
 
@@ -177,20 +185,20 @@ export class SnapshotReceiver {
     if (this.#receiving?.isRepair === true) return true;
     if (this.#receiving?.installing === true) return false;
     if (this.#receiving !== undefined) {
-      this.#replica.output.path("receptionGivenUp");
+      this.#node.output.path("receptionGivenUp");
       this.#drop();
     }
     // A replica that has diverged still needs a snapshot, so the reason why it has none stays.
-    if (this.#replica.results.differs) return true;
-    this.#replica.whyUnrestored = "";
-    this.#replica.loadsBegun = 0;
+    if (this.#node.results.differs) return true;
+    this.failure = "";
+    this.transfersStarted = 0;
     return true;
   }
 
   /** What has come of it may be as large as the state: it must not stay on the disk. */
   #drop(): void {
     this.#receiving = undefined;
-    this.#replica.output.push({ type: "dropReception" });
+    this.#node.output.push({ type: "dropReception" });
   }
 
   /** The snapshot is durable and replaces the state. Returns `undefined` if it was not the one being received. */
@@ -201,17 +209,17 @@ export class SnapshotReceiver {
     this.#receiving = undefined;
     this.#failures = 0;
     receiving.restoration.finish();
-    this.#replica.whyUnrestored = "";
-    this.#replica.loadsBegun = 0;
-    this.#replica.output.push({ type: "measure", work: "restore" });
-    this.#replica.output.path("snapshotInstalled");
-    this.#replica.installed(receiving.info);
+    this.failure = "";
+    this.transfersStarted = 0;
+    this.#node.output.push({ type: "measure", work: "restore" });
+    this.#node.output.path("snapshotInstalled");
+    this.#node.applier.installed(receiving.info);
     return receiving;
   }
 
   /** Each repair costs the primary a snapshot, and the cause of the divergence may still be there. */
   #paceRepairs(now: number): void {
-    const { suspectMs } = this.#replica.options;
+    const { suspectMs } = this.#node.options;
     if (now - this.#nextRepairAt > REPAIRS_FORGIVEN_AFTER * suspectMs) this.#repairs = 0;
     this.#nextRepairAt = now + backoffMs(suspectMs, this.#repairs++, { maxDoublings: MAX_REPAIR_DOUBLINGS });
   }
@@ -223,14 +231,14 @@ export class SnapshotReceiver {
     if (receiving.stored < nextToCome(receiving) || receiving.installing) return;
     receiving.heardAt = now;
     receiving.patienceMs = backoffMs(receiving.patienceMs, 1, {
-      maxMs: LONGEST_PATIENCE * this.#replica.options.suspectMs,
+      maxMs: LONGEST_PATIENCE * this.#node.options.suspectMs,
     });
     this.#want(receiving);
   }
 
   /** From what is stored, not from what has come: else a slow disk would leave the whole snapshot waiting in memory. */
   #want(receiving: Receiving): void {
-    const { output, config } = this.#replica;
+    const { output, config } = this.#node;
     const { at } = receiving.info;
     const want = { type: "snapshotWant", vid: this.#vid, at, next: receiving.stored } as const;
     output.send(this.#primary, want, config.viewWrite);

@@ -5,7 +5,7 @@
 import type { MembershipChange } from "../../config/next-view.ts";
 import type { ClientMessage } from "../../protocol/client-messages.ts";
 import { findById, type NodeId, type View } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Context } from "../context.ts";
 
 type Change = Extract<ClientMessage, { type: "change" }>;
 
@@ -25,15 +25,15 @@ interface Pending {
 }
 
 export class MembershipChanges {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Context;
   #pending: Pending | undefined;
 
-  constructor(replica: ReplicatedLog) {
-    this.#replica = replica;
+  constructor(node: Context) {
+    this.#node = node;
   }
 
   onChange(client: number, message: Change, now: number): void {
-    const { config, output, options } = this.#replica;
+    const { config, output, options } = this.#node;
     const view = config.view as View;
     const change = changeOf(message);
     // Until that is known, neither is whether this one is done already.
@@ -57,10 +57,10 @@ export class MembershipChanges {
     if (pending === undefined) return;
     this.#pending = undefined;
     if (isDone(view, pending.change)) {
-      this.#replica.output.answer(
+      this.#node.output.answer(
         pending.client,
         { type: "changed", xid: pending.xid, vid: view.vid },
-        this.#replica.config.viewWrite,
+        this.#node.config.viewWrite,
       );
     } else {
       this.#decline(pending.client, pending.xid, "BUSY", "another view was decided first", false);
@@ -69,9 +69,9 @@ export class MembershipChanges {
 
   tick(now: number): void {
     const pending = this.#pending;
-    if (pending === undefined || now - pending.since < 4 * this.#replica.options.suspectMs) return;
+    if (pending === undefined || now - pending.since < 4 * this.#node.options.suspectMs) return;
     this.#pending = undefined;
-    this.#replica.config.cancelChange(now);
+    this.#node.config.cancelChange(now);
     this.#decline(pending.client, pending.xid, "BUSY", "no view with this change was decided in time", true);
   }
 
@@ -81,7 +81,7 @@ export class MembershipChanges {
 
   /** Why there may be a newer view, or soon, with or without the change that is asked for. */
   #doubt(now: number): string | undefined {
-    const { config } = this.#replica;
+    const { config } = this.#node;
     if (this.#pending !== undefined) return "another membership change is in progress";
     if (config.acceptor.accepted !== undefined) {
       // Whoever has proposed it may have given up.
@@ -93,7 +93,7 @@ export class MembershipChanges {
 
   /** The view without the node could be decided with its vote, and be the last one: without it nobody could let it back. */
   #faultOfRest({ acceptors }: View, { action, id }: MembershipChange, now: number): string | undefined {
-    const { suspicions } = this.#replica.config;
+    const { suspicions } = this.#node.config;
     const rest = acceptors.filter((acceptor) => acceptor.id !== id);
     if (action !== "remove" || suspicions.hearsMajorityOf(rest, now)) return undefined;
     const silent = rest.filter((acceptor) => !suspicions.hears(acceptor, now)).map((acceptor) => acceptor.id);
@@ -101,7 +101,7 @@ export class MembershipChanges {
   }
 
   #decline(client: number, xid: number, code: "BUSY" | "INVALID", text: string, outcomeUnknown: boolean): undefined {
-    this.#replica.output.answer(client, { type: "declined", xid, code, outcomeUnknown, text });
+    this.#node.output.answer(client, { type: "declined", xid, code, outcomeUnknown, text });
   }
 }
 

@@ -8,10 +8,12 @@ import { cannotRun, canRun, versionsText, withoutSystem } from "../../protocol/m
 import type { JoinRefused } from "../../protocol/messages.ts";
 import type { Identity } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
+
+type Dependencies = Uses<"durability" | "state" | "readiness">;
 
 export class JoinAndLeave {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   #joinAt = 0;
   #joinsInVain = 0;
   #stoppingSince: number | undefined;
@@ -19,8 +21,8 @@ export class JoinAndLeave {
   /** Why an operator must act, as it was said last. */
   #saidWhy: JoinRefused["reason"] | undefined;
 
-  constructor(replica: ReplicatedLog) {
-    this.#replica = replica;
+  constructor(node: Dependencies) {
+    this.#node = node;
   }
 
   get isStopping(): boolean {
@@ -34,22 +36,22 @@ export class JoinAndLeave {
 
   /** An operator must act first: ask rarely. */
   joinRefused(by: Identity, { reason, running }: JoinRefused, now: number): void {
-    const { config, output, able, options, readiness } = this.#replica;
+    const { config, output, state, options, readiness } = this.#node;
     // While it tries whether its state can become the newer one, it says that it cannot run that. By now it may have found out.
-    const isTrying = reason === "version" && canRun(able, running) && !readiness.hasFailed;
+    const isTrying = reason === "version" && canRun(state.machine.able, running) && !readiness.hasFailed;
     this.#joinAt = now + (isTrying ? 1 : 10) * options.suspectMs;
     if (config.isMember() || isTrying) return;
     if (reason !== "version") return this.#sayWhy(by, reason);
     const refused = `refused by node "${by.id}": the cluster runs`;
     // Its program is new enough, but cannot make the state that the cluster has of the one that is here.
-    const text = canRun(able, running)
+    const text = canRun(state.machine.able, running)
       ? `${refused} ${versionsText(running)}, to which this node's old state cannot be migrated: start it with an empty directory`
-      : cannotRun(able, running, refused).message;
+      : cannotRun(state.machine.able, running, refused).message;
     output.happened({ event: "tooOld", running: withoutSystem(running), text });
   }
 
   #sayWhy(by: Identity, reason: "barred" | "unknown"): void {
-    const { config, output } = this.#replica;
+    const { config, output } = this.#node;
     if (this.#saidWhy === reason) return;
     this.#saidWhy = reason;
     const { id, url } = config.self;
@@ -72,7 +74,7 @@ export class JoinAndLeave {
 
   /** A node that is no member asks the primary to be caught up and admitted, again and again. */
   #maybeJoin(now: number): void {
-    const { config, output, options } = this.#replica;
+    const { config, output, options } = this.#node;
     const { view } = config;
     if (view === undefined || config.isMember() || this.#stoppingSince !== undefined || now < this.#joinAt) return;
     if (!config.liveness.isLinked(view.primary)) return;
@@ -84,7 +86,7 @@ export class JoinAndLeave {
 
   /** The primary hands over, a backup asks to be left out, anyone else just stops. */
   #tryToLeave(now: number): void {
-    const { config, output, options, durability } = this.#replica;
+    const { config, output, options, durability } = this.#node;
     const since = this.#stoppingSince;
     if (since === undefined) return;
     const hasLeft = !config.isMember() && durability.write >= config.viewWrite;

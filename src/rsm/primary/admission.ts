@@ -5,8 +5,10 @@
  */
 import type { Leveled } from "../../protocol/messages.ts";
 import { type Identity, sameIdentity, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import type { Progress } from "./progress.ts";
+
+type Dependencies = Uses<"log" | "admissionBackoff">;
 
 /**
  * While a learner is admitted every request waits for what is still on its way to it, the more so if its process has only begun.
@@ -22,23 +24,23 @@ interface Attempt {
 }
 
 export class Admission {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   readonly #vid: number;
   #attempt: Attempt | undefined;
 
-  constructor(replica: ReplicatedLog, vid: number) {
-    this.#replica = replica;
+  constructor(node: Dependencies, vid: number) {
+    this.#node = node;
     this.#vid = vid;
   }
 
   /** While a learner is being admitted nothing is stamped; once the accept has left, not before the next view. */
   get stopsStamping(): boolean {
-    return this.#attempt !== undefined || this.#replica.config.admitLeft;
+    return this.#attempt !== undefined || this.#node.config.admitLeft;
   }
 
   /** Whether this learner may be tried now: nearly level, at a good moment, and not just tried; `isNeeded` as in `AdmissionPace`. */
   isReady(learner: Progress, now: number, isNeeded: boolean): boolean {
-    const { log, config, options, admissionPace } = this.#replica;
+    const { log, config, options, admissionBackoff } = this.#node;
     return (
       this.#attempt === undefined &&
       learner.located &&
@@ -46,21 +48,21 @@ export class Admission {
       (learner.inFlightBytes <= options.maxInvokeBytes || learner.drainMs <= options.suspectMs / 2) &&
       learner.isMoving(now, options.heartbeatMs) &&
       (isNeeded || this.#isGoodMoment(learner, now)) &&
-      admissionPace.mayBegin(learner.who, now, isNeeded) &&
+      admissionBackoff.mayBegin(learner.who, now, isNeeded) &&
       config.addresses.mayJoin(learner.who.id) === "yes" &&
       config.liveness.isLinked(learner.who.id)
     );
   }
 
   #isGoodMoment(learner: Progress, now: number): boolean {
-    const waitMs = Math.min(WORTH_WAITING * learner.lagMs(now), this.#replica.options.suspectMs);
+    const waitMs = Math.min(WORTH_WAITING * learner.lagMs(now), this.#node.options.suspectMs);
     return now - (learner.followsSince ?? now) >= waitMs;
   }
 
   start(learner: Progress, now: number): void {
-    const attempt = { learner, through: this.#replica.log.last, startedAt: now, askedAt: now };
+    const attempt = { learner, through: this.#node.log.last, startedAt: now, askedAt: now };
     this.#attempt = attempt;
-    this.#replica.admissionPace.begun(learner.who, now);
+    this.#node.admissionBackoff.begun(learner.who, now);
     this.#ask(attempt);
   }
 
@@ -68,18 +70,18 @@ export class Admission {
     const attempt = this.#attempt;
     if (attempt === undefined || !sameIdentity(from, attempt.learner.who)) return;
     if (message.vid !== this.#vid || !sameViewstamp(message.through, attempt.through)) return;
-    this.#replica.config.admit({ ...attempt.learner.who, url: attempt.learner.url }, now);
+    this.#node.config.admit({ ...attempt.learner.who, url: attempt.learner.url }, now);
   }
 
   tick(now: number): void {
     const attempt = this.#attempt;
     if (attempt === undefined) return;
     const { who } = attempt.learner;
-    const { admissionPace, config, options } = this.#replica;
-    if (now - attempt.startedAt > admissionPace.patienceMs(who) && config.cancelAdmit(now)) {
-      admissionPace.givenUp(who, now);
+    const { admissionBackoff, config, options } = this.#node;
+    if (now - attempt.startedAt > admissionBackoff.patienceMs(who) && config.cancelAdmit(now)) {
+      admissionBackoff.givenUp(who, now);
       this.#attempt = undefined;
-      this.#replica.output.path("admitGivenUp");
+      this.#node.output.path("admitGivenUp");
     } else if (now - attempt.askedAt >= options.heartbeatMs) {
       attempt.askedAt = now;
       this.#ask(attempt);
@@ -87,7 +89,7 @@ export class Admission {
   }
 
   #ask({ learner, through }: Attempt): void {
-    const { output, config } = this.#replica;
+    const { output, config } = this.#node;
     output.send(learner.who.id, { type: "level", vid: this.#vid, through }, config.viewWrite);
   }
 }

@@ -25,7 +25,7 @@ import {
   sameViewstamp,
   type View,
 } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Components } from "../components.ts";
 import { noLeaderText } from "../results/texts.ts";
 import { Upgrade } from "../upgrade/upgrade.ts";
 import { Admission } from "./admission.ts";
@@ -64,7 +64,7 @@ export class Leadership {
   readonly start: number;
   readonly admission: Admission;
   readonly upgrade: Upgrade;
-  readonly #replica: ReplicatedLog;
+  readonly #node: Components;
   readonly #progress: Map<NodeId, Progress> = new Map();
   readonly #repairs: Repairs;
   readonly #pausedBackups: PausedBackups;
@@ -78,19 +78,19 @@ export class Leadership {
   #waitingSince: number | undefined;
   readonly #acceptorBeatAt: Map<NodeId, number> = new Map();
 
-  constructor(replica: ReplicatedLog, view: View, now: number) {
-    this.#replica = replica;
+  constructor(node: Components, view: View, now: number) {
+    this.#node = node;
     this.view = view;
-    this.start = replica.log.end;
+    this.start = node.log.end;
     this.#waitingSince = now;
-    this.#repairs = new Repairs(replica, view);
-    this.#pausedBackups = new PausedBackups(replica, view, this.#progress);
-    this.admission = new Admission(replica, view.vid);
-    this.upgrade = new Upgrade(replica, view.vid, this.#progress);
+    this.#repairs = new Repairs(node, view);
+    this.#pausedBackups = new PausedBackups(node, view, this.#progress);
+    this.admission = new Admission(node, view.vid);
+    this.upgrade = new Upgrade(node, view.vid, this.#progress);
     for (const member of view.members) {
-      if (sameIdentity(member, replica.config.self)) continue;
+      if (sameIdentity(member, node.config.self)) continue;
       const progress = new Progress(member, false);
-      if (!replica.config.liveness.isLinked(member.id)) progress.unlinkedSince = now;
+      if (!node.config.liveness.isLinked(member.id)) progress.unlinkedSince = now;
       this.#progress.set(member.id, progress);
     }
   }
@@ -106,7 +106,7 @@ export class Leadership {
 
   /** Nothing could be committed for `suspectMs`, though something waits. */
   isStalled(now: number): boolean {
-    return this.#waitingSince !== undefined && now - this.#waitingSince > this.#replica.options.suspectMs;
+    return this.#waitingSince !== undefined && now - this.#waitingSince > this.#node.options.suspectMs;
   }
 
   /**
@@ -115,8 +115,8 @@ export class Leadership {
    * be level, and the log grow without end.
    */
   keepsLog(now: number): boolean {
-    const { log, options, snapshots } = this.#replica;
-    const { grown, grownWhileSaved } = snapshots;
+    const { log, options, snapshots } = this.#node;
+    const { grown, grownWhileSaved } = snapshots.policy;
     const { suspectMs, snapshotEveryBytes } = options;
     for (const progress of this.#repairs.withTransfers(this.#progress.values())) {
       if (!progress.isLearner || !progress.isBehind(log.end)) continue;
@@ -124,23 +124,23 @@ export class Leadership {
       if (now - progress.gotOnAt > keptFor * suspectMs) continue;
       const load = progress.loadedBytes + grownWhileSaved;
       if (grown - grownWhileSaved > KEPT_SNAPSHOTS * snapshotEveryBytes + KEPT_LOADS * load) continue;
-      snapshots.keptUntil = now + suspectMs;
+      snapshots.policy.keptUntil = now + suspectMs;
       return true;
     }
     // A new view of the same primary has still to be found by the learners of the one before.
-    return now < snapshots.keptUntil;
+    return now < snapshots.policy.keptUntil;
   }
 
   /** Whether its connection broke with a part of the newest snapshot there. */
   #hasPart({ transfer }: Progress): boolean {
-    const { snapshot } = this.#replica;
+    const snapshot = this.#node.snapshots.newest;
     const isThere = snapshot !== undefined && transfer !== undefined && sameViewstamp(transfer.at, snapshot.at);
     return isThere && transfer.broken && transfer.furthest > 0;
   }
 
   /** How many log entries each backup and learner has not yet acknowledged. */
   get lag(): NonNullable<NodeStatus["lag"]> {
-    const { end } = this.#replica.log;
+    const { end } = this.#node.log;
     return [...this.#progress].map(([id, { acked }]) => ({ id, entries: end - Math.max(acked, 0) }));
   }
 
@@ -171,7 +171,7 @@ export class Leadership {
   }
 
   onJoin(from: Identity, message: Join, now: number): void {
-    const { config, output } = this.#replica;
+    const { config, output } = this.#node;
     const answer = config.addresses.mayJoin(from.id);
     if (answer !== "yes") {
       const refusal = { type: "joinRefused", vid: this.view.vid, reason: answer, running: [] } as const;
@@ -192,7 +192,7 @@ export class Leadership {
   }
 
   onLeaving({ id }: Identity): void {
-    this.#replica.config.suspicions.markUnfit(id, "leaving", "it is shutting down");
+    this.#node.config.suspicions.markUnfit(id, "leaving", "it is shutting down");
   }
 
   onLocated(from: Identity, message: Located, now: number): void {
@@ -201,7 +201,7 @@ export class Leadership {
     // Of this the last word counts, also in an answer that is late: it may be the only one that says so.
     progress.able = message.able;
     if (!progress.answered(now)) return;
-    const { log, output } = this.#replica;
+    const { log, output } = this.#node;
     if (!progress.isLearner && this.#lacks(message)) {
       output.push({ type: "setAside", reason: `entries after ${log.end} are missing from the primary's log` });
       return;
@@ -211,12 +211,12 @@ export class Leadership {
     const isInLog = common !== undefined && common.seqno >= log.base.seqno;
     if (isInLog && this.#canFollow(progress, common.seqno)) progress.locate(common.seqno + 1);
     // Entries that its program may not execute as the members did are not for it: it waits for a snapshot that is beyond them.
-    else if (!this.#canFollow(progress, this.#replica.snapshot?.at.seqno ?? 0)) {
+    else if (!this.#canFollow(progress, this.#node.snapshots.newest?.at.seqno ?? 0)) {
       progress.needsNewer();
-      this.#replica.snapshots.needsNewer(this.#replica.applied, now);
+      this.#node.snapshots.policy.needsNewer(this.#node.state.appliedSeqno, now);
     } else if (progress.isLearner && message.snapshot !== undefined)
-      resumeTransfer(this.#replica, this.view, progress, message.snapshot, now);
-    else startTransfer(this.#replica, this.view, progress, now);
+      resumeTransfer(this.#node, this.view, progress, message.snapshot, now);
+    else startTransfer(this.#node, this.view, progress, now);
     // A learner must know what was served before it executes any entry.
     if (progress.isLearner) this.#maybeSendResults(progress);
   }
@@ -226,7 +226,7 @@ export class Leadership {
    * stamped in this view. So its own disk has gone back to an earlier state, and whoever is made equal to it would lose them, too.
    */
   #lacks({ base, runs }: Located): boolean {
-    const { end } = this.#replica.log;
+    const { end } = this.#node.log;
     const last = runs.at(-1);
     return base.seqno > end || (last?.vid === this.view.vid && last.lastSeqno > end);
   }
@@ -234,21 +234,21 @@ export class Leadership {
   /** Whether a learner's program can go on from this place; a member's can, it is held to that by its promise. */
   #canFollow({ isLearner, able }: Progress, seqno: number): boolean {
     if (!isLearner) return true;
-    if (able === undefined || !canRun(able, this.#replica.versionsAfter(seqno))) return false;
-    return !this.#replica.hasFailedToMigrateAfter(seqno);
+    if (able === undefined || !canRun(able, this.#node.versions.after(seqno))) return false;
+    return !this.#node.versions.hasFailedUpgradeAfter(seqno);
   }
 
   #refuseOld({ who }: Progress, seqno: number): undefined {
-    const { output, config } = this.#replica;
+    const { output, config } = this.#node;
     this.#progress.delete(who.id);
     output.path("oldNodeRefused");
-    const running = this.#replica.versionsAfter(seqno);
+    const running = this.#node.versions.after(seqno);
     output.send(who.id, { type: "joinRefused", vid: this.view.vid, reason: "version", running }, config.viewWrite);
   }
 
   onResults(from: Identity, { served, differs, needs }: Results, now: number): void {
     // Also from a node that is no member: the primary that has just handed over knows the newest result.
-    if (served !== undefined && !this.#active) this.#replica.results.learn(served, false);
+    if (served !== undefined && !this.#active) this.#node.results.learn(served, false);
     const progress = this.progressOf(from);
     if (progress === undefined) return;
     progress.differs = differs;
@@ -263,8 +263,8 @@ export class Leadership {
 
   onInvoked(from: Identity, message: Invoked, now: number): void {
     const progress = this.progressOf(from);
-    if (progress === undefined || message.seqno > this.#replica.log.end) return;
-    const { suspicions } = this.#replica.config;
+    if (progress === undefined || message.seqno > this.#node.log.end) return;
+    const { suspicions } = this.#node.config;
     // A learner acknowledges slowly while it catches up, which says nothing about its pace as a backup.
     if (!progress.isLearner) suspicions.paceOf(from.id).record(progress.lagMs(now), now);
     progress.acknowledge(message.seqno, now);
@@ -282,7 +282,7 @@ export class Leadership {
       return;
     }
     if (progress === undefined || !progress.isLearner) return;
-    continueTransfer(this.#replica, this.view, progress, message, now);
+    continueTransfer(this.#node, this.view, progress, message, now);
   }
 
   onChunkRead(to: NodeId, at: SnapshotWant["at"], index: number, bytes: Uint8Array | undefined, now: number): void {
@@ -291,18 +291,18 @@ export class Leadership {
     if (progress?.transfer === undefined || !sameViewstamp(progress.transfer.at, at)) return;
     if (bytes === undefined) {
       // There may be a newer one, or soon: the learner asks again by itself.
-      if (this.#replica.snapshot === undefined || !sameViewstamp(this.#replica.snapshot.at, at))
-        startTransfer(this.#replica, this.view, progress, now);
+      if (this.#node.snapshots.newest === undefined || !sameViewstamp(this.#node.snapshots.newest.at, at))
+        startTransfer(this.#node, this.view, progress, now);
       return;
     }
-    const { output, config } = this.#replica;
+    const { output, config } = this.#node;
     progress.loads(progress.transfer, index, bytes.length);
     output.send(to, { type: "snapshotChunk", vid: this.view.vid, at, index, bytes }, config.viewWrite);
   }
 
   /** A request was stamped: it is in the log, and leaves at the end of the turn. */
   stamped(entry: Entry, now: number): void {
-    this.#replica.stamp(entry);
+    this.#node.log.append([entry]);
     this.#waitingSince ??= now;
     if (entry.kind !== "upgrade") return;
     // Learners that cannot go on are sent nothing of it.
@@ -314,38 +314,38 @@ export class Leadership {
 
   /** Whether `flush` would do something. */
   get awaitsTurn(): boolean {
-    if (this.#replica.hasStamped) return true;
-    const { end } = this.#replica.log;
+    if (this.#node.log.hasUnwritten) return true;
+    const { end } = this.#node.log;
     for (const { located, owed, next } of this.#progress.values()) if (located && (owed || next <= end)) return true;
     return false;
   }
 
   /** The end of a turn: one write for what was stamped, and one invoke to each that can take it. */
   flush(now: number): void {
-    this.#replica.persistStamped();
+    this.#node.log.write();
     for (const progress of this.#progress.values()) this.#pump(progress, now);
   }
 
   /** Commits what all members have durably. */
   advanceCommit(now: number): void {
-    const { durability, config, commit } = this.#replica;
+    const { durability, config, log } = this.#node;
     if (config.lacksCopies || durability.write < config.viewWrite) return;
     let through = durability.seqno;
     for (const progress of this.#progress.values()) {
       if (!progress.isLearner) through = Math.min(through, progress.acked);
     }
-    if (through < this.start || (this.#isLevel && through <= commit)) return;
+    if (through < this.start || (this.#isLevel && through <= log.commit)) return;
     this.#isLevel = true;
-    this.#replica.commitThrough(through);
-    this.#waitingSince = through < this.#replica.log.end ? now : undefined;
+    this.#node.log.commitThrough(through);
+    this.#waitingSince = through < this.#node.log.end ? now : undefined;
   }
 
   /** Once what the view began with is committed and executed; `true` if that is now. */
   activate(now: number): boolean {
-    if (this.#active || !this.#isLevel || this.#replica.applied < this.start) return false;
+    if (this.#active || !this.#isLevel || this.#node.state.appliedSeqno < this.start) return false;
     if (!this.#agreesWithMembers()) return false;
     this.#active = true;
-    const { state, time } = this.#replica;
+    const { state, time } = this.#node;
     time.begin(this.view.vid, now, state.applied.vid, state.time);
     for (const progress of this.#progress.values()) this.#heartbeat(progress, now);
     return true;
@@ -356,8 +356,8 @@ export class Leadership {
     this.#watchBackups(now);
     this.#pausedBackups.tick(now);
     for (const progress of this.#progress.values()) {
-      const due = now - progress.heartbeatAt >= this.#replica.options.heartbeatMs;
-      if (due || progress.commitSent < this.#replica.commit) this.#heartbeat(progress, now, impaired);
+      const due = now - progress.heartbeatAt >= this.#node.options.heartbeatMs;
+      if (due || progress.commitSent < this.#node.log.commit) this.#heartbeat(progress, now, impaired);
       if (due) this.#askAgain(progress, now);
     }
     this.#heartbeatIdleAcceptors(now, impaired);
@@ -373,7 +373,7 @@ export class Leadership {
   }
 
   #passOnIfDiverged(now: number): void {
-    const { config, results, options, output, log } = this.#replica;
+    const { config, results, options, output, log } = this.#node;
     const { divergence } = results;
     const successor = results.differs ? this.#successor() : undefined;
     config.passOn(successor);
@@ -391,7 +391,7 @@ export class Leadership {
 
   /** A member that has answered in this view and has not diverged, as far as it knows. */
   #successor(): NodeId | undefined {
-    const { suspicions } = this.#replica.config;
+    const { suspicions } = this.#node.config;
     for (const [id, { isLearner, located, differs }] of this.#progress) {
       if (!isLearner && located && differs === false && !suspicions.isSuspected(id)) return id;
     }
@@ -399,7 +399,7 @@ export class Leadership {
   }
 
   #pump(progress: Progress, now: number): void {
-    const { log, options, output, config, commit } = this.#replica;
+    const { log, options, output, config } = this.#node;
     const doublings = Math.floor((now - (progress.followsSince ?? now)) / options.suspectMs);
     const most = progress.isLearner ? LEARNER_WINDOW_BYTES * 2 ** doublings : Number.POSITIVE_INFINITY;
     const window = Math.min(options.maxInFlightBytes, most);
@@ -407,23 +407,30 @@ export class Leadership {
       if (progress.inFlightBytes >= window) return;
       if (progress.next <= log.base.seqno) {
         // What it needs has been compacted away meanwhile.
-        startTransfer(this.#replica, this.view, progress, now);
+        startTransfer(this.#node, this.view, progress, now);
         return;
       }
       const entries = log.slice(progress.next, options.maxInvokeBytes);
       const previous = log.viewstampAt(progress.next - 1);
-      const invoke: Invoke = { type: "invoke", vid: this.view.vid, start: this.start, commit, previous, entries };
+      const invoke: Invoke = {
+        type: "invoke",
+        vid: this.view.vid,
+        start: this.start,
+        commit: log.commit,
+        previous,
+        entries,
+      };
       output.send(progress.who.id, invoke, config.viewWrite);
-      progress.commitSent = commit;
+      progress.commitSent = log.commit;
       const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
       progress.sent(entries.at(-1)?.seqno ?? previous.seqno, bytes, now);
     }
   }
 
   #locate(progress: Progress, now: number): void {
-    const { output, config } = this.#replica;
+    const { output, config } = this.#node;
     if (!progress.isLearner) progress.waitingSince ??= now;
-    progress.asked(now, this.#replica.options.heartbeatMs);
+    progress.asked(now, this.#node.options.heartbeatMs);
     output.send(progress.who.id, { type: "locate", vid: this.view.vid }, config.viewWrite);
   }
 
@@ -436,13 +443,13 @@ export class Leadership {
   #askAgain(progress: Progress, now: number): void {
     const { waitingSince } = progress;
     // An answer from far away may take nearly `suspectMs`: to ask where it is then would only delay it.
-    const patience = MOST_ROUND_TRIP * this.#replica.options.suspectMs;
+    const patience = MOST_ROUND_TRIP * this.#node.options.suspectMs;
     if (
       progress.located &&
       waitingSince !== undefined &&
       now - Math.max(waitingSince, progress.relocatedAt) > patience
     ) {
-      this.#replica.output.path("relocated");
+      this.#node.output.path("relocated");
       progress.relocate(now);
     }
     this.#maybeLocate(progress, now);
@@ -452,12 +459,12 @@ export class Leadership {
   #receives({ transfer }: Progress, now: number): boolean {
     if (transfer === undefined) return false;
     const { progressAt, locatedAt = progressAt } = transfer;
-    return now - Math.max(progressAt, locatedAt) <= 2 * this.#replica.options.suspectMs;
+    return now - Math.max(progressAt, locatedAt) <= 2 * this.#node.options.suspectMs;
   }
 
   #heartbeat(progress: Progress, now: number, impaired = false): void {
     progress.heartbeatAt = now;
-    progress.commitSent = this.#replica.commit;
+    progress.commitSent = this.#node.log.commit;
     this.#maybeSendResults(progress);
     this.#sendHeartbeat(progress.who.id, now, impaired);
   }
@@ -466,21 +473,21 @@ export class Leadership {
   #maybeSendResults(progress: Progress): void {
     if (this.#active && progress.hasResults) return;
     // A learner may be of an older release until it is located.
-    if ((progress.isLearner && !progress.located) || !this.#replica.hasSwitchedBy(this.#replica.log.end)) return;
+    if ((progress.isLearner && !progress.located) || !this.#node.resultExchange.isEnabledAt(this.#node.log.end)) return;
     progress.hasResults = true;
-    this.#replica.sendResults(progress.who.id, this.view.vid);
+    this.#node.resultExchange.send(progress.who.id, this.view.vid);
   }
 
   /** Whether this primary has compared itself with the newest result that any member knows, and agrees. */
   #agreesWithMembers(): boolean {
-    const { results, log } = this.#replica;
+    const { results, log } = this.#node;
     if (results.differs) return false;
     const isSilent = ({ isLearner, differs }: Progress): boolean => !isLearner && differs === undefined;
-    return !this.#replica.hasSwitchedBy(log.end) || ![...this.#progress.values()].some(isSilent);
+    return !this.#node.resultExchange.isEnabledAt(log.end) || ![...this.#progress.values()].some(isSilent);
   }
 
   #sendHeartbeat(to: NodeId, now: number, impaired: boolean): void {
-    const { output, config, state, commit, time } = this.#replica;
+    const { output, config, state, log, time } = this.#node;
     const { vid } = this.view;
     // Until the view is active, this primary may be the replica that differs.
     const { applied, hash } = this.#active ? state : { applied: ORIGIN, hash: 0 };
@@ -490,7 +497,7 @@ export class Leadership {
         type: "heartbeat",
         vid,
         start: this.start,
-        commit,
+        commit: log.commit,
         applied: applied.seqno,
         hash,
         time: time.at(now),
@@ -504,9 +511,9 @@ export class Leadership {
   /** Acceptors that are neither members nor learners hear the primary too. */
   #heartbeatIdleAcceptors(now: number, impaired: boolean): void {
     for (const { id } of this.view.acceptors) {
-      if (id === this.#replica.config.self.id || this.#progress.has(id)) continue;
+      if (id === this.#node.config.self.id || this.#progress.has(id)) continue;
       const last = this.#acceptorBeatAt.get(id) ?? Number.NEGATIVE_INFINITY;
-      if (now - last < this.#replica.options.heartbeatMs) continue;
+      if (now - last < this.#node.options.heartbeatMs) continue;
       this.#acceptorBeatAt.set(id, now);
       this.#sendHeartbeat(id, now, impaired);
     }
@@ -514,7 +521,7 @@ export class Leadership {
 
   /** A backup that answers but does not log, or that nothing reaches, is suspected too. */
   #watchBackups(now: number): void {
-    const { config, options } = this.#replica;
+    const { config, options } = this.#node;
     for (const progress of this.#progress.values()) {
       if (progress.isLearner) continue;
       const isLinked = config.liveness.isLinked(progress.who.id);
@@ -532,7 +539,7 @@ export class Leadership {
   }
 
   #dropSilentLearners(now: number): void {
-    const { config, options } = this.#replica;
+    const { config, options } = this.#node;
     for (const [id, progress] of this.#progress) {
       const patience = this.#hasPart(progress) ? KEPT_FOR_BROKEN : FORGOTTEN_AFTER;
       if (!progress.isLearner || config.liveness.silence(progress.who, now) < patience * options.suspectMs) continue;
@@ -543,11 +550,11 @@ export class Leadership {
 
   /** Admits one learner at a time: in a healthy active view, or where only one more copy can make a view active. */
   #maybeAdmit(now: number): void {
-    const { config } = this.#replica;
+    const { config } = this.#node;
     if (this.admission.stopsStamping || config.campaign !== undefined) return;
     const suspected = this.view.members.some((member) => config.suspicions.reason(member, now) !== undefined);
     // If this primary has diverged, a learner may be the only replica that can lead.
-    const waitsForLearner = config.lacksCopies || this.#replica.results.differs;
+    const waitsForLearner = config.lacksCopies || this.#node.results.differs;
     if (!this.#active && !waitsForLearner && !suspected) return;
     if (this.#active && suspected && config.suspicions.canShrink(now)) return;
     const isNeeded = !this.#active || suspected;

@@ -7,10 +7,12 @@ import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { measureEncoded } from "../../protocol/machine-memory.ts";
 import { Queue } from "../../util/queue.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import { retainedBytes } from "../state/sessions.ts";
 import type { Growth } from "../state/state-meter.ts";
 import type { LiveSession } from "./live-sessions.ts";
+
+type Dependencies = Uses<"state" | "meter">;
 
 /** The expected size of a reply rises at once and falls by this factor with each smaller one. */
 const REPLY_DECAY = 15 / 16;
@@ -26,7 +28,7 @@ const MEASURING: Refusal = {
 };
 
 export class MemoryLimits {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   /** The commands that are appended and not yet executed. */
   readonly #pending: Growth = { commands: 0, bytes: 0 };
   /** The memory that the input of each of them takes, in the order of the log. */
@@ -35,8 +37,8 @@ export class MemoryLimits {
   #firstSeqno: number | undefined;
   #expectedReplyBytes = 0;
 
-  constructor(replica: ReplicatedLog) {
-    this.#replica = replica;
+  constructor(node: Dependencies) {
+    this.#node = node;
   }
 
   /** Why the request must not be appended now, if there is a reason. */
@@ -45,9 +47,9 @@ export class MemoryLimits {
     // The client was told that this command failed, so a duplicate that arrives later must fail too.
     if (live.overQuota?.has(request.number) === true) return this.#quotaExceeded();
     const refusal = this.#stateRefusal(live) ?? this.#replyRefusal(live, request);
-    if (refusal === undefined || !this.#replica.state.machine.access("command", request.body).grows) return undefined;
+    if (refusal === undefined || !this.#node.state.machine.access("command", request.body).grows) return undefined;
     if (refusal.code !== "QUOTA_EXCEEDED") return refusal;
-    if (request.number - live.stamped > this.#replica.options.maxSessionReplies) return MEASURING;
+    if (request.number - live.stamped > this.#node.options.maxSessionReplies) return MEASURING;
     (live.overQuota ??= new Set()).add(request.number);
     return refusal;
   }
@@ -56,7 +58,7 @@ export class MemoryLimits {
     live.overQuota?.delete(entry.number);
     if (entry.kind !== "command") return;
     live.lastCommandAt = entry.seqno;
-    const bytes = this.#replica.options.maxStateBytes === undefined ? 0 : inputBytes(entry.body);
+    const bytes = this.#node.options.maxStateBytes === undefined ? 0 : inputBytes(entry.body);
     this.#firstSeqno ??= entry.seqno;
     this.#inputs.push(bytes);
     this.#pending.commands++;
@@ -68,13 +70,13 @@ export class MemoryLimits {
     const bytes = this.#inputs.shift() as number;
     this.#pending.commands--;
     this.#pending.bytes -= bytes;
-    this.#replica.meter.correct(entry, bytes);
+    this.#node.meter.correct(entry, bytes);
     this.#expectedReplyBytes = Math.max(reply?.length ?? 0, this.#expectedReplyBytes * REPLY_DECAY);
   }
 
   /** Only a measurement gives a final refusal. An estimate may be too high, so it only makes the client wait. */
   #stateRefusal(live: LiveSession): Refusal | undefined {
-    const { meter, config } = this.#replica;
+    const { meter, config } = this.#node;
     const quota = meter.quota(config.view);
     if (quota === undefined) return undefined;
     if (meter.bytes === undefined) return MEASURING;
@@ -84,7 +86,7 @@ export class MemoryLimits {
   }
 
   #quotaExceeded(): Refusal {
-    const { meter, config } = this.#replica;
+    const { meter, config } = this.#node;
     const text =
       `the cluster's state has reached its quota of ${meter.quota(config.view)} bytes, and this command could make ` +
       "it larger; delete data, or raise maxStateBytes (--max-state-bytes) and the heap limit on every node";
@@ -96,8 +98,8 @@ export class MemoryLimits {
    * request's own acknowledgement counts, because the client has no other way to make room.
    */
   #replyRefusal({ session, stamped }: LiveSession, { acknowledgedThrough }: Request): Refusal | undefined {
-    const { maxRetainedReplyBytes: limit } = this.#replica.options;
-    const { sessions } = this.#replica.state;
+    const { maxRetainedReplyBytes: limit } = this.#node.options;
+    const { sessions } = this.#node.state;
     const expected = this.#expectedReplyBytes;
     if (limit === undefined || sessions.replyBytes + this.#pending.commands * expected < limit) return undefined;
     const unacknowledged = session.replies.slice(Math.max(0, acknowledgedThrough - session.acknowledgedThrough));

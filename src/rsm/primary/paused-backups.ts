@@ -4,8 +4,10 @@
  * @module
  */
 import type { NodeId, View } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import type { Progress } from "./progress.ts";
+
+type Dependencies = Uses<"durability" | "snapshots">;
 
 /** A backup may be silent for this many times its slowest recent acknowledgement. */
 const PACE_FACTOR = 3;
@@ -20,7 +22,7 @@ const BYTES_PER_MS = 1000;
 const LATE_TICK = 1 / 3;
 
 export class PausedBackups {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   readonly #view: View;
   readonly #progress: ReadonlyMap<NodeId, Progress>;
   /** The last tick at which a backup's silence could not be held against it. */
@@ -29,16 +31,16 @@ export class PausedBackups {
   readonly #floorMs: number;
   #tickedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: ReplicatedLog, view: View, progress: ReadonlyMap<NodeId, Progress>) {
-    const { heartbeatMs, suspectMs, minSuspectMs = suspectMs } = replica.options;
-    this.#replica = replica;
+  constructor(node: Dependencies, view: View, progress: ReadonlyMap<NodeId, Progress>) {
+    const { heartbeatMs, suspectMs, minSuspectMs = suspectMs } = node.options;
+    this.#node = node;
     this.#view = view;
     this.#progress = progress;
     this.#floorMs = Math.max(minSuspectMs, 2 * heartbeatMs);
   }
 
   tick(now: number): void {
-    const { config, options, output, snapshotPauseMs } = this.#replica;
+    const { config, options, output, snapshots } = this.#node;
     // After its own pause a process runs timers before it reads the answers that arrived meanwhile.
     const isLate = now - this.#tickedAt > LATE_TICK * this.#floorMs;
     this.#tickedAt = now;
@@ -51,7 +53,7 @@ export class PausedBackups {
       const silentMs = Math.min(owedMs, config.liveness.silence(who, now));
       const pace = config.suspicions.paceOf(who.id);
       // A backup has the same state as the primary, so a snapshot blocks it about as long, however rare that is.
-      const slowestMs = Math.max(pace.slowestMs, snapshotPauseMs);
+      const slowestMs = Math.max(pace.slowestMs, snapshots.longestPauseMs.copy);
       const limitMs = Math.max(this.#floorMs, PACE_FACTOR * slowestMs + backup.inFlightBytes / BYTES_PER_MS);
       if (silentMs < limitMs || limitMs >= options.suspectMs) continue;
       // If it returns, it gets more time: a backup that often pauses this long must not be removed each time.
@@ -64,7 +66,7 @@ export class PausedBackups {
 
   /** Whether enough members to decide and form a view have logged more than this backup. Otherwise removing it gains nothing. */
   #areOthersAhead({ acked }: Progress, now: number): boolean {
-    const { config, durability, options } = this.#replica;
+    const { config, durability, options } = this.#node;
     if (durability.seqno <= acked) return false;
     // A command or snapshot that blocks all backups silences them a moment apart, and none of them is to blame.
     const heardWithinMs = this.#floorMs - options.heartbeatMs / 2;

@@ -5,9 +5,11 @@
  */
 import type { SnapshotWant } from "../../protocol/messages.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import { Progress } from "./progress.ts";
 import { continueTransfer, startTransfer } from "./transfer.ts";
+
+type Dependencies = Uses<"log" | "state" | "snapshots">;
 
 interface Repair {
   readonly progress: Progress;
@@ -16,12 +18,12 @@ interface Repair {
 }
 
 export class Repairs {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   readonly #view: View;
   readonly #byId: Map<NodeId, Repair> = new Map();
 
-  constructor(replica: ReplicatedLog, view: View) {
-    this.#replica = replica;
+  constructor(node: Dependencies, view: View) {
+    this.#node = node;
     this.#view = view;
   }
 
@@ -37,18 +39,19 @@ export class Repairs {
 
   /** The follower needs a snapshot that covers `needs`. It asks again after each heartbeat. */
   onAsked(follower: Progress, needs: number, now: number): void {
-    const { snapshot, snapshots, applied } = this.#replica;
+    const { snapshots, state } = this.#node;
+    const snapshot = snapshots.newest;
     const repair = this.#repairOf(follower);
     const through = Math.max(repair.through, needs);
     if (snapshot === undefined || snapshot.at.seqno < through) {
-      if (applied >= through) snapshots.neededForRepair(through, now);
+      if (state.appliedSeqno >= through) snapshots.policy.neededForRepair(through, now);
     } else if (follower.acked >= snapshot.at.seqno) {
-      startTransfer(this.#replica, this.#view, repair.progress, now);
+      startTransfer(this.#node, this.#view, repair.progress, now);
     }
   }
 
   onWant(follower: Progress, want: SnapshotWant, now: number): void {
-    continueTransfer(this.#replica, this.#view, this.#repairOf(follower).progress, want, now);
+    continueTransfer(this.#node, this.#view, this.#repairOf(follower).progress, want, now);
   }
 
   end(id: NodeId): void {
@@ -56,7 +59,7 @@ export class Repairs {
   }
 
   #repairOf({ who }: Progress): Repair {
-    const repair = this.#byId.get(who.id) ?? { progress: new Progress(who, true), through: this.#replica.commit };
+    const repair = this.#byId.get(who.id) ?? { progress: new Progress(who, true), through: this.#node.log.commit };
     this.#byId.set(who.id, repair);
     return repair;
   }

@@ -13,7 +13,7 @@ import type { Gauge, Notice } from "../../protocol/machine.ts";
 import type { Confirmed } from "../../protocol/messages.ts";
 import { parseSessionId } from "../../protocol/session.ts";
 import { type Identity, ORIGIN, type Viewstamp } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Components } from "../components.ts";
 import { Confirmation, type KeptAlive, type Read } from "../reads/confirmation.ts";
 import { answerQuery } from "../reads/queries.ts";
 import { type Subscriber, Subscriptions } from "../reads/subscriptions.ts";
@@ -45,7 +45,7 @@ type Query = Extract<ClientMessage, { type: "query" }>;
 type Copy = Extract<ClientMessage, { type: "copy" }>;
 
 export class Serving {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Components;
   readonly #leadership: Leadership;
   readonly #confirmation: Confirmation;
   readonly #subscriptions: Subscriptions;
@@ -60,14 +60,14 @@ export class Serving {
   /** What is stamped cannot be committed for now; it has been answered so. */
   #blocked = false;
 
-  constructor(replica: ReplicatedLog, leadership: Leadership, copies: StateExports) {
-    this.#replica = replica;
+  constructor(node: Components, leadership: Leadership, copies: StateExports) {
+    this.#node = node;
     this.#leadership = leadership;
     this.#copies = copies;
-    this.#limits = new MemoryLimits(replica);
-    this.#live = new LiveSessions(replica.sliceSessions);
-    this.#confirmation = new Confirmation(replica, leadership.view);
-    this.#subscriptions = new Subscriptions(replica);
+    this.#limits = new MemoryLimits(node);
+    this.#live = new LiveSessions(node.scheduler.limits.sliceSessions);
+    this.#confirmation = new Confirmation(node, leadership.view);
+    this.#subscriptions = new Subscriptions(node);
   }
 
   get subscriptionGauge(): Gauge {
@@ -82,7 +82,7 @@ export class Serving {
 
   /** The view has just become active: every session gets a full TTL. */
   activate(now: number): void {
-    this.#live.begin(this.#replica.state.sessions, now);
+    this.#live.begin(this.#node.state.sessions, now);
   }
 
   /** Looks again whether requests can be taken; what waits is told if not. */
@@ -98,24 +98,24 @@ export class Serving {
 
   /** A step answers no more than it executes: many long answers are no long pause. */
   answerReads(now: number): void {
-    const slice = this.#replica.newSlice();
+    const slice = this.#node.scheduler.newSlice();
     while (this.#confirmation.hasReadable && !slice.isFull) {
       slice.add(this.#answer(this.#confirmation.takeReadable() as Read, now));
     }
-    if (this.#confirmation.hasReadable) this.#replica.goOn();
+    if (this.#confirmation.hasReadable) this.#node.scheduler.requestContinue();
     this.#subscriptions.advance(now, this.#subscriptionTime);
   }
 
   /** The present time, but before the machines' next deadline: only the log may pass that (see `#answer`). */
   readonly #subscriptionTime = (now: number): number => {
-    const { state, time } = this.#replica;
+    const { state, time } = this.#node;
     return Math.max(state.time, Math.min(time.at(now), (state.machine.nextDeadline() ?? Infinity) - 1));
   };
 
   /** This primary's view is over. */
   end(): void {
     this.#taking = false;
-    this.#replica.time.end();
+    this.#node.time.end();
     this.#cancelReads();
     this.#refuseStamped();
   }
@@ -128,7 +128,7 @@ export class Serving {
 
   onRequest(client: number, message: Request, now: number): void {
     if (!this.#leadership.isActive) return this.#refuse(client, message, "BUSY", "a view change is in progress");
-    const session = this.#replica.state.sessions.get(message.session);
+    const session = this.#node.state.sessions.get(message.session);
     const live = this.#live.get(message.session.seqno);
     if (session === undefined || live === undefined) {
       return this.#isFromLater(message.session)
@@ -137,7 +137,7 @@ export class Serving {
     }
     if (live.ending) return this.#refuse(client, message, "BUSY", "the session is ending");
     this.#live.heard(live, client, now);
-    if (message.number <= live.inherited) this.#replica.output.path("executedInEarlierView");
+    if (message.number <= live.inherited) this.#node.output.path("executedInEarlierView");
     if (message.number <= session.lastNumber) return this.#replyAgain(client, message, session);
     if (message.number <= live.stamped) {
       // Stamped and not yet executed: it is answered then, on this connection.
@@ -149,12 +149,12 @@ export class Serving {
     // Checked before the order, so that a pipeline of commands fails in one round trip.
     const refusal = this.#limits.refusal(live, message);
     if (refusal !== undefined) return this.#refuse(client, message, refusal.code, refusal.text);
-    const invalid = message.skip ? undefined : this.#replica.state.machine.refusal?.(message.body);
+    const invalid = message.skip ? undefined : this.#node.state.machine.refusal?.(message.body);
     if (invalid !== undefined) return this.#refuse(client, message, "INVALID", invalid);
     if (message.number !== live.stamped + 1) {
       return this.#refuse(client, message, "BUSY", `request ${live.stamped + 1} of the session must arrive first`);
     }
-    const { options } = this.#replica;
+    const { options } = this.#node;
     // The acknowledgement that makes room may come with this very request.
     const acknowledged = Math.min(message.acknowledgedThrough, session.lastNumber);
     const kept = live.stamped - Math.max(session.acknowledgedThrough, acknowledged);
@@ -166,12 +166,12 @@ export class Serving {
     live.stamped = message.number;
     const kind = message.skip ? "skip" : "command";
     this.#stamp(kind, message.session, message, message.skip ? EMPTY : message.body, now);
-    this.#limits.appended(live, this.#replica.log.entry(this.#replica.log.end));
+    this.#limits.appended(live, this.#node.log.entry(this.#node.log.end));
     return undefined;
   }
 
   onOpen(client: number, message: Open, now: number): void {
-    const { options, state } = this.#replica;
+    const { options, state } = this.#node;
     if (!this.isTaking)
       return this.#decline(client, message.xid, "BUSY", "the primary is not accepting requests at the moment");
     if (!(message.ttlMs >= options.minSessionTtlMs && message.ttlMs <= options.maxSessionTtlMs)) {
@@ -191,9 +191,9 @@ export class Serving {
 
   onEnd(client: number, message: End, now: number): void {
     const live = this.#live.get(message.session.seqno);
-    const isUnknown = this.#replica.state.sessions.get(message.session) === undefined;
+    const isUnknown = this.#node.state.sessions.get(message.session) === undefined;
     if (this.#leadership.isActive && isUnknown && !this.#isFromLater(message.session)) {
-      this.#replica.output.answer(client, { type: "ended", xid: message.xid });
+      this.#node.output.answer(client, { type: "ended", xid: message.xid });
       return undefined;
     }
     if (!this.isTaking || isUnknown || live === undefined || live.ending) {
@@ -208,7 +208,7 @@ export class Serving {
     if (!this.isTaking)
       return this.#decline(client, message.xid, "BUSY", "the primary is not accepting requests at the moment");
     const live = this.#live.get(message.session.seqno);
-    if (live === undefined || this.#replica.state.sessions.get(message.session) === undefined) {
+    if (live === undefined || this.#node.state.sessions.get(message.session) === undefined) {
       return this.#isFromLater(message.session)
         ? this.#decline(client, message.xid, "BUSY", "the session belongs to a newer view than this node knows")
         : this.#decline(client, message.xid, "SESSION_EXPIRED", "the session has expired or is unknown");
@@ -239,7 +239,8 @@ export class Serving {
       return this.#decline(client, xid, "BUSY", "the primary is not accepting requests at the moment");
     if (message.type === "ping") {
       const unchanged = this.#subscriptions.unchanged(client);
-      const { applied: at, output } = this.#replica;
+      const { output } = this.#node;
+      const at = this.#node.state.appliedSeqno;
       return output.answer(client, {
         type: "pong",
         xid,
@@ -280,7 +281,7 @@ export class Serving {
   flush(now: number): void {
     if (!this.isTaking) return;
     this.#keepAlive(this.#confirmation.startRound(now));
-    if (this.#confirmation.hasReadable) this.#replica.goOn();
+    if (this.#confirmation.hasReadable) this.#node.scheduler.requestContinue();
   }
 
   tick(now: number): void {
@@ -298,20 +299,20 @@ export class Serving {
 
   /** After an outage very many may be silent at once: a step looks at few, and ends fewer. */
   #endSilent(now: number): void {
-    const slice = this.#replica.newSlice();
+    const slice = this.#node.scheduler.newSlice();
     do {
       const live = this.#live.nextOverdue(now);
       slice.add(0);
       if (live === undefined) continue;
-      this.#replica.output.path("sessionExpired");
+      this.#node.output.path("sessionExpired");
       this.#stampEnd(live, FELL_SILENT, now);
     } while (this.#live.isLooking && !slice.isFull);
-    if (this.#live.isLooking) this.#replica.goOn();
+    if (this.#live.isLooking) this.#node.scheduler.requestContinue();
   }
 
   /** An entry was committed and executed: its session or asker is told, and its notices go out. */
   onApplied(entry: Entry, applied: AppliedEntry, now: number): void {
-    if (applied.duplicate) this.#replica.output.path("duplicateRecognised");
+    if (applied.duplicate) this.#node.output.path("duplicateRecognised");
     if (entry.seqno > this.#leadership.start) this.#pendingBytes -= entry.bytes.length;
     switch (entry.kind) {
       case "command":
@@ -339,15 +340,15 @@ export class Serving {
     const client = this.#live.get(entry.session.seqno)?.client;
     if (client === undefined) return;
     const { session, number } = entry;
-    if (thrown !== undefined) this.#replica.output.answer(client, { type: "thrown", ...thrown });
-    if (reply !== undefined) this.#replica.output.answer(client, { type: "reply", session, number, body: reply });
-    else if (this.#replica.state.sessions.get(session) === undefined) {
+    if (thrown !== undefined) this.#node.output.answer(client, { type: "thrown", ...thrown });
+    if (reply !== undefined) this.#node.output.answer(client, { type: "reply", session, number, body: reply });
+    else if (this.#node.state.sessions.get(session) === undefined) {
       this.#refuse(client, { session, number }, "SESSION_EXPIRED", "the session has ended");
     }
   }
 
   #opened(entry: Entry, now: number): void {
-    const session = this.#replica.state.sessions.get(entry);
+    const session = this.#node.state.sessions.get(entry);
     const asker = this.#takeAsker(entry);
     if (session === undefined || entry.seqno <= this.#leadership.start) return;
     this.#pendingOpens--;
@@ -355,13 +356,13 @@ export class Serving {
     if (asker === undefined) return;
     this.#live.heard(live, asker.client, now);
     const { opened, ttlMs } = session;
-    this.#replica.output.answer(asker.client, { type: "opened", xid: asker.xid, session: opened, ttlMs });
+    this.#node.output.answer(asker.client, { type: "opened", xid: asker.xid, session: opened, ttlMs });
     this.#attach(live, asker.client);
   }
 
   #ended(entry: Entry): void {
     const asker = this.#takeAsker(entry);
-    if (asker !== undefined) this.#replica.output.answer(asker.client, { type: "ended", xid: asker.xid });
+    if (asker !== undefined) this.#node.output.answer(asker.client, { type: "ended", xid: asker.xid });
     this.#live.remove(entry.session.seqno);
   }
 
@@ -375,7 +376,7 @@ export class Serving {
     const opened = parseSessionId(session);
     const client = opened === undefined ? undefined : this.#live.get(opened.seqno)?.client;
     if (opened === undefined || client === undefined) return;
-    this.#replica.output.answer(client, { type: "notice", session: opened, body });
+    this.#node.output.answer(client, { type: "notice", session: opened, body });
   }
 
   /** Returns the bytes of query and answer. */
@@ -386,20 +387,20 @@ export class Serving {
     }
     // Queries run at the present time, because the last entry may be old. But only the log's time survives a fail-over,
     // so a query never runs past a machine's deadline before the log does. Otherwise an expired key could come back.
-    const { state, time, log, applied } = this.#replica;
+    const { state, time, log } = this.#node;
     const present = time.at(now);
     const isPastDeadline = state.time < present && (state.machine.nextDeadline() ?? Infinity) <= present;
     if (read.subscriber !== undefined && (!isPastDeadline || read.isDeferred === true)) {
       this.#subscriptions.confirmed(read.subscriber, now);
       return read.body.length;
     }
-    if (!isPastDeadline) return answerQuery(this.#replica, read, present);
-    if (read.isDeferred === true) return answerQuery(this.#replica, read, state.time);
+    if (!isPastDeadline) return answerQuery(this.#node, read, present);
+    if (read.isDeferred === true) return answerQuery(this.#node, read, state.time);
     if (!this.isTaking) {
       this.#refuseAll([read]);
       return 0;
     }
-    if (log.end === applied || log.entry(log.end).time < present)
+    if (log.end === state.appliedSeqno || log.entry(log.end).time < present)
       this.#tickStamped = this.#stamp("tick", ORIGIN, undefined, EMPTY, now).seqno;
     this.#confirmation.defer(read, log.end);
     return 0;
@@ -414,7 +415,7 @@ export class Serving {
     if (live === undefined) return this.#decline(client, xid, "SESSION_EXPIRED", "the session has ended");
     // Once the end is stamped, nothing more is confirmed for the session.
     if (live.ending) return this.#decline(client, xid, "BUSY", "the session is ending");
-    this.#replica.output.answer(client, { type: "keptAlive", xid });
+    this.#node.output.answer(client, { type: "keptAlive", xid });
     if (live.attachedTo !== client) this.#attach(live, client);
     return undefined;
   }
@@ -422,7 +423,7 @@ export class Serving {
   /** Whoever comes over a new connection is told what is outstanding, also for a session that is new. */
   #attach(live: LiveSession, client: number): void {
     live.attachedTo = client;
-    const { output, state } = this.#replica;
+    const { output, state } = this.#node;
     const outstanding = state.machine.outstanding(live.session.id);
     if (outstanding.length > 0) output.path("noticesSentAgain");
     for (const body of outstanding) output.answer(client, { type: "notice", session: live.session.opened, body });
@@ -437,25 +438,27 @@ export class Serving {
         "INVALID",
         "the reply to this request was already acknowledged and is no longer retained",
       );
-    this.#replica.output.path("repliedAgain");
+    this.#node.output.path("repliedAgain");
     const { number } = message;
-    this.#replica.output.answer(client, { type: "reply", session: message.session, number, body });
+    this.#node.output.answer(client, { type: "reply", session: message.session, number, body });
     return undefined;
   }
 
   /** Opened in a view that this primary, deposed without knowing it, cannot know of. */
   #isFromLater(session: Viewstamp): boolean {
-    return session.vid > this.#leadership.view.vid || session.seqno > this.#replica.applied;
+    return session.vid > this.#leadership.view.vid || session.seqno > this.#node.state.appliedSeqno;
   }
 
   get #fullText(): string {
-    const { maxPendingEntries, maxPendingBytes } = this.#replica.options;
+    const { maxPendingEntries, maxPendingBytes } = this.#node.options;
     return `too many requests are waiting to commit (maxPendingEntries is ${maxPendingEntries}, maxPendingBytes is ${maxPendingBytes})`;
   }
 
   #isFull(bytes: number): boolean {
-    const { log, applied, options } = this.#replica;
-    return log.end - applied >= options.maxPendingEntries || this.#pendingBytes + bytes > options.maxPendingBytes;
+    const { log, state, options } = this.#node;
+    return (
+      log.end - state.appliedSeqno >= options.maxPendingEntries || this.#pendingBytes + bytes > options.maxPendingBytes
+    );
   }
 
   #stamp(
@@ -469,8 +472,8 @@ export class Serving {
     const entry = makeEntry({
       kind,
       vid: this.#leadership.view.vid,
-      seqno: this.#replica.log.end + 1,
-      time: this.#replica.time.at(now),
+      seqno: this.#node.log.end + 1,
+      time: this.#node.time.at(now),
       session,
       number: request?.number ?? 0,
       acknowledgedThrough: request?.acknowledgedThrough ?? 0,
@@ -487,9 +490,9 @@ export class Serving {
   }
 
   #stampTick(now: number): void {
-    const { state, applied, time } = this.#replica;
+    const { state, time } = this.#node;
     const deadline = state.machine.nextDeadline();
-    if (deadline === undefined || this.#tickStamped > applied) return;
+    if (deadline === undefined || this.#tickStamped > state.appliedSeqno) return;
     const present = time.at(now);
     if (deadline <= present || present - state.time >= TIME_KEPT_EVERY_MS)
       this.#tickStamped = this.#stamp("tick", ORIGIN, undefined, EMPTY, now).seqno;
@@ -498,8 +501,8 @@ export class Serving {
   #stampUpgrade(now: number): void {
     const to = this.#leadership.upgrade.due;
     if (to === undefined) return;
-    const { log } = this.#replica;
-    this.#stamp("upgrade", ORIGIN, undefined, encodeUpgrade({ from: this.#replica.versionsAfter(log.end), to }), now);
+    const { log } = this.#node;
+    this.#stamp("upgrade", ORIGIN, undefined, encodeUpgrade({ from: this.#node.versions.after(log.end), to }), now);
   }
 
   /** Subscribers are refused too, so that none waits at a primary that may have been replaced. */
@@ -517,8 +520,8 @@ export class Serving {
 
   /** Requests stamped and not committed are answered too: their outcome is not known yet. */
   #refuseStamped(): void {
-    const { log, applied } = this.#replica;
-    const first = Math.max(applied, this.#leadership.start);
+    const { log, state } = this.#node;
+    const first = Math.max(state.appliedSeqno, this.#leadership.start);
     for (let seqno = first + 1; seqno <= log.end; seqno++) {
       const entry = log.entry(seqno);
       const client = this.#live.get(entry.session.seqno)?.client;
@@ -535,10 +538,10 @@ export class Serving {
     text: string,
     outcomeUnknown = false,
   ): undefined {
-    this.#replica.output.answer(client, { type: "requestRefused", session, number, code, outcomeUnknown, text });
+    this.#node.output.answer(client, { type: "requestRefused", session, number, code, outcomeUnknown, text });
   }
 
   #decline(client: number, xid: number, code: RefusalCode, text: string, outcomeUnknown = false): undefined {
-    this.#replica.output.answer(client, { type: "declined", xid, code, outcomeUnknown, text });
+    this.#node.output.answer(client, { type: "declined", xid, code, outcomeUnknown, text });
   }
 }

@@ -6,15 +6,18 @@
 import { MAX_CHUNK_BYTES } from "../../protocol/machine.ts";
 import type { SnapshotWant } from "../../protocol/messages.ts";
 import { sameViewstamp, type View, type Viewstamp } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import type { Progress } from "./progress.ts";
+
+type Dependencies = Uses<"snapshots">;
 
 /** Chunks on their way to one learner. */
 const WINDOW = 8;
 
 /** Offers the newest snapshot. A member offered one finds that it has lost data. */
-export function startTransfer(replica: ReplicatedLog, view: View, progress: Progress, now: number): void {
-  const { snapshot, output, config } = replica;
+export function startTransfer(node: Dependencies, view: View, progress: Progress, now: number): void {
+  const { snapshots, output, config } = node;
+  const snapshot = snapshots.newest;
   progress.located = false;
   if (snapshot === undefined) return;
   if (progress.isLearner) begin(progress, snapshot.at, 0, now);
@@ -28,16 +31,16 @@ export function startTransfer(replica: ReplicatedLog, view: View, progress: Prog
  * connection the learner itself asks again for what is lost: what is just slow must not be sent twice.
  */
 export function resumeTransfer(
-  replica: ReplicatedLog,
+  node: Dependencies,
   view: View,
   progress: Progress,
   position: { readonly at: Viewstamp; readonly next: number },
   now: number,
 ): void {
-  const { snapshot } = replica;
+  const snapshot = node.snapshots.newest;
   // One that has all of it, and is not done, was told of more chunks by whoever has cut the same state otherwise.
   if (snapshot === undefined || !sameViewstamp(snapshot.at, position.at) || position.next >= snapshot.chunks) {
-    startTransfer(replica, view, progress, now);
+    startTransfer(node, view, progress, now);
     return;
   }
   const { transfer } = progress;
@@ -45,23 +48,23 @@ export function resumeTransfer(
     transfer.locatedAt = now;
     return;
   }
-  replica.output.path("transferResumed");
+  node.output.path("transferResumed");
   begin(progress, position.at, position.next, now);
   // It has time for the next chunk, too, however long it was away.
   progress.gotOnAt = now;
-  request(replica, progress);
+  request(node, progress);
 }
 
 export function continueTransfer(
-  replica: ReplicatedLog,
+  node: Dependencies,
   view: View,
   progress: Progress,
   want: SnapshotWant,
   now: number,
 ): void {
   const { transfer } = progress;
-  if (replica.snapshot === undefined || !sameViewstamp(replica.snapshot.at, want.at)) {
-    startTransfer(replica, view, progress, now);
+  if (node.snapshots.newest === undefined || !sameViewstamp(node.snapshots.newest.at, want.at)) {
+    startTransfer(node, view, progress, now);
     return;
   }
   if (transfer === undefined || !sameViewstamp(transfer.at, want.at)) {
@@ -69,7 +72,7 @@ export function continueTransfer(
   } else {
     const moved = want.next > transfer.wanted;
     // Asked for the same chunk again after a while: what was sent is lost.
-    const isLost = !moved && now - transfer.progressAt >= replica.options.suspectMs;
+    const isLost = !moved && now - transfer.progressAt >= node.options.suspectMs;
     transfer.wanted = want.next;
     transfer.requested = isLost ? want.next : Math.max(transfer.requested, want.next);
     if (moved || isLost) transfer.progressAt = now;
@@ -78,7 +81,7 @@ export function continueTransfer(
       progress.gotOnAt = now;
     }
   }
-  request(replica, progress);
+  request(node, progress);
 }
 
 function begin(progress: Progress, at: Viewstamp, next: number, now: number): void {
@@ -92,7 +95,8 @@ function begin(progress: Progress, at: Viewstamp, next: number, now: number): vo
   progress.gotOnAt = now;
 }
 
-function request({ snapshot, output }: ReplicatedLog, { transfer, who }: Progress): void {
+function request({ snapshots, output }: Dependencies, { transfer, who }: Progress): void {
+  const snapshot = snapshots.newest;
   if (transfer === undefined || snapshot === undefined) return;
   const end = Math.min(transfer.wanted + WINDOW, snapshot.chunks);
   for (; transfer.requested < end; transfer.requested++) {

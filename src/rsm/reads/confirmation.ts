@@ -13,10 +13,12 @@ import {
   sameIdentity,
   type View,
 } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import { FairQueue } from "./fair-queue.ts";
 import { type PendingQuery, ReadBacklog } from "./queries.ts";
 import type { Subscriber } from "./subscriptions.ts";
+
+type Dependencies = Uses<"log" | "state">;
 
 /** What waits; the round does not care what for. */
 export type Waiting =
@@ -45,7 +47,7 @@ interface Confirmed {
 
 export class Confirmation {
   readonly backlog: ReadBacklog;
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   readonly #view: View;
   #queue: Waiting[] = [];
   #round: Round | undefined;
@@ -54,10 +56,10 @@ export class Confirmation {
   /** Confirmed reads for which the state is recent enough. */
   readonly #ready: FairQueue<Read> = new FairQueue();
 
-  constructor(replica: ReplicatedLog, view: View) {
-    this.#replica = replica;
+  constructor(node: Dependencies, view: View) {
+    this.#node = node;
     this.#view = view;
-    this.backlog = new ReadBacklog(replica.options);
+    this.backlog = new ReadBacklog(node.options);
   }
 
   add(waiting: Waiting): void {
@@ -85,7 +87,7 @@ export class Confirmation {
     const round = this.#round;
     if (!includesIdentity(this.#view.acceptors, from)) return [];
     if (message.accepted) {
-      this.#replica.config.runInstance();
+      this.#node.config.runInstance();
       return [];
     }
     if (round === undefined || message.round !== round.number) return [];
@@ -100,7 +102,7 @@ export class Confirmation {
 
   get #isFirstExecuted(): boolean {
     const first = this.#confirmed[0];
-    return first !== undefined && first.through <= this.#replica.applied;
+    return first !== undefined && first.through <= this.#node.state.appliedSeqno;
   }
 
   /** Takes the next read to answer. Clients are served in round-robin order. */
@@ -125,7 +127,7 @@ export class Confirmation {
   tick(now: number): readonly Waiting[] {
     const round = this.#round;
     if (round === undefined) return [];
-    const { heartbeatMs, suspectMs } = this.#replica.options;
+    const { heartbeatMs, suspectMs } = this.#node.options;
     if (now - round.startedAt > suspectMs) {
       this.#round = undefined;
       return this.#released(round.waiting);
@@ -153,7 +155,7 @@ export class Confirmation {
   }
 
   #send(round: Round): void {
-    const { output, config } = this.#replica;
+    const { output, config } = this.#node;
     for (const acceptor of this.#view.acceptors) {
       if (sameIdentity(acceptor, config.self) || round.confirmed.has(acceptor.id)) continue;
       output.send(acceptor.id, { type: "confirm", vid: this.#view.vid, round: round.number }, config.viewWrite);
@@ -162,7 +164,7 @@ export class Confirmation {
 
   /** The primary is an acceptor too, and is asked the same. */
   #countSelf(round: Round): readonly KeptAlive[] {
-    const { config } = this.#replica;
+    const { config } = this.#node;
     if (config.acceptor.accepted !== undefined) {
       config.runInstance();
       return [];
@@ -174,10 +176,10 @@ export class Confirmation {
 
   /** A keep-alive asks nothing of the state; whoever reads must see everything that was committed when it was confirmed. */
   #answerable(waiting: readonly Waiting[]): readonly KeptAlive[] {
-    const { applied, commit } = this.#replica;
+    const { state, log } = this.#node;
     const reads = waiting.filter((one) => one.kind !== "keepAlive");
-    if (reads.length > 0) this.#confirmed.push({ through: commit, reads });
-    if (reads.length > 0 && applied < commit) this.#replica.output.path("readWaitsForExecution");
+    if (reads.length > 0) this.#confirmed.push({ through: log.commit, reads });
+    if (reads.length > 0 && state.appliedSeqno < log.commit) this.#node.output.path("readWaitsForExecution");
     return this.#released(waiting.filter((one) => one.kind === "keepAlive"));
   }
 }

@@ -4,27 +4,29 @@
  * @module
  */
 import type { Query } from "../../protocol/client-messages.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import { FairQueue } from "./fair-queue.ts";
 import { answerQuery, type PendingQuery, ReadBacklog } from "./queries.ts";
 
+type Dependencies = Uses<"state" | "time" | "results">;
+
 export class LocalReads {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   readonly #waiting: FairQueue<PendingQuery> = new FairQueue();
   readonly #backlog: ReadBacklog;
 
-  constructor(replica: ReplicatedLog) {
-    this.#replica = replica;
-    this.#backlog = new ReadBacklog(replica.options);
+  constructor(node: Dependencies) {
+    this.#node = node;
+    this.#backlog = new ReadBacklog(node.options);
   }
 
   asked(client: number, { xid, body, scope }: Query): void {
-    const { output, config } = this.#replica;
+    const { output, config } = this.#node;
     const isFull = !this.#backlog.hasRoom(client, body.length);
     if (config.view !== undefined && !isFull) {
       this.#waiting.push({ client, xid, body, scope });
       this.#backlog.add(client, body.length);
-      return this.#replica.goOn();
+      return this.#node.scheduler.requestContinue();
     }
     const [code, text] = isFull
       ? (["OVERLOADED", this.#backlog.refusal] as const)
@@ -38,22 +40,23 @@ export class LocalReads {
 
   /** Answers the next slice. */
   continued(now: number): void {
-    const { state, time, results } = this.#replica;
+    const { state, time, results } = this.#node;
     // Reads wait until the replay has been checked against the recorded result.
-    if (!results.isTrusted && !results.differs) return this.#waiting.size > 0 ? this.#replica.goOn() : undefined;
+    if (!results.isTrusted && !results.differs)
+      return this.#waiting.size > 0 ? this.#node.scheduler.requestContinue() : undefined;
     const present = Math.max(state.time, time.at(now));
-    for (const slice = this.#replica.newSlice(); !slice.isFull; ) {
+    for (const slice = this.#node.scheduler.newSlice(); !slice.isFull; ) {
       const read = this.#waiting.shift();
       if (read === undefined) return;
       this.#backlog.remove(read.client, read.body.length);
-      slice.add(results.differs ? this.#refuse(read) : answerQuery(this.#replica, read, present));
+      slice.add(results.differs ? this.#refuse(read) : answerQuery(this.#node, read, present));
     }
-    if (this.#waiting.size > 0) this.#replica.goOn();
+    if (this.#waiting.size > 0) this.#node.scheduler.requestContinue();
   }
 
   #refuse({ client, xid }: PendingQuery): number {
     const text = "this replica has diverged, and answers nothing from its state until it is repaired";
-    this.#replica.output.answer(client, { type: "declined", xid, code: "BUSY", outcomeUnknown: false, text });
+    this.#node.output.answer(client, { type: "declined", xid, code: "BUSY", outcomeUnknown: false, text });
     return 0;
   }
 }

@@ -5,7 +5,9 @@
 import type { ReadScope } from "../../protocol/access.ts";
 import type { Exception } from "../../protocol/machine.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
+
+type Dependencies = Uses<"state">;
 
 /** Large enough for a query with a key or lock name of the greatest length. */
 const SMALL_QUERY_BYTES = 16 * 1024;
@@ -18,7 +20,7 @@ export interface PendingQuery {
 }
 
 /** Runs the query at replicated time `time` and sends the answer. Returns the bytes of query and answer together. */
-export function answerQuery({ state, output }: ReplicatedLog, query: PendingQuery, time: number): number {
+export function answerQuery({ state, output }: Dependencies, query: PendingQuery, time: number): number {
   const { client, xid, scope } = query;
   const onThrown = (thrown: Exception): void => output.answer(client, { type: "thrown", ...thrown });
   const body = state.machine.query(query.body, time, scope, onThrown);

@@ -10,9 +10,11 @@ import type { Subscribe } from "../../protocol/client-messages.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import type { Exception, Gauge } from "../../protocol/machine.ts";
 import { CORE_DEFAULTS } from "../../protocol/options.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import { FairQueue } from "./fair-queue.ts";
 import { Staleness, TIME_STEP_MS, type Tracked } from "./staleness.ts";
+
+type Dependencies = Uses<"state">;
 
 /** A result is kept this long for subscribers that ask again or arrive later, within this many bytes in all. */
 const RECENT_MS = 1000;
@@ -64,7 +66,7 @@ interface Delivery {
 }
 
 export class Subscriptions {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   readonly #staleness: Staleness<Group>;
   /** Every subscriber from its arrival to its answer, by client and xid. */
   readonly #byClient: Map<number, Map<number, Subscriber>> = new Map();
@@ -77,10 +79,10 @@ export class Subscriptions {
   #bytes = 0;
   #recentBytes = 0;
 
-  constructor(replica: ReplicatedLog) {
-    this.#replica = replica;
-    this.#limit = replica.options.maxSubscriptions ?? CORE_DEFAULTS.maxSubscriptions!;
-    this.#staleness = new Staleness(replica.state);
+  constructor(node: Dependencies) {
+    this.#node = node;
+    this.#limit = node.options.maxSubscriptions ?? CORE_DEFAULTS.maxSubscriptions!;
+    this.#staleness = new Staleness(node.state);
   }
 
   get gauge(): Gauge {
@@ -93,7 +95,7 @@ export class Subscriptions {
 
   /** Why there is no room for the subscription, or `undefined`. */
   refusal({ known, body }: Subscribe): string | undefined {
-    const { maxPendingBytes } = this.#replica.options;
+    const { maxPendingBytes } = this.#node.options;
     const share = known === "" ? 1 : RESERVE;
     if (this.#size >= this.#limit * share)
       return `the cluster has reached its limit of ${this.#limit} subscriptions; end unused watches and live queries, or raise maxSubscriptions (--max-subscriptions)`;
@@ -137,8 +139,8 @@ export class Subscriptions {
     this.#forgetOldResults(now);
     if (!this.#hasWork) return;
     // Results leave before more are computed, so few are in memory at a time.
-    for (const slice = this.#replica.newSlice(); this.#hasWork; ) {
-      if (slice.isFull) return this.#replica.goOn();
+    for (const slice = this.#node.scheduler.newSlice(); this.#hasWork; ) {
+      if (slice.isFull) return this.#node.scheduler.requestContinue();
       const delivery = this.#deliveries.shift();
       slice.add(
         delivery === undefined ? this.#run(this.#staleness.takeDue()!, now, timeOf(now)) : this.#send(delivery),
@@ -209,7 +211,7 @@ export class Subscriptions {
     const key = `${JSON.stringify(scope?.(machine) ?? null)}${textOf(body)}`;
     const found = this.#groups.get(key);
     if (found !== undefined) return found;
-    const { needs } = this.#replica.state.machine.access("query", body);
+    const { needs } = this.#node.state.machine.access("query", body);
     const names = needs.includes("admin") ? [] : (needs as readonly NamePattern[]);
     const subscribers = { unchecked: new Set<Subscriber>(), held: new Set<Subscriber>() };
     const group: Group = {
@@ -236,7 +238,7 @@ export class Subscriptions {
     let hasReadTime = false;
     const onThrown = (exception: Exception): void => void (thrown = exception);
     const onTimeRead = (): void => void (hasReadTime = true);
-    const body = this.#replica.state.machine.query(group.body, time, group.scope, onThrown, onTimeRead);
+    const body = this.#node.state.machine.query(group.body, time, group.scope, onThrown, onTimeRead);
     const result: Result = { body, thrown };
     const fingerprint = fingerprintOf(body);
     if (fingerprint === group.fingerprint) this.#staleness.wasted(group, body.length, now);
@@ -259,12 +261,18 @@ export class Subscriptions {
 
   #deliver(subscriber: Subscriber, result: Result, unchangedAt: number): void {
     subscriber.group = undefined;
-    this.#deliveries.push({ client: subscriber.client, subscriber, result, at: this.#replica.applied, unchangedAt });
+    this.#deliveries.push({
+      client: subscriber.client,
+      subscriber,
+      result,
+      at: this.#node.state.appliedSeqno,
+      unchangedAt,
+    });
   }
 
   #send({ client, subscriber, result, at, unchangedAt }: Delivery): number {
     if (!this.remove(subscriber)) return 0;
-    const { output } = this.#replica;
+    const { output } = this.#node;
     if (result.thrown !== undefined) output.answer(client, { type: "thrown", ...result.thrown });
     output.answer(client, { type: "published", xid: subscriber.xid, at, unchangedAt, body: result.body });
     return result.body.length;

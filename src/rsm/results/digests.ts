@@ -6,8 +6,10 @@
 import type { AskDigest, RefusalCode } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { sameViewstamp } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import { StateDigest } from "../state/state-chunks.ts";
+
+type Dependencies = Uses<"state" | "results" | "resultExchange">;
 
 /** Each one in progress keeps the old values of whatever changes meanwhile. */
 const MAX_DIGESTS = 2;
@@ -18,16 +20,16 @@ interface Job {
 }
 
 export class Digests {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   readonly #byClient: Map<number, Job> = new Map();
 
-  constructor(replica: ReplicatedLog) {
-    this.#replica = replica;
+  constructor(node: Dependencies) {
+    this.#node = node;
   }
 
   asked(client: number, asked: AskDigest): void {
     this.forget(client);
-    if (!this.#replica.canRepair) {
+    if (!this.#node.resultExchange.canRepair) {
       const text = "states can be compared once every member runs this release; finish the rolling upgrade";
       this.#decline(client, asked, "INVALID", text);
     } else if (this.#byClient.size >= MAX_DIGESTS) {
@@ -49,21 +51,21 @@ export class Digests {
 
   executed({ kind, session, seqno }: Entry): void {
     if (kind !== "end") return;
-    const { state } = this.#replica;
+    const { state } = this.#node;
     for (const [client, job] of this.#byClient) {
       if (job.running !== undefined || !sameViewstamp(job.asked.endOf, session)) continue;
       this.#attempt(client, job, () => {
         job.running = { seqno, chunks: state.snapshot(), digest: new StateDigest(state.machine.digester?.()) };
-        this.#replica.goOn();
+        this.#node.scheduler.requestContinue();
       });
     }
   }
 
   /** Refuses the requests whose entry this replica will not execute: it has diverged, or a snapshot has passed it. */
   tick(): void {
-    const { results, state, applied } = this.#replica;
+    const { results, state } = this.#node;
     for (const [client, { asked, running }] of this.#byClient) {
-      const isPast = applied >= asked.endOf.seqno && state.sessions.get(asked.endOf) === undefined;
+      const isPast = state.appliedSeqno >= asked.endOf.seqno && state.sessions.get(asked.endOf) === undefined;
       if (running !== undefined || !(results.differs || isPast)) continue;
       const why = results.differs ? "has diverged and is not repaired yet" : "has passed that log index";
       this.#decline(client, asked, "BUSY", `this replica ${why}`);
@@ -77,12 +79,12 @@ export class Digests {
 
   #advance(client: number, { asked, running }: Job): void {
     if (running === undefined) return;
-    const { output } = this.#replica;
+    const { output } = this.#node;
     const chunk = running.chunks.next();
     output.push({ type: "measure", work: "copy" });
     if (chunk.done !== true) {
       running.digest.chunk(chunk.value);
-      this.#replica.goOn();
+      this.#node.scheduler.requestContinue();
       return;
     }
     this.forget(client);
@@ -101,6 +103,6 @@ export class Digests {
 
   #decline(client: number, { xid }: AskDigest, code: RefusalCode, text: string): void {
     this.forget(client);
-    this.#replica.output.answer(client, { type: "declined", xid, code, outcomeUnknown: false, text });
+    this.#node.output.answer(client, { type: "declined", xid, code, outcomeUnknown: false, text });
   }
 }

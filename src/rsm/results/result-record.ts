@@ -3,33 +3,35 @@
  * @module
  */
 import type { ServedResult } from "../../protocol/results.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
+
+type Dependencies = Uses<"log" | "durability" | "results">;
 
 /** In `heartbeatMs`: the least time between two syncs. An unsynced record already survives a killed process. */
 const SYNC_EVERY = 10;
 
 export class ResultRecord {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   #written: ServedResult | undefined;
   #synced: ServedResult | undefined;
   #writtenAt = Number.NEGATIVE_INFINITY;
   #syncedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: ReplicatedLog) {
-    this.#replica = replica;
-    this.#written = replica.results.newest;
+  constructor(node: Dependencies) {
+    this.#node = node;
+    this.#written = node.results.newest;
     this.#synced = this.#written;
   }
 
   /** `isStopping`: this may be the last chance, so nothing is put off. */
   tick(now: number, isStopping: boolean): void {
-    const { results, options, log, commit, durability, config, output } = this.#replica;
+    const { results, options, log, durability, config, output } = this.#node;
     const served = results.newest;
     if (served === undefined || served === this.#synced || served.seqno === 0) return;
     const sync = isStopping || now - this.#syncedAt >= SYNC_EVERY * options.heartbeatMs;
     if (!sync && (served === this.#written || now - this.#writtenAt < options.heartbeatMs)) return;
     // The next start takes the log as committed through this entry, so the entry and the view must be on disk.
-    if (served.seqno > Math.min(commit, durability.seqno) || durability.write < config.viewWrite) return;
+    if (served.seqno > Math.min(log.commit, durability.seqno) || durability.write < config.viewWrite) return;
     const entryVid = log.vidAt(served.seqno);
     if (entryVid === undefined) return;
     output.push({ type: "recordResult", record: { served, entryVid, incarnation: config.self.incarnation }, sync });

@@ -5,7 +5,9 @@
  */
 import type { ClientMessage } from "../../protocol/client-messages.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
+
+type Dependencies = Uses<"state">;
 
 /** Each keeps what changes since it was begun in memory twice. */
 const MOST_COPIES = 4;
@@ -18,13 +20,13 @@ interface Begun {
 }
 
 export class StateExports {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   readonly #byClient: Map<number, Begun> = new Map();
   /** Clients that are still there since they asked for one. */
   readonly #askers: Set<number> = new Set();
 
-  constructor(replica: ReplicatedLog) {
-    this.#replica = replica;
+  constructor(node: Dependencies) {
+    this.#node = node;
   }
 
   /** It will be begun when a read would be answered. */
@@ -50,12 +52,12 @@ export class StateExports {
         `${MOST_COPIES} backups are already in progress; try again later`,
       );
     }
-    const { state } = this.#replica;
+    const { state } = this.#node;
     const chunks = attempt(() => state.snapshot());
     if (chunks === undefined) return this.#failed(client, xid);
     const begun = { at: state.applied, chunks, next: 0 };
     this.#byClient.set(client, begun);
-    this.#replica.output.path("copyBegun");
+    this.#node.output.path("copyBegun");
     return this.#give(client, xid, begun);
   }
 
@@ -73,14 +75,14 @@ export class StateExports {
 
   #give(client: number, xid: number, begun: Begun): void {
     const chunk = attempt(() => begun.chunks.next());
-    this.#replica.output.push({ type: "measure", work: "copy" });
+    this.#node.output.push({ type: "measure", work: "copy" });
     if (chunk === undefined) return this.#failed(client, xid);
     const { at, next: index } = begun;
     const isEnd = chunk.done === true;
     const body = isEnd ? new Uint8Array(0) : (chunk.value as Uint8Array);
     begun.next++;
     if (isEnd) this.#forget(client);
-    return this.#replica.output.answer(client, { type: "copied", xid, at, index, isEnd, body });
+    return this.#node.output.answer(client, { type: "copied", xid, at, index, isEnd, body });
   }
 
   #failed(client: number, xid: number): void {
@@ -94,7 +96,7 @@ export class StateExports {
   }
 
   #decline(client: number, xid: number, code: "OVERLOADED" | "INVALID", text: string): void {
-    this.#replica.output.answer(client, { type: "declined", xid, code, outcomeUnknown: false, text });
+    this.#node.output.answer(client, { type: "declined", xid, code, outcomeUnknown: false, text });
   }
 }
 

@@ -8,7 +8,7 @@ import type { Entry } from "../../protocol/entry.ts";
 import { type Measured, VISIT_WORK } from "../../protocol/machine-memory.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
-import type { Slice } from "../slice.ts";
+import type { Slice } from "../scheduler.ts";
 import type { ReplicatedState } from "./state.ts";
 
 /** A routine measurement waits this many times as long as the last one took, and at least `MIN_REST_MS`. */

@@ -62,6 +62,10 @@ export class ReplicatedState {
     return this.#applied;
   }
 
+  get appliedSeqno(): number {
+    return this.#applied.seqno;
+  }
+
   /** Replicated time: that of the last entry executed, in milliseconds. */
   get time(): number {
     return this.#time;

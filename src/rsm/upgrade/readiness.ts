@@ -6,13 +6,13 @@
 import type { MachineAbility, MachineVersion, ReplicatedMachine } from "../../protocol/machine.ts";
 import { canRun, versionsOf } from "../../protocol/machine-versions.ts";
 import type { Output } from "../output.ts";
-import type { Slice } from "../slice.ts";
+import type { Scheduler } from "../scheduler.ts";
 import type { ReplicatedState } from "../state/state.ts";
 
 export interface ReadinessSetup {
   readonly state: ReplicatedState;
   readonly output: Output;
-  readonly newSlice: () => Slice;
+  readonly scheduler: Scheduler;
   /** The end of the log when the process started. */
   readonly endAtStart: number;
 }
@@ -104,8 +104,8 @@ export class UpgradeReadiness {
 
   #advance(): void {
     if (this.#dryRun === undefined) return;
-    const { newSlice, endAtStart } = this.#setup;
-    for (const slice = newSlice(); !slice.isFull; ) {
+    const { scheduler, endAtStart } = this.#setup;
+    for (const slice = scheduler.newSlice(); !slice.isFull; ) {
       const step = this.#dryRun.next();
       if (step.done === true) {
         this.#dryRun = undefined;

@@ -7,8 +7,10 @@ import type { MachineVersion } from "../../protocol/machine.ts";
 import { isOlder, newestCommon, sameVersions } from "../../protocol/machine-versions.ts";
 import type { Readied } from "../../protocol/messages.ts";
 import type { NodeId } from "../../protocol/view.ts";
-import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { Uses } from "../components.ts";
 import type { Progress } from "../primary/progress.ts";
+
+type Dependencies = Uses<"log" | "durability" | "state" | "readiness" | "machinesRecord">;
 
 interface Attempt {
   readonly to: readonly MachineVersion[];
@@ -18,7 +20,7 @@ interface Attempt {
 }
 
 export class Upgrade {
-  readonly #replica: ReplicatedLog;
+  readonly #node: Dependencies;
   readonly #vid: number;
   /** Everyone whom the view's primary speaks to. */
   readonly #progress: ReadonlyMap<NodeId, Progress>;
@@ -26,8 +28,8 @@ export class Upgrade {
   /** The cluster runs the newest versions that this program has. That stays so, because versions never fall. */
   #runsNewest = false;
 
-  constructor(replica: ReplicatedLog, vid: number, progress: ReadonlyMap<NodeId, Progress>) {
-    this.#replica = replica;
+  constructor(node: Dependencies, vid: number, progress: ReadonlyMap<NodeId, Progress>) {
+    this.#node = node;
     this.#vid = vid;
     this.#progress = progress;
   }
@@ -42,7 +44,7 @@ export class Upgrade {
     if (attempt === undefined) return undefined;
     const to = this.#wanted();
     if (to === undefined || !sameVersions(attempt.to, to)) return undefined;
-    if (this.#replica.durability.write < attempt.ownWrite) return undefined;
+    if (this.#node.durability.write < attempt.ownWrite) return undefined;
     return this.#members().every(({ readied }) => isReady(readied, to)) ? to : undefined;
   }
 
@@ -56,12 +58,12 @@ export class Upgrade {
     const to = this.#wanted();
     if (to === undefined) return;
     if (this.#attempt === undefined || !sameVersions(this.#attempt.to, to)) {
-      if (!this.#replica.canPromise(to)) return;
-      const ownWrite = this.#replica.machinesRecord.promise(to);
+      if (!this.#node.readiness.canPromise(to, this.#node.log.commit)) return;
+      const ownWrite = this.#node.machinesRecord.promise(to);
       this.#attempt = { to, ownWrite, askedAt: Number.NEGATIVE_INFINITY };
     }
     const attempt = this.#attempt;
-    const { options, output, config } = this.#replica;
+    const { options, output, config } = this.#node;
     if (now - attempt.askedAt < options.heartbeatMs) return;
     attempt.askedAt = now;
     for (const { who, readied } of this.#members()) {
@@ -72,12 +74,12 @@ export class Upgrade {
 
   /** Newer versions than those of the log that every member is to run, as it has said on this connection. */
   #wanted(): readonly MachineVersion[] | undefined {
-    const { readiness, switches, applied, state } = this.#replica;
+    const { readiness, log, state } = this.#node;
     // Asked at every tick, and nearly always this program knows nothing newer.
     if (this.#runsNewest) return undefined;
     const { willing } = readiness;
     // One at a time: an entry that is stamped and not executed may still be lost.
-    if (switches.firstAfter(applied) !== undefined) return undefined;
+    if (log.upgrades.firstAfter(state.appliedSeqno) !== undefined) return undefined;
     const programs = this.#members().map((member) => (member.located ? member.able : undefined));
     if (programs.includes(undefined)) return undefined;
     const to = newestCommon([willing, ...(programs as NonNullable<Progress["able"]>[])]);

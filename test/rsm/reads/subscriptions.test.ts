@@ -5,7 +5,7 @@ import { encodeCall } from "../../../src/protocol/calls.ts";
 import { fingerprintOf } from "../../../src/protocol/fingerprint.ts";
 import { CORE_DEFAULTS } from "../../../src/protocol/options.ts";
 import { Subscriptions } from "../../../src/rsm/reads/subscriptions.ts";
-import { Slice } from "../../../src/rsm/slice.ts";
+import { Slice } from "../../../src/rsm/scheduler.ts";
 
 const SLICE = 16;
 
@@ -23,16 +23,19 @@ function primary(options = {}) {
       return self.changed;
     },
   };
-  const state = { machine, applied: { seqno: 1 } };
+  const state = {
+    machine,
+    applied: { seqno: 1 },
+    get appliedSeqno() {
+      return this.applied.seqno;
+    },
+  };
   const table = new Subscriptions({
     state,
     options: { ...CORE_DEFAULTS, ...options },
-    get applied() {
-      return state.applied.seqno;
-    },
+
     output: { answer: (_client, message) => self.sent.push(message) },
-    newSlice: () => new Slice(SLICE),
-    goOn: () => void (self.goesOn = true),
+    scheduler: { newSlice: () => new Slice(SLICE), requestContinue: () => void (self.goesOn = true) },
   });
   const step = () => {
     self.goesOn = false;

@@ -1,7 +1,7 @@
 // When the state is measured, and what is assumed in between. Writes wait whenever the estimate reaches the quota.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { Slice } from "../../../src/rsm/slice.ts";
+import { Slice } from "../../../src/rsm/scheduler.ts";
 import { StateMeter } from "../../../src/rsm/state/state-meter.ts";
 
 const QUOTA = 400e6;

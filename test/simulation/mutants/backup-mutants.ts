@@ -34,7 +34,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
       {
         file: "src/rsm/snapshots/exports.ts",
         find: "    const chunk = attempt(() => begun.chunks.next());\n",
-        replace: `    const later = this.#replica.state.snapshot();
+        replace: `    const later = this.#node.state.snapshot();
     for (let skip = 0; skip < begun.next; skip++) later.next();
     const chunk = attempt(() => later.next());
 `,

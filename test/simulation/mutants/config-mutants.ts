@@ -57,8 +57,8 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
         file: CORE,
         find: "if (this.config.isPrimary()) return;",
         replace: `if (this.config.isPrimary()) {
-      this.#leadership = new Leadership(this.#replica, view, this.#setup.now);
-      this.#serving = new Serving(this.#replica, this.#leadership, this.#copies);
+      this.#leadership = new Leadership(this.#node, view, this.#setup.now);
+      this.#serving = new Serving(this.#node, this.#leadership, this.#copies);
       return;
     }`,
       },
@@ -98,9 +98,9 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: ADMISSION,
-        find: "admissionPace.begun(learner.who, now);\n    this.#ask(attempt);",
+        find: "admissionBackoff.begun(learner.who, now);\n    this.#ask(attempt);",
         replace:
-          "admissionPace.begun(learner.who, now);\n    this.#replica.config.admit({ ...learner.who, url: learner.url }, now);",
+          "admissionBackoff.begun(learner.who, now);\n    this.#node.config.admit({ ...learner.who, url: learner.url }, now);",
       },
     ],
     why: "being sent everything is taken for holding it",
@@ -111,8 +111,8 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: ADMISSION,
-        find: "return this.#attempt !== undefined || this.#replica.config.admitLeft;",
-        replace: "return this.#replica.config.admitLeft;",
+        find: "return this.#attempt !== undefined || this.#node.config.admitLeft;",
+        replace: "return this.#node.config.admitLeft;",
       },
     ],
   },
@@ -126,7 +126,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
         replace: "this.#admitLeft = false;",
       },
       // Sooner than it is really: few last for so long.
-      { file: ADMISSION, find: "admissionPace.patienceMs(who)", replace: "options.heartbeatMs" },
+      { file: ADMISSION, find: "admissionBackoff.patienceMs(who)", replace: "options.heartbeatMs" },
     ],
     why: "an admission that takes too long is given up, although its accept may still be chosen",
   },
@@ -136,8 +136,8 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: ADMISSION,
-        find: "return this.#attempt !== undefined || this.#replica.config.admitLeft;",
-        replace: "return this.#attempt !== undefined && !this.#replica.config.admitLeft;",
+        find: "return this.#attempt !== undefined || this.#node.config.admitLeft;",
+        replace: "return this.#attempt !== undefined && !this.#node.config.admitLeft;",
       },
     ],
   },

@@ -24,13 +24,7 @@ export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
   {
     name: "a snapshot is taken of a state that differs",
     rules: [18],
-    patches: [
-      {
-        file: "src/rsm/log/replicated-log.ts",
-        find: "    if (!this.results.maySave) return;\n",
-        replace: "",
-      },
-    ],
+    patches: [{ file: "src/rsm/core.ts", find: "if (this.#node.results.maySave)", replace: "" }],
     overrides,
     why,
   },
@@ -40,7 +34,7 @@ export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/backup/following.ts",
-        find: "this.#reception.isRepairDue(now) ? applied : undefined",
+        find: "this.#reception.isRepairDue(now) ? state.appliedSeqno : undefined",
         replace: "undefined",
       },
     ],

@@ -14,7 +14,7 @@ function mutant(name: string, rules: number[], file: string, find: string, repla
 
 const COMPARISON = "if (current !== wanted.version) return { done: false, version: current };";
 const DELETE = "storeOf(state).remove(name, ctx), {";
-const PAST_DEADLINE = "if (!isPastDeadline) return answerQuery(this.#replica, read, present);";
+const PAST_DEADLINE = "if (!isPastDeadline) return answerQuery(this.#node, read, present);";
 
 export const KV_MUTANTS: readonly Mutant[] = [
   mutant("an older version is good enough to compare", [8], MACHINE, COMPARISON, COMPARISON.replace("!==", "<")),
@@ -42,14 +42,14 @@ export const KV_MUTANTS: readonly Mutant[] = [
     [16],
     SERVING,
     PAST_DEADLINE,
-    "if (present >= 0) return answerQuery(this.#replica, read, state.time);",
+    "if (present >= 0) return answerQuery(this.#node, read, state.time);",
   ),
   mutant(
     "a read sees an expiry that the log has not reached",
     [16],
     SERVING,
     PAST_DEADLINE,
-    "if (present >= 0) return answerQuery(this.#replica, read, present);",
+    "if (present >= 0) return answerQuery(this.#node, read, present);",
   ),
   mutant("an ephemeral key outlives its session", [16], STATE, "this.endedSessions.set(session, true);", ""),
   mutant(

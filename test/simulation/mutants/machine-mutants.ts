@@ -142,8 +142,8 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/primary/serving.ts",
-        find: "answerQuery(this.#replica, read, present)",
-        replace: "answerQuery(this.#replica, read, 0)",
+        find: "answerQuery(this.#node, read, present)",
+        replace: "answerQuery(this.#node, read, 0)",
       },
     ],
     why: "few ask for what depends on the time",

@@ -18,7 +18,7 @@ export const RSM_MUTANTS: readonly Mutant[] = [
       {
         file: LEADERSHIP,
         find: "let through = durability.seqno;",
-        replace: "let through = this.#replica.log.end;",
+        replace: "let through = this.#node.log.end;",
       },
     ],
   },
@@ -56,15 +56,17 @@ export const RSM_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: LEADERSHIP,
-        find: "if (through < this.start || (this.#isLevel && through <= commit)) return;",
-        replace: "if (this.#isLevel && through <= commit) return;",
+        find: "through < this.start || (this.#isLevel && through <= log.commit)",
+        replace: "this.#isLevel && through <= log.commit",
       },
     ],
   },
   {
     name: "view active before its log is executed",
     rules: [7, 8, 9, 10, 15],
-    patches: [{ file: LEADERSHIP, find: " || this.#replica.applied < this.start) return", replace: ") return" }],
+    patches: [
+      { file: LEADERSHIP, find: " || this.#node.state.appliedSeqno < this.start) return", replace: ") return" },
+    ],
   },
   {
     name: "invoked before durable",
@@ -94,8 +96,8 @@ export const RSM_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: FOLLOWING,
-        find: "this.#replica.commitThrough(Math.min(commit, this.#matched));",
-        replace: "this.#replica.commitThrough(Math.min(commit, this.#replica.log.end));",
+        find: "this.#node.log.commitThrough(Math.min(commit, this.#matched));",
+        replace: "this.#node.log.commitThrough(Math.min(commit, this.#node.log.end));",
       },
     ],
   },
@@ -132,7 +134,7 @@ and a second one that follows within that tail: in the usual draw once in some t
         file: FOLLOWING,
         find: "this.#isLost = false;\n    this.#appendMissing(message);",
         replace: `this.#isLost = false;
-    if (message.previous.seqno < log.end) this.#replica.truncate(Math.max(message.previous.seqno, this.#replica.commit));
+    if (message.previous.seqno < log.end) this.#node.log.truncate(Math.max(message.previous.seqno, this.#node.log.commit));
     this.#appendMissing(message);`,
       },
     ],
@@ -143,9 +145,9 @@ and a second one that follows within that tail: in the usual draw once in some t
     patches: [
       {
         file: FOLLOWING,
-        find: "this.#start = start;\n    const { log } = this.#replica;",
+        find: "this.#start = start;\n    const { log } = this.#node;",
         replace:
-          "const isFirst = this.#start === undefined;\n    this.#start = start;\n    const { log } = this.#replica;",
+          "const isFirst = this.#start === undefined;\n    this.#start = start;\n    const { log } = this.#node;",
       },
       {
         file: FOLLOWING,
@@ -181,7 +183,7 @@ harmless without the first, and the first is without the second`,
         file: CORE,
         find: "this.#following.sendLocated();\n    if (!this.config.isMember()) this.#attendance.joinSoon(now);",
         replace: `const isLearner = !this.config.isMember();
-    if (isLearner && this.log.end > this.commit) this.#replica.truncate(this.commit);
+    if (isLearner && this.log.end > this.commit) this.#node.log.truncate(this.commit);
     this.#following.sendLocated();
     if (isLearner) this.#attendance.joinSoon(now);`,
       },
@@ -195,7 +197,7 @@ harmless without the first, and the first is without the second`,
       {
         file: CORE,
         find: "this.#reception.follow(view, durable.level?.vid === view.vid ? durable.level.through.seqno : 0);",
-        replace: `if (!this.config.isMember() && this.log.end > this.commit) this.#replica.truncate(this.commit);
+        replace: `if (!this.config.isMember() && this.log.end > this.commit) this.#node.log.truncate(this.commit);
     this.#reception.follow(view, 0);`,
       },
     ],
@@ -204,14 +206,16 @@ harmless without the first, and the first is without the second`,
     name: "snapshot taken in two steps",
     rules: [3, 11],
     patches: [
+      { file: REPLICATED, find: "this.#commit = Math.max(this.#commit, at.seqno);", replace: "" },
       {
-        file: REPLICATED,
-        find: `this.output.push({ type: "receiveSnapshot", at });`,
-        replace: `this.output.push({ type: "receiveSnapshot", at });
-    this.log.startAfter(at);
-    this.#handedThrough = this.log.end;
-    this.durability.restarted(at.seqno, false);
-    this.output.persist({ kind: "base", at });`,
+        file: "src/rsm/state/applier.ts",
+        find: "log.restartAfter(snapshot.at);",
+        replace: "log.restartAfter(snapshot.at);\nlog.commitThrough(snapshot.at.seqno);",
+      },
+      {
+        file: "src/rsm/backup/snapshot-receiver.ts",
+        find: 'this.#node.output.push({ type: "receiveSnapshot", at });',
+        replace: 'this.#node.output.push({ type: "receiveSnapshot", at });\nthis.#node.log.restartAfter(at);',
       },
     ],
     why: "the old log goes first, the snapshot that replaces it comes later",
@@ -221,11 +225,10 @@ harmless without the first, and the first is without the second`,
     rules: [3, 7, 11],
     patches: [
       {
-        file: REPLICATED,
-        find: `this.output.push({ type: "saveSnapshot", at: this.state.applied, chunks: this.state.snapshot() });`,
-        replace: `this.output.push({ type: "saveSnapshot", at: this.state.applied, chunks: this.state.snapshot() });
-    this.log.startAfter(this.state.applied);
-    this.output.persist({ kind: "base", at: this.state.applied });`,
+        file: "src/rsm/snapshots/snapshots.ts",
+        find: 'output.push({ type: "saveSnapshot", at: state.applied, chunks: state.snapshot() });',
+        replace:
+          'output.push({ type: "saveSnapshot", at: state.applied, chunks: state.snapshot() });\nlog.compact(state.applied);',
       },
     ],
   },
@@ -324,8 +327,8 @@ harmless without the first, and the first is without the second`,
         find: "if (blocked && !this.#blocked) this.#refuseStamped();",
         replace: `if (blocked && !this.#blocked) {
       this.#refuseStamped();
-      const keep = Math.max(this.#replica.commit, this.#leadership.start);
-      if (this.#replica.log.end > keep) this.#replica.truncate(keep);
+      const keep = Math.max(this.#node.log.commit, this.#leadership.start);
+      if (this.#node.log.end > keep) this.#node.log.truncate(keep);
     }`,
       },
     ],

@@ -83,7 +83,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
         find: "this.#stamp(kind, message.session, message, message.skip ? EMPTY : message.body, now);",
         replace: `this.#stamp(kind, message.session, message, message.skip ? EMPTY : message.body, now);
     const { session: of, number } = message;
-    if (message.skip) this.#replica.output.answer(client, { type: "reply", session: of, number, body: EMPTY });`,
+    if (message.skip) this.#node.output.answer(client, { type: "reply", session: of, number, body: EMPTY });`,
       },
     ],
   },
@@ -95,7 +95,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
         file: SERVING,
         find: "this.#askers.set(entry.seqno, { client, xid: message.xid });\n    return undefined;\n  }\n\n  onEnd(",
         replace: `const session = { vid: entry.vid, seqno: entry.seqno };
-    this.#replica.output.answer(client, { type: "opened", xid: message.xid, session, ttlMs: message.ttlMs });
+    this.#node.output.answer(client, { type: "opened", xid: message.xid, session, ttlMs: message.ttlMs });
     return undefined;
   }
 
@@ -116,7 +116,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
   {
     name: "read answered before what was committed is executed",
     rules: [8],
-    patches: [{ file: CONFIRMATION, find: "through: commit,", replace: "through: applied," }],
+    patches: [{ file: CONFIRMATION, find: "through: log.commit,", replace: "through: state.appliedSeqno," }],
   },
   {
     name: "last numbers missing from the snapshot",
@@ -166,9 +166,9 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
       },
       {
         file: SERVING,
-        find: `const session = this.#replica.state.sessions.get(message.session);
+        find: `const session = this.#node.state.sessions.get(message.session);
     const live = this.#live.get(message.session.seqno);`,
-        replace: `let session = this.#replica.state.sessions.get(message.session);
+        replace: `let session = this.#node.state.sessions.get(message.session);
     let live = this.#live.get(message.session.seqno);
     if (session === undefined && live === undefined && !this.#isFromLater(message.session) && this.isTaking) {
       session = new Session(message.session, 1000);
@@ -242,8 +242,8 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SERVING,
-        find: "this.#live.begin(this.#replica.state.sessions, now);",
-        replace: "this.#live.begin(this.#replica.state.sessions, now - 500);",
+        find: "this.#live.begin(this.#node.state.sessions, now);",
+        replace: "this.#live.begin(this.#node.state.sessions, now - 500);",
       },
     ],
   },
@@ -291,7 +291,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
         find: `    const entry = this.#stampEnd(live, EMPTY, now);
     this.#askers.set(entry.seqno, { client, xid: message.xid });`,
         replace: `    this.#stampEnd(live, EMPTY, now);
-    this.#replica.output.answer(client, { type: "ended", xid: message.xid });`,
+    this.#node.output.answer(client, { type: "ended", xid: message.xid });`,
       },
     ],
   },

@@ -48,7 +48,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/upgrade/upgrade.ts",
-        find: "if (this.#replica.durability.write < attempt.ownWrite) return undefined;",
+        find: "if (this.#node.durability.write < attempt.ownWrite) return undefined;",
         replace: "",
       },
     ],
@@ -61,8 +61,8 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/backup/following.ts",
-        find: "const after = Math.max(this.#replica.machinesRecord.promise(versions), config.viewWrite);",
-        replace: "this.#replica.machinesRecord.promise(versions);\n    const after = config.viewWrite;",
+        find: "const after = Math.max(this.#node.machinesRecord.promise(versions), config.viewWrite);",
+        replace: "this.#node.machinesRecord.promise(versions);\n    const after = config.viewWrite;",
       },
     ],
   },
@@ -72,13 +72,13 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/upgrade/upgrade.ts",
-        find: 'const to = newestCommon([willing, ...(programs as NonNullable<Progress["able"]>[])]);',
-        replace: "const to = newestCommon([willing]);",
+        find: 'newestCommon([willing, ...(programs as NonNullable<Progress["able"]>[])])',
+        replace: "newestCommon([willing])",
       },
       {
         file: "src/rsm/backup/following.ts",
-        find: "if (!this.#replica.canPromise(versions)) {",
-        replace: "if (versions.length === 0) {",
+        find: "!this.#node.readiness.canPromise(versions, this.#node.log.commit)",
+        replace: "versions.length === 0",
       },
     ],
   },
@@ -99,7 +99,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
   {
     name: "entries of version n replayed by n + 1 after a restart",
     rules: [0, 7, 9, 10],
-    patches: [{ file: "src/rsm/log/replicated-log.ts", find: "this.state.begin(origin);", replace: "" }],
+    patches: [{ file: "src/rsm/state/applier.ts", find: "state.begin(config.origin);", replace: "" }],
   },
   {
     name: "a snapshot of version n restored by n + 1",

@@ -1,0 +1,93 @@
+/**
+ * The parts of a node that outlive a view, and how they are built from its stored data.
+ * @module
+ */
+import type { Entry } from "../protocol/entry.ts";
+import type { ServedResult } from "../protocol/results.ts";
+import type { DurableState } from "../protocol/storage.ts";
+import type { AwakeClock } from "./awake-clock.ts";
+import type { Context } from "./context.ts";
+import type { LogDurability } from "./log/durability.ts";
+import { ReplicatedLog } from "./log/replicated-log.ts";
+import { AdmissionBackoff } from "./primary/admission-backoff.ts";
+import { ResultCheck } from "./results/result-check.ts";
+import { ResultExchange } from "./results/result-exchange.ts";
+import { Snapshots } from "./snapshots/snapshots.ts";
+import { Applier } from "./state/applier.ts";
+import { ReplicatedTime } from "./state/replicated-time.ts";
+import type { ReplicatedState } from "./state/state.ts";
+import { StateMeter } from "./state/state-meter.ts";
+import { MachinesRecord } from "./upgrade/machines-record.ts";
+import { UpgradeReadiness } from "./upgrade/readiness.ts";
+import { VersionHistory } from "./upgrade/version-history.ts";
+
+export interface Components extends Context {
+  readonly log: ReplicatedLog;
+  readonly durability: LogDurability;
+  readonly state: ReplicatedState;
+  readonly applier: Applier;
+  readonly time: ReplicatedTime;
+  readonly meter: StateMeter;
+  readonly snapshots: Snapshots;
+  readonly versions: VersionHistory;
+  readonly readiness: UpgradeReadiness;
+  readonly machinesRecord: MachinesRecord;
+  readonly results: ResultCheck;
+  readonly resultExchange: ResultExchange;
+  readonly admissionBackoff: AdmissionBackoff;
+}
+
+/** The context and the named components. A class declares with this type which components it depends on. */
+export type Uses<Name extends keyof Components = never> = Context & Pick<Components, Name>;
+
+export interface StoredNode {
+  readonly durable: DurableState;
+  /** Restored from the newest snapshot, if there is one. */
+  readonly state: ReplicatedState;
+  /** The `upgrade` entries among `durable.entries`. Passing them saves a scan of a long log. */
+  readonly upgrades?: readonly Entry[];
+  /** The longest pause that restoring `state` caused. */
+  readonly restorePauseMs?: number;
+  /** For example `"node 20.20.2"`. */
+  readonly runtime: string;
+}
+
+export function createComponents(context: Context, stored: StoredNode, clock: AwakeClock): Components {
+  const { options, config, output, scheduler } = context;
+  const { durable, state, runtime } = stored;
+  const log = new ReplicatedLog(durable, stored.upgrades ?? durable.entries, output);
+  const machinesRecord = new MachinesRecord(durable.machines, config, output);
+  const recorded = recordedResult(durable, log, config.self.incarnation);
+  // The commit index is not stored, but whatever was executed before the restart was committed. Waiting to learn it again could
+  // deadlock: the view may need a learner before it can commit, and that learner may need a snapshot from after an upgrade.
+  log.commitThrough(Math.max(state.appliedSeqno, machinesRecord.lastExecuted(log.end), recorded?.seqno ?? 0));
+  const results = new ResultCheck({ state, options, output, runtime, recorded });
+  const versions = new VersionHistory(log, state, machinesRecord);
+  const snapshots = new Snapshots({ ...context, log, state }, durable.snapshot, stored.restorePauseMs ?? 0);
+  const meter = new StateMeter(state, options);
+  const readiness = new UpgradeReadiness({ state, output, scheduler, endAtStart: log.end });
+  const applied = { ...context, log, state, snapshots, meter, results, readiness, machinesRecord };
+  const applier = new Applier(applied);
+  if (durable.view !== undefined) applier.initializeState();
+  if (durable.snapshot === undefined) readiness.replaying();
+  else readiness.restored();
+  return {
+    ...applied,
+    applier,
+    versions,
+    durability: log.durability,
+    time: new ReplicatedTime(clock),
+    resultExchange: new ResultExchange({ ...context, log, results, versions }),
+    admissionBackoff: new AdmissionBackoff(options.suspectMs),
+  };
+}
+
+/** Ignores a record that is left over from quarantined or replaced data, or from before a run of an older release. */
+function recordedResult(
+  { result, view }: DurableState,
+  log: ReplicatedLog,
+  incarnation: string,
+): ServedResult | undefined {
+  if (result === undefined || view === undefined || result.incarnation !== incarnation) return undefined;
+  return log.contains({ vid: result.entryVid, seqno: result.served.seqno }) ? result.served : undefined;
+}

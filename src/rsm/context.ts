@@ -1,0 +1,13 @@
+import type { Config } from "../config/config.ts";
+import type { CoreOptions } from "../protocol/options.ts";
+import type { Output } from "./output.ts";
+import type { Scheduler } from "./scheduler.ts";
+
+/** What every part of the core may use. */
+export interface Context {
+  readonly options: CoreOptions;
+  /** The newest view, this node's identity, and failure detection. */
+  readonly config: Config;
+  readonly output: Output;
+  readonly scheduler: Scheduler;
+}

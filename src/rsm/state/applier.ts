@@ -1,0 +1,94 @@
+/**
+ * Executes committed entries on the state, in order and in slices. It also notifies the components that track the state.
+ * @module
+ */
+import { decodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
+import type { Entry } from "../../protocol/entry.ts";
+import { assert } from "../../protocol/errors.ts";
+import { sameVersions, withoutSystem } from "../../protocol/machine-versions.ts";
+import type { SnapshotInfo } from "../../protocol/storage.ts";
+import type { Context } from "../context.ts";
+import type { ReplicatedLog } from "../log/replicated-log.ts";
+import type { ResultCheck } from "../results/result-check.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
+import type { MachinesRecord } from "../upgrade/machines-record.ts";
+import type { UpgradeReadiness } from "../upgrade/readiness.ts";
+import type { AppliedEntry, ReplicatedState } from "./state.ts";
+import type { StateMeter } from "./state-meter.ts";
+
+interface Dependencies extends Context {
+  readonly log: ReplicatedLog;
+  readonly state: ReplicatedState;
+  readonly snapshots: Snapshots;
+  readonly meter: StateMeter;
+  readonly results: ResultCheck;
+  readonly readiness: UpgradeReadiness;
+  readonly machinesRecord: MachinesRecord;
+}
+
+export class Applier {
+  readonly #node: Dependencies;
+  #isInitialized: boolean;
+
+  constructor(node: Dependencies) {
+    this.#node = node;
+    this.#isInitialized = node.snapshots.newest !== undefined;
+  }
+
+  /** Creates the empty state, once. It must have the machine versions of the bootstrap, which a node learns with its first view. */
+  initializeState(): void {
+    const { config, state, meter } = this.#node;
+    if (this.#isInitialized || config.origin === undefined) return;
+    this.#isInitialized = true;
+    state.begin(config.origin);
+    meter.stateReplaced();
+  }
+
+  /** Executes one slice of the committed entries. With `mayRunSlice`, a migration dry run advances too. */
+  execute(mayRunSlice: boolean, onApplied: (entry: Entry, applied: AppliedEntry) => void): void {
+    const { log, state, snapshots, meter, results, readiness, machinesRecord, scheduler } = this.#node;
+    assert(state.appliedSeqno <= log.commit, "only committed entries were executed");
+    const slice = scheduler.newSlice();
+    while (!slice.isFull && this.#hasMoreToExecute) {
+      const entry = log.entry(state.appliedSeqno + 1);
+      const applied = state.apply(entry, machinesRecord.outcomes);
+      slice.add(entry.bytes.length);
+      snapshots.policy.executed(entry);
+      meter.executed(entry);
+      results.executed();
+      if (entry.kind === "upgrade") this.#upgraded(entry);
+      onApplied(entry, applied);
+      log.packThrough(entry.seqno);
+    }
+    readiness.executed(mayRunSlice);
+    if (this.#hasMoreToExecute || readiness.isRunning) scheduler.requestContinue();
+  }
+
+  /** A durable snapshot from a peer has replaced the state. */
+  installed(snapshot: SnapshotInfo): void {
+    const { log, state, snapshots, meter, results, readiness } = this.#node;
+    assert(state.appliedSeqno === snapshot.at.seqno, "the state was restored from the installed snapshot");
+    snapshots.installed(snapshot);
+    meter.stateReplaced();
+    readiness.restored();
+    log.restartAfter(snapshot.at);
+    results.stateReplaced();
+  }
+
+  /** A diverged replica executes nothing. Otherwise the snapshot that repairs it could move its applied index back. */
+  get #hasMoreToExecute(): boolean {
+    const { state, log, results } = this.#node;
+    return state.appliedSeqno < log.commit && !results.differs;
+  }
+
+  #upgraded({ seqno, body }: Entry): void {
+    const { state, machinesRecord, readiness, output } = this.#node;
+    const { from, to } = decodeUpgrade(body);
+    const isMigrated = sameVersions(to, state.versions);
+    const isNew = machinesRecord.note(seqno, isMigrated);
+    readiness.upgraded(isMigrated, !isNew);
+    if (!sameVersions(withoutSystem(from), withoutSystem(to)))
+      output.happened({ event: "upgraded", machines: withoutSystem(state.versions) });
+    output.path("machineUpgraded");
+  }
+}
