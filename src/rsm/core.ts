@@ -110,7 +110,7 @@ export class Core {
 
   /** Whether something waits for the end of the turn: to be written, sent, asked or acknowledged with what else came in it. */
   get awaitsTurn(): boolean {
-    return (this.#leadership?.awaitsTurn || this.#serving?.awaitsTurn || this.#following?.awaitsTurn) === true;
+    return (this.#leadership?.needsFlush || this.#serving?.awaitsTurn || this.#following?.awaitsTurn) === true;
   }
 
   get log(): Log {
@@ -357,7 +357,7 @@ export class Core {
       case "invoked":
         return leadership?.onInvoked(from, message, now);
       case "leveled":
-        return leadership?.onLeveled(from, message, now);
+        return leadership?.admission.onLeveled(from, message, now);
       case "readied":
         return leadership?.onReadied(from, message);
       case "snapshotWant":
@@ -492,7 +492,7 @@ export class Core {
     this.#node.resultExchange.stopIfBeyondRepair();
     this.#following?.acknowledgeIfMoved();
     if (leadership === undefined || serving === undefined) return this.#tellFollowing();
-    if (leadership.activate(now)) {
+    if (leadership.tryActivate(now)) {
       serving.activate(now);
       this.#noteServed();
       this.output.happened({ event: "active", vid: leadership.view.vid });
@@ -574,7 +574,7 @@ export class Core {
 
   /** Not while one is being received, nor while the log is kept for a learner. */
   #maybeSaveSnapshot(now: number): void {
-    if (this.#reception.position !== undefined || this.#leadership?.keepsLog(now) === true) return;
+    if (this.#reception.position !== undefined || this.#leadership?.retainsLog(now) === true) return;
     if (this.#node.results.maySave) this.#node.snapshots.saveIfDue();
   }
 

@@ -1,68 +1,63 @@
 /**
- * When a node may be let in again. An admission stops requests for a moment, and so does a member that fails: one whose disk
- * stalls now and then, or whose process dies again and again, would do both for ever. So each time it waits longer.
+ * Delays the admission of a node that keeps failing. Requests pause when a node is admitted and again when it fails, so a
+ * node with a flaky disk or a crash loop would disturb the cluster forever. The history outlives views.
  * @module
  */
-
 import type { Identity } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
 
-/** The wait doubles this often at most. */
-const MAX_DOUBLINGS = 6;
+/** The wait between two admissions of a node doubles at most this often. */
+const MAX_WAIT_DOUBLINGS = 6;
 
 /**
- * So often doubles the time that an admission may take after others in vain, during which no request is stamped: far nodes and
- * slow disks may need it (the promise, and both phases of Paxos).
+ * The timeout of an admission doubles after each failure, at most this often. A distant node or a slow disk may need that long
+ * for the promise and both phases of Paxos.
  */
-const MAX_LONGER = 2;
+const MAX_TIMEOUT_DOUBLINGS = 2;
 
-/** In `suspectMs`: who has needed no admission for so long begins anew with a short wait. */
-const FORGIVEN_AFTER = 128;
+/** A node's history is dropped after this many times `suspectMs` without an admission. */
+const RESET_SUSPECT_PERIODS = 128;
 
-interface Admitted {
-  /** How often, one soon after the other. */
-  readonly times: number;
-  /** How many of these came to nothing. */
-  readonly inVain: number;
-  /** When it was tried last, or given up. */
+interface History {
+  readonly attempts: number;
+  readonly failures: number;
+  /** When the last attempt began or failed. */
   readonly at: number;
 }
 
-const UNTRIED: Omit<Admitted, "at"> = { times: 0, inVain: 0 };
+const NO_HISTORY: Omit<History, "at"> = { attempts: 0, failures: 0 };
 
 export class AdmissionBackoff {
   readonly #suspectMs: number;
-  readonly #byIncarnation: Map<string, Admitted> = new Map();
+  readonly #byIncarnation: Map<string, History> = new Map();
 
   constructor(suspectMs: number) {
     this.#suspectMs = suspectMs;
   }
 
-  /** An admission begins. */
   begun({ incarnation }: Identity, now: number): void {
     for (const [other, { at }] of this.#byIncarnation)
-      if (now - at > FORGIVEN_AFTER * this.#suspectMs) this.#byIncarnation.delete(other);
-    const { times, inVain } = this.#byIncarnation.get(incarnation) ?? UNTRIED;
-    this.#byIncarnation.set(incarnation, { times: times + 1, inVain, at: now });
+      if (now - at > RESET_SUSPECT_PERIODS * this.#suspectMs) this.#byIncarnation.delete(other);
+    const { attempts, failures } = this.#byIncarnation.get(incarnation) ?? NO_HISTORY;
+    this.#byIncarnation.set(incarnation, { attempts: attempts + 1, failures, at: now });
   }
 
-  /** It came to nothing. */
-  givenUp({ incarnation }: Identity, now: number): void {
-    const { times, inVain } = this.#byIncarnation.get(incarnation) ?? UNTRIED;
-    this.#byIncarnation.set(incarnation, { times, inVain: inVain + 1, at: now });
+  failed({ incarnation }: Identity, now: number): void {
+    const { attempts, failures } = this.#byIncarnation.get(incarnation) ?? NO_HISTORY;
+    this.#byIncarnation.set(incarnation, { attempts, failures: failures + 1, at: now });
   }
 
-  /** How long one may take. What was learned of that outlives the view: else each return would begin with an attempt in vain. */
-  patienceMs({ incarnation }: Identity): number {
-    const { inVain } = this.#byIncarnation.get(incarnation) ?? UNTRIED;
-    return backoffMs(this.#suspectMs, inVain, { maxDoublings: MAX_LONGER });
+  /** How long an admission of this node may take. */
+  timeoutMs({ incarnation }: Identity): number {
+    const { failures } = this.#byIncarnation.get(incarnation) ?? NO_HISTORY;
+    return backoffMs(this.#suspectMs, failures, { maxDoublings: MAX_TIMEOUT_DOUBLINGS });
   }
 
-  /** `isNeeded`: without it nothing goes on, or nothing may fail. */
+  /** `isNeeded` means that the view is inactive or a member is suspected. The node then waits only `suspectMs`. */
   mayBegin({ incarnation }: Identity, now: number, isNeeded: boolean): boolean {
     const last = this.#byIncarnation.get(incarnation);
     if (last === undefined) return true;
-    const doublings = isNeeded ? 0 : last.times;
-    return now - last.at >= backoffMs(this.#suspectMs, doublings, { maxDoublings: MAX_DOUBLINGS });
+    const doublings = isNeeded ? 0 : last.attempts;
+    return now - last.at >= backoffMs(this.#suspectMs, doublings, { maxDoublings: MAX_WAIT_DOUBLINGS });
   }
 }

@@ -1,8 +1,13 @@
 /**
- * How the primary makes a member of a learner (docs/internals/view-change.md, admit). The order keeps the in-sync invariant: it stops
- * stamping, then the learner promises to hold the log through the last viewstamp, then the view is proposed.
+ * How the primary makes a learner a member (docs/internals/catch-up.md). Every member must hold every committed entry, so the
+ * order of the steps matters:
+ *
+ * 1. The primary stops appending.
+ * 2. It sends `level` with its last viewstamp. The learner answers `leveled`, a durable promise to hold the log through there.
+ * 3. It proposes the view that includes the learner.
  * @module
  */
+import { assert } from "../../protocol/errors.ts";
 import type { Leveled } from "../../protocol/messages.ts";
 import { type Identity, sameIdentity, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
@@ -11,10 +16,10 @@ import type { Progress } from "./progress.ts";
 type Dependencies = Uses<"log" | "admissionBackoff">;
 
 /**
- * While a learner is admitted every request waits for what is still on its way to it, the more so if its process has only begun.
- * A better moment may come: it is waited for so many times as long as that is late, but no longer than `suspectMs`.
+ * During an admission, requests wait for the entries in flight to the learner, and a process that has just started is slow.
+ * So the learner must first have been replicating for this many times its current lag, or for `suspectMs`.
  */
-const WORTH_WAITING = 10;
+const WARM_UP_LAG_FACTOR = 10;
 
 interface Attempt {
   readonly learner: Progress;
@@ -33,63 +38,64 @@ export class Admission {
     this.#vid = vid;
   }
 
-  /** While a learner is being admitted nothing is stamped; once the accept has left, not before the next view. */
-  get stopsStamping(): boolean {
+  /** Once an `accept` for the new view was sent, that view may still be chosen. Appends then stay blocked until the next view. */
+  get blocksAppends(): boolean {
     return this.#attempt !== undefined || this.#node.config.admitLeft;
   }
 
-  /** Whether this learner may be tried now: nearly level, at a good moment, and not just tried; `isNeeded` as in `AdmissionPace`. */
+  /** Whether the learner has nearly caught up and may be admitted now. `isNeeded` is as in `AdmissionBackoff.mayBegin`. */
   isReady(learner: Progress, now: number, isNeeded: boolean): boolean {
     const { log, config, options, admissionBackoff } = this.#node;
     return (
       this.#attempt === undefined &&
-      learner.located &&
-      learner.next > log.end &&
-      (learner.inFlightBytes <= options.maxInvokeBytes || learner.drainMs <= options.suspectMs / 2) &&
-      learner.isMoving(now, options.heartbeatMs) &&
-      (isNeeded || this.#isGoodMoment(learner, now)) &&
-      admissionBackoff.mayBegin(learner.who, now, isNeeded) &&
-      config.addresses.mayJoin(learner.who.id) === "yes" &&
-      config.liveness.isLinked(learner.who.id)
+      learner.isSentThrough(log.end) &&
+      (learner.inFlight.bytes <= options.maxInvokeBytes || learner.inFlight.drainMs <= options.suspectMs / 2) &&
+      learner.isResponsive(now, options.heartbeatMs) &&
+      (isNeeded || this.#isWarmedUp(learner, now)) &&
+      admissionBackoff.mayBegin(learner.peer, now, isNeeded) &&
+      config.addresses.mayJoin(learner.peer.id) === "yes" &&
+      config.liveness.isLinked(learner.peer.id)
     );
   }
 
-  #isGoodMoment(learner: Progress, now: number): boolean {
-    const waitMs = Math.min(WORTH_WAITING * learner.lagMs(now), this.#node.options.suspectMs);
-    return now - (learner.followsSince ?? now) >= waitMs;
+  #isWarmedUp({ inFlight, connection }: Progress, now: number): boolean {
+    const waitMs = Math.min(WARM_UP_LAG_FACTOR * inFlight.lagMs(now), this.#node.options.suspectMs);
+    return now - (connection.replicatingSince ?? now) >= waitMs;
   }
 
   start(learner: Progress, now: number): void {
+    assert(this.#attempt === undefined && learner.isLearner, "one learner is admitted at a time");
     const attempt = { learner, through: this.#node.log.last, startedAt: now, askedAt: now };
     this.#attempt = attempt;
-    this.#node.admissionBackoff.begun(learner.who, now);
-    this.#ask(attempt);
+    this.#node.admissionBackoff.begun(learner.peer, now);
+    this.#askForPromise(attempt);
   }
 
   onLeveled(from: Identity, message: Leveled, now: number): void {
     const attempt = this.#attempt;
-    if (attempt === undefined || !sameIdentity(from, attempt.learner.who)) return;
+    if (attempt === undefined || !sameIdentity(from, attempt.learner.peer)) return;
     if (message.vid !== this.#vid || !sameViewstamp(message.through, attempt.through)) return;
-    this.#node.config.admit({ ...attempt.learner.who, url: attempt.learner.url }, now);
+    assert(attempt.through.seqno === this.#node.log.end, "the learner's promise covers the whole log");
+    this.#node.config.admit({ ...attempt.learner.peer, url: attempt.learner.url }, now);
   }
 
   tick(now: number): void {
     const attempt = this.#attempt;
     if (attempt === undefined) return;
-    const { who } = attempt.learner;
-    const { admissionBackoff, config, options } = this.#node;
-    if (now - attempt.startedAt > admissionBackoff.patienceMs(who) && config.cancelAdmit(now)) {
-      admissionBackoff.givenUp(who, now);
+    const { peer } = attempt.learner;
+    const { admissionBackoff, config, options, output } = this.#node;
+    if (now - attempt.startedAt > admissionBackoff.timeoutMs(peer) && config.cancelAdmit(now)) {
+      admissionBackoff.failed(peer, now);
       this.#attempt = undefined;
-      this.#node.output.path("admitGivenUp");
+      output.path("admitGivenUp");
     } else if (now - attempt.askedAt >= options.heartbeatMs) {
       attempt.askedAt = now;
-      this.#ask(attempt);
+      this.#askForPromise(attempt);
     }
   }
 
-  #ask({ learner, through }: Attempt): void {
+  #askForPromise({ learner, through }: Attempt): void {
     const { output, config } = this.#node;
-    output.send(learner.who.id, { type: "level", vid: this.#vid, through }, config.viewWrite);
+    output.send(learner.peer.id, { type: "level", vid: this.#vid, through }, config.viewWrite);
   }
 }

@@ -1,17 +1,20 @@
 /**
- * The primary's side of one view: it brings every backup's log to equal its own, activates the view, sends on what is
- * stamped, and commits what every member has durably (docs/internals/replication.md). A view is led by one life only.
+ * Replication by the primary of one view (docs/internals/replication.md). The primary makes every follower's log equal to its
+ * own, activates the view, streams new entries, and commits those that every member has on disk.
+ *
+ * Only one process run leads a view. A restarted primary has forgotten what it sent, so it must propose a new view.
  * @module
  */
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
+import { assert } from "../../protocol/errors.ts";
 import { canRun } from "../../protocol/machine-versions.ts";
 import type {
-  Invoke,
+  Heartbeat,
   Invoked,
   Join,
-  Leveled,
   Located,
+  PeerMessage,
   Readied,
   Results,
   SnapshotWant,
@@ -24,43 +27,41 @@ import {
   sameIdentity,
   sameViewstamp,
   type View,
+  type Viewstamp,
 } from "../../protocol/view.ts";
 import type { Components } from "../components.ts";
 import { noLeaderText } from "../results/texts.ts";
 import { Upgrade } from "../upgrade/upgrade.ts";
 import { Admission } from "./admission.ts";
+import { canResumeTransfer, RESUMABLE_SUSPECT_PERIODS, retainsLog } from "./log-retention.ts";
 import { PausedBackups } from "./paused-backups.ts";
 import { Progress } from "./progress.ts";
 import { Repairs } from "./repairs.ts";
 import { continueTransfer, resumeTransfer, startTransfer } from "./transfer.ts";
 
 /**
- * On its way to one learner: what brings it up to date must not delay what the members wait for. But whoever is written more than
- * that in a round trip would never be level: each `suspectMs` it is twice as much.
+ * The bytes in flight to one learner. The window starts small, so that catch-up does not delay the members. It doubles every
+ * `suspectMs`, because a learner never catches up while the cluster writes more than one window per round trip.
  */
 const LEARNER_WINDOW_BYTES = 512 * 1024;
 
-/** In `suspectMs`: so long the log is kept for a learner that does not get on. */
-const KEPT_FOR = 10;
+/** Forget a learner that has been silent for this many times `suspectMs`. */
+const FORGET_LEARNER_SUSPECT_PERIODS = 20;
 
-/** The same for one that was cut off with a part of the snapshot: when it is back it goes on there. */
-const KEPT_FOR_BROKEN = 120;
+/** A healthy follower acknowledges within this share of `suspectMs`, however far away it is. An earlier probe would only delay it. */
+const MAX_ROUND_TRIP_SHARE = 0.8;
 
-/** In `suspectMs`: a learner that says nothing for so long is none any more. */
-const FORGOTTEN_AFTER = 20;
-
-/** In `snapshotEveryBytes`: so much of the log is kept for any learner that gets on. */
-const KEPT_SNAPSHOTS = 4;
-
-/** And so many times what it has been sent of its snapshot, and what was written while that was saved. */
-const KEPT_LOADS = 2;
-
-/** In `suspectMs`: a backup that logs answers within this, however far away it is. */
-const MOST_ROUND_TRIP = 0.8;
+/**
+ * A view passes through these phases in order:
+ * - `syncing`: some member has not yet acknowledged the log that the view started with.
+ * - `executing`: that log is committed. The primary executes it and compares its results with the members'.
+ * - `active`: the primary may append entries.
+ */
+type Phase = "syncing" | "executing" | "active";
 
 export class Leadership {
   readonly view: View;
-  /** Where the log ended when the view began. */
+  /** The end of the log when the view began. */
   readonly start: number;
   readonly admission: Admission;
   readonly upgrade: Upgrade;
@@ -68,17 +69,16 @@ export class Leadership {
   readonly #progress: Map<NodeId, Progress> = new Map();
   readonly #repairs: Repairs;
   readonly #pausedBackups: PausedBackups;
-  /** Since when this primary has diverged and knows no member to lead instead. */
+  readonly #acceptorHeartbeatAt: Map<NodeId, number> = new Map();
+  #phase: Phase = "syncing";
+  /** Since when uncommitted entries have waited without the commit index advancing. */
+  #waitingSince: number | undefined;
+  /** Since when this primary has been diverged with no member that could lead instead. */
   #withoutSuccessorSince: number | undefined;
   #deadlock = "";
-  /** Every member has durably the log through the view's start: it is committed, and the view active once it is executed. */
-  #isLevel = false;
-  #active = false;
-  /** Since when something stamped waits to be committed, without progress. */
-  #waitingSince: number | undefined;
-  readonly #acceptorBeatAt: Map<NodeId, number> = new Map();
 
   constructor(node: Components, view: View, now: number) {
+    assert(view.primary === node.config.self.id, "a node leads only a view that names it as primary");
     this.#node = node;
     this.view = view;
     this.start = node.log.end;
@@ -90,52 +90,27 @@ export class Leadership {
     for (const member of view.members) {
       if (sameIdentity(member, node.config.self)) continue;
       const progress = new Progress(member, false);
-      if (!node.config.liveness.isLinked(member.id)) progress.unlinkedSince = now;
+      if (!node.config.liveness.isLinked(member.id)) progress.disconnectedSince = now;
       this.#progress.set(member.id, progress);
     }
   }
 
   get isActive(): boolean {
-    return this.#active;
+    return this.#phase === "active";
   }
 
-  /** Why this view will not serve until an operator acts; empty unless every member that is up has diverged. */
+  /** Why this view will not serve until an operator acts. Empty unless every member that is up has diverged. */
   get deadlock(): string {
     return this.#deadlock;
   }
 
-  /** Nothing could be committed for `suspectMs`, though something waits. */
+  /** Whether entries have waited for `suspectMs` without any of them being committed. */
   isStalled(now: number): boolean {
     return this.#waitingSince !== undefined && now - this.#waitingSince > this.#node.options.suspectMs;
   }
 
-  /**
-   * Whether the log is kept for a learner that gets on, or will once its broken connection is back: a new snapshot would make
-   * it begin again, or take the entries away that it needs next. Not for one that takes less than is written: it would never
-   * be level, and the log grow without end.
-   */
-  keepsLog(now: number): boolean {
-    const { log, options, snapshots } = this.#node;
-    const { grown, grownWhileSaved } = snapshots.policy;
-    const { suspectMs, snapshotEveryBytes } = options;
-    for (const progress of this.#repairs.withTransfers(this.#progress.values())) {
-      if (!progress.isLearner || !progress.isBehind(log.end)) continue;
-      const keptFor = this.#hasPart(progress) ? KEPT_FOR_BROKEN : KEPT_FOR;
-      if (now - progress.gotOnAt > keptFor * suspectMs) continue;
-      const load = progress.loadedBytes + grownWhileSaved;
-      if (grown - grownWhileSaved > KEPT_SNAPSHOTS * snapshotEveryBytes + KEPT_LOADS * load) continue;
-      snapshots.policy.keptUntil = now + suspectMs;
-      return true;
-    }
-    // A new view of the same primary has still to be found by the learners of the one before.
-    return now < snapshots.policy.keptUntil;
-  }
-
-  /** Whether its connection broke with a part of the newest snapshot there. */
-  #hasPart({ transfer }: Progress): boolean {
-    const snapshot = this.#node.snapshots.newest;
-    const isThere = snapshot !== undefined && transfer !== undefined && sameViewstamp(transfer.at, snapshot.at);
-    return isThere && transfer.broken && transfer.furthest > 0;
+  retainsLog(now: number): boolean {
+    return retainsLog(this.#node, this.#repairs.withTransfers(this.#progress.values()), now);
   }
 
   /** How many log entries each backup and learner has not yet acknowledged. */
@@ -144,41 +119,40 @@ export class Leadership {
     return [...this.#progress].map(([id, { acked }]) => ({ id, entries: end - Math.max(acked, 0) }));
   }
 
-  progressOf(who: Identity): Progress | undefined {
-    const progress = this.#progress.get(who.id);
-    return progress !== undefined && sameIdentity(progress.who, who) ? progress : undefined;
+  /** `undefined` for another incarnation of a follower, which has none of the follower's data. */
+  progressOf(peer: Identity): Progress | undefined {
+    const progress = this.#progress.get(peer.id);
+    return progress !== undefined && sameIdentity(progress.peer, peer) ? progress : undefined;
   }
 
   begin(now: number): void {
-    for (const progress of this.#progress.values()) this.#heartbeat(progress, now);
-    for (const progress of this.#progress.values()) this.#locate(progress, now);
+    this.#heartbeatAll(now);
+    for (const progress of this.#progress.values()) this.#probe(progress, now);
   }
 
   linkUp(peer: Identity, now: number): void {
     const progress = this.progressOf(peer);
     if (progress === undefined) return;
-    progress.lose();
-    progress.unlinkedSince = undefined;
-    this.#locate(progress, now);
+    progress.resetConnection();
+    progress.disconnectedSince = undefined;
+    this.#probe(progress, now);
   }
 
   linkDown(id: NodeId, now: number): void {
     const progress = this.#progress.get(id);
     if (progress === undefined) return;
-    progress.lose();
-    progress.unlinkedSince ??= now;
+    progress.resetConnection();
+    progress.disconnectedSince ??= now;
     this.#repairs.end(id);
   }
 
+  /** A node outside the view asks to become a learner. It repeats the request until it is a member. */
   onJoin(from: Identity, message: Join, now: number): void {
     const { config, output } = this.#node;
     const answer = config.addresses.mayJoin(from.id);
-    if (answer !== "yes") {
-      const refusal = { type: "joinRefused", vid: this.view.vid, reason: answer, running: [] } as const;
-      output.send(from.id, refusal, config.viewWrite);
-      return;
-    }
-    // Another incarnation of a member proves that member dead; it is removed before this one is admitted.
+    if (answer !== "yes")
+      return this.#send(from.id, { type: "joinRefused", vid: this.view.vid, reason: answer, running: [] });
+    // The sender is a new incarnation of a member. A view change must remove the old incarnation first.
     if (findById(this.view.members, from.id) !== undefined) return;
     let progress = this.progressOf(from);
     if (progress === undefined) {
@@ -187,78 +161,83 @@ export class Leadership {
       output.path("learnerJoined");
     }
     progress.url = message.url;
-    // A learner says join all the while: what is on its way to it need not be sent again.
-    this.#maybeLocate(progress, now);
+    this.#probeIfDue(progress, now);
   }
 
   onLeaving({ id }: Identity): void {
     this.#node.config.suspicions.markUnfit(id, "leaving", "it is shutting down");
   }
 
+  /** A follower reports the shape of its log. The primary chooses between entries and a snapshot. */
   onLocated(from: Identity, message: Located, now: number): void {
     const progress = this.progressOf(from);
     if (progress === undefined) return;
-    // Of this the last word counts, also in an answer that is late: it may be the only one that says so.
-    progress.able = message.able;
-    if (!progress.answered(now)) return;
-    const { log, output } = this.#node;
-    if (!progress.isLearner && this.#lacks(message)) {
+    // Even a stale answer counts here, because it may be the only one that reports a change.
+    progress.connection.supported = message.able;
+    if (!progress.probeAnswered(now)) return;
+    const { log, output, snapshots, state } = this.#node;
+    if (!progress.isLearner && this.#hasLostEntries(message)) {
       output.push({ type: "setAside", reason: `entries after ${log.end} are missing from the primary's log` });
       return;
     }
-    if (!this.#canFollow(progress, log.end)) return this.#refuseOld(progress, log.end);
+    if (!this.#canFollow(progress, log.end)) return this.#refuseOldBuild(progress, log.end);
     const common = log.lastCommon(message.base, message.runs);
-    const isInLog = common !== undefined && common.seqno >= log.base.seqno;
-    if (isInLog && this.#canFollow(progress, common.seqno)) progress.locate(common.seqno + 1);
-    // Entries that its program may not execute as the members did are not for it: it waits for a snapshot that is beyond them.
-    else if (!this.#canFollow(progress, this.#node.snapshots.newest?.at.seqno ?? 0)) {
-      progress.needsNewer();
-      this.#node.snapshots.policy.needsNewer(this.#node.state.appliedSeqno, now);
-    } else if (progress.isLearner && message.snapshot !== undefined)
+    if (common !== undefined && common.seqno >= log.base.seqno && this.#canFollow(progress, common.seqno)) {
+      progress.becomeReplicating(common.seqno + 1);
+    } else if (!this.#canFollow(progress, snapshots.newest?.at.seqno ?? 0)) {
+      // The learner's build might execute the entries after this snapshot differently, so it must wait for a later snapshot.
+      progress.abandonTransfer();
+      snapshots.policy.needsNewer(state.appliedSeqno, now);
+    } else if (progress.isLearner && message.snapshot !== undefined) {
       resumeTransfer(this.#node, this.view, progress, message.snapshot, now);
-    else startTransfer(this.#node, this.view, progress, now);
-    // A learner must know what was served before it executes any entry.
-    if (progress.isLearner) this.#maybeSendResults(progress);
+    } else {
+      startTransfer(this.#node, this.view, progress, now);
+    }
+    // A learner must know the served results before it executes any entry.
+    if (progress.isLearner) this.#sendResultsIfDue(progress);
   }
 
   /**
-   * Whether a member has what this primary must have had: committed entries, for nobody compacts others, or some that were
-   * stamped in this view. So its own disk has gone back to an earlier state, and whoever is made equal to it would lose them, too.
+   * Whether a member has entries that this primary must once have had: compacted entries, which are always committed, or
+   * entries of this view. Then the primary's disk has rolled back, and replicating its log would spread the loss.
    */
-  #lacks({ base, runs }: Located): boolean {
+  #hasLostEntries({ base, runs }: Located): boolean {
     const { end } = this.#node.log;
     const last = runs.at(-1);
     return base.seqno > end || (last?.vid === this.view.vid && last.lastSeqno > end);
   }
 
-  /** Whether a learner's program can go on from this place; a member's can, it is held to that by its promise. */
-  #canFollow({ isLearner, able }: Progress, seqno: number): boolean {
+  /** Whether the follower's build can execute the log after `seqno`. A member's can, because it has promised so. */
+  #canFollow({ isLearner, connection: { supported } }: Progress, seqno: number): boolean {
+    const { versions } = this.#node;
     if (!isLearner) return true;
-    if (able === undefined || !canRun(able, this.#node.versions.after(seqno))) return false;
-    return !this.#node.versions.hasFailedUpgradeAfter(seqno);
+    return (
+      supported !== undefined && canRun(supported, versions.after(seqno)) && !versions.hasFailedUpgradeAfter(seqno)
+    );
   }
 
-  #refuseOld({ who }: Progress, seqno: number): undefined {
-    const { output, config } = this.#node;
-    this.#progress.delete(who.id);
-    output.path("oldNodeRefused");
+  #refuseOldBuild({ peer, isLearner }: Progress, seqno: number): void {
+    assert(isLearner, "only a view change removes a member");
+    this.#progress.delete(peer.id);
+    this.#node.output.path("oldNodeRefused");
     const running = this.#node.versions.after(seqno);
-    output.send(who.id, { type: "joinRefused", vid: this.view.vid, reason: "version", running }, config.viewWrite);
+    this.#send(peer.id, { type: "joinRefused", vid: this.view.vid, reason: "version", running });
   }
 
   onResults(from: Identity, { served, differs, needs }: Results, now: number): void {
-    // Also from a node that is no member: the primary that has just handed over knows the newest result.
-    if (served !== undefined && !this.#active) this.#node.results.learn(served, false);
+    // The sender need not be a member: a primary that has just handed over knows the newest result.
+    if (served !== undefined && !this.isActive) this.#node.results.learn(served, false);
     const progress = this.progressOf(from);
     if (progress === undefined) return;
     progress.differs = differs;
     if (!differs) this.#repairs.end(from.id);
-    else if (needs !== undefined && this.#active && progress.located) this.#repairs.onAsked(progress, needs, now);
+    else if (needs !== undefined && this.isActive && progress.isReplicating)
+      this.#repairs.onAsked(progress, needs, now);
   }
 
-  onReadied(from: Identity, message: Readied): void {
+  onReadied(from: Identity, { versions }: Readied): void {
     const progress = this.progressOf(from);
-    if (progress !== undefined) this.upgrade.onReadied(progress, message);
+    if (progress !== undefined) progress.connection.promised = versions;
   }
 
   onInvoked(from: Identity, message: Invoked, now: number): void {
@@ -266,67 +245,62 @@ export class Leadership {
     if (progress === undefined || message.seqno > this.#node.log.end) return;
     const { suspicions } = this.#node.config;
     // A learner acknowledges slowly while it catches up, which says nothing about its pace as a backup.
-    if (!progress.isLearner) suspicions.paceOf(from.id).record(progress.lagMs(now), now);
-    progress.acknowledge(message.seqno, now);
-    if (progress.waitingSince === undefined) suspicions.markFit(from.id);
-  }
-
-  onLeveled(from: Identity, message: Leveled, now: number): void {
-    this.admission.onLeveled(from, message, now);
+    if (!progress.isLearner) suspicions.paceOf(from.id).record(progress.inFlight.lagMs(now), now);
+    progress.acknowledged(message.seqno, now);
+    if (progress.connection.waitingSince === undefined) suspicions.markFit(from.id);
   }
 
   onSnapshotWant(from: Identity, message: SnapshotWant, now: number): void {
     const progress = this.progressOf(from);
-    if (progress?.differs === true && progress.located) {
-      if (this.#active) this.#repairs.onWant(progress, message, now);
-      return;
+    if (progress?.differs === true && progress.isReplicating) {
+      if (this.isActive) this.#repairs.onWant(progress, message, now);
+    } else if (progress?.isLearner === true) {
+      continueTransfer(this.#node, this.view, progress, message, now);
     }
-    if (progress === undefined || !progress.isLearner) return;
-    continueTransfer(this.#node, this.view, progress, message, now);
   }
 
-  onChunkRead(to: NodeId, at: SnapshotWant["at"], index: number, bytes: Uint8Array | undefined, now: number): void {
+  onChunkRead(to: NodeId, at: Viewstamp, index: number, bytes: Uint8Array | undefined, now: number): void {
     const follower = this.#progress.get(to);
-    const progress = follower?.located === true ? this.#repairs.transferTo(to) : follower;
+    const progress = follower?.isReplicating === true ? this.#repairs.transferTo(to) : follower;
     if (progress?.transfer === undefined || !sameViewstamp(progress.transfer.at, at)) return;
     if (bytes === undefined) {
-      // There may be a newer one, or soon: the learner asks again by itself.
-      if (this.#node.snapshots.newest === undefined || !sameViewstamp(this.#node.snapshots.newest.at, at))
-        startTransfer(this.#node, this.view, progress, now);
+      // The snapshot is gone. Offer its successor if that is known; otherwise the learner's next request finds it.
+      const { newest } = this.#node.snapshots;
+      if (newest === undefined || !sameViewstamp(newest.at, at)) startTransfer(this.#node, this.view, progress, now);
       return;
     }
-    const { output, config } = this.#node;
-    progress.loads(progress.transfer, index, bytes.length);
-    output.send(to, { type: "snapshotChunk", vid: this.view.vid, at, index, bytes }, config.viewWrite);
+    progress.chunkSent(progress.transfer, index, bytes.length);
+    this.#send(to, { type: "snapshotChunk", vid: this.view.vid, at, index, bytes });
   }
 
-  /** A request was stamped: it is in the log, and leaves at the end of the turn. */
-  stamped(entry: Entry, now: number): void {
+  /** Appends a new entry of this view. The next `flush` writes and sends it. */
+  append(entry: Entry, now: number): void {
+    assert(this.isActive && entry.vid === this.view.vid, "only the primary of an active view creates entries");
+    assert(!this.admission.blocksAppends, "nothing is appended during an admission");
     this.#node.log.append([entry]);
     this.#waitingSince ??= now;
     if (entry.kind !== "upgrade") return;
-    // Learners that cannot go on are sent nothing of it.
+    // A learner must not receive an upgrade that its build cannot run.
     for (const progress of [...this.#progress.values()]) {
-      if (progress.able !== undefined && !this.#canFollow(progress, entry.seqno))
-        this.#refuseOld(progress, entry.seqno);
+      if (progress.connection.supported !== undefined && !this.#canFollow(progress, entry.seqno))
+        this.#refuseOldBuild(progress, entry.seqno);
     }
   }
 
-  /** Whether `flush` would do something. */
-  get awaitsTurn(): boolean {
-    if (this.#node.log.hasUnwritten) return true;
-    const { end } = this.#node.log;
-    for (const { located, owed, next } of this.#progress.values()) if (located && (owed || next <= end)) return true;
+  get needsFlush(): boolean {
+    const { log } = this.#node;
+    if (log.hasUnwritten) return true;
+    for (const progress of this.#progress.values()) if (progress.needsInvoke(log.end)) return true;
     return false;
   }
 
-  /** The end of a turn: one write for what was stamped, and one invoke to each that can take it. */
+  /** Writes and sends the entries of this event-loop iteration as one batch. */
   flush(now: number): void {
     this.#node.log.write();
-    for (const progress of this.#progress.values()) this.#pump(progress, now);
+    for (const progress of this.#progress.values()) this.#sendEntries(progress, now);
   }
 
-  /** Commits what all members have durably. */
+  /** Commits the entries that every member has on disk, the primary included. */
   advanceCommit(now: number): void {
     const { durability, config, log } = this.#node;
     if (config.lacksCopies || durability.write < config.viewWrite) return;
@@ -334,44 +308,54 @@ export class Leadership {
     for (const progress of this.#progress.values()) {
       if (!progress.isLearner) through = Math.min(through, progress.acked);
     }
-    if (through < this.start || (this.#isLevel && through <= log.commit)) return;
-    this.#isLevel = true;
-    this.#node.log.commitThrough(through);
-    this.#waitingSince = through < this.#node.log.end ? now : undefined;
+    if (through < this.start) return;
+    if (this.#phase === "syncing") this.#phase = "executing";
+    else if (through <= log.commit) return;
+    log.commitThrough(through);
+    this.#waitingSince = through < log.end ? now : undefined;
   }
 
-  /** Once what the view began with is committed and executed; `true` if that is now. */
-  activate(now: number): boolean {
-    if (this.#active || !this.#isLevel || this.#node.state.appliedSeqno < this.start) return false;
-    if (!this.#agreesWithMembers()) return false;
-    this.#active = true;
-    const { state, time } = this.#node;
+  /** Activates the view once the log that it started with is committed and executed. Returns whether this call did so. */
+  tryActivate(now: number): boolean {
+    const { state, time, log } = this.#node;
+    if (this.#phase !== "executing" || state.appliedSeqno < this.start || !this.#agreesWithMembers()) return false;
+    assert(log.end === this.start, "nothing is appended before the view is active");
+    this.#phase = "active";
     time.begin(this.view.vid, now, state.applied.vid, state.time);
-    for (const progress of this.#progress.values()) this.#heartbeat(progress, now);
+    this.#heartbeatAll(now);
     return true;
+  }
+
+  /** Whether every member has reported the newest result that it knows, and this primary's own results match. */
+  #agreesWithMembers(): boolean {
+    const { results, resultExchange, log } = this.#node;
+    if (results.differs) return false;
+    const isSilent = ({ isLearner, differs }: Progress): boolean => !isLearner && differs === undefined;
+    return !resultExchange.isEnabledAt(log.end) || ![...this.#progress.values()].some(isSilent);
   }
 
   tick(now: number, impaired: boolean): void {
     this.#dropSilentLearners(now);
-    this.#watchBackups(now);
+    this.#suspectStalledBackups(now);
     this.#pausedBackups.tick(now);
     for (const progress of this.#progress.values()) {
-      const due = now - progress.heartbeatAt >= this.#node.options.heartbeatMs;
-      if (due || progress.commitSent < this.#node.log.commit) this.#heartbeat(progress, now, impaired);
-      if (due) this.#askAgain(progress, now);
+      const isDue = now - progress.heartbeatAt >= this.#node.options.heartbeatMs;
+      if (isDue || progress.commitSent < this.#node.log.commit) this.#heartbeat(progress, now, impaired);
+      if (isDue) this.#reprobeIfStalled(progress, now);
     }
     this.#heartbeatIdleAcceptors(now, impaired);
     this.admission.tick(now);
     this.#maybeAdmit(now);
-    if (this.#active) this.upgrade.tick(now);
+    if (this.isActive) this.upgrade.tick(now);
     else this.#passOnIfDiverged(now);
   }
 
-  /** This node is about to stop: the others learn its last results at once. */
+  /** This node is about to stop, so the followers must learn its last results now. */
   announceResults(now: number): void {
-    if (this.#active) for (const progress of this.#progress.values()) this.#heartbeat(progress, now);
+    if (this.isActive) this.#heartbeatAll(now);
   }
 
+  /** A diverged primary must not activate its view. It names another member as the next primary. */
   #passOnIfDiverged(now: number): void {
     const { config, results, options, output, log } = this.#node;
     const { divergence } = results;
@@ -389,179 +373,166 @@ export class Leadership {
     output.happened({ event: "warning", text: this.#deadlock });
   }
 
-  /** A member that has answered in this view and has not diverged, as far as it knows. */
+  /** A member that has answered in this view and reports no divergence. */
   #successor(): NodeId | undefined {
     const { suspicions } = this.#node.config;
-    for (const [id, { isLearner, located, differs }] of this.#progress) {
-      if (!isLearner && located && differs === false && !suspicions.isSuspected(id)) return id;
+    for (const [id, { isLearner, isReplicating, differs }] of this.#progress) {
+      if (!isLearner && isReplicating && differs === false && !suspicions.isSuspected(id)) return id;
     }
     return undefined;
   }
 
-  #pump(progress: Progress, now: number): void {
-    const { log, options, output, config } = this.#node;
-    const doublings = Math.floor((now - (progress.followsSince ?? now)) / options.suspectMs);
-    const most = progress.isLearner ? LEARNER_WINDOW_BYTES * 2 ** doublings : Number.POSITIVE_INFINITY;
-    const window = Math.min(options.maxInFlightBytes, most);
-    while (progress.located && (progress.owed || progress.next <= log.end)) {
-      if (progress.inFlightBytes >= window) return;
-      if (progress.next <= log.base.seqno) {
-        // What it needs has been compacted away meanwhile.
-        startTransfer(this.#node, this.view, progress, now);
-        return;
-      }
-      const entries = log.slice(progress.next, options.maxInvokeBytes);
-      const previous = log.viewstampAt(progress.next - 1);
-      const invoke: Invoke = {
+  #sendEntries(progress: Progress, now: number): void {
+    const { log, options } = this.#node;
+    const { connection } = progress;
+    const doublings = Math.floor((now - (connection.replicatingSince ?? now)) / options.suspectMs);
+    const learnerWindow = progress.isLearner ? LEARNER_WINDOW_BYTES * 2 ** doublings : Number.POSITIVE_INFINITY;
+    const window = Math.min(options.maxInFlightBytes, learnerWindow);
+    while (progress.needsInvoke(log.end) && progress.inFlight.bytes < window) {
+      // The next entry was compacted since the probe.
+      if (connection.next <= log.base.seqno) return startTransfer(this.#node, this.view, progress, now);
+      const entries = log.slice(connection.next, options.maxInvokeBytes);
+      const previous = log.viewstampAt(connection.next - 1);
+      const { commit } = log;
+      this.#send(progress.peer.id, {
         type: "invoke",
         vid: this.view.vid,
         start: this.start,
-        commit: log.commit,
+        commit,
         previous,
         entries,
-      };
-      output.send(progress.who.id, invoke, config.viewWrite);
-      progress.commitSent = log.commit;
+      });
+      progress.commitSent = commit;
       const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
-      progress.sent(entries.at(-1)?.seqno ?? previous.seqno, bytes, now);
+      progress.invokeSent(entries.at(-1)?.seqno ?? previous.seqno, bytes, now);
     }
   }
 
-  #locate(progress: Progress, now: number): void {
-    const { output, config } = this.#node;
-    if (!progress.isLearner) progress.waitingSince ??= now;
-    progress.asked(now, this.#node.options.heartbeatMs);
-    output.send(progress.who.id, { type: "locate", vid: this.view.vid }, config.viewWrite);
+  #probe(progress: Progress, now: number): void {
+    progress.probeSent(now, this.#node.options.heartbeatMs);
+    this.#send(progress.peer.id, { type: "locate", vid: this.view.vid });
   }
 
-  #maybeLocate(progress: Progress, now: number): void {
-    if (progress.located || now < progress.askAgainAt || this.#receives(progress, now)) return;
-    this.#locate(progress, now);
+  #probeIfDue(progress: Progress, now: number): void {
+    if (progress.isReplicating || now < progress.connection.nextProbeAt || this.#isTransferAlive(progress, now)) return;
+    this.#probe(progress, now);
   }
 
-  /** A network may lose what it carried: whoever does not move on is asked where it is. */
-  #askAgain(progress: Progress, now: number): void {
-    const { waitingSince } = progress;
-    // An answer from far away may take nearly `suspectMs`: to ask where it is then would only delay it.
-    const patience = MOST_ROUND_TRIP * this.#node.options.suspectMs;
-    if (
-      progress.located &&
-      waitingSince !== undefined &&
-      now - Math.max(waitingSince, progress.relocatedAt) > patience
-    ) {
+  /** Messages can be lost, so a follower that stops acknowledging is probed again. */
+  #reprobeIfStalled(progress: Progress, now: number): void {
+    const { waitingSince = now } = progress.connection;
+    const timeoutMs = MAX_ROUND_TRIP_SHARE * this.#node.options.suspectMs;
+    if (progress.isReplicating && now - Math.max(waitingSince, progress.reprobedAt) > timeoutMs) {
       this.#node.output.path("relocated");
-      progress.relocate(now);
+      progress.reprobe(now);
     }
-    this.#maybeLocate(progress, now);
+    this.#probeIfDue(progress, now);
   }
 
-  /** Whether a snapshot is on its way to it and gets on, or it has just said where it is in it. */
-  #receives({ transfer }: Progress, now: number): boolean {
+  /** Whether the learner has recently asked for chunks or reported its position in the snapshot. */
+  #isTransferAlive({ transfer }: Progress, now: number): boolean {
     if (transfer === undefined) return false;
     const { progressAt, locatedAt = progressAt } = transfer;
     return now - Math.max(progressAt, locatedAt) <= 2 * this.#node.options.suspectMs;
   }
 
-  #heartbeat(progress: Progress, now: number, impaired = false): void {
+  #heartbeatAll(now: number): void {
+    for (const progress of this.#progress.values()) this.#heartbeat(progress, now, false);
+  }
+
+  #heartbeat(progress: Progress, now: number, impaired: boolean): void {
     progress.heartbeatAt = now;
     progress.commitSent = this.#node.log.commit;
-    this.#maybeSendResults(progress);
-    this.#sendHeartbeat(progress.who.id, now, impaired);
+    this.#sendResultsIfDue(progress);
+    this.#send(progress.peer.id, this.#heartbeatMessage(now, impaired));
   }
 
-  /** Until the view is active it is repeated, because a member that has not heard of the switch would not report. */
-  #maybeSendResults(progress: Progress): void {
-    if (this.#active && progress.hasResults) return;
-    // A learner may be of an older release until it is located.
-    if ((progress.isLearner && !progress.located) || !this.#node.resultExchange.isEnabledAt(this.#node.log.end)) return;
-    progress.hasResults = true;
-    this.#node.resultExchange.send(progress.who.id, this.view.vid);
+  /** The message is repeated until the view is active. A member reports its own results only once it knows that the feature is on. */
+  #sendResultsIfDue(progress: Progress): void {
+    const { resultExchange, log } = this.#node;
+    if (this.isActive && progress.connection.hasSentResults) return;
+    // Until a learner is replicating, it may be running an older release.
+    if ((progress.isLearner && !progress.isReplicating) || !resultExchange.isEnabledAt(log.end)) return;
+    progress.connection.hasSentResults = true;
+    resultExchange.send(progress.peer.id, this.view.vid);
   }
 
-  /** Whether this primary has compared itself with the newest result that any member knows, and agrees. */
-  #agreesWithMembers(): boolean {
-    const { results, log } = this.#node;
-    if (results.differs) return false;
-    const isSilent = ({ isLearner, differs }: Progress): boolean => !isLearner && differs === undefined;
-    return !this.#node.resultExchange.isEnabledAt(log.end) || ![...this.#progress.values()].some(isSilent);
+  #heartbeatMessage(now: number, impaired: boolean): Heartbeat {
+    const { state, log, time } = this.#node;
+    // Until the view is active, this primary may be the replica that has diverged, so its hash is withheld.
+    const { applied, hash } = this.isActive ? state : { applied: ORIGIN, hash: 0 };
+    return {
+      type: "heartbeat",
+      vid: this.view.vid,
+      start: this.start,
+      commit: log.commit,
+      applied: applied.seqno,
+      hash,
+      time: time.at(now),
+      active: this.isActive,
+      impaired,
+    };
   }
 
-  #sendHeartbeat(to: NodeId, now: number, impaired: boolean): void {
-    const { output, config, state, log, time } = this.#node;
-    const { vid } = this.view;
-    // Until the view is active, this primary may be the replica that differs.
-    const { applied, hash } = this.#active ? state : { applied: ORIGIN, hash: 0 };
-    output.send(
-      to,
-      {
-        type: "heartbeat",
-        vid,
-        start: this.start,
-        commit: log.commit,
-        applied: applied.seqno,
-        hash,
-        time: time.at(now),
-        active: this.#active,
-        impaired,
-      },
-      config.viewWrite,
-    );
-  }
-
-  /** Acceptors that are neither members nor learners hear the primary too. */
+  /** Acceptors that are neither members nor learners need heartbeats too, or they would suspect the primary. */
   #heartbeatIdleAcceptors(now: number, impaired: boolean): void {
+    const { config, options } = this.#node;
     for (const { id } of this.view.acceptors) {
-      if (id === this.#node.config.self.id || this.#progress.has(id)) continue;
-      const last = this.#acceptorBeatAt.get(id) ?? Number.NEGATIVE_INFINITY;
-      if (now - last < this.#node.options.heartbeatMs) continue;
-      this.#acceptorBeatAt.set(id, now);
-      this.#sendHeartbeat(id, now, impaired);
+      if (id === config.self.id || this.#progress.has(id)) continue;
+      if (now - (this.#acceptorHeartbeatAt.get(id) ?? Number.NEGATIVE_INFINITY) < options.heartbeatMs) continue;
+      this.#acceptorHeartbeatAt.set(id, now);
+      this.#send(id, this.#heartbeatMessage(now, impaired));
     }
   }
 
-  /** A backup that answers but does not log, or that nothing reaches, is suspected too. */
-  #watchBackups(now: number): void {
+  /** A backup can send heartbeats and still block commits: its disk may hang, or the primary may be unable to reach it. */
+  #suspectStalledBackups(now: number): void {
     const { config, options } = this.#node;
-    for (const progress of this.#progress.values()) {
-      if (progress.isLearner) continue;
-      const isLinked = config.liveness.isLinked(progress.who.id);
-      const since = isLinked ? progress.waitingSince : progress.unlinkedSince;
-      const isLate = since !== undefined && now - since > options.suspectMs;
-      // A new connection gives it time anew, but not without end.
-      const isStuck = progress.owesSince !== undefined && now - progress.owesSince > 2 * options.suspectMs;
+    for (const { peer, isLearner, connection, disconnectedSince, overdueSince = now } of this.#progress.values()) {
+      if (isLearner) continue;
+      const isLinked = config.liveness.isLinked(peer.id);
+      const isLate = now - ((isLinked ? connection.waitingSince : disconnectedSince) ?? now) > options.suspectMs;
+      // Each new connection restarts the timer above, so the total wait has its own limit.
+      const isStuck = now - overdueSince > 2 * options.suspectMs;
       if (!isLate && !isStuck) continue;
       const [why, what] =
         isLinked || isStuck
           ? (["idle", "has acknowledged no log entries"] as const)
           : (["unreachable", "has been unreachable"] as const);
-      config.suspicions.markUnfit(progress.who.id, why, `${what} for ${options.suspectMs} ms`);
+      config.suspicions.markUnfit(peer.id, why, `${what} for ${options.suspectMs} ms`);
     }
   }
 
   #dropSilentLearners(now: number): void {
     const { config, options } = this.#node;
     for (const [id, progress] of this.#progress) {
-      const patience = this.#hasPart(progress) ? KEPT_FOR_BROKEN : FORGOTTEN_AFTER;
-      if (!progress.isLearner || config.liveness.silence(progress.who, now) < patience * options.suspectMs) continue;
+      const periods = canResumeTransfer(this.#node, progress)
+        ? RESUMABLE_SUSPECT_PERIODS
+        : FORGET_LEARNER_SUSPECT_PERIODS;
+      if (!progress.isLearner || config.liveness.silence(progress.peer, now) < periods * options.suspectMs) continue;
       this.#progress.delete(id);
       this.#repairs.end(id);
     }
   }
 
-  /** Admits one learner at a time: in a healthy active view, or where only one more copy can make a view active. */
+  /** Admits one learner at a time, either into a healthy active view or when the view cannot continue without another replica. */
   #maybeAdmit(now: number): void {
-    const { config } = this.#node;
-    if (this.admission.stopsStamping || config.campaign !== undefined) return;
+    const { config, results } = this.#node;
+    if (this.admission.blocksAppends || config.campaign !== undefined) return;
     const suspected = this.view.members.some((member) => config.suspicions.reason(member, now) !== undefined);
     // If this primary has diverged, a learner may be the only replica that can lead.
-    const waitsForLearner = config.lacksCopies || this.#node.results.differs;
-    if (!this.#active && !waitsForLearner && !suspected) return;
-    if (this.#active && suspected && config.suspicions.canShrink(now)) return;
-    const isNeeded = !this.#active || suspected;
+    const waitsForLearner = config.lacksCopies || results.differs;
+    if (!this.isActive && !waitsForLearner && !suspected) return;
+    if (this.isActive && suspected && config.suspicions.canShrink(now)) return;
+    const isNeeded = !this.isActive || suspected;
     for (const progress of this.#progress.values()) {
-      if (!progress.isLearner || !this.admission.isReady(progress, now, isNeeded)) continue;
-      this.admission.start(progress, now);
-      return;
+      if (progress.isLearner && this.admission.isReady(progress, now, isNeeded))
+        return this.admission.start(progress, now);
     }
+  }
+
+  /** No message of a view leaves before that view is durable. */
+  #send(to: NodeId, message: PeerMessage): void {
+    this.#node.output.send(to, message, this.#node.config.viewWrite);
   }
 }

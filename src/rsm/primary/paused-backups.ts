@@ -45,21 +45,22 @@ export class PausedBackups {
     const isLate = now - this.#tickedAt > LATE_TICK * this.#floorMs;
     this.#tickedAt = now;
     for (const backup of this.#progress.values()) {
-      const { who, waitingSince } = backup;
-      if (backup.isLearner || waitingSince === undefined || config.suspicions.isSuspected(who.id)) continue;
-      if (isLate || backup.acknowledgements < MIN_SAMPLES || !this.#areOthersAhead(backup, now))
-        this.#excusedAt.set(who.id, now);
-      const owedMs = now - Math.max(waitingSince, this.#excusedAt.get(who.id) ?? waitingSince);
-      const silentMs = Math.min(owedMs, config.liveness.silence(who, now));
-      const pace = config.suspicions.paceOf(who.id);
+      const { peer } = backup;
+      const { waitingSince, acknowledgements } = backup.connection;
+      if (backup.isLearner || waitingSince === undefined || config.suspicions.isSuspected(peer.id)) continue;
+      if (isLate || acknowledgements < MIN_SAMPLES || !this.#areOthersAhead(backup, now))
+        this.#excusedAt.set(peer.id, now);
+      const owedMs = now - Math.max(waitingSince, this.#excusedAt.get(peer.id) ?? waitingSince);
+      const silentMs = Math.min(owedMs, config.liveness.silence(peer, now));
+      const pace = config.suspicions.paceOf(peer.id);
       // A backup has the same state as the primary, so a snapshot blocks it about as long, however rare that is.
       const slowestMs = Math.max(pace.slowestMs, snapshots.longestPauseMs.copy);
-      const limitMs = Math.max(this.#floorMs, PACE_FACTOR * slowestMs + backup.inFlightBytes / BYTES_PER_MS);
+      const limitMs = Math.max(this.#floorMs, PACE_FACTOR * slowestMs + backup.inFlight.bytes / BYTES_PER_MS);
       if (silentMs < limitMs || limitMs >= options.suspectMs) continue;
       // If it returns, it gets more time: a backup that often pauses this long must not be removed each time.
       pace.record(silentMs, now);
       output.path("pausedBackupSuspected");
-      config.suspicions.markUnfit(who.id, "idle", `silent for ${Math.floor(silentMs)} ms while writes wait for it`);
+      config.suspicions.markUnfit(peer.id, "idle", `silent for ${Math.floor(silentMs)} ms while writes wait for it`);
       config.act(now);
     }
   }
@@ -72,7 +73,7 @@ export class PausedBackups {
     const heardWithinMs = this.#floorMs - options.heartbeatMs / 2;
     let ahead = 1;
     for (const other of this.#progress.values()) {
-      if (!other.isLearner && other.acked > acked && config.liveness.silence(other.who, now) < heardWithinMs) ahead++;
+      if (!other.isLearner && other.acked > acked && config.liveness.silence(other.peer, now) < heardWithinMs) ahead++;
     }
     return ahead >= options.minCopies && 2 * ahead > this.#view.acceptors.length;
   }

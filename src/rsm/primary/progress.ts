@@ -1,223 +1,225 @@
 /**
- * How far one member or learner is, as its primary knows.
+ * The primary's record of one follower, which is a backup or a learner. A follower is in one of three states:
+ *
+ * - `probing`: the primary does not know where the two logs agree. It sends `locate` and waits for `located`.
+ * - `snapshotting`: the entries that a learner needs are compacted, so the primary sends it a snapshot.
+ * - `replicating`: the primary streams entries, starting after the last one that both logs have.
+ *
+ * Every connection begins in `probing`, and each `located` answer decides the next state.
  * @module
  */
-
+import { assert } from "../../protocol/errors.ts";
 import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
 import type { Identity, Viewstamp } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
+import { InFlight } from "./in-flight.ts";
 
-/** The wait between two questions doubles this often at most. */
-const MAX_DOUBLINGS = 6;
+/** The wait between two probes doubles at most this often. */
+const MAX_PROBE_DOUBLINGS = 6;
 
-interface Sent {
-  readonly seqno: number;
-  readonly bytes: number;
-  readonly at: number;
-  /** With this, so many bytes were under way. */
-  readonly through: number;
-}
+export type ProgressState = "probing" | "snapshotting" | "replicating";
 
-/** A snapshot on its way to a learner. */
+/** A snapshot that is being sent to a learner. Chunks are counted from 0. */
 export interface Transfer {
   readonly at: Viewstamp;
-  /** Chunks before this one have been asked for from storage. */
+  /** The chunks before this one have been requested from the storage. */
   requested: number;
-  /** The learner has the chunks before this one. */
+  /** The learner last asked for this chunk. */
   wanted: number;
-  /** When it last asked for more, or was sent again what it had asked for. */
+  /** When the learner last asked for a new chunk, or when lost chunks were last sent again. */
   progressAt: number;
-  /** When it last said that it still waits for chunks. That is no progress: they may be lost. */
+  /** When the learner last reported that it still waits for chunks. That is not progress, because the chunks may be lost. */
   locatedAt?: number;
-  /** The connection over which it was asked for is gone. */
-  broken: boolean;
-  /** The learner had the chunks before this one, now or before its connection broke. */
+  /** The highest `wanted` on any connection. */
   furthest: number;
-  /** The chunks before this one are counted in `loadedBytes`. */
+  /** The chunks before this one are counted in `Progress.loadedBytes`. */
   counted: number;
 }
 
-export class Progress {
-  readonly who: Identity;
-  readonly isLearner: boolean;
-  /** The address a learner advertises. */
-  url = "";
-  /** What its program can run, said on this connection. */
-  able: readonly MachineAbility[] | undefined;
-  /** What it has promised to run, over this connection: another process may have to try first whether it can. */
-  readied: readonly MachineVersion[] | undefined;
-  /** Whether its last `results` said that it has diverged; `undefined` before the first. */
-  differs: boolean | undefined;
-  /** It was sent `results` over this connection. */
-  hasResults = false;
-  /** The end of the common part of both logs is known: entries flow. */
-  located = false;
-  /** How often it has been asked where it is since it last said so. */
-  #asked = 0;
-  /** Answers to earlier questions that may still come: they are older than what was sent since. */
-  #stale = 0;
-  /** It has said where it is, at least once in this view. */
-  #hasAnswered = false;
-  /** Not to be asked again before this moment. */
-  askAgainAt: number = Number.NEGATIVE_INFINITY;
-  /** Since when it has been sent entries, over this connection. */
-  followsSince: number | undefined;
-  /** The next place to send. */
+/** What the primary knows only for the duration of one connection. The next one may reach a restarted process. */
+class FollowerConnection {
+  state: ProgressState = "probing";
+  /** The next seqno to send. Valid while `replicating`. */
   next = 0;
-  /** It has said where it is, and has not been sent anything since: one invoke is due, even an empty one. */
-  owed = false;
-  /** It holds the log through this place durably, compared equal with this primary's; -1 until it has said so. */
-  acked = -1;
-  /** How many acknowledgements over this connection have moved `acked`. */
+  /** Each probe's answer is followed by one `invoke`, even an empty one, so that the follower acknowledges its log. */
+  isInvokeDue = false;
+  /** When the first `invoke` was sent. */
+  replicatingSince: number | undefined;
+  /** Defined while `snapshotting`. A late `snapshotWant` can also define it while `replicating`, where no chunk is sent. */
+  transfer: Transfer | undefined;
+  /** The machine versions that the follower's build supports. */
+  supported: readonly MachineAbility[] | undefined;
+  /** The machine versions that the follower has promised to run. A restarted process must repeat its dry run first. */
+  promised: readonly MachineVersion[] | undefined;
+  hasSentResults = false;
+  /** How many acknowledgements have advanced `Progress.acked`. */
   acknowledgements = 0;
+  /** Since when the primary has waited for an answer without any progress. */
+  waitingSince: number | undefined;
+  unansweredProbes = 0;
+  /** How many answers to repeated probes may still arrive. They do not reflect the entries that were sent since. */
+  staleAnswers = 0;
+  nextProbeAt: number = Number.NEGATIVE_INFINITY;
+}
+
+export class Progress {
+  readonly peer: Identity;
+  readonly isLearner: boolean;
+  readonly inFlight: InFlight = new InFlight();
+  connection: FollowerConnection = new FollowerConnection();
+  /** The address that a learner advertises. */
+  url = "";
+  /** The follower's durable log matches the primary's through this seqno. It is -1 at first and never decreases. */
+  acked = -1;
+  /** Whether the follower's last `results` message reported a divergence; `undefined` before the first. */
+  differs: boolean | undefined;
   commitSent = 0;
   heartbeatAt: number = Number.NEGATIVE_INFINITY;
-  /** Since when it owes an answer without making progress, over this connection. */
-  waitingSince: number | undefined;
-  /** The same over connections that are gone: it may be what they carry that they die of. */
-  owesSince: number | undefined;
-  relocatedAt: number = Number.NEGATIVE_INFINITY;
-  /** Since when there is no connection to it. */
-  unlinkedSince: number | undefined;
-  transfer: Transfer | undefined;
-  /** What it was sent of the newest snapshot that it was offered, each chunk counted once. */
+  /** Like `connection.waitingSince`, but it survives reconnects, because the data being sent may be what breaks the connection. */
+  overdueSince: number | undefined;
+  disconnectedSince: number | undefined;
+  reprobedAt: number = Number.NEGATIVE_INFINITY;
+  /** When the follower last acknowledged an entry or a chunk that it never had before. */
+  advancedAt: number = Number.NEGATIVE_INFINITY;
+  /** The bytes that were sent of the current snapshot, counting each chunk once. */
   loadedBytes = 0;
-  /** When it last came nearer to the log's end than ever before: by a chunk or by entries. */
-  gotOnAt: number = Number.NEGATIVE_INFINITY;
-  #sent: Sent[] = [];
-  #inFlightBytes = 0;
-  #msPerByte = Number.POSITIVE_INFINITY;
+  #interruptedTransfer: Transfer | undefined;
+  #hasEverAnswered = false;
 
-  constructor(who: Identity, isLearner: boolean) {
-    this.who = who;
+  constructor(peer: Identity, isLearner: boolean) {
+    this.peer = peer;
     this.isLearner = isLearner;
   }
 
-  get inFlightBytes(): number {
-    return this.#inFlightBytes;
+  get isReplicating(): boolean {
+    return this.connection.state === "replicating";
   }
 
-  /** How long the first of what is under way has been so. */
-  lagMs(now: number): number {
-    const [first] = this.#sent;
-    return first === undefined ? 0 : now - first.at;
+  /** The transfer of an earlier connection, until the learner resumes or abandons it. */
+  get interruptedTransfer(): Transfer | undefined {
+    return this.#interruptedTransfer;
   }
 
-  /** How long it will take for what is under way, as far as that can be told from what it was sent last. */
-  get drainMs(): number {
-    return this.#inFlightBytes === 0 ? 0 : this.#inFlightBytes * this.#msPerByte;
+  get transfer(): Transfer | undefined {
+    return this.connection.transfer ?? this.#interruptedTransfer;
   }
 
-  /** Whether there is more of the log than it has been sent. */
-  isBehind(end: number): boolean {
-    return !this.located || this.next <= end;
+  /** Whether every entry through `end` has been sent. */
+  isSentThrough(end: number): boolean {
+    return this.isReplicating && this.connection.next > end;
   }
 
-  /** Whether it makes what it is sent durable: nothing is due, or it made progress within `ms`. */
-  isMoving(now: number, ms: number): boolean {
-    return this.acked >= 0 && (this.waitingSince === undefined || now - this.waitingSince < ms);
+  needsInvoke(end: number): boolean {
+    return this.isReplicating && (this.connection.isInvokeDue || this.connection.next <= end);
   }
 
-  /** It is asked where it is. Over a slow connection the answer takes long: then to ask often would be to send much twice. */
-  asked(now: number, heartbeatMs: number): void {
-    this.askAgainAt = now + backoffMs(heartbeatMs, this.#asked, { maxDoublings: MAX_DOUBLINGS });
-    this.#asked++;
+  /** Whether the follower has acknowledged everything, or something within the last `withinMs`. */
+  isResponsive(now: number, withinMs: number): boolean {
+    const { waitingSince } = this.connection;
+    return this.acked >= 0 && (waitingSince === undefined || now - waitingSince < withinMs);
   }
 
-  /** It says where it is; `false` if that is known better by now. */
-  answered(now: number): boolean {
-    // What it owes since the view began was on its way to it for a whole round: once, lest one that only answers be kept.
-    if (!this.#hasAnswered && this.waitingSince !== undefined) this.waitingSince = now;
-    this.#hasAnswered = true;
-    if (this.located && this.#stale > 0) {
-      this.#stale--;
+  /** Any state to `probing`: the connection was lost or replaced. */
+  resetConnection(): void {
+    this.overdueSince ??= this.connection.waitingSince;
+    this.#interruptedTransfer = this.transfer;
+    this.connection = new FollowerConnection();
+    this.inFlight.clear();
+  }
+
+  /** Probes back off, because each answer makes the primary send entries again, which would clog a slow connection. */
+  probeSent(now: number, heartbeatMs: number): void {
+    const { connection } = this;
+    assert(!this.isReplicating, "a replicating follower is not probed");
+    if (!this.isLearner) connection.waitingSince ??= now;
+    connection.nextProbeAt =
+      now + backoffMs(heartbeatMs, connection.unansweredProbes++, { maxDoublings: MAX_PROBE_DOUBLINGS });
+  }
+
+  /** Returns `false` if the answer is stale and must be ignored. */
+  probeAnswered(now: number): boolean {
+    const { connection } = this;
+    // The first probe took a round trip, which is not the follower's fault. Later answers do not restart the timer, or a
+    // follower that answers probes but never writes would stay a member.
+    if (!this.#hasEverAnswered && connection.waitingSince !== undefined) connection.waitingSince = now;
+    this.#hasEverAnswered = true;
+    if (this.isReplicating && connection.staleAnswers > 0) {
+      connection.staleAnswers--;
       return false;
     }
-    this.#stale = Math.max(0, this.#asked - 1);
-    this.#asked = 0;
-    this.askAgainAt = Number.NEGATIVE_INFINITY;
+    connection.staleAnswers = Math.max(0, connection.unansweredProbes - 1);
+    connection.unansweredProbes = 0;
+    connection.nextProbeAt = Number.NEGATIVE_INFINITY;
     return true;
   }
 
-  /** The connection is gone, or it said that it lacks `previous`: ask again where it is. */
-  lose(): void {
-    this.located = false;
-    this.followsSince = undefined;
-    this.able = undefined;
-    this.readied = undefined;
-    this.hasResults = false;
-    this.acknowledgements = 0;
-    this.owesSince ??= this.waitingSince;
-    this.waitingSince = undefined;
-    if (this.transfer !== undefined) this.transfer.broken = true;
-    this.#asked = 0;
-    this.#stale = 0;
-    this.askAgainAt = Number.NEGATIVE_INFINITY;
-    this.#forgetSent();
+  /** Any state to `replicating`: both logs agree on the entries before `next`. */
+  becomeReplicating(next: number): void {
+    assert(next >= 1, "replication starts at an entry");
+    this.abandonTransfer();
+    this.connection.state = "replicating";
+    this.connection.next = next;
+    this.connection.isInvokeDue = true;
+    this.inFlight.clear();
   }
 
-  /** Nothing moves though the connection stands: ask again where it is, still counting how long it has owed an answer. */
-  relocate(now: number): void {
-    this.located = false;
-    this.relocatedAt = now;
-    this.#forgetSent();
+  /** Leaves `replicating`, if that is the state. */
+  stopReplicating(): void {
+    this.connection.state = this.connection.transfer === undefined ? "probing" : "snapshotting";
   }
 
-  /** What it has of the newest snapshot is worth nothing: only a later one helps it. */
-  needsNewer(): void {
-    this.located = false;
-    this.transfer = undefined;
+  /** Leaves `replicating` because acknowledgements have stopped on an open connection. `waitingSince` keeps running. */
+  reprobe(now: number): void {
+    assert(this.isReplicating, "only a replicating follower is probed anew");
+    this.stopReplicating();
+    this.reprobedAt = now;
+    this.inFlight.clear();
   }
 
-  locate(next: number): void {
-    this.located = true;
-    this.next = next;
-    this.owed = true;
-    this.transfer = undefined;
-    this.#forgetSent();
+  /** `probing` or `snapshotting` to `snapshotting`. */
+  beginTransfer(transfer: Transfer): void {
+    assert(this.isLearner, "a member's log never needs a snapshot");
+    this.#interruptedTransfer = undefined;
+    this.connection.transfer = transfer;
+    if (!this.isReplicating) this.connection.state = "snapshotting";
   }
 
-  /** A chunk leaves for it, perhaps not for the first time. */
-  loads(transfer: Transfer, index: number, bytes: number): void {
+  /** Any state to `probing`: the current snapshot is of no use to the follower. */
+  abandonTransfer(): void {
+    this.#interruptedTransfer = undefined;
+    this.connection.transfer = undefined;
+    this.connection.state = "probing";
+  }
+
+  chunkSent(transfer: Transfer, index: number, bytes: number): void {
     if (index !== transfer.counted) return;
     transfer.counted++;
     this.loadedBytes += bytes;
   }
 
-  sent(seqno: number, bytes: number, now: number): void {
-    this.next = seqno + 1;
-    this.owed = false;
-    this.followsSince ??= now;
-    this.#inFlightBytes += bytes;
-    this.#sent.push({ seqno, bytes, at: now, through: this.#inFlightBytes });
-    this.waitingSince ??= now;
+  /** An `invoke` with the entries through `seqno` was sent. */
+  invokeSent(seqno: number, bytes: number, now: number): void {
+    const { connection } = this;
+    assert(this.isReplicating && seqno >= connection.next - 1, "entries are sent in order to a replicating follower");
+    connection.next = seqno + 1;
+    connection.isInvokeDue = false;
+    connection.replicatingSince ??= now;
+    connection.waitingSince ??= now;
+    this.inFlight.add(seqno, bytes, now);
   }
 
-  /** Whether it moved forward. */
-  acknowledge(seqno: number, now: number): boolean {
-    const moved = seqno > this.acked;
-    if (moved) {
+  acknowledged(seqno: number, now: number): void {
+    const { connection } = this;
+    const hasAdvanced = seqno > this.acked;
+    if (hasAdvanced) {
       this.acked = seqno;
-      this.acknowledgements++;
-      this.gotOnAt = now;
+      this.advancedAt = now;
+      connection.acknowledgements++;
+      connection.waitingSince = now;
     }
-    let done = 0;
-    for (const batch of this.#sent) {
-      if (batch.seqno > seqno) break;
-      this.#inFlightBytes -= batch.bytes;
-      if (batch.through > 0) this.#msPerByte = (now - batch.at) / batch.through;
-      done++;
-    }
-    this.#sent.splice(0, done);
-    const isDone = this.located && this.#sent.length === 0;
-    if (isDone) this.waitingSince = undefined;
-    else if (moved) this.waitingSince = now;
-    if (isDone || moved) this.owesSince = undefined;
-    return moved;
-  }
-
-  #forgetSent(): void {
-    this.#sent = [];
-    this.#inFlightBytes = 0;
+    this.inFlight.acknowledged(seqno, now);
+    const isIdle = this.isReplicating && this.inFlight.isEmpty;
+    if (isIdle) connection.waitingSince = undefined;
+    if (isIdle || hasAdvanced) this.overdueSince = undefined;
   }
 }

@@ -58,9 +58,9 @@ export class Repairs {
     this.#byId.delete(id);
   }
 
-  #repairOf({ who }: Progress): Repair {
-    const repair = this.#byId.get(who.id) ?? { progress: new Progress(who, true), through: this.#node.log.commit };
-    this.#byId.set(who.id, repair);
+  #repairOf({ peer }: Progress): Repair {
+    const repair = this.#byId.get(peer.id) ?? { progress: new Progress(peer, true), through: this.#node.log.commit };
+    this.#byId.set(peer.id, repair);
     return repair;
   }
 }

@@ -8,7 +8,7 @@ import { makeEntry } from "../../protocol/codec/entry-codec.ts";
 import { encodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Entry, EntryKind } from "../../protocol/entry.ts";
-import { assert } from "../../protocol/errors.ts";
+
 import type { Gauge, Notice } from "../../protocol/machine.ts";
 import type { Confirmed } from "../../protocol/messages.ts";
 import { parseSessionId } from "../../protocol/session.ts";
@@ -77,7 +77,7 @@ export class Serving {
   /** Whether requests are stamped now. */
   get isTaking(): boolean {
     // An admission may have begun in this very step.
-    return this.#taking && !this.#leadership.admission.stopsStamping;
+    return this.#taking && !this.#leadership.admission.blocksAppends;
   }
 
   /** The view has just become active: every session gets a full TTL. */
@@ -88,7 +88,7 @@ export class Serving {
   /** Looks again whether requests can be taken; what waits is told if not. */
   refresh(now: number, impaired: boolean): void {
     const stalled = this.#leadership.isStalled(now);
-    const taking = this.#leadership.isActive && !stalled && !impaired && !this.#leadership.admission.stopsStamping;
+    const taking = this.#leadership.isActive && !stalled && !impaired && !this.#leadership.admission.blocksAppends;
     if (this.#taking && !taking) this.#cancelReads();
     const blocked = stalled || impaired;
     if (blocked && !this.#blocked) this.#refuseStamped();
@@ -468,7 +468,6 @@ export class Serving {
     body: Uint8Array,
     now: number,
   ): Entry {
-    assert(!this.#leadership.admission.stopsStamping, "nothing is appended during an admission");
     const entry = makeEntry({
       kind,
       vid: this.#leadership.view.vid,
@@ -480,7 +479,7 @@ export class Serving {
       body,
     });
     this.#pendingBytes += entry.bytes.length;
-    this.#leadership.stamped(entry, now);
+    this.#leadership.append(entry, now);
     return entry;
   }
 

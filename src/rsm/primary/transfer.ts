@@ -18,12 +18,12 @@ const WINDOW = 8;
 export function startTransfer(node: Dependencies, view: View, progress: Progress, now: number): void {
   const { snapshots, output, config } = node;
   const snapshot = snapshots.newest;
-  progress.located = false;
+  progress.stopReplicating();
   if (snapshot === undefined) return;
   if (progress.isLearner) begin(progress, snapshot.at, 0, now);
   output.path("snapshotOffered");
   const offer = { type: "snapshotOffer", vid: view.vid, at: snapshot.at, chunks: snapshot.chunks } as const;
-  output.send(progress.who.id, offer, config.viewWrite);
+  output.send(progress.peer.id, offer, config.viewWrite);
 }
 
 /**
@@ -43,15 +43,15 @@ export function resumeTransfer(
     startTransfer(node, view, progress, now);
     return;
   }
-  const { transfer } = progress;
-  if (transfer?.broken === false && sameViewstamp(transfer.at, position.at)) {
+  const { transfer } = progress.connection;
+  if (transfer !== undefined && sameViewstamp(transfer.at, position.at)) {
     transfer.locatedAt = now;
     return;
   }
   node.output.path("transferResumed");
   begin(progress, position.at, position.next, now);
   // It has time for the next chunk, too, however long it was away.
-  progress.gotOnAt = now;
+  progress.advancedAt = now;
   request(node, progress);
 }
 
@@ -78,7 +78,7 @@ export function continueTransfer(
     if (moved || isLost) transfer.progressAt = now;
     if (want.next > transfer.furthest) {
       transfer.furthest = want.next;
-      progress.gotOnAt = now;
+      progress.advancedAt = now;
     }
   }
   request(node, progress);
@@ -88,18 +88,18 @@ function begin(progress: Progress, at: Viewstamp, next: number, now: number): vo
   const { transfer: before } = progress;
   const knows = before !== undefined && sameViewstamp(before.at, at) && before.furthest >= next;
   const { furthest, counted } = knows ? before : { furthest: next, counted: next };
-  progress.transfer = { at, requested: next, wanted: next, progressAt: now, broken: false, furthest, counted };
+  progress.beginTransfer({ at, requested: next, wanted: next, progressAt: now, furthest, counted });
   if (knows) return;
   // What an earlier view of the same primary has sent counts too: each change of the view would else begin it anew.
   progress.loadedBytes = next * MAX_CHUNK_BYTES;
-  progress.gotOnAt = now;
+  progress.advancedAt = now;
 }
 
-function request({ snapshots, output }: Dependencies, { transfer, who }: Progress): void {
+function request({ snapshots, output }: Dependencies, { transfer, peer }: Progress): void {
   const snapshot = snapshots.newest;
   if (transfer === undefined || snapshot === undefined) return;
   const end = Math.min(transfer.wanted + WINDOW, snapshot.chunks);
   for (; transfer.requested < end; transfer.requested++) {
-    output.push({ type: "readChunk", to: who.id, at: transfer.at, index: transfer.requested });
+    output.push({ type: "readChunk", to: peer.id, at: transfer.at, index: transfer.requested });
   }
 }

@@ -28,7 +28,7 @@ export class SnapshotPolicy {
   #dueThrough = 0;
   #nextRetryAt = Number.NEGATIVE_INFINITY;
   /** The log is retained for a learner until this time. */
-  keptUntil: number = Number.NEGATIVE_INFINITY;
+  retainUntil: number = Number.NEGATIVE_INFINITY;
 
   constructor(options: CoreOptions, output: Output) {
     this.#options = options;

@@ -3,9 +3,9 @@
  * each for a durable promise; with all promises it appends the `upgrade` entry (docs/internals/machine-upgrades.md).
  * @module
  */
-import type { MachineVersion } from "../../protocol/machine.ts";
+import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
 import { isOlder, newestCommon, sameVersions } from "../../protocol/machine-versions.ts";
-import type { Readied } from "../../protocol/messages.ts";
+
 import type { NodeId } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
 import type { Progress } from "../primary/progress.ts";
@@ -34,10 +34,6 @@ export class Upgrade {
     this.#progress = progress;
   }
 
-  onReadied(from: Progress, message: Readied): void {
-    from.readied = message.versions;
-  }
-
   /** The versions that may be stamped now: every member can run them, and has promised to. */
   get due(): readonly MachineVersion[] | undefined {
     const attempt = this.#attempt;
@@ -45,7 +41,7 @@ export class Upgrade {
     const to = this.#wanted();
     if (to === undefined || !sameVersions(attempt.to, to)) return undefined;
     if (this.#node.durability.write < attempt.ownWrite) return undefined;
-    return this.#members().every(({ readied }) => isReady(readied, to)) ? to : undefined;
+    return this.#members().every((member) => hasPromised(member, to)) ? to : undefined;
   }
 
   /** The entry is executed. */
@@ -66,9 +62,9 @@ export class Upgrade {
     const { options, output, config } = this.#node;
     if (now - attempt.askedAt < options.heartbeatMs) return;
     attempt.askedAt = now;
-    for (const { who, readied } of this.#members()) {
-      if (isReady(readied, to)) continue;
-      output.send(who.id, { type: "ready", vid: this.#vid, versions: to }, config.viewWrite);
+    for (const member of this.#members()) {
+      if (hasPromised(member, to)) continue;
+      output.send(member.peer.id, { type: "ready", vid: this.#vid, versions: to }, config.viewWrite);
     }
   }
 
@@ -80,9 +76,9 @@ export class Upgrade {
     const { willing } = readiness;
     // One at a time: an entry that is stamped and not executed may still be lost.
     if (log.upgrades.firstAfter(state.appliedSeqno) !== undefined) return undefined;
-    const programs = this.#members().map((member) => (member.located ? member.able : undefined));
+    const programs = this.#members().map((member) => (member.isReplicating ? member.connection.supported : undefined));
     if (programs.includes(undefined)) return undefined;
-    const to = newestCommon([willing, ...(programs as NonNullable<Progress["able"]>[])]);
+    const to = newestCommon([willing, ...(programs as (readonly MachineAbility[])[])]);
     if (to === undefined) return undefined;
     if (sameVersions(to, state.versions)) {
       this.#runsNewest = sameVersions(to, newestCommon([state.machine.able]) ?? []);
@@ -97,6 +93,6 @@ export class Upgrade {
   }
 }
 
-function isReady(readied: readonly MachineVersion[] | undefined, to: readonly MachineVersion[]): boolean {
-  return readied !== undefined && sameVersions(readied, to);
+function hasPromised({ connection: { promised } }: Progress, to: readonly MachineVersion[]): boolean {
+  return promised !== undefined && sameVersions(promised, to);
 }

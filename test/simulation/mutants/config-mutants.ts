@@ -98,9 +98,9 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: ADMISSION,
-        find: "admissionBackoff.begun(learner.who, now);\n    this.#ask(attempt);",
-        replace:
-          "admissionBackoff.begun(learner.who, now);\n    this.#node.config.admit({ ...learner.who, url: learner.url }, now);",
+        within: "start",
+        find: "this.#askForPromise(attempt);",
+        replace: "this.#node.config.admit({ ...learner.peer, url: learner.url }, now);",
       },
     ],
     why: "being sent everything is taken for holding it",
@@ -126,7 +126,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
         replace: "this.#admitLeft = false;",
       },
       // Sooner than it is really: few last for so long.
-      { file: ADMISSION, find: "admissionBackoff.patienceMs(who)", replace: "options.heartbeatMs" },
+      { file: ADMISSION, find: "admissionBackoff.timeoutMs(peer)", replace: "options.heartbeatMs" },
     ],
     why: "an admission that takes too long is given up, although its accept may still be chosen",
   },

@@ -45,7 +45,7 @@ export const RSM_MUTANTS: readonly Mutant[] = [
       {
         file: LEADERSHIP,
         find: "if (!progress.isLearner) through = Math.min(through, progress.acked);",
-        replace: "if (!progress.isLearner && !this.#active) through = Math.min(through, progress.acked);",
+        replace: "if (!progress.isLearner && !this.isActive) through = Math.min(through, progress.acked);",
       },
     ],
     why: "the lab's way: the primary executes on arrival",
@@ -53,20 +53,12 @@ export const RSM_MUTANTS: readonly Mutant[] = [
   {
     name: "view active before all have the log",
     rules: [5, 8, 9, 10],
-    patches: [
-      {
-        file: LEADERSHIP,
-        find: "through < this.start || (this.#isLevel && through <= log.commit)",
-        replace: "this.#isLevel && through <= log.commit",
-      },
-    ],
+    patches: [{ file: LEADERSHIP, find: "if (through < this.start) return;", replace: "" }],
   },
   {
     name: "view active before its log is executed",
     rules: [7, 8, 9, 10, 15],
-    patches: [
-      { file: LEADERSHIP, find: " || this.#node.state.appliedSeqno < this.start) return", replace: ") return" },
-    ],
+    patches: [{ file: LEADERSHIP, find: "state.appliedSeqno < this.start ||", replace: "" }],
   },
   {
     name: "invoked before durable",
@@ -238,7 +230,7 @@ harmless without the first, and the first is without the second`,
     patches: [
       {
         file: LEADERSHIP,
-        find: "return progress !== undefined && sameIdentity(progress.who, who) ? progress : undefined;",
+        find: "return progress !== undefined && sameIdentity(progress.peer, peer) ? progress : undefined;",
         replace: "return progress;",
       },
     ],

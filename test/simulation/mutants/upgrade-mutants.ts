@@ -37,7 +37,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/upgrade/upgrade.ts",
-        find: "return this.#members().every(({ readied }) => isReady(readied, to)) ? to : undefined;",
+        find: "return this.#members().every((member) => hasPromised(member, to)) ? to : undefined;",
         replace: "return to;",
       },
     ],
@@ -72,7 +72,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/upgrade/upgrade.ts",
-        find: 'newestCommon([willing, ...(programs as NonNullable<Progress["able"]>[])])',
+        find: "newestCommon([willing, ...(programs as (readonly MachineAbility[])[])])",
         replace: "newestCommon([willing])",
       },
       {
@@ -91,7 +91,11 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
         find: "return isOlder(to, state.versions) ? undefined : to;",
         replace: "return to;",
       },
-      { file: "src/rsm/primary/progress.ts", find: "    this.readied = undefined;\n", replace: "" },
+      {
+        file: "src/rsm/primary/progress.ts",
+        find: "this.connection = new FollowerConnection();",
+        replace: "this.connection = Object.assign(new FollowerConnection(), { promised: this.connection.promised });",
+      },
     ],
     overrides: { nodes: 2, versions: 3, faults: ["newer program", "restarted in an upgrade"] },
     why: "one that cannot be missed must be restarted before it has saved the new state, and not be heard once it has tried anew",
@@ -118,7 +122,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/primary/leadership.ts",
-        find: "if (!this.#canFollow(progress, log.end)) return this.#refuseOld(progress, log.end);",
+        find: "if (!this.#canFollow(progress, log.end)) return this.#refuseOldBuild(progress, log.end);",
         replace: "",
       },
     ],

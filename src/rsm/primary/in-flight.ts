@@ -1,0 +1,58 @@
+/**
+ * The batches of entries that were sent to one follower and are not yet acknowledged.
+ * @module
+ */
+
+interface Batch {
+  /** The seqno of its last entry. */
+  readonly seqno: number;
+  readonly bytes: number;
+  readonly sentAt: number;
+  /** The bytes in flight when it was sent, its own included. */
+  readonly queuedBytes: number;
+}
+
+export class InFlight {
+  #batches: Batch[] = [];
+  #bytes = 0;
+  #msPerByte = Number.POSITIVE_INFINITY;
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get isEmpty(): boolean {
+    return this.#batches.length === 0;
+  }
+
+  /** How long the follower will need for these bytes, at the speed of its last acknowledgement. */
+  get drainMs(): number {
+    return this.#bytes === 0 ? 0 : this.#bytes * this.#msPerByte;
+  }
+
+  /** The age of the oldest batch. */
+  lagMs(now: number): number {
+    return now - (this.#batches[0]?.sentAt ?? now);
+  }
+
+  add(seqno: number, bytes: number, now: number): void {
+    this.#bytes += bytes;
+    this.#batches.push({ seqno, bytes, sentAt: now, queuedBytes: this.#bytes });
+  }
+
+  acknowledged(seqno: number, now: number): void {
+    let done = 0;
+    for (const batch of this.#batches) {
+      if (batch.seqno > seqno) break;
+      this.#bytes -= batch.bytes;
+      if (batch.queuedBytes > 0) this.#msPerByte = (now - batch.sentAt) / batch.queuedBytes;
+      done++;
+    }
+    this.#batches.splice(0, done);
+  }
+
+  clear(): void {
+    this.#batches = [];
+    this.#bytes = 0;
+  }
+}
