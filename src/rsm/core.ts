@@ -1,19 +1,33 @@
 /**
- * One node, without hands: `step(event, now)` gives effects. It puts the layers together: decisions rise from config as
- * returned values; the newest view says whether this node leads, follows, or asks to join.
+ * One node's replication logic. It does no I/O: `step` takes an event and returns effects for the driver.
+ *
+ * `config` decides the views, and the newest view gives this node its role. A primary (`primary/`) appends and replicates
+ * entries. Every other node is a follower (`backup/`): a backup if it is a member of the view, and otherwise a learner.
+ *
+ * A backup that was away has been removed from the view. It becomes a member again in these steps:
+ *
+ * 1. It learns the newest view from any peer, finds itself missing, and sends `join` (`membership/join-and-leave.ts`).
+ * 2. The primary tracks it as a learner and probes it for the shape of its log (`primary/progress.ts`). Commits do not wait
+ *    for a learner.
+ * 3. The primary sends the missing entries (`primary/leadership.ts`, `backup/following.ts`). If they are compacted, it first
+ *    sends a snapshot (`primary/transfer.ts`, `backup/snapshot-receiver.ts`).
+ * 4. When the learner has nearly caught up, the primary stops appending, and the learner durably promises to hold the whole
+ *    log (`primary/admission.ts`).
+ * 5. The primary proposes a view that includes the learner. Once Paxos has decided it, `#enterView` makes the node a backup.
  * @module
  */
-import { Config, type ConfigMessage } from "../config/config.ts";
+import { Config } from "../config/config.ts";
 import type { ClientMessage, News, NodeStatus } from "../protocol/client-messages.ts";
 import type { Entry } from "../protocol/entry.ts";
-import { ViewstampError } from "../protocol/errors.ts";
+import { assert, ViewstampError } from "../protocol/errors.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
-import type { DurableState, SnapshotInfo } from "../protocol/storage.ts";
+import type { SnapshotInfo } from "../protocol/storage.ts";
 import {
   type ClusterId,
   type Identity,
   type Invitation,
+  includesIdentity,
   type Member,
   primaryOf,
   sameIdentity,
@@ -30,8 +44,7 @@ import type { Log } from "./log/log.ts";
 import { MembershipChanges } from "./membership/changes.ts";
 import { JoinAndLeave } from "./membership/join-and-leave.ts";
 import { Output } from "./output.ts";
-import { Leadership } from "./primary/leadership.ts";
-import { Serving } from "./primary/serving.ts";
+import { Primary } from "./primary/primary.ts";
 import { LocalReads } from "./reads/local-reads.ts";
 import { Digests } from "./results/digests.ts";
 import { ResultRecord } from "./results/result-record.ts";
@@ -45,12 +58,19 @@ export interface CoreSetup extends StoredNode, SliceLimits {
   /** Every node named in the `cluster` option, this one included. */
   readonly cluster: readonly Invitation[];
   readonly options: CoreOptions;
-
   readonly seed: number;
   readonly now: number;
-
-  /** Whether this node's data was never anything but empty. */
+  /** Whether this node may bootstrap a cluster, which requires that it has never held data. */
   readonly mayFound: boolean;
+}
+
+/** A node is `idle` before its first view, and after a restart as the primary of its stored view until a newer view is decided. */
+type Role = Primary | Following | { readonly kind: "idle" };
+
+/** A component that works in slices, or holds something for clients. */
+interface Worker {
+  continued?(now: number): void;
+  clientGone?(client: number): void;
 }
 
 export class Core {
@@ -59,58 +79,58 @@ export class Core {
   readonly output: Output = new Output();
   readonly #setup: CoreSetup;
   readonly #node: Components;
-  readonly #reception: SnapshotReceiver;
-  readonly #changes: MembershipChanges;
-  readonly #attendance: JoinAndLeave;
   readonly #clock: AwakeClock;
-  readonly #copies: StateExports;
+  readonly #receiver: SnapshotReceiver;
+  readonly #changes: MembershipChanges;
+  readonly #joinAndLeave: JoinAndLeave;
+  readonly #exports: StateExports;
   readonly #localReads: LocalReads;
   readonly #resultRecord: ResultRecord;
   readonly #digests: Digests;
-  #following: Following | undefined;
-  #leadership: Leadership | undefined;
-  #serving: Serving | undefined;
+  #role: Role = { kind: "idle" };
+  /** In the order in which they get their slices. The role comes first, because commits and clients wait for it. */
+  #workers: readonly Worker[] = [];
   #announced: { readonly view: View | undefined; readonly active: boolean } | undefined;
-  #followingTold = 0;
-  /** As of the last tick. */
-  #impaired = false;
-  /** When the last step was taken. */
+  /** The time of the last step. */
   #now = 0;
   #isHalted = false;
 
   constructor(setup: CoreSetup) {
-    const { durable, now, state, seed } = setup;
+    const { options, durable, now, state, seed } = setup;
+    const { output } = this;
+    const config = new Config({ ...setup, able: state.machine.able, random: new SeededRandom(seed) }, output);
     this.#setup = setup;
-    this.options = setup.options;
-    this.config = new Config({ ...setup, able: state.machine.able, random: new SeededRandom(seed) }, this.output);
-    this.#clock = new AwakeClock(now, this.tickMs, 2 * setup.options.heartbeatMs);
-    const context = {
-      options: this.options,
-      config: this.config,
-      output: this.output,
-      scheduler: new Scheduler(setup, this.output),
-    };
-    this.#node = createComponents(context, setup, this.#clock);
-    this.#reception = new SnapshotReceiver(this.#node);
-    this.#changes = new MembershipChanges(this.#node);
-    this.#attendance = new JoinAndLeave(this.#node);
-    this.#copies = new StateExports(this.#node);
-    this.#localReads = new LocalReads(this.#node);
-    this.#digests = new Digests(this.#node);
-    this.#resultRecord = new ResultRecord(this.#node);
-    const { view } = this.config;
-    if (view !== undefined) this.#followFromDisk(view, durable);
-    this.#tellPeers();
+    this.options = options;
+    this.config = config;
+    this.#clock = new AwakeClock(now, this.tickMs, 2 * options.heartbeatMs);
+    const node = createComponents(
+      { options, config, output, scheduler: new Scheduler(setup, output) },
+      setup,
+      this.#clock,
+    );
+    this.#node = node;
+    this.#receiver = new SnapshotReceiver(node);
+    this.#changes = new MembershipChanges(node);
+    this.#joinAndLeave = new JoinAndLeave(node);
+    this.#exports = new StateExports(node);
+    this.#localReads = new LocalReads(node);
+    this.#digests = new Digests(node);
+    this.#resultRecord = new ResultRecord(node);
+    const { view } = config;
+    if (view !== undefined) output.happened({ event: "view", view });
+    if (view === undefined || config.isPrimary()) this.#become({ kind: "idle" });
+    else this.#follow(view, durable.level?.vid === view.vid ? durable.level.through.seqno : 0);
+    this.#updatePeers();
   }
 
-  /** Say `tick` this often, in milliseconds. */
+  /** The interval at which the driver must send `tick`. */
   get tickMs(): number {
     return this.options.heartbeatMs / 5;
   }
 
-  /** Whether something waits for the end of the turn: to be written, sent, asked or acknowledged with what else came in it. */
+  /** Whether a batch waits for the `turn` event that ends this event-loop iteration. */
   get awaitsTurn(): boolean {
-    return (this.#leadership?.needsFlush || this.#serving?.awaitsTurn || this.#following?.awaitsTurn) === true;
+    return this.#role.kind !== "idle" && this.#role.needsFlush;
   }
 
   get log(): Log {
@@ -129,6 +149,10 @@ export class Core {
     return this.#node.log.commit;
   }
 
+  get applied(): number {
+    return this.#node.state.appliedSeqno;
+  }
+
   get snapshot(): SnapshotInfo | undefined {
     return this.#node.snapshots.newest;
   }
@@ -137,13 +161,10 @@ export class Core {
     return this.config.view;
   }
 
-  /** The view this node leads and has activated. */
+  /** The view that this node leads and has activated. */
   get activeVid(): number | undefined {
-    return this.#leadership?.isActive === true ? this.#leadership.view.vid : undefined;
-  }
-
-  get applied(): number {
-    return this.#node.state.appliedSeqno;
+    const leadership = this.#primary?.leadership;
+    return leadership?.isActive === true ? leadership.view.vid : undefined;
   }
 
   get role(): NodeStatus["role"] {
@@ -162,8 +183,9 @@ export class Core {
     return this.#node.results.newest?.seqno;
   }
 
+  /** Whether this node is the primary and accepts requests. */
   get isTaking(): boolean {
-    return this.#serving?.isTaking === true;
+    return this.#primary?.serving.isTaking === true;
   }
 
   /** The entries that are appended and not executed, while this node accepts commands; otherwise 0. */
@@ -176,48 +198,37 @@ export class Core {
   }
 
   news(): News {
-    return newsOf(this.config, this.#knowsActive);
-  }
-
-  /** Whether the primary takes requests, as far as this node knows. */
-  get #knowsActive(): boolean {
-    return this.#serving?.isTaking ?? this.#following?.activeKnown ?? false;
+    return newsOf(this.config, this.#isViewServing);
   }
 
   status(): NodeStatus {
-    const active = !this.differs && (this.#serving?.isTaking ?? this.#following?.isLevel ?? false);
-    const status = statusOf(
-      this.#node,
-      this.#setup,
-      this.role,
-      active,
-      this.durability.waitedMs(this.#now),
-      this.#reception,
-    );
-    if (this.#leadership === undefined || this.#serving === undefined) return status;
+    const active = !this.differs && (this.isTaking || this.#follower?.isCaughtUp === true);
+    const writingMs = this.durability.waitedMs(this.#now);
+    const status = statusOf(this.#node, this.#setup, this.role, active, writingMs, this.#receiver);
+    if (this.#role.kind !== "primary") return status;
+    const { leadership, serving } = this.#role;
     return {
       ...status,
-      trouble: this.#leadership.deadlock || status.trouble,
-      gauges: [...(status.gauges ?? []), this.#serving.subscriptionGauge],
-      lag: this.#leadership.lag,
+      trouble: leadership.deadlock || status.trouble,
+      gauges: [...(status.gauges ?? []), serving.subscriptionGauge],
+      lag: leadership.lag,
     };
   }
 
-  /** Handles one event. A broken invariant stops the node: it neither votes nor replies any more. */
+  /** Handles one event. A broken invariant halts the node, and none of that step's writes or messages take effect. */
   step(event: CoreEvent, at: number): readonly Effect[] {
     if (this.#isHalted) return [];
     const now = this.#clock.at(at);
     this.#now = now;
-    // While the hands are asked for time, what comes meanwhile lets nothing long go on: it would be one long turn.
-    const mayGoOn = event.type === "continue" || !this.#node.scheduler.isContinuePending;
+    // While a `continue` is pending, other events do no sliced work. Otherwise a burst of events would block the event loop.
+    const mayRunSlice = event.type === "continue" || !this.#node.scheduler.isContinuePending;
     try {
       this.#dispatch(event, now);
       if (this.#hasOnlyQueued(event)) return this.output.drain();
-      this.#advance(now, mayGoOn);
-      // A tick is a turn of its own: what it stamps waits for nothing.
-      if (event.type === "turn" || event.type === "tick") this.#flush(now);
+      this.#advance(now, mayRunSlice);
+      if (this.#role.kind !== "idle" && (event.type === "turn" || event.type === "tick")) this.#role.flush(now);
       this.#maybeSaveSnapshot(now);
-      if (mayGoOn) this.#measureState(at);
+      if (mayRunSlice) this.#measureState(at);
       this.#announce();
     } catch (error) {
       this.#isHalted = true;
@@ -230,67 +241,78 @@ export class Core {
     return effects;
   }
 
-  /** A command that was appended, or a query that waits for its round, lets nothing else advance before the turn ends. */
+  get #primary(): Primary | undefined {
+    return this.#role.kind === "primary" ? this.#role : undefined;
+  }
+
+  get #follower(): Following | undefined {
+    return this.#role.kind === "follower" ? this.#role : undefined;
+  }
+
+  /** Whether the primary accepts requests, as far as this node knows. */
+  get #isViewServing(): boolean {
+    return this.isTaking || this.#follower?.isViewActive === true;
+  }
+
+  /** A fast path: an appended command or a queued query changes nothing else before the event-loop iteration ends. */
   #hasOnlyQueued(event: CoreEvent): boolean {
     if (event.type !== "client" || !this.output.isEmpty) return false;
     return event.message.type === "request" || event.message.type === "query";
   }
 
   #dispatch(event: CoreEvent, now: number): void {
+    const { config, snapshots, meter, scheduler } = this.#node;
     switch (event.type) {
       case "linkUp":
         return this.#onLinkUp(event.peer, now);
       case "linkDown":
-        this.#leadership?.linkDown(event.id, now);
-        return this.config.linkDown(event.id, event.refused, now);
+        this.#primary?.leadership.linkDown(event.id, now);
+        return config.linkDown(event.id, event.refused, now);
       case "heardUp":
-        this.config.suspicions.heardUp(event.peer);
-        this.#node.meter.setPeerQuota(event.peer.id, event.maxStateBytes);
+        config.suspicions.heardUp(event.peer);
+        meter.setPeerQuota(event.peer.id, event.maxStateBytes);
         return this.#learnUrl(event.peer);
       case "heardDown":
-        this.config.heardDown(event.id);
-        return this.config.addresses.forgetCaller(event.id) ? this.#tellPeers() : undefined;
+        config.heardDown(event.id);
+        return config.addresses.forgetCaller(event.id) ? this.#updatePeers() : undefined;
       case "message":
         return this.#onMessage(event.from, event.message, now);
       case "client":
         return this.#onClient(event.client, event.message, now);
       case "clientGone":
-        this.#changes.clientGone(event.client);
-        this.#copies.clientGone(event.client);
-        this.#localReads.clientGone(event.client);
-        this.#digests.forget(event.client);
-        return this.#serving?.clientGone(event.client);
-      case "durable":
-        return this.#onDurable(event.write, now);
-      case "chunkRead":
-        return this.#leadership?.onChunkRead(event.to, event.at, event.index, event.bytes, now);
-      case "chunkStored":
-        return this.#following?.onChunkStored(event.at, event.index, now);
-      case "receptionFailed":
-        return this.#reception.onFailed(event.at, event.reason, now);
-      case "snapshotInstalled":
-        return this.#onInstalled(event.snapshot, now);
-      case "snapshotSaved":
-        return this.#node.snapshots.saved(event.snapshot, event.pauseMs);
-      case "snapshotFailed":
-        return this.#node.snapshots.policy.failed(event.reason);
-      case "measured":
-        return this.#node.snapshots.measured(event.work, event.ms);
+        for (const worker of this.#workers) worker.clientGone?.(event.client);
+        return;
       case "continue":
-        this.#node.scheduler.continued();
-        this.#following?.continued();
-        this.#serving?.continued(now);
-        this.#localReads.continued(now);
-        this.#digests.continued();
-        return this.#reception.continued(now);
+        scheduler.continued();
+        for (const worker of this.#workers) worker.continued?.(now);
+        return;
+      case "durable":
+        this.durability.durable(event.write);
+        return this.#enterView(config.onDurable(event.write, now), now);
+      case "chunkRead":
+        return this.#primary?.leadership.onChunkRead(event.to, event.at, event.index, event.bytes, now);
+      case "chunkStored":
+        return this.#role.kind === "follower" ? this.#receiver.onStored(event.at, event.index, now) : undefined;
+      case "receptionFailed":
+        return this.#receiver.onFailed(event.at, event.reason, now);
+      case "snapshotInstalled": {
+        const installed = this.#receiver.finish(event.snapshot.at, now);
+        return installed && this.#follower?.onInstalled(installed.isRepair);
+      }
+      case "snapshotSaved":
+        return snapshots.saved(event.snapshot, event.pauseMs);
+      case "snapshotFailed":
+        return snapshots.policy.failed(event.reason);
+      case "measured":
+        return snapshots.measured(event.work, event.ms);
       case "tick":
         return this.#onTick(now);
       case "stop":
-        this.#leadership?.announceResults(now);
+        this.#primary?.leadership.announceResults(now);
         this.#recordResult(now, true);
-        return this.#attendance.stop(now);
+        return this.#joinAndLeave.stop(now);
       case "turn":
-        return undefined;
+        return;
     }
   }
 
@@ -307,23 +329,21 @@ export class Core {
       case "fetch":
       case "fresh":
       case "genesis":
-        return this.#onConfigMessage(from, message, now);
-      case "confirm":
-        return this.#onConfirm(from, message, now);
+        return this.#enterView(config.onMessage(from, message, now), now);
+      case "confirm": {
+        const reply = config.confirm(from, message, now);
+        return reply && this.output.send(from.id, reply, config.viewWrite);
+      }
       case "joinRefused":
-        return this.#attendance.joinRefused(from, message, now);
+        return this.#joinAndLeave.joinRefused(from, message, now);
       default:
-        if (this.#isOfThisView(from, message.vid, now)) this.#onViewMessage(from, message, now);
-        return undefined;
+        if (!this.#isOfThisView(from, message.vid, now)) return;
+        if (message.type === "join") this.#learnUrl({ ...from, url: message.url });
+        if (this.#role.kind !== "idle") this.#role.onMessage(from, message, now);
     }
   }
 
-  #onConfigMessage(from: Identity, message: ConfigMessage, now: number): void {
-    const adopted = this.config.onMessage(from, message, now);
-    if (adopted !== undefined) this.#enterView(adopted, now);
-  }
-
-  /** A newer view is fetched before its messages mean anything; a node that is behind is told. */
+  /** A message of another view is dropped, and the node that is behind gets the newer view. */
   #isOfThisView(from: Identity, vid: number, now: number): boolean {
     const own = this.config.view?.vid ?? 0;
     if (vid > own) this.output.send(from.id, { type: "fetch", vid: own }, this.config.viewWrite);
@@ -332,264 +352,133 @@ export class Core {
   }
 
   #learnUrl(peer: Member): void {
-    if (this.config.addresses.learn(peer)) this.#tellPeers();
+    if (this.config.addresses.learn(peer)) this.#updatePeers();
   }
 
-  #tellPeers(): void {
+  #updatePeers(): void {
     this.output.push({ type: "peers", peers: this.config.addresses.peers() });
   }
 
-  #onViewMessage(
-    from: Identity,
-    message: Exclude<PeerMessage, ConfigMessage | { type: "confirm" | "joinRefused" }>,
-    now: number,
-  ): void {
-    const leadership = this.#leadership;
-    const following = this.config.isPrimary(from) ? this.#following : undefined;
-    switch (message.type) {
-      case "join":
-        this.#learnUrl({ ...from, url: message.url });
-        return leadership?.onJoin(from, message, now);
-      case "leaving":
-        return leadership?.onLeaving(from);
-      case "located":
-        return leadership?.onLocated(from, message, now);
-      case "invoked":
-        return leadership?.onInvoked(from, message, now);
-      case "leveled":
-        return leadership?.admission.onLeveled(from, message, now);
-      case "readied":
-        return leadership?.onReadied(from, message);
-      case "snapshotWant":
-        return leadership?.onSnapshotWant(from, message, now);
-      case "confirmed":
-        return this.#serving?.onConfirmed(from, message);
-      case "alive":
-        return undefined;
-      case "locate":
-        return following?.sendLocated();
-      case "invoke":
-        return following?.onInvoke(message);
-      case "heartbeat":
-        return following?.onHeartbeat(message, now);
-      case "results":
-        return leadership === undefined ? following?.onResults(message) : leadership.onResults(from, message, now);
-      case "level":
-        return following?.onLevel(message);
-      case "ready":
-        return following?.onReady(message);
-      case "snapshotOffer":
-        return following?.onOffer(message, now);
-      case "snapshotChunk":
-        return following?.onChunk(message, now);
-    }
-  }
-
-  #onConfirm(from: Identity, message: Extract<PeerMessage, { type: "confirm" }>, now: number): void {
-    const reply = this.config.confirm(from, message, now);
-    if (reply !== undefined) this.output.send(from.id, reply, this.config.viewWrite);
-  }
-
   #onClient(client: number, message: ClientMessage, now: number): void {
-    if (message.type === "askStatus") {
-      // It promises nothing, and a node whose disk hangs has to answer too.
-      this.output.answer(client, { type: "status", xid: message.xid, status: this.status() });
-      return;
-    }
+    // The status waits for no write, because a node whose disk hangs must answer too.
+    if (message.type === "askStatus")
+      return this.output.answer(client, { type: "status", xid: message.xid, status: this.status() });
     if (message.type === "query" && message.consistency === "local") return this.#localReads.asked(client, message);
     if (message.type === "askDigest") return this.#digests.asked(client, message);
-    if (message.type === "copy" && message.next > 0) return this.#copies.next(client, message);
-    const serving = this.#serving;
-    if (serving === undefined || (this.differs && message.type !== "change")) return this.#redirect(client, message);
-    switch (message.type) {
-      case "request":
-        return serving.onRequest(client, message, now);
-      case "open":
-        return serving.onOpen(client, message, now);
-      case "end":
-        return serving.onEnd(client, message, now);
-      case "query":
-        return serving.onQuery(client, message);
-      case "copy":
-        return serving.onCopy(client, message);
-      case "keepAlive":
-        return serving.onKeepAlive(client, message, now);
-      case "subscribe":
-      case "unsubscribe":
-      case "ping":
-        return serving.onSubscriber(client, message);
-      case "change":
-        return this.#changes.onChange(client, message, now);
-    }
+    if (message.type === "copy" && message.next > 0) return this.#exports.next(client, message);
+    if (this.#role.kind !== "primary") return this.#redirect(client, message);
+    if (message.type === "change") return this.#changes.onChange(client, message, now);
+    if (this.differs) return this.#redirect(client, message);
+    this.#role.serving.onMessage(client, message, now);
   }
 
-  /** This node is not a primary that leads: in a view change BUSY, else NOTPRIMARY; at once, never hanging. */
+  /** Refuses at once: with `NOTPRIMARY` if an active primary is known, and otherwise with `BUSY`. */
   #redirect(client: number, message: ClientMessage): void {
-    const busy = this.#following?.activeKnown !== true;
-    const code = busy ? "BUSY" : "NOTPRIMARY";
-    const text = busy
-      ? this.#leadership?.deadlock || "a view change is in progress"
-      : `the primary is ${this.config.view?.primary}`;
-    // The refusal comes with the primary's address, in the form that clients know it from.
-    if (!busy) this.output.answer(client, this.news(), this.config.viewWrite);
-    if (message.type === "request") {
-      const { session, number } = message;
-      this.output.answer(client, { type: "requestRefused", session, number, code, outcomeUnknown: false, text });
-    } else {
-      this.output.answer(client, { type: "declined", xid: message.xid, code, outcomeUnknown: false, text });
-    }
+    const knowsPrimary = this.#follower?.isViewActive === true;
+    const code = knowsPrimary ? "NOTPRIMARY" : "BUSY";
+    const text = knowsPrimary
+      ? `the primary is ${this.config.view?.primary}`
+      : this.#primary?.leadership.deadlock || "a view change is in progress";
+    // Clients take the primary's address from `news`.
+    if (knowsPrimary) this.output.answer(client, this.news(), this.config.viewWrite);
+    if (message.type === "request") this.output.refuse(client, message, code, text);
+    else this.output.decline(client, message.xid, code, text);
   }
 
   #onLinkUp(peer: Identity, now: number): void {
     this.config.linkUp(peer);
-    this.#leadership?.linkUp(peer, now);
-    const { view } = this.config;
-    if (view === undefined || this.#following === undefined || !sameIdentity(primaryOf(view), peer)) return;
-    this.#following.sendLocated();
-    if (!this.config.isMember()) this.#attendance.joinSoon(now);
-  }
-
-  #onDurable(write: number, now: number): void {
-    this.durability.durable(write);
-    const adopted = this.config.onDurable(write, now);
-    if (adopted !== undefined) this.#enterView(adopted, now);
+    const role = this.#role;
+    if (role.kind === "primary") role.leadership.linkUp(peer, now);
+    if (role.kind !== "follower" || !sameIdentity(primaryOf(role.view), peer)) return;
+    role.sendLocated();
+    if (!this.config.isMember()) this.#joinAndLeave.joinSoon(now);
   }
 
   #onTick(now: number): void {
-    const adopted = this.config.tick(now);
-    if (adopted !== undefined) this.#enterView(adopted, now);
-    this.#impaired = this.#leadership !== undefined && this.#isImpaired(now);
-    this.#leadership?.tick(now, this.#impaired);
-    this.#serving?.tick(now);
-    this.#following?.tick(now);
+    this.#enterView(this.config.tick(now), now);
+    if (this.#role.kind !== "idle") this.#role.tick(now);
     this.#changes.tick(now);
     this.#digests.tick();
-    this.#recordResult(now, this.#attendance.isStopping);
-    this.#attendance.tick(now);
-  }
-
-  #onInstalled({ at }: SnapshotInfo, now: number): void {
-    const installed = this.#reception.finish(at, now);
-    if (installed !== undefined) this.#following?.onInstalled(installed.isRepair);
-  }
-
-  #noteServed(): void {
-    const vid = this.activeVid;
-    if (vid !== undefined) this.#node.results.serve(vid);
+    this.#recordResult(now, this.#joinAndLeave.isStopping);
+    this.#joinAndLeave.tick(now);
   }
 
   #recordResult(now: number, isStopping: boolean): void {
-    this.#noteServed();
+    this.#primary?.publishResult();
     this.#resultRecord.tick(now, isStopping);
   }
 
-  /** After every event: what has become committed, executed, active or level is noticed here, and nowhere else. */
-  #advance(now: number, mayGoOn: boolean): void {
-    const leadership = this.#leadership;
-    const serving = this.#serving;
-    leadership?.advanceCommit(now);
-    this.#node.applier.execute(mayGoOn, this.#executed);
+  /** Runs after every event: commits, executes, and lets the role act on what that changed. */
+  #advance(now: number, mayRunSlice: boolean): void {
+    const role = this.#role;
+    if (role.kind === "primary") role.leadership.advanceCommit(now);
+    this.#node.applier.execute(mayRunSlice, this.#onApplied);
     this.#node.resultExchange.stopIfBeyondRepair();
-    this.#following?.acknowledgeIfMoved();
-    if (leadership === undefined || serving === undefined) return this.#tellFollowing();
-    if (leadership.tryActivate(now)) {
-      serving.activate(now);
-      this.#noteServed();
-      this.output.happened({ event: "active", vid: leadership.view.vid });
-    }
-    if (mayGoOn) serving.answerReads(now);
-    serving.refresh(now, this.#impaired);
+    if (role.kind !== "idle") role.afterExecution(now, mayRunSlice);
   }
 
-  readonly #executed = (entry: Entry, applied: AppliedEntry): void => {
-    this.#serving?.onApplied(entry, applied, this.#now);
+  readonly #onApplied = (entry: Entry, applied: AppliedEntry): void => {
+    this.#primary?.serving.onApplied(entry, applied, this.#now);
     this.#digests.executed(entry);
   };
 
-  #flush(now: number): void {
-    this.#leadership?.flush(now);
-    this.#serving?.flush(now);
-    this.#following?.acknowledge();
-  }
-
-  #tellFollowing(): void {
-    const following = this.#following;
-    if (following === undefined || !following.isLevel || !this.config.isMember()) return;
-    if (this.#followingTold === following.view.vid) return;
-    this.#followingTold = following.view.vid;
-    this.output.happened({ event: "following", vid: following.view.vid });
-  }
-
-  /** A newer view is known and on its way to the disk: older ones are not acknowledged from now on. */
-  #enterView(view: View, now: number): void {
-    const { config } = this;
-    this.#node.applier.initializeState();
-    const wasMember =
-      this.#following?.view.members.some((member) => sameIdentity(member, config.self)) ??
-      this.#leadership !== undefined;
-    if (this.#leadership?.isActive === false) this.output.path("activationInterrupted");
-    this.#noteServed();
+  /** Takes the role that a newly adopted view assigns. The old role is dropped, so nothing more is acknowledged in its view. */
+  #enterView(view: View | undefined, now: number): void {
+    if (view === undefined) return;
+    const { config, output, applier, resultExchange } = this.#node;
+    const old = this.#role;
+    const oldView = old.kind === "primary" ? old.leadership.view : this.#follower?.view;
+    assert(view === config.view && view.vid > (oldView?.vid ?? 0), "views only go forward");
     const hasServed = this.activeVid !== undefined;
-    this.#serving?.end();
-    this.#node.log.write();
-    this.#leadership = undefined;
-    this.#serving = undefined;
-    this.#following = undefined;
-    this.output.happened({ event: "view", view });
+    applier.initializeState();
+    if (old.kind === "primary") old.end();
+    output.happened({ event: "view", view });
     if (config.leads) {
-      this.#impaired = false;
-      this.#reception.giveUp();
-      this.#leadership = new Leadership(this.#node, view, now);
-      this.#serving = new Serving(this.#node, this.#leadership, this.#copies);
-      this.#leadership.begin(now);
+      this.#receiver.giveUp();
+      this.#become(new Primary(this.#node, view, this.#exports, now)).leadership.begin(now);
+    } else if (config.isMember()) {
+      this.#follow(view, 0).sendLocated();
     } else {
-      this.#reception.follow(view, 0);
-      this.#following = new Following(this.#node, view, this.#reception);
-      if (config.isMember()) this.#following.sendLocated();
-      else this.#notMember(view, wasMember, now);
-      // Nobody else may know this node's last results. A member has just sent them.
-      if (hasServed && !config.isMember() && this.#node.resultExchange.isEnabledAt(this.commit))
-        this.#node.resultExchange.send(view.primary, view.vid);
+      this.#follow(view, 0);
+      if (includesIdentity(oldView?.members ?? [], config.self)) output.happened({ event: "removed", vid: view.vid });
+      this.#joinAndLeave.joinSoon(now);
+      // No other node may know the last results that this node served. A member sends them with `located`.
+      if (hasServed && resultExchange.isEnabledAt(this.commit)) resultExchange.send(view.primary, view.vid);
     }
     this.#changes.onView(view);
-    this.#tellPeers();
+    this.#updatePeers();
   }
 
-  #followFromDisk(view: View, durable: DurableState): void {
-    this.output.happened({ event: "view", view });
-    if (this.config.isPrimary()) return;
-    this.#reception.follow(view, durable.level?.vid === view.vid ? durable.level.through.seqno : 0);
-    this.#following = new Following(this.#node, view, this.#reception);
+  /** `promisedThrough` is the seqno through which this learner has promised to hold the log in `view`, or 0. */
+  #follow(view: View, promisedThrough: number): Following {
+    this.#receiver.follow(view, promisedThrough);
+    return this.#become(new Following(this.#node, view, this.#receiver));
   }
 
-  #notMember(view: View, wasMember: boolean, now: number): void {
-    if (wasMember) this.output.happened({ event: "removed", vid: view.vid });
-    this.#attendance.joinSoon(now);
+  #become<Next extends Role>(next: Next): Next {
+    this.#role = next;
+    const first = this.#primary?.serving ?? this.#follower ?? {};
+    this.#workers = [first, this.#localReads, this.#digests, this.#receiver, this.#changes, this.#exports];
+    return next;
   }
 
-  /** A primary that has not heard a majority, or waits for its own disk, for `suspectMs` says so. */
-  #isImpaired(now: number): boolean {
-    return this.durability.waitedMs(now) > this.options.suspectMs || !this.config.suspicions.hearsMajority(now);
-  }
-
-  /** Not while one is being received, nor while the log is kept for a learner. */
   #maybeSaveSnapshot(now: number): void {
-    if (this.#reception.position !== undefined || this.#leadership?.retainsLog(now) === true) return;
+    if (this.#receiver.position !== undefined || this.#primary?.leadership.retainsLog(now) === true) return;
     if (this.#node.results.maySave) this.#node.snapshots.saveIfDue();
   }
 
   #measureState(at: number): void {
-    const node = this.#node;
-    const enforced = this.#serving && node.meter.quota(this.config.view);
-    if (node.meter.advance(at, enforced, () => node.scheduler.newSlice())) node.scheduler.requestContinue();
+    const { meter, scheduler, config } = this.#node;
+    const enforced = this.#primary && meter.quota(config.view);
+    if (meter.advance(at, enforced, () => scheduler.newSlice())) scheduler.requestContinue();
   }
 
+  /** Notifies clients when the view or its readiness has changed. This runs after every event, so the usual case allocates nothing. */
   #announce(): void {
     const { view } = this.config;
     const last = this.#announced;
-    // Looked at after every event: nothing is made unless something has changed.
-    if (last !== undefined && last.view === view && last.active === this.#knowsActive) return;
-    this.#announced = { view, active: this.#knowsActive };
+    if (last !== undefined && last.view === view && last.active === this.#isViewServing) return;
+    this.#announced = { view, active: this.#isViewServing };
     this.output.push({ type: "announce", news: this.news(), after: this.config.viewWrite });
   }
 }

@@ -3,6 +3,7 @@
  * in order. It ends each event-loop iteration with `turn`, so that all its requests share one write and one frame per peer.
  * @module
  */
+import type { ConfigMessage } from "../config/config.ts";
 import type { ClientMessage, News, ServerMessage } from "../protocol/client-messages.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
@@ -10,6 +11,9 @@ import type { PeerMessage } from "../protocol/messages.ts";
 import type { RecordedResult } from "../protocol/results.ts";
 import type { SnapshotInfo, StorageRecord } from "../protocol/storage.ts";
 import type { Identity, Member, NodeId, View, Viewstamp } from "../protocol/view.ts";
+
+/** The peer messages that are valid in one view only. The node's role handles them. */
+export type ViewMessage = Exclude<PeerMessage, ConfigMessage | { type: "confirm" | "joinRefused" }>;
 
 /** A part of a received snapshot was restored or a migration tried, or a part of the state was taken for an operator's copy. */
 export type StateWork = "restore" | "copy";

@@ -3,7 +3,7 @@
  * @module
  */
 import type { ConfigOutput } from "../config/output.ts";
-import type { ServerMessage } from "../protocol/client-messages.ts";
+import type { RefusalCode, Request, ServerMessage } from "../protocol/client-messages.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
 import type { StorageRecord } from "../protocol/storage.ts";
 import type { NodeId } from "../protocol/view.ts";
@@ -39,6 +39,22 @@ export class Output implements ConfigOutput {
 
   answer(client: number, message: ServerMessage, after = 0): void {
     this.#effects.push({ type: "answer", client, message, after });
+  }
+
+  /** Refuses a command. */
+  refuse(
+    client: number,
+    { session, number }: Pick<Request, "session" | "number">,
+    code: RefusalCode,
+    text: string,
+    outcomeUnknown = false,
+  ): void {
+    this.answer(client, { type: "requestRefused", session, number, code, outcomeUnknown, text });
+  }
+
+  /** Refuses any other client message. */
+  decline(client: number, xid: number, code: RefusalCode, text: string, outcomeUnknown = false): void {
+    this.answer(client, { type: "declined", xid, code, outcomeUnknown, text });
   }
 
   push(effect: Effect): void {

@@ -1,24 +1,15 @@
 /**
- * The side of a backup or learner in one view: its log is made equal to the primary's (docs/internals/replication.md).
+ * The role of a backup or learner in one view: it makes its log equal to the primary's (docs/internals/replication.md).
  * @module
  */
-
 import { decodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../../protocol/entry.ts";
+import { assert } from "../../protocol/errors.ts";
 import { cannotRun, canRun } from "../../protocol/machine-versions.ts";
-import type {
-  Heartbeat,
-  Invoke,
-  Level,
-  Located,
-  PeerMessage,
-  Ready,
-  Results,
-  SnapshotChunk,
-  SnapshotOffer,
-} from "../../protocol/messages.ts";
-import { primaryOf, type View, type Viewstamp } from "../../protocol/view.ts";
+import type { Heartbeat, Invoke, PeerMessage, Ready, Results, SnapshotOffer } from "../../protocol/messages.ts";
+import type { Identity, View, Viewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
+import type { ViewMessage } from "../events.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 
 type Dependencies = Uses<
@@ -26,142 +17,89 @@ type Dependencies = Uses<
 >;
 
 export class Following {
+  readonly kind = "follower";
   readonly view: View;
   readonly #node: Dependencies;
-  readonly #reception: SnapshotReceiver;
-  /** The last place compared equal with this primary's log. */
+  readonly #receiver: SnapshotReceiver;
+  /** This log is known to equal the primary's through this seqno. Entries beyond it may be left over from an older view. */
   #matched = 0;
-  /** Where the primary's log ended when the view began; unknown until it speaks. */
+  /** The end of the primary's log when the view began; `undefined` until the primary has sent it. */
   #start: number | undefined;
+  /** The last seqno acknowledged. It was durable and at most `#matched`. */
   #acked = 0;
-  /** The commit point of the last invoke. It takes effect after the acknowledgement, so that no client waits for execution here. */
+  /** An `invoke` has arrived since the last acknowledgement. */
+  #isAckDue = false;
+  /** The commit index of the last `invoke`. It takes effect after the acknowledgement, so that no client waits for execution here. */
   #deferredCommit = 0;
-  #ackDue = false;
-  #levelAsked: Viewstamp | undefined;
-  #activeKnown = false;
-  /** The last invoke did not fit this log, and the primary was told. */
-  #isLost = false;
-  /** The primary was told that this node cannot migrate. */
-  #isUnwilling = false;
+  /** The primary wants to admit this learner, and waits for a promise to hold the log through this viewstamp. */
+  #promiseRequest: Viewstamp | undefined;
+  #isViewActive = false;
+  #hasReportedCaughtUp = false;
+  /** The last `invoke` did not fit this log, and `located` was sent in reply. */
+  #hasReportedGap = false;
+  /** The last `located` withheld newer machine versions, because their dry run was unfinished or had failed. */
+  #hasWithheldVersions = false;
   /** Known once the primary has sent `results`. */
   #primaryRuntime: string | undefined;
 
-  constructor(node: Dependencies, view: View, reception: SnapshotReceiver) {
+  constructor(node: Dependencies, view: View, receiver: SnapshotReceiver) {
     this.#node = node;
     this.view = view;
-    this.#reception = reception;
+    this.#receiver = receiver;
   }
 
-  /** Whether this node knows that the view is active and its own log is level with the view's start. */
-  get isLevel(): boolean {
-    return this.#activeKnown && this.#start !== undefined && this.#matched >= this.#start;
+  /** Whether the view is known to be active and this node has the log that the view started with. */
+  get isCaughtUp(): boolean {
+    return this.#isViewActive && this.#start !== undefined && this.#matched >= this.#start;
   }
 
-  /** Whether the primary is known to have activated the view. */
-  get activeKnown(): boolean {
-    return this.#activeKnown;
+  /** Whether a heartbeat has reported that the view is active. */
+  get isViewActive(): boolean {
+    return this.#isViewActive;
   }
 
-  /** Tells the primary where this log is: asked, or unasked when the view begins. */
+  get needsFlush(): boolean {
+    return this.#isAckDue || this.#hasNewDurableEntries;
+  }
+
+  onMessage(from: Identity, message: ViewMessage, now: number): void {
+    if (!this.#node.config.isPrimary(from)) return;
+    switch (message.type) {
+      case "locate":
+        return this.sendLocated();
+      case "invoke":
+        return this.#onInvoke(message);
+      case "heartbeat":
+        return this.#onHeartbeat(message, now);
+      case "results":
+        return this.#onResults(message);
+      case "level":
+        this.#promiseRequest = message.through;
+        return this.#promiseIfCaughtUp();
+      case "ready":
+        return this.#onReady(message);
+      case "snapshotOffer":
+        return this.#onOffer(message, now);
+      case "snapshotChunk":
+        return this.#receiver.onChunk(message, now);
+    }
+  }
+
+  /** Reports the shape of this log, from which the primary finds the last common entry. */
   sendLocated(): void {
     const { log, readiness } = this.#node;
-    this.#isUnwilling = readiness.isUnwilling;
-    const located: Located = {
+    this.#hasWithheldVersions = readiness.isUnwilling;
+    // The primary needs every member's results to activate the view.
+    this.#sendResults();
+    const snapshot = this.#receiver.position;
+    this.#toPrimary({
       type: "located",
       vid: this.view.vid,
       base: log.base,
       runs: log.runs,
-      snapshot: this.#reception.position,
-      able: this.#node.readiness.willing,
-    };
-    // The primary needs this to activate the view.
-    this.#sendResults();
-    this.#toPrimary(located);
-  }
-
-  onResults({ served, runtime }: Results): void {
-    this.#primaryRuntime = runtime;
-    this.#node.resultExchange.received();
-    if (served !== undefined) this.#node.results.learn(served, false);
-  }
-
-  onInvoke(message: Invoke): void {
-    if ((message.entries.at(-1)?.vid ?? 0) > this.view.vid || !this.#reception.yieldToLog()) return;
-    this.#learnStart(message.start);
-    const { log, durability, options } = this.#node;
-    // A learner whose disk hangs would take in the log of a view that goes on without it: it is sent again later.
-    if (durability.pendingBytes > 2 * options.maxPendingBytes) return;
-    if (message.previous.seqno >= log.base.seqno && !log.contains(message.previous)) {
-      this.#node.output.path("previousMissing");
-      // Whatever else is on its way misses it too: one answer is enough, the primary asks again if that is lost.
-      if (!this.#isLost) this.sendLocated();
-      this.#isLost = true;
-      return;
-    }
-    this.#isLost = false;
-    this.#appendMissing(message);
-    const through = message.entries.at(-1)?.seqno ?? message.previous.seqno;
-    this.#matched = Math.max(this.#matched, Math.min(through, log.end));
-    this.#ackDue = true;
-    this.#deferredCommit = message.commit;
-    this.#answerLevel();
-  }
-
-  onHeartbeat(message: Heartbeat, now: number): void {
-    const { results, state } = this.#node;
-    this.#learnStart(message.start);
-    if (message.active) {
-      this.#activeKnown = true;
-      this.#node.time.heard(message.vid, message.time);
-      results.learn(
-        { vid: message.vid, seqno: message.applied, hash: message.hash, runtime: this.#primaryRuntime ?? "" },
-        true,
-      );
-    }
-    this.#follow(message.commit);
-    this.#toPrimary({ type: "alive", vid: this.view.vid });
-    if (results.differs) this.#sendResults(this.#reception.isRepairDue(now) ? state.appliedSeqno : undefined);
-    else if (!message.active) this.#sendResults();
-  }
-
-  /** The learner's promise: nothing of this log is dropped until a newer view is known. */
-  onLevel(message: Level): void {
-    this.#levelAsked = message.through;
-    this.#answerLevel();
-  }
-
-  /** The member's promise: durable before it is said. */
-  onReady({ versions }: Ready): void {
-    const { config } = this.#node;
-    if (!config.isMember()) return;
-    if (!this.#node.readiness.canPromise(versions, this.#node.log.commit)) {
-      if (this.#node.readiness.hasFailed && !this.#isUnwilling) this.sendLocated();
-      return;
-    }
-    const after = Math.max(this.#node.machinesRecord.promise(versions), config.viewWrite);
-    this.#node.output.send(this.view.primary, { type: "readied", vid: this.view.vid, versions }, after);
-  }
-
-  onOffer(message: SnapshotOffer, now: number): void {
-    const { log, config, output, results, state } = this.#node;
-    if (results.differs && this.#activeKnown && log.contains(message.at)) {
-      if (message.at.seqno >= state.appliedSeqno) this.#reception.onOffer(message, now);
-    } else if (message.at.seqno <= log.commit || log.contains(message.at)) {
-      this.sendLocated();
-    } else if (config.isMember()) {
-      // A member holds everything committed; this one was offered what it must already have.
-      output.push({ type: "setAside", reason: `entries through ${message.at.seqno} are missing from a member's log` });
-    } else {
-      this.#reception.onOffer(message, now);
-    }
-  }
-
-  onChunk(message: SnapshotChunk, now: number): void {
-    this.#reception.onChunk(message, now);
-  }
-
-  onChunkStored(at: Viewstamp, index: number, now: number): void {
-    this.#reception.onStored(at, index, now);
+      snapshot,
+      able: readiness.willing,
+    });
   }
 
   /** A received snapshot has replaced the state, and the log too unless it was a repair. */
@@ -173,50 +111,122 @@ export class Following {
   }
 
   tick(now: number): void {
-    this.#reception.tick(now);
-    if (this.#isUnwilling && !this.#node.readiness.isUnwilling) this.sendLocated();
+    this.#receiver.tick(now);
+    if (this.#hasWithheldVersions && !this.#node.readiness.isUnwilling) this.sendLocated();
   }
 
-  /** After each event: a completed write may have made more of the log durable. */
-  acknowledgeIfMoved(): void {
-    if (Math.min(this.#matched, this.#node.durability.seqno) > this.#acked) this.acknowledge();
-  }
-
-  /** Whether `acknowledge` may have something to say. */
-  get awaitsTurn(): boolean {
-    return this.#ackDue || Math.min(this.#matched, this.#node.durability.seqno) > this.#acked;
+  afterExecution(): void {
+    if (this.#hasNewDurableEntries) this.flush();
+    if (this.#hasReportedCaughtUp || !this.isCaughtUp || !this.#node.config.isMember()) return;
+    this.#hasReportedCaughtUp = true;
+    this.#node.output.happened({ event: "following", vid: this.view.vid });
   }
 
   /**
-   * At the end of a turn: acknowledges what is durable and compared equal, also if nothing moved, lest the primary wait for an
-   * answer that was lost. What is on its way to the disk is acknowledged when it is there.
+   * Acknowledges the entries that are durable and known to match the primary's. An `invoke` without new entries is
+   * acknowledged too, because the earlier acknowledgement may have been lost.
    */
-  acknowledge(): void {
-    const { durability, config } = this.#node;
+  flush(): void {
+    const { durability, config, log, scheduler } = this.#node;
     const seqno = Math.min(this.#matched, durability.seqno);
-    const isAnswerDue = this.#ackDue && this.#matched <= durability.seqno;
-    if (seqno <= this.#acked && !isAnswerDue) return;
-    if (this.#isOverrun()) return;
-    // Older entries beyond the view's start are dropped for good before anything is promised in this view.
+    const isRepeatDue = this.#isAckDue && this.#matched <= durability.seqno;
+    if ((seqno <= this.#acked && !isRepeatDue) || this.#isExecutionBehind()) return;
+    // A crash must not bring back a dropped tail or the older view after this node has acknowledged anything in this view.
     if (!durability.isTruncated || durability.write < config.viewWrite) return;
-    this.#ackDue = false;
+    this.#isAckDue = false;
     this.#acked = seqno;
     this.#toPrimary({ type: "invoked", vid: this.view.vid, seqno });
-    if (this.#deferredCommit > this.#node.log.commit) this.#node.scheduler.requestContinue("afterSending");
+    if (this.#deferredCommit > log.commit) scheduler.requestContinue("afterSending");
   }
 
   continued(): void {
-    this.#follow(this.#deferredCommit);
+    this.#followCommit(this.#deferredCommit);
   }
 
+  get #hasNewDurableEntries(): boolean {
+    return Math.min(this.#matched, this.#node.durability.seqno) > this.#acked;
+  }
+
+  #onResults({ served, runtime }: Results): void {
+    this.#primaryRuntime = runtime;
+    this.#node.resultExchange.received();
+    if (served !== undefined) this.#node.results.learn(served, false);
+  }
+
+  #onInvoke(message: Invoke): void {
+    if ((message.entries.at(-1)?.vid ?? 0) > this.view.vid || !this.#receiver.yieldToLog()) return;
+    this.#learnStart(message.start);
+    const { log, durability, options, output } = this.#node;
+    // The view goes on without a learner whose disk hangs, so its entries would fill the memory. The primary sends them again.
+    if (durability.pendingBytes > 2 * options.maxPendingBytes) return;
+    if (message.previous.seqno >= log.base.seqno && !log.contains(message.previous)) {
+      output.path("previousMissing");
+      // The other invokes in flight will not fit either. One report is enough, because the primary probes again if it is lost.
+      if (!this.#hasReportedGap) this.sendLocated();
+      this.#hasReportedGap = true;
+      return;
+    }
+    this.#hasReportedGap = false;
+    this.#appendMissing(message);
+    const through = message.entries.at(-1)?.seqno ?? message.previous.seqno;
+    this.#matched = Math.max(this.#matched, Math.min(through, log.end));
+    this.#isAckDue = true;
+    this.#deferredCommit = message.commit;
+    this.#promiseIfCaughtUp();
+  }
+
+  #onHeartbeat(message: Heartbeat, now: number): void {
+    const { results, state, time } = this.#node;
+    this.#learnStart(message.start);
+    if (message.active) {
+      this.#isViewActive = true;
+      time.heard(message.vid, message.time);
+      results.learn(
+        { vid: message.vid, seqno: message.applied, hash: message.hash, runtime: this.#primaryRuntime ?? "" },
+        true,
+      );
+    }
+    this.#followCommit(message.commit);
+    this.#toPrimary({ type: "alive", vid: this.view.vid });
+    if (results.differs) this.#sendResults(this.#receiver.isRepairDue(now) ? state.appliedSeqno : undefined);
+    else if (!message.active) this.#sendResults();
+  }
+
+  /** A member promises to run newer machine versions. The answer leaves only once the promise is durable. */
+  #onReady({ versions }: Ready): void {
+    const { config, readiness, log, machinesRecord, output } = this.#node;
+    if (!config.isMember()) return;
+    if (!readiness.canPromise(versions, log.commit)) {
+      if (readiness.hasFailed && !this.#hasWithheldVersions) this.sendLocated();
+      return;
+    }
+    const after = Math.max(machinesRecord.promise(versions), config.viewWrite);
+    output.send(this.view.primary, { type: "readied", vid: this.view.vid, versions }, after);
+  }
+
+  #onOffer(message: SnapshotOffer, now: number): void {
+    const { log, config, output, results, state } = this.#node;
+    if (results.differs && this.#isViewActive && log.contains(message.at)) {
+      if (message.at.seqno >= state.appliedSeqno) this.#receiver.onOffer(message, now);
+    } else if (message.at.seqno <= log.commit || log.contains(message.at)) {
+      this.sendLocated();
+    } else if (config.isMember()) {
+      // A member holds every committed entry, so this one has lost data.
+      output.push({ type: "setAside", reason: `entries through ${message.at.seqno} are missing from a member's log` });
+    } else {
+      this.#receiver.onOffer(message, now);
+    }
+  }
+
+  /** Drops entries of older views beyond the view's start. The primary lacks them, so they were never committed. */
   #learnStart(start: number): void {
     this.#start = start;
-    const { log } = this.#node;
+    const { log, output } = this.#node;
     if (log.end <= start || start < log.base.seqno) return;
-    // Views never fall along a log: if the first place beyond the start is of this view, all beyond it are.
+    // Views never decrease along a log. If the first entry after the start is of this view, so are all later ones.
     const vid = log.vidAt(start + 1);
     if (vid !== undefined && vid < this.view.vid) {
-      this.#node.output.path("staleTailDropped");
+      output.path("staleTailDropped");
       this.#truncate(start);
     }
   }
@@ -239,25 +249,25 @@ export class Following {
   }
 
   /**
-   * It executes more slowly than the view commits, and holds its acknowledgements back until it has caught up. What the
-   * view began with does not count: it has to be executed anyway, and waiting for that would only cost its membership.
+   * A backup that executes more slowly than the view commits withholds its acknowledgements, which slows the primary down. The
+   * entries that the view started with do not count: withholding for their sake would only cost this node its membership.
    */
-  #isOverrun(): boolean {
+  #isExecutionBehind(): boolean {
     const { log, state, options, results } = this.#node;
     if (results.differs) return false;
     return log.commit - Math.max(state.appliedSeqno, this.#start ?? 0) > options.maxPendingEntries;
   }
 
   /**
-   * A log with an upgrade that this program cannot follow must not become its own: it would count as a copy. The primary
-   * knows what programs can do and sends none such; this is the second lock on that door.
+   * This node must not store an upgrade that its build cannot run, or it would count as a replica of a log that it cannot
+   * execute. The primary never sends one; this check is a second safeguard.
    */
   #refuseUnknownVersions(entries: readonly Entry[]): void {
-    const { state } = this.#node;
+    const { able } = this.#node.state.machine;
     for (const { kind, body } of entries) {
       if (kind !== "upgrade") continue;
       const { to } = decodeUpgrade(body);
-      if (!canRun(state.machine.able, to)) throw cannotRun(state.machine.able, to, "the cluster's log upgrades to");
+      if (!canRun(able, to)) throw cannotRun(able, to, "the cluster's log upgrades to");
     }
   }
 
@@ -266,28 +276,30 @@ export class Following {
     this.#node.readiness.truncated(seqno);
   }
 
-  #follow(commit: number): void {
+  #followCommit(commit: number): void {
     this.#node.log.commitThrough(Math.min(commit, this.#matched));
   }
 
-  #answerLevel(): void {
-    const through = this.#levelAsked;
+  /** The learner's step of an admission: it durably promises to drop nothing of this log until it knows a newer view. */
+  #promiseIfCaughtUp(): void {
+    const through = this.#promiseRequest;
     const { log, output, config } = this.#node;
     if (through === undefined || config.isMember() || this.#matched < through.seqno || !log.contains(through)) return;
-    this.#levelAsked = undefined;
-    this.#reception.bindTo(through.seqno);
+    assert(!log.hasUnwritten, "the promise is written after the entries that it covers");
+    this.#promiseRequest = undefined;
+    this.#receiver.promisedThrough(through.seqno);
     const after = output.persist({ kind: "level", vid: this.view.vid, through });
-    output.send(primaryOf(this.view).id, { type: "leveled", vid: this.view.vid, through }, after);
+    output.send(this.view.primary, { type: "leveled", vid: this.view.vid, through }, after);
   }
 
   #sendResults(needs?: number): void {
-    // A switch that is not committed may be missing from this primary's log, and the primary may be of an older release.
-    if (this.#primaryRuntime === undefined && !this.#node.resultExchange.isEnabledAt(this.#node.log.commit)) return;
-    this.#node.resultExchange.send(this.view.primary, this.view.vid, needs);
+    const { resultExchange, log } = this.#node;
+    // The primary may run an older release unless it has sent `results` itself, or the feature's upgrade entry is committed.
+    if (this.#primaryRuntime === undefined && !resultExchange.isEnabledAt(log.commit)) return;
+    resultExchange.send(this.view.primary, this.view.vid, needs);
   }
 
   #toPrimary(message: PeerMessage): void {
-    const { output, config } = this.#node;
-    output.send(this.view.primary, message, config.viewWrite);
+    this.#node.output.send(this.view.primary, message, this.#node.config.viewWrite);
   }
 }

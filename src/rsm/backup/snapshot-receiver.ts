@@ -93,7 +93,7 @@ export class SnapshotReceiver {
     if (this.#receiving?.installing === false) this.#drop();
   }
 
-  bindTo(seqno: number): void {
+  promisedThrough(seqno: number): void {
     this.#boundTo = Math.max(this.#boundTo, seqno);
   }
 

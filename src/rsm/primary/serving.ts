@@ -126,6 +126,29 @@ export class Serving {
     this.#subscriptions.clientGone(client);
   }
 
+  onMessage(
+    client: number,
+    message: Exclude<ClientMessage, { type: "askStatus" | "askDigest" | "change" }>,
+    now: number,
+  ): void {
+    switch (message.type) {
+      case "request":
+        return this.onRequest(client, message, now);
+      case "open":
+        return this.onOpen(client, message, now);
+      case "end":
+        return this.onEnd(client, message, now);
+      case "query":
+        return this.onQuery(client, message);
+      case "copy":
+        return this.onCopy(client, message);
+      case "keepAlive":
+        return this.onKeepAlive(client, message, now);
+      default:
+        return this.onSubscriber(client, message);
+    }
+  }
+
   onRequest(client: number, message: Request, now: number): void {
     if (!this.#leadership.isActive) return this.#refuse(client, message, "BUSY", "a view change is in progress");
     const session = this.#node.state.sessions.get(message.session);

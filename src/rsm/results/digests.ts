@@ -28,7 +28,7 @@ export class Digests {
   }
 
   asked(client: number, asked: AskDigest): void {
-    this.forget(client);
+    this.#forget(client);
     if (!this.#node.resultExchange.canRepair) {
       const text = "states can be compared once every member runs this release; finish the rolling upgrade";
       this.#decline(client, asked, "INVALID", text);
@@ -39,7 +39,11 @@ export class Digests {
     }
   }
 
-  forget(client: number): void {
+  clientGone(client: number): void {
+    this.#forget(client);
+  }
+
+  #forget(client: number): void {
     const job = this.#byClient.get(client);
     this.#byClient.delete(client);
     try {
@@ -87,7 +91,7 @@ export class Digests {
       this.#node.scheduler.requestContinue();
       return;
     }
-    this.forget(client);
+    this.#forget(client);
     output.answer(client, { type: "digest", xid: asked.xid, seqno: running.seqno, ...running.digest.finish() });
   }
 
@@ -102,7 +106,7 @@ export class Digests {
   }
 
   #decline(client: number, { xid }: AskDigest, code: RefusalCode, text: string): void {
-    this.forget(client);
+    this.#forget(client);
     this.#node.output.answer(client, { type: "declined", xid, code, outcomeUnknown: false, text });
   }
 }

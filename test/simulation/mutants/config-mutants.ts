@@ -55,12 +55,9 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
       { file: NEWEST, find: "this.#isFromDisk = durable.view !== undefined;", replace: "this.#isFromDisk = false;" },
       {
         file: CORE,
-        find: "if (this.config.isPrimary()) return;",
-        replace: `if (this.config.isPrimary()) {
-      this.#leadership = new Leadership(this.#node, view, this.#setup.now);
-      this.#serving = new Serving(this.#node, this.#leadership, this.#copies);
-      return;
-    }`,
+        find: 'if (view === undefined || config.isPrimary()) this.#become({ kind: "idle" });',
+        replace:
+          'if (view === undefined) this.#become({ kind: "idle" });\nelse if (config.isPrimary()) this.#become(new Primary(node, view, this.#exports, now));',
       },
     ],
   },

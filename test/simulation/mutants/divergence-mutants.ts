@@ -34,7 +34,7 @@ export const DIVERGENCE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/backup/following.ts",
-        find: "this.#reception.isRepairDue(now) ? state.appliedSeqno : undefined",
+        find: "this.#receiver.isRepairDue(now) ? state.appliedSeqno : undefined",
         replace: "undefined",
       },
     ],

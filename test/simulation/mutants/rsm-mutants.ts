@@ -124,8 +124,8 @@ and a second one that follows within that tail: in the usual draw once in some t
     patches: [
       {
         file: FOLLOWING,
-        find: "this.#isLost = false;\n    this.#appendMissing(message);",
-        replace: `this.#isLost = false;
+        find: "this.#hasReportedGap = false;\n    this.#appendMissing(message);",
+        replace: `this.#hasReportedGap = false;
     if (message.previous.seqno < log.end) this.#node.log.truncate(Math.max(message.previous.seqno, this.#node.log.commit));
     this.#appendMissing(message);`,
       },
@@ -137,9 +137,8 @@ and a second one that follows within that tail: in the usual draw once in some t
     patches: [
       {
         file: FOLLOWING,
-        find: "this.#start = start;\n    const { log } = this.#node;",
-        replace:
-          "const isFirst = this.#start === undefined;\n    this.#start = start;\n    const { log } = this.#node;",
+        find: "this.#start = start;",
+        replace: "const isFirst = this.#start === undefined;\n    this.#start = start;",
       },
       {
         file: FOLLOWING,
@@ -173,11 +172,9 @@ harmless without the first, and the first is without the second`,
     patches: [
       {
         file: CORE,
-        find: "this.#following.sendLocated();\n    if (!this.config.isMember()) this.#attendance.joinSoon(now);",
-        replace: `const isLearner = !this.config.isMember();
-    if (isLearner && this.log.end > this.commit) this.#node.log.truncate(this.commit);
-    this.#following.sendLocated();
-    if (isLearner) this.#attendance.joinSoon(now);`,
+        find: "role.sendLocated();",
+        replace:
+          "if (!this.config.isMember() && this.log.end > this.commit) this.log.truncate(this.commit);\nrole.sendLocated();",
       },
     ],
     why: "a learner begins anew when its connection to the primary does",
@@ -188,9 +185,9 @@ harmless without the first, and the first is without the second`,
     patches: [
       {
         file: CORE,
-        find: "this.#reception.follow(view, durable.level?.vid === view.vid ? durable.level.through.seqno : 0);",
-        replace: `if (!this.config.isMember() && this.log.end > this.commit) this.#node.log.truncate(this.commit);
-    this.#reception.follow(view, 0);`,
+        find: "else this.#follow(view, durable.level?.vid === view.vid ? durable.level.through.seqno : 0);",
+        replace:
+          "else {\nif (!config.isMember() && this.log.end > this.commit) this.log.truncate(this.commit);\nthis.#follow(view, 0);\n}",
       },
     ],
   },
@@ -241,27 +238,24 @@ harmless without the first, and the first is without the second`,
     name: "old view acknowledged after the new one is known",
     rules: [3, 5, 7],
     patches: [
+      { file: CORE, find: "#isHalted = false;", replace: "#isHalted = false;\n#former: Following | undefined;" },
       {
         file: CORE,
-        find: "  #following: Following | undefined;",
-        replace: "  #following: Following | undefined;\n  #former: Following | undefined;",
+        find: "const old = this.#role;",
+        replace: "const old = this.#role;\nthis.#former = this.#follower;",
       },
       {
         file: CORE,
-        find: "this.#following = undefined;\n    this.output.happened",
-        replace: "this.#former = this.#following;\n    this.#following = undefined;\n    this.output.happened",
+        find: 'if (role.kind !== "idle") role.afterExecution',
+        replace: 'if (this.#former?.needsFlush) this.#former.flush();\nif (role.kind !== "idle") role.afterExecution',
       },
       {
         file: CORE,
-        find: "this.#following?.acknowledgeIfMoved();",
-        replace: "this.#former?.acknowledgeIfMoved();\n    this.#following?.acknowledgeIfMoved();",
+        find: "if (!this.#isOfThisView(",
+        replace:
+          'if (message.type === "invoke" && this.#former?.view.vid === message.vid) return this.#former.onMessage(from, message, now);\nif (!this.#isOfThisView(',
       },
-      {
-        file: CORE,
-        find: "if (this.#isOfThisView(from, message.vid, now)) this.#onViewMessage(from, message, now);",
-        replace: `if (message.type === "invoke" && this.#former?.view.vid === message.vid) this.#former.onInvoke(message);
-        else if (this.#isOfThisView(from, message.vid, now)) this.#onViewMessage(from, message, now);`,
-      },
+      { file: FOLLOWING, find: "!this.#node.config.isPrimary(from)", replace: "from.id !== this.view.primary" },
     ],
   },
   {
@@ -270,14 +264,9 @@ harmless without the first, and the first is without the second`,
     patches: [
       {
         file: CORE,
-        find: "this.#following = undefined;\n    this.output.happened",
-        replace: `const former = this.#following;
-    if (former?.awaitsTurn) {
-      const { vid, primary } = former.view;
-      this.output.send(primary, { type: "invoked", vid, seqno: this.durability.seqno }, 0);
-    }
-    this.#following = undefined;
-    this.output.happened`,
+        find: 'if (old.kind === "primary") old.end();',
+        replace:
+          'if (old.kind === "primary") old.end();\nif (old.kind === "follower" && old.needsFlush) output.send(old.view.primary, { type: "invoked", vid: old.view.vid, seqno: this.durability.seqno }, 0);',
       },
     ],
   },

@@ -61,8 +61,8 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/backup/following.ts",
-        find: "const after = Math.max(this.#node.machinesRecord.promise(versions), config.viewWrite);",
-        replace: "this.#node.machinesRecord.promise(versions);\n    const after = config.viewWrite;",
+        find: "const after = Math.max(machinesRecord.promise(versions), config.viewWrite);",
+        replace: "machinesRecord.promise(versions);\n    const after = config.viewWrite;",
       },
     ],
   },
@@ -77,7 +77,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
       },
       {
         file: "src/rsm/backup/following.ts",
-        find: "!this.#node.readiness.canPromise(versions, this.#node.log.commit)",
+        find: "!readiness.canPromise(versions, log.commit)",
         replace: "versions.length === 0",
       },
     ],

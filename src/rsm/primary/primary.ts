@@ -1,0 +1,90 @@
+/**
+ * The role of the primary in one view. `Leadership` replicates the log, and `Serving` handles clients.
+ * @module
+ */
+import type { Identity, View } from "../../protocol/view.ts";
+import type { Components } from "../components.ts";
+import type { ViewMessage } from "../events.ts";
+import type { StateExports } from "../snapshots/exports.ts";
+import { Leadership } from "./leadership.ts";
+import { Serving } from "./serving.ts";
+
+export class Primary {
+  readonly kind = "primary";
+  readonly leadership: Leadership;
+  readonly serving: Serving;
+  readonly #node: Components;
+  /** As of the last tick, this node has not heard from a majority, or its disk has hung, for `suspectMs`. */
+  #isImpaired = false;
+
+  constructor(node: Components, view: View, exports: StateExports, now: number) {
+    this.#node = node;
+    this.leadership = new Leadership(node, view, now);
+    this.serving = new Serving(node, this.leadership, exports);
+  }
+
+  get needsFlush(): boolean {
+    return this.leadership.needsFlush || this.serving.awaitsTurn;
+  }
+
+  onMessage(from: Identity, message: ViewMessage, now: number): void {
+    const { leadership } = this;
+    switch (message.type) {
+      case "join":
+        return leadership.onJoin(from, message, now);
+      case "leaving":
+        return leadership.onLeaving(from);
+      case "located":
+        return leadership.onLocated(from, message, now);
+      case "invoked":
+        return leadership.onInvoked(from, message, now);
+      case "leveled":
+        return leadership.admission.onLeveled(from, message, now);
+      case "readied":
+        return leadership.onReadied(from, message);
+      case "snapshotWant":
+        return leadership.onSnapshotWant(from, message, now);
+      case "results":
+        return leadership.onResults(from, message, now);
+      case "confirmed":
+        return this.serving.onConfirmed(from, message);
+    }
+  }
+
+  tick(now: number): void {
+    const { durability, options, config } = this.#node;
+    this.#isImpaired = durability.waitedMs(now) > options.suspectMs || !config.suspicions.hearsMajority(now);
+    this.leadership.tick(now, this.#isImpaired);
+    this.serving.tick(now);
+  }
+
+  afterExecution(now: number, mayRunSlice: boolean): void {
+    const { leadership, serving } = this;
+    if (leadership.tryActivate(now)) {
+      serving.activate(now);
+      this.publishResult();
+      this.#node.output.happened({ event: "active", vid: leadership.view.vid });
+    }
+    if (mayRunSlice) serving.answerReads(now);
+    serving.refresh(now, this.#isImpaired);
+  }
+
+  flush(now: number): void {
+    this.leadership.flush(now);
+    this.serving.flush(now);
+  }
+
+  /** The results of an active primary are by definition the served ones. */
+  publishResult(): void {
+    if (this.leadership.isActive) this.#node.results.serve(this.leadership.view.vid);
+  }
+
+  /** A newer view is known. */
+  end(): void {
+    if (!this.leadership.isActive) this.#node.output.path("activationInterrupted");
+    this.publishResult();
+    this.serving.end();
+    // The next view starts with everything in the log, so the last entries must reach the disk too.
+    this.#node.log.write();
+  }
+}
