@@ -38,7 +38,7 @@ export class MembershipChanges {
     const change = changeOf(message);
     // Until that is known, neither is whether this one is done already.
     const doubt = this.#doubt(now);
-    if (doubt !== undefined) return this.#decline(client, message.xid, "BUSY", doubt, false);
+    if (doubt !== undefined) return this.#node.output.decline(client, message.xid, "BUSY", doubt);
     if (isDone(view, change)) {
       output.answer(client, { type: "changed", xid: message.xid, vid: view.vid }, config.viewWrite);
       return;
@@ -46,10 +46,9 @@ export class MembershipChanges {
     const fault =
       (change.action === "add" && config.addresses.isAlone ? ALONE : faultOf(view, change, options.minCopies)) ??
       this.#faultOfRest(view, change, now);
-    if (fault !== undefined) return this.#decline(client, message.xid, "INVALID", fault, false);
+    if (fault !== undefined) return this.#node.output.decline(client, message.xid, "INVALID", fault);
     this.#pending = { client, xid: message.xid, change, since: now };
     config.change(change, now);
-    return undefined;
   }
 
   onView(view: View): void {
@@ -63,7 +62,7 @@ export class MembershipChanges {
         this.#node.config.viewWrite,
       );
     } else {
-      this.#decline(pending.client, pending.xid, "BUSY", "another view was decided first", false);
+      this.#node.output.decline(pending.client, pending.xid, "BUSY", "another view was decided first");
     }
   }
 
@@ -72,7 +71,13 @@ export class MembershipChanges {
     if (pending === undefined || now - pending.since < 4 * this.#node.options.suspectMs) return;
     this.#pending = undefined;
     this.#node.config.cancelChange(now);
-    this.#decline(pending.client, pending.xid, "BUSY", "no view with this change was decided in time", true);
+    this.#node.output.decline(
+      pending.client,
+      pending.xid,
+      "BUSY",
+      "no view with this change was decided in time",
+      true,
+    );
   }
 
   clientGone(client: number): void {
@@ -98,10 +103,6 @@ export class MembershipChanges {
     if (action !== "remove" || suspicions.hearsMajorityOf(rest, now)) return undefined;
     const silent = rest.filter((acceptor) => !suspicions.hears(acceptor, now)).map((acceptor) => acceptor.id);
     return `without ${id} a majority of the remaining nodes would not be up; first start or remove ${silent.join(" ")}`;
-  }
-
-  #decline(client: number, xid: number, code: "BUSY" | "INVALID", text: string, outcomeUnknown: boolean): undefined {
-    this.#node.output.answer(client, { type: "declined", xid, code, outcomeUnknown, text });
   }
 }
 

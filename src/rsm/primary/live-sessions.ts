@@ -14,10 +14,10 @@ export class LiveSession {
   attachedTo: number | undefined;
   heardAt: number;
   /** The last number stamped, applied or not. */
-  stamped: number;
+  lastAppended: number;
   /** The last number that earlier views have executed. */
   readonly inherited: number;
-  /** Its end has been stamped: nothing more is confirmed for it. */
+  /** Its end has been lastAppended: nothing more is confirmed for it. */
   ending = false;
   /** The seqno of its last command in this view. */
   lastCommandAt = 0;
@@ -27,7 +27,7 @@ export class LiveSession {
   constructor(session: Session, now: number) {
     this.session = session;
     this.heardAt = now;
-    this.stamped = session.lastNumber;
+    this.lastAppended = session.lastNumber;
     this.inherited = session.lastNumber;
   }
 }
@@ -108,17 +108,17 @@ export class LiveSessions {
 
   /** Whether some session may be silent for longer than its TTL: then all are to be looked at. */
   mayBeOverdue(now: number): boolean {
-    return this.isLooking || now >= this.#checkAt;
+    return this.isScanning || now >= this.#checkAt;
   }
 
   /** Not all have been looked at. */
-  get isLooking(): boolean {
+  get isScanning(): boolean {
     return this.#lookFrom !== undefined;
   }
 
   /**
    * Looks at the next few sessions; gives the first that is silent for longer than its TTL and not ending yet. There may be
-   * very many: whoever looks goes on while `isLooking`, a few at a time.
+   * very many: whoever looks goes on while `isScanning`, a few at a time.
    */
   nextOverdue(now: number): LiveSession | undefined {
     if (this.#lookFrom === undefined) {

@@ -49,7 +49,7 @@ export class MemoryLimits {
     const refusal = this.#stateRefusal(live) ?? this.#replyRefusal(live, request);
     if (refusal === undefined || !this.#node.state.machine.access("command", request.body).grows) return undefined;
     if (refusal.code !== "QUOTA_EXCEEDED") return refusal;
-    if (request.number - live.stamped > this.#node.options.maxSessionReplies) return MEASURING;
+    if (request.number - live.lastAppended > this.#node.options.maxSessionReplies) return MEASURING;
     (live.overQuota ??= new Set()).add(request.number);
     return refusal;
   }
@@ -97,13 +97,13 @@ export class MemoryLimits {
    * Refuses only a session that has more than its share, so one that never acknowledges cannot block the others. The
    * request's own acknowledgement counts, because the client has no other way to make room.
    */
-  #replyRefusal({ session, stamped }: LiveSession, { acknowledgedThrough }: Request): Refusal | undefined {
+  #replyRefusal({ session, lastAppended }: LiveSession, { acknowledgedThrough }: Request): Refusal | undefined {
     const { maxRetainedReplyBytes: limit } = this.#node.options;
     const { sessions } = this.#node.state;
     const expected = this.#expectedReplyBytes;
     if (limit === undefined || sessions.replyBytes + this.#pending.commands * expected < limit) return undefined;
     const unacknowledged = session.replies.slice(Math.max(0, acknowledgedThrough - session.acknowledgedThrough));
-    const own = retainedBytes(unacknowledged) + (stamped - session.lastNumber) * expected;
+    const own = retainedBytes(unacknowledged) + (lastAppended - session.lastNumber) * expected;
     if (own < limit / sessions.size) return undefined;
     const text = `unacknowledged replies have reached maxRetainedReplyBytes (${limit}); wait for earlier calls to finish`;
     return { code: "OVERLOADED", text };

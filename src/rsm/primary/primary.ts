@@ -24,7 +24,7 @@ export class Primary {
   }
 
   get needsFlush(): boolean {
-    return this.leadership.needsFlush || this.serving.awaitsTurn;
+    return this.leadership.needsFlush || this.serving.needsFlush;
   }
 
   onMessage(from: Identity, message: ViewMessage, now: number): void {

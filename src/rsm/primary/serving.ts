@@ -1,19 +1,19 @@
 /**
- * What the primary of a view does for clients: it stamps their requests in order of arrival, answers once they are
- * committed and executed, confirms queries and keep-alives, and ends silent sessions (docs/internals/replication.md).
+ * What the primary of a view does for clients (docs/internals/replication.md). It appends their requests in order of arrival
+ * and replies once they are committed and executed. It also confirms queries and keep-alives, and expires silent sessions.
  * @module
  */
-import type { ClientMessage, RefusalCode, Request, SubscriberMessage } from "../../protocol/client-messages.ts";
+import type { ClientMessage, Query, Request, Subscribe } from "../../protocol/client-messages.ts";
 import { makeEntry } from "../../protocol/codec/entry-codec.ts";
 import { encodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Entry, EntryKind } from "../../protocol/entry.ts";
-
+import { assert } from "../../protocol/errors.ts";
 import type { Gauge, Notice } from "../../protocol/machine.ts";
 import type { Confirmed } from "../../protocol/messages.ts";
 import { parseSessionId } from "../../protocol/session.ts";
 import { type Identity, ORIGIN, type Viewstamp } from "../../protocol/view.ts";
-import type { Components } from "../components.ts";
+import type { Uses } from "../components.ts";
 import { Confirmation, type KeptAlive, type Read } from "../reads/confirmation.ts";
 import { answerQuery } from "../reads/queries.ts";
 import { type Subscriber, Subscriptions } from "../reads/subscriptions.ts";
@@ -22,48 +22,54 @@ import type { Session } from "../state/sessions.ts";
 import type { AppliedEntry } from "../state/state.ts";
 import type { Leadership } from "./leadership.ts";
 import { type LiveSession, LiveSessions } from "./live-sessions.ts";
-import { MemoryLimits } from "./memory-limits.ts";
+import { MemoryLimits, type Refusal } from "./memory-limits.ts";
+
+type Dependencies = Uses<"log" | "state" | "time" | "meter" | "versions">;
 
 const EMPTY = new Uint8Array(0);
 
-/** The body of the end of a session that fell silent; that of one that its client has ended is empty. */
-const FELL_SILENT = new Uint8Array([1]);
+/** The body of the `end` entry of an expired session. The body is empty if the client closed the session. */
+const EXPIRED = new Uint8Array([1]);
 
-/** While a machine waits for a moment, as much time is lost at most where all nodes are stopped: only the log outlives that. */
-const TIME_KEPT_EVERY_MS = 600_000;
+/** Only the log survives a stop of all nodes. While a deadline is pending, a tick this often bounds the replicated time that is lost. */
+const TIME_CHECKPOINT_MS = 600_000;
 
-/** Whoever asked for an entry that has no session to answer through. */
-interface Asker {
+const NOT_ACCEPTING: Refusal = { code: "BUSY", text: "the primary is not accepting requests at the moment" };
+const SESSION_ENDING: Refusal = { code: "BUSY", text: "the session is ending" };
+const UNCOMMITTED = "not committed yet";
+
+/** A client message that waits for its answer. */
+interface Pending {
   readonly client: number;
   readonly xid: number;
 }
 
-type Open = Extract<ClientMessage, { type: "open" }>;
-type End = Extract<ClientMessage, { type: "end" }>;
-type KeepAlive = Extract<ClientMessage, { type: "keepAlive" }>;
-type Query = Extract<ClientMessage, { type: "query" }>;
-type Copy = Extract<ClientMessage, { type: "copy" }>;
+type Message<Type> = Extract<ClientMessage, { type: Type }>;
+type ServedMessage = Exclude<ClientMessage, Message<"askStatus" | "askDigest" | "change">>;
 
 export class Serving {
-  readonly #node: Components;
+  readonly #node: Dependencies;
   readonly #leadership: Leadership;
   readonly #confirmation: Confirmation;
   readonly #subscriptions: Subscriptions;
-  readonly #copies: StateExports;
+  readonly #exports: StateExports;
   readonly #limits: MemoryLimits;
   readonly #live: LiveSessions;
-  readonly #askers: Map<number, Asker> = new Map();
+  /** The clients that wait for an `open` or `end` entry, by its seqno. */
+  readonly #pendingBySeqno: Map<number, Pending> = new Map();
+  /** The size of the entries that this view has appended and not yet executed. */
   #pendingBytes = 0;
   #pendingOpens = 0;
-  #tickStamped = 0;
-  #taking = false;
-  /** What is stamped cannot be committed for now; it has been answered so. */
-  #blocked = false;
+  #lastTickSeqno = 0;
+  /** As of the last `refresh`. */
+  #wasTaking = false;
+  /** Appended requests cannot commit for now, and their clients have been told so. */
+  #isBlocked = false;
 
-  constructor(node: Components, leadership: Leadership, copies: StateExports) {
+  constructor(node: Dependencies, leadership: Leadership, exports: StateExports) {
     this.#node = node;
     this.#leadership = leadership;
-    this.#copies = copies;
+    this.#exports = exports;
     this.#limits = new MemoryLimits(node);
     this.#live = new LiveSessions(node.scheduler.limits.sliceSessions);
     this.#confirmation = new Confirmation(node, leadership.view);
@@ -74,50 +80,38 @@ export class Serving {
     return this.#subscriptions.gauge;
   }
 
-  /** Whether requests are stamped now. */
+  /** Whether the primary accepts requests now. */
   get isTaking(): boolean {
-    // An admission may have begun in this very step.
-    return this.#taking && !this.#leadership.admission.blocksAppends;
+    // A learner's admission may have begun since the last `refresh`.
+    return this.#wasTaking && !this.#leadership.admission.blocksAppends;
   }
 
-  /** The view has just become active: every session gets a full TTL. */
+  get needsFlush(): boolean {
+    return this.#confirmation.awaitsRound || this.#confirmation.hasReadable;
+  }
+
+  /** The view has just become active, so every session gets a full TTL. */
   activate(now: number): void {
+    assert(this.#leadership.isActive, "sessions are tracked in an active view only");
     this.#live.begin(this.#node.state.sessions, now);
   }
 
-  /** Looks again whether requests can be taken; what waits is told if not. */
+  /** Decides again whether to accept requests. When the primary stops accepting, it refuses the messages that are waiting. */
   refresh(now: number, impaired: boolean): void {
-    const stalled = this.#leadership.isStalled(now);
-    const taking = this.#leadership.isActive && !stalled && !impaired && !this.#leadership.admission.blocksAppends;
-    if (this.#taking && !taking) this.#cancelReads();
-    const blocked = stalled || impaired;
-    if (blocked && !this.#blocked) this.#refuseStamped();
-    this.#blocked = blocked;
-    this.#taking = taking;
+    const isBlocked = impaired || this.#leadership.isStalled(now);
+    const isTaking = this.#leadership.isActive && !isBlocked && !this.#leadership.admission.blocksAppends;
+    if (this.#wasTaking && !isTaking) this.#cancelReads();
+    if (isBlocked && !this.#isBlocked) this.#refuseUncommitted();
+    this.#isBlocked = isBlocked;
+    this.#wasTaking = isTaking;
   }
 
-  /** A step answers no more than it executes: many long answers are no long pause. */
-  answerReads(now: number): void {
-    const slice = this.#node.scheduler.newSlice();
-    while (this.#confirmation.hasReadable && !slice.isFull) {
-      slice.add(this.#answer(this.#confirmation.takeReadable() as Read, now));
-    }
-    if (this.#confirmation.hasReadable) this.#node.scheduler.requestContinue();
-    this.#subscriptions.advance(now, this.#subscriptionTime);
-  }
-
-  /** The present time, but before the machines' next deadline: only the log may pass that (see `#answer`). */
-  readonly #subscriptionTime = (now: number): number => {
-    const { state, time } = this.#node;
-    return Math.max(state.time, Math.min(time.at(now), (state.machine.nextDeadline() ?? Infinity) - 1));
-  };
-
-  /** This primary's view is over. */
+  /** A newer view has ended this one. */
   end(): void {
-    this.#taking = false;
+    this.#wasTaking = false;
     this.#node.time.end();
     this.#cancelReads();
-    this.#refuseStamped();
+    this.#refuseUncommitted();
   }
 
   clientGone(client: number): void {
@@ -126,214 +120,241 @@ export class Serving {
     this.#subscriptions.clientGone(client);
   }
 
-  onMessage(
-    client: number,
-    message: Exclude<ClientMessage, { type: "askStatus" | "askDigest" | "change" }>,
-    now: number,
-  ): void {
-    switch (message.type) {
-      case "request":
-        return this.onRequest(client, message, now);
-      case "open":
-        return this.onOpen(client, message, now);
-      case "end":
-        return this.onEnd(client, message, now);
-      case "query":
-        return this.onQuery(client, message);
-      case "copy":
-        return this.onCopy(client, message);
-      case "keepAlive":
-        return this.onKeepAlive(client, message, now);
-      default:
-        return this.onSubscriber(client, message);
-    }
+  onMessage(client: number, message: ServedMessage, now: number): void {
+    const { output } = this.#node;
+    const refusal =
+      message.type === "request" ? this.#onRequest(client, message, now) : this.#admit(client, message, now);
+    if (refusal === undefined) return;
+    if (message.type === "request") output.refuse(client, message, refusal.code, refusal.text);
+    else output.decline(client, message.xid, refusal.code, refusal.text);
   }
 
-  onRequest(client: number, message: Request, now: number): void {
-    if (!this.#leadership.isActive) return this.#refuse(client, message, "BUSY", "a view change is in progress");
-    const session = this.#node.state.sessions.get(message.session);
-    const live = this.#live.get(message.session.seqno);
-    if (session === undefined || live === undefined) {
-      return this.#isFromLater(message.session)
-        ? this.#refuse(client, message, "BUSY", "the session belongs to a newer view than this node knows")
-        : this.#refuse(client, message, "SESSION_EXPIRED", "the session has expired or is unknown");
-    }
-    if (live.ending) return this.#refuse(client, message, "BUSY", "the session is ending");
-    this.#live.heard(live, client, now);
-    if (message.number <= live.inherited) this.#node.output.path("executedInEarlierView");
-    if (message.number <= session.lastNumber) return this.#replyAgain(client, message, session);
-    if (message.number <= live.stamped) {
-      // Stamped and not yet executed: it is answered then, on this connection.
-      if (!this.isTaking) this.#refuse(client, message, "BUSY", "not committed yet", true);
-      return undefined;
-    }
-    if (!this.isTaking)
-      return this.#refuse(client, message, "BUSY", "the primary is not accepting requests at the moment");
-    // Checked before the order, so that a pipeline of commands fails in one round trip.
-    const refusal = this.#limits.refusal(live, message);
-    if (refusal !== undefined) return this.#refuse(client, message, refusal.code, refusal.text);
-    const invalid = message.skip ? undefined : this.#node.state.machine.refusal?.(message.body);
-    if (invalid !== undefined) return this.#refuse(client, message, "INVALID", invalid);
-    if (message.number !== live.stamped + 1) {
-      return this.#refuse(client, message, "BUSY", `request ${live.stamped + 1} of the session must arrive first`);
-    }
-    const { options } = this.#node;
-    // The acknowledgement that makes room may come with this very request.
-    const acknowledged = Math.min(message.acknowledgedThrough, session.lastNumber);
-    const kept = live.stamped - Math.max(session.acknowledgedThrough, acknowledged);
-    if (this.#isFull(message.body.length)) return this.#refuse(client, message, "OVERLOADED", this.#fullText);
-    if (kept >= options.maxSessionReplies) {
-      const text = `the session has ${kept} unacknowledged requests (maxSessionReplies is ${options.maxSessionReplies})`;
-      return this.#refuse(client, message, "OVERLOADED", text);
-    }
-    live.stamped = message.number;
-    const kind = message.skip ? "skip" : "command";
-    this.#stamp(kind, message.session, message, message.skip ? EMPTY : message.body, now);
-    this.#limits.appended(live, this.#node.log.entry(this.#node.log.end));
-    return undefined;
-  }
-
-  onOpen(client: number, message: Open, now: number): void {
-    const { options, state } = this.#node;
-    if (!this.isTaking)
-      return this.#decline(client, message.xid, "BUSY", "the primary is not accepting requests at the moment");
-    if (!(message.ttlMs >= options.minSessionTtlMs && message.ttlMs <= options.maxSessionTtlMs)) {
-      const text = `a session's TTL must be ${options.minSessionTtlMs} to ${options.maxSessionTtlMs} ms, not ${message.ttlMs}`;
-      return this.#decline(client, message.xid, "INVALID", text);
-    }
-    if (state.sessions.size + this.#pendingOpens >= options.maxSessions) {
-      const text = `the cluster has reached its limit of ${options.maxSessions} sessions; close unused clients, or raise maxSessions (--max-sessions)`;
-      return this.#decline(client, message.xid, "QUOTA_EXCEEDED", text);
-    }
-    if (this.#isFull(0)) return this.#decline(client, message.xid, "OVERLOADED", this.#fullText);
-    const entry = this.#stamp("open", ORIGIN, undefined, encodeValue(message.ttlMs), now);
-    this.#pendingOpens++;
-    this.#askers.set(entry.seqno, { client, xid: message.xid });
-    return undefined;
-  }
-
-  onEnd(client: number, message: End, now: number): void {
-    const live = this.#live.get(message.session.seqno);
-    const isUnknown = this.#node.state.sessions.get(message.session) === undefined;
-    if (this.#leadership.isActive && isUnknown && !this.#isFromLater(message.session)) {
-      this.#node.output.answer(client, { type: "ended", xid: message.xid });
-      return undefined;
-    }
-    if (!this.isTaking || isUnknown || live === undefined || live.ending) {
-      return this.#decline(client, message.xid, "BUSY", "the primary is not accepting requests at the moment");
-    }
-    const entry = this.#stampEnd(live, EMPTY, now);
-    this.#askers.set(entry.seqno, { client, xid: message.xid });
-    return undefined;
-  }
-
-  onKeepAlive(client: number, message: KeepAlive, now: number): void {
-    if (!this.isTaking)
-      return this.#decline(client, message.xid, "BUSY", "the primary is not accepting requests at the moment");
-    const live = this.#live.get(message.session.seqno);
-    if (live === undefined || this.#node.state.sessions.get(message.session) === undefined) {
-      return this.#isFromLater(message.session)
-        ? this.#decline(client, message.xid, "BUSY", "the session belongs to a newer view than this node knows")
-        : this.#decline(client, message.xid, "SESSION_EXPIRED", "the session has expired or is unknown");
-    }
-    if (live.ending) return this.#decline(client, message.xid, "BUSY", "the session is ending");
-    // Also if the reads of others leave no room for an answer.
-    this.#live.heard(live, client, now);
-    const { backlog } = this.#confirmation;
-    if (!backlog.hasRoom(client, 0)) return this.#decline(client, message.xid, "OVERLOADED", backlog.refusal);
-    this.#confirmation.add({ kind: "keepAlive", client, xid: message.xid, seqno: message.session.seqno });
-    return undefined;
-  }
-
-  onQuery(client: number, message: Query): void {
-    if (!this.isTaking)
-      return this.#decline(client, message.xid, "BUSY", "the primary is not accepting requests at the moment");
-    const { backlog } = this.#confirmation;
-    if (!backlog.hasRoom(client, message.body.length))
-      return this.#decline(client, message.xid, "OVERLOADED", backlog.refusal);
-    this.#confirmation.add({ kind: "query", client, xid: message.xid, body: message.body, scope: message.scope });
-    return undefined;
-  }
-
-  onSubscriber(client: number, message: SubscriberMessage): void {
+  /** Handles every message other than a command, or returns why it is refused. */
+  #admit(client: number, message: Exclude<ServedMessage, Request>, now: number): Refusal | undefined {
     const { xid } = message;
-    if (message.type === "unsubscribe") return this.#subscriptions.withdraw(client, xid);
-    if (!this.isTaking)
-      return this.#decline(client, xid, "BUSY", "the primary is not accepting requests at the moment");
-    if (message.type === "ping") {
-      const unchanged = this.#subscriptions.unchanged(client);
-      const { output } = this.#node;
-      const at = this.#node.state.appliedSeqno;
-      return output.answer(client, {
-        type: "pong",
-        xid,
-        at,
-        intervalMs: this.#subscriptions.pingIntervalMs,
-        unchanged,
-      });
+    if (message.type === "unsubscribe") return void this.#subscriptions.withdraw(client, xid);
+    if (message.type === "end" && this.#hasEnded(message.session))
+      return void this.#node.output.answer(client, { type: "ended", xid });
+    if (!this.isTaking) return NOT_ACCEPTING;
+    switch (message.type) {
+      case "open":
+        return this.#onOpen(client, message, now);
+      case "end":
+        return this.#onEnd(client, message, now);
+      case "keepAlive":
+        return this.#onKeepAlive(client, message, now);
+      case "query":
+        return this.#backlogRefusal(client, message.body.length) ?? this.#onQuery(client, message);
+      case "copy":
+        return this.#backlogRefusal(client, 0) ?? this.#onExport(client, xid);
+      case "subscribe":
+        return this.#onSubscribe(client, message);
+      case "ping":
+        return this.#onPing(client, xid);
     }
-    const refusal = this.#subscriptions.refusal(message);
-    if (refusal !== undefined) return this.#decline(client, xid, "QUOTA_EXCEEDED", refusal);
-    const { backlog } = this.#confirmation;
-    if (!backlog.hasRoom(client, message.body.length)) return this.#decline(client, xid, "OVERLOADED", backlog.refusal);
-    const subscriber = this.#subscriptions.add(client, message);
-    this.#confirmation.add({ kind: "query", client, xid, body: subscriber.body, subscriber });
+  }
+
+  #onRequest(client: number, message: Request, now: number): Refusal | undefined {
+    const { output } = this.#node;
+    if (!this.#leadership.isActive) return { code: "BUSY", text: "a view change is in progress" };
+    const live = this.#liveSession(message.session);
+    if (live === undefined) return this.#unknownSession(message.session);
+    if (live.ending) return SESSION_ENDING;
+    this.#live.heard(live, client, now);
+    if (message.number <= live.inherited) output.path("executedInEarlierView");
+    const { session } = live;
+    if (message.number <= session.lastNumber) return this.#replyAgain(client, message, session);
+    if (message.number <= live.lastAppended) {
+      // The request is already in the log. Its reply will go to this connection.
+      if (!this.isTaking) output.refuse(client, message, "BUSY", UNCOMMITTED, true);
+      return undefined;
+    }
+    const refusal = this.#commandRefusal(live, message);
+    if (refusal !== undefined) return refusal;
+    live.lastAppended = message.number;
+    const entry = this.#append(
+      message.skip ? "skip" : "command",
+      message.skip ? EMPTY : message.body,
+      now,
+      message.session,
+      message,
+    );
+    this.#limits.appended(live, entry);
     return undefined;
   }
 
-  /** A copy of the state begins where a query would be answered. */
-  onCopy(client: number, { xid }: Copy): void {
-    if (!this.isTaking)
-      return this.#decline(client, xid, "BUSY", "the primary is not accepting requests at the moment");
-    const { backlog } = this.#confirmation;
-    if (!backlog.hasRoom(client, 0)) return this.#decline(client, xid, "OVERLOADED", backlog.refusal);
-    this.#copies.asked(client);
-    this.#confirmation.add({ kind: "copy", client, xid });
+  #commandRefusal(live: LiveSession, message: Request): Refusal | undefined {
+    const { session } = live;
+    const { state, options } = this.#node;
+    if (!this.isTaking) return NOT_ACCEPTING;
+    // The limits are checked before the order, so that a pipeline of commands fails in one round trip.
+    const overLimit = this.#limits.refusal(live, message);
+    if (overLimit !== undefined) return overLimit;
+    const invalid = message.skip ? undefined : state.machine.refusal?.(message.body);
+    if (invalid !== undefined) return { code: "INVALID", text: invalid };
+    const next = live.lastAppended + 1;
+    if (message.number !== next) return { code: "BUSY", text: `request ${next} of the session must arrive first` };
+    const overloaded = this.#pendingRefusal(message.body.length);
+    if (overloaded !== undefined) return overloaded;
+    // This request may itself carry the acknowledgement that makes room.
+    const acknowledged = Math.min(message.acknowledgedThrough, session.lastNumber);
+    const retained = live.lastAppended - Math.max(session.acknowledgedThrough, acknowledged);
+    if (retained < options.maxSessionReplies) return undefined;
+    const text = `the session has ${retained} unacknowledged requests (maxSessionReplies is ${options.maxSessionReplies})`;
+    return { code: "OVERLOADED", text };
+  }
+
+  #replyAgain(client: number, { session: id, number }: Request, session: Session): Refusal | undefined {
+    const body = session.replyTo(number);
+    if (body === undefined)
+      return { code: "INVALID", text: "the reply to this request was already acknowledged and is no longer retained" };
+    this.#node.output.path("repliedAgain");
+    this.#node.output.answer(client, { type: "reply", session: id, number, body });
     return undefined;
+  }
+
+  #onOpen(client: number, { xid, ttlMs }: Message<"open">, now: number): Refusal | undefined {
+    const { minSessionTtlMs, maxSessionTtlMs, maxSessions } = this.#node.options;
+    if (!(ttlMs >= minSessionTtlMs && ttlMs <= maxSessionTtlMs))
+      return {
+        code: "INVALID",
+        text: `a session's TTL must be ${minSessionTtlMs} to ${maxSessionTtlMs} ms, not ${ttlMs}`,
+      };
+    if (this.#node.state.sessions.size + this.#pendingOpens >= maxSessions) {
+      const text = `the cluster has reached its limit of ${maxSessions} sessions; close unused clients, or raise maxSessions (--max-sessions)`;
+      return { code: "QUOTA_EXCEEDED", text };
+    }
+    const overloaded = this.#pendingRefusal(0);
+    if (overloaded !== undefined) return overloaded;
+    const entry = this.#append("open", encodeValue(ttlMs), now);
+    this.#pendingOpens++;
+    this.#pendingBySeqno.set(entry.seqno, { client, xid });
+    return undefined;
+  }
+
+  #onEnd(client: number, { xid, session }: Message<"end">, now: number): Refusal | undefined {
+    const live = this.#liveSession(session);
+    if (live === undefined || live.ending) return NOT_ACCEPTING;
+    const entry = this.#appendEnd(live, EMPTY, now);
+    this.#pendingBySeqno.set(entry.seqno, { client, xid });
+    return undefined;
+  }
+
+  #onKeepAlive(client: number, { xid, session }: Message<"keepAlive">, now: number): Refusal | undefined {
+    const live = this.#liveSession(session);
+    if (live === undefined) return this.#unknownSession(session);
+    if (live.ending) return SESSION_ENDING;
+    // The session counts as alive even if other clients' reads leave no room for the answer.
+    this.#live.heard(live, client, now);
+    const refusal = this.#backlogRefusal(client, 0);
+    if (refusal === undefined) this.#confirmation.add({ kind: "keepAlive", client, xid, seqno: session.seqno });
+    return refusal;
+  }
+
+  #onQuery(client: number, { xid, body, scope }: Query): undefined {
+    this.#confirmation.add({ kind: "query", client, xid, body, scope });
+  }
+
+  /** An export of the state begins at the point where a linearizable query would be answered. */
+  #onExport(client: number, xid: number): undefined {
+    this.#exports.asked(client);
+    this.#confirmation.add({ kind: "copy", client, xid });
+  }
+
+  #onSubscribe(client: number, message: Subscribe): Refusal | undefined {
+    const overQuota = this.#subscriptions.refusal(message);
+    if (overQuota !== undefined) return { code: "QUOTA_EXCEEDED", text: overQuota };
+    const overloaded = this.#backlogRefusal(client, message.body.length);
+    if (overloaded !== undefined) return overloaded;
+    const subscriber = this.#subscriptions.add(client, message);
+    this.#confirmation.add({ kind: "query", client, xid: message.xid, body: subscriber.body, subscriber });
+    return undefined;
+  }
+
+  #onPing(client: number, xid: number): undefined {
+    const { output, state } = this.#node;
+    const unchanged = this.#subscriptions.unchanged(client);
+    output.answer(client, {
+      type: "pong",
+      xid,
+      at: state.appliedSeqno,
+      intervalMs: this.#subscriptions.pingIntervalMs,
+      unchanged,
+    });
+  }
+
+  #backlogRefusal(client: number, bytes: number): Refusal | undefined {
+    const { backlog } = this.#confirmation;
+    return backlog.hasRoom(client, bytes) ? undefined : { code: "OVERLOADED", text: backlog.refusal };
+  }
+
+  #pendingRefusal(bytes: number): Refusal | undefined {
+    const { log, state, options } = this.#node;
+    const { maxPendingEntries, maxPendingBytes } = options;
+    if (log.end - state.appliedSeqno < maxPendingEntries && this.#pendingBytes + bytes <= maxPendingBytes)
+      return undefined;
+    const text = `too many requests are waiting to commit (maxPendingEntries is ${maxPendingEntries}, maxPendingBytes is ${maxPendingBytes})`;
+    return { code: "OVERLOADED", text };
+  }
+
+  /** The whole viewstamp must match, because another view may have opened another session at the same seqno. */
+  #liveSession(id: Viewstamp): LiveSession | undefined {
+    const live = this.#live.get(id.seqno);
+    return live?.session.opened.vid === id.vid ? live : undefined;
+  }
+
+  #unknownSession(id: Viewstamp): Refusal {
+    return this.#mayBeNewer(id)
+      ? { code: "BUSY", text: "the session belongs to a newer view than this node knows" }
+      : { code: "SESSION_EXPIRED", text: "the session has expired or is unknown" };
+  }
+
+  #hasEnded(id: Viewstamp): boolean {
+    return this.#leadership.isActive && this.#node.state.sessions.get(id) === undefined && !this.#mayBeNewer(id);
+  }
+
+  /** This primary may have been replaced without knowing it. It must not declare a session of its successor expired. */
+  #mayBeNewer(id: Viewstamp): boolean {
+    return id.vid > this.#leadership.view.vid || id.seqno > this.#node.state.appliedSeqno;
   }
 
   onConfirmed(from: Identity, message: Confirmed): void {
-    this.#keepAlive(this.#confirmation.onConfirmed(from, message));
-  }
-
-  /** Whether `flush` would do something. */
-  get awaitsTurn(): boolean {
-    return this.#confirmation.awaitsRound || this.#confirmation.hasReadable;
+    for (const keepAlive of this.#confirmation.onConfirmed(from, message)) this.#answerKeepAlive(keepAlive);
   }
 
   flush(now: number): void {
     if (!this.isTaking) return;
-    this.#keepAlive(this.#confirmation.startRound(now));
+    for (const keepAlive of this.#confirmation.startRound(now)) this.#answerKeepAlive(keepAlive);
     if (this.#confirmation.hasReadable) this.#node.scheduler.requestContinue();
   }
 
   tick(now: number): void {
-    this.#refuseAll(this.#confirmation.tick(now));
+    this.#declineAll(this.#confirmation.tick(now));
     if (!this.isTaking) return;
-    if (this.#live.mayBeOverdue(now)) this.#endSilent(now);
-    this.#stampTick(now);
-    this.#stampUpgrade(now);
+    if (this.#live.mayBeOverdue(now)) this.#expireSessions(now);
+    this.#appendTickIfDue(now);
+    this.#appendUpgradeIfDue(now);
   }
 
-  /** The hands have time for the next slice. */
   continued(now: number): void {
-    if (this.isTaking && this.#live.isLooking) this.#endSilent(now);
+    if (this.isTaking && this.#live.isScanning) this.#expireSessions(now);
   }
 
-  /** After an outage very many may be silent at once: a step looks at few, and ends fewer. */
-  #endSilent(now: number): void {
-    const slice = this.#node.scheduler.newSlice();
+  /** Very many sessions can expire at once after an outage, so the scan runs in slices. */
+  #expireSessions(now: number): void {
+    const { scheduler, output } = this.#node;
+    const slice = scheduler.newSlice();
     do {
       const live = this.#live.nextOverdue(now);
       slice.add(0);
       if (live === undefined) continue;
-      this.#node.output.path("sessionExpired");
-      this.#stampEnd(live, FELL_SILENT, now);
-    } while (this.#live.isLooking && !slice.isFull);
-    if (this.#live.isLooking) this.#node.scheduler.requestContinue();
+      output.path("sessionExpired");
+      this.#appendEnd(live, EXPIRED, now);
+    } while (this.#live.isScanning && !slice.isFull);
+    if (this.#live.isScanning) scheduler.requestContinue();
   }
 
-  /** An entry was committed and executed: its session or asker is told, and its notices go out. */
+  /** Answers the client of an executed entry, and sends the entry's notices. */
   onApplied(entry: Entry, applied: AppliedEntry, now: number): void {
     if (applied.duplicate) this.#node.output.path("duplicateRecognised");
     if (entry.seqno > this.#leadership.start) this.#pendingBytes -= entry.bytes.length;
@@ -349,8 +370,6 @@ export class Serving {
       case "end":
         this.#ended(entry);
         break;
-      case "tick":
-        break;
       case "upgrade":
         this.#leadership.upgrade.executed();
         this.#subscriptions.upgraded();
@@ -360,39 +379,39 @@ export class Serving {
   }
 
   #reply(entry: Entry, { reply, thrown }: AppliedEntry): void {
-    const client = this.#live.get(entry.session.seqno)?.client;
-    if (client === undefined) return;
+    const { output, state } = this.#node;
     const { session, number } = entry;
-    if (thrown !== undefined) this.#node.output.answer(client, { type: "thrown", ...thrown });
-    if (reply !== undefined) this.#node.output.answer(client, { type: "reply", session, number, body: reply });
-    else if (this.#node.state.sessions.get(session) === undefined) {
-      this.#refuse(client, { session, number }, "SESSION_EXPIRED", "the session has ended");
-    }
+    const client = this.#live.get(session.seqno)?.client;
+    if (client === undefined) return;
+    if (thrown !== undefined) output.answer(client, { type: "thrown", ...thrown });
+    if (reply !== undefined) output.answer(client, { type: "reply", session, number, body: reply });
+    else if (state.sessions.get(session) === undefined)
+      output.refuse(client, entry, "SESSION_EXPIRED", "the session has ended");
   }
 
   #opened(entry: Entry, now: number): void {
     const session = this.#node.state.sessions.get(entry);
-    const asker = this.#takeAsker(entry);
+    const pending = this.#takePending(entry);
     if (session === undefined || entry.seqno <= this.#leadership.start) return;
     this.#pendingOpens--;
     const live = this.#live.add(session, now);
-    if (asker === undefined) return;
-    this.#live.heard(live, asker.client, now);
+    if (pending === undefined) return;
+    this.#live.heard(live, pending.client, now);
     const { opened, ttlMs } = session;
-    this.#node.output.answer(asker.client, { type: "opened", xid: asker.xid, session: opened, ttlMs });
-    this.#attach(live, asker.client);
+    this.#node.output.answer(pending.client, { type: "opened", xid: pending.xid, session: opened, ttlMs });
+    this.#attach(live, pending.client);
   }
 
   #ended(entry: Entry): void {
-    const asker = this.#takeAsker(entry);
-    if (asker !== undefined) this.#node.output.answer(asker.client, { type: "ended", xid: asker.xid });
+    const pending = this.#takePending(entry);
+    if (pending !== undefined) this.#node.output.answer(pending.client, { type: "ended", xid: pending.xid });
     this.#live.remove(entry.session.seqno);
   }
 
-  #takeAsker(entry: Viewstamp): Asker | undefined {
-    const asker = this.#askers.get(entry.seqno);
-    this.#askers.delete(entry.seqno);
-    return asker;
+  #takePending({ seqno }: Entry): Pending | undefined {
+    const pending = this.#pendingBySeqno.get(seqno);
+    this.#pendingBySeqno.delete(seqno);
+    return pending;
   }
 
   #notify({ session, body }: Notice): void {
@@ -402,10 +421,46 @@ export class Serving {
     this.#node.output.answer(client, { type: "notice", session: opened, body });
   }
 
+  #answerKeepAlive({ client, xid, seqno }: KeptAlive): void {
+    const { output } = this.#node;
+    const live = this.#live.get(seqno);
+    if (live === undefined) return output.decline(client, xid, "SESSION_EXPIRED", "the session has ended");
+    // The `end` may have been appended during the confirmation round. The client must not trust the session any longer.
+    if (live.ending) return output.decline(client, xid, SESSION_ENDING.code, SESSION_ENDING.text);
+    output.answer(client, { type: "keptAlive", xid });
+    if (live.attachedTo !== client) this.#attach(live, client);
+  }
+
+  /** Sends the session's outstanding notices, which its earlier connection may have lost. */
+  #attach(live: LiveSession, client: number): void {
+    live.attachedTo = client;
+    const { output, state } = this.#node;
+    const outstanding = state.machine.outstanding(live.session.id);
+    if (outstanding.length > 0) output.path("noticesSentAgain");
+    for (const body of outstanding) output.answer(client, { type: "notice", session: live.session.opened, body });
+  }
+
+  /** Answers one slice of the confirmed reads, and runs one slice of the subscriptions. */
+  answerReads(now: number): void {
+    const { scheduler } = this.#node;
+    const slice = scheduler.newSlice();
+    while (this.#confirmation.hasReadable && !slice.isFull) {
+      slice.add(this.#answer(this.#confirmation.takeReadable() as Read, now));
+    }
+    if (this.#confirmation.hasReadable) scheduler.requestContinue();
+    this.#subscriptions.advance(now, this.#subscriptionTime);
+  }
+
+  /** The present time, but before the machines' next deadline. `#answer` explains why. */
+  readonly #subscriptionTime = (now: number): number => {
+    const { state, time } = this.#node;
+    return Math.max(state.time, Math.min(time.at(now), (state.machine.nextDeadline() ?? Infinity) - 1));
+  };
+
   /** Returns the bytes of query and answer. */
   #answer(read: Read, now: number): number {
     if (read.kind === "copy") {
-      this.#copies.begin(read.client, read.xid);
+      this.#exports.begin(read.client, read.xid);
       return 0;
     }
     // Queries run at the present time, because the last entry may be old. But only the log's time survives a fail-over,
@@ -420,77 +475,15 @@ export class Serving {
     if (!isPastDeadline) return answerQuery(this.#node, read, present);
     if (read.isDeferred === true) return answerQuery(this.#node, read, state.time);
     if (!this.isTaking) {
-      this.#refuseAll([read]);
+      this.#declineAll([read]);
       return 0;
     }
-    if (log.end === state.appliedSeqno || log.entry(log.end).time < present)
-      this.#tickStamped = this.#stamp("tick", ORIGIN, undefined, EMPTY, now).seqno;
+    if (log.end === state.appliedSeqno || log.entry(log.end).time < present) this.#appendTick(now);
     this.#confirmation.defer(read, log.end);
     return 0;
   }
 
-  #keepAlive(confirmed: readonly KeptAlive[]): void {
-    for (const { client, xid, seqno } of confirmed) this.#keptAlive(client, xid, seqno);
-  }
-
-  #keptAlive(client: number, xid: number, seqno: number): undefined {
-    const live = this.#live.get(seqno);
-    if (live === undefined) return this.#decline(client, xid, "SESSION_EXPIRED", "the session has ended");
-    // Once the end is stamped, nothing more is confirmed for the session.
-    if (live.ending) return this.#decline(client, xid, "BUSY", "the session is ending");
-    this.#node.output.answer(client, { type: "keptAlive", xid });
-    if (live.attachedTo !== client) this.#attach(live, client);
-    return undefined;
-  }
-
-  /** Whoever comes over a new connection is told what is outstanding, also for a session that is new. */
-  #attach(live: LiveSession, client: number): void {
-    live.attachedTo = client;
-    const { output, state } = this.#node;
-    const outstanding = state.machine.outstanding(live.session.id);
-    if (outstanding.length > 0) output.path("noticesSentAgain");
-    for (const body of outstanding) output.answer(client, { type: "notice", session: live.session.opened, body });
-  }
-
-  #replyAgain(client: number, message: Request, session: Session): void {
-    const body = session.replyTo(message.number);
-    if (body === undefined)
-      return this.#refuse(
-        client,
-        message,
-        "INVALID",
-        "the reply to this request was already acknowledged and is no longer retained",
-      );
-    this.#node.output.path("repliedAgain");
-    const { number } = message;
-    this.#node.output.answer(client, { type: "reply", session: message.session, number, body });
-    return undefined;
-  }
-
-  /** Opened in a view that this primary, deposed without knowing it, cannot know of. */
-  #isFromLater(session: Viewstamp): boolean {
-    return session.vid > this.#leadership.view.vid || session.seqno > this.#node.state.appliedSeqno;
-  }
-
-  get #fullText(): string {
-    const { maxPendingEntries, maxPendingBytes } = this.#node.options;
-    return `too many requests are waiting to commit (maxPendingEntries is ${maxPendingEntries}, maxPendingBytes is ${maxPendingBytes})`;
-  }
-
-  #isFull(bytes: number): boolean {
-    const { log, state, options } = this.#node;
-    return (
-      log.end - state.appliedSeqno >= options.maxPendingEntries || this.#pendingBytes + bytes > options.maxPendingBytes
-    );
-  }
-
-  #stamp(
-    kind: EntryKind,
-    session: Viewstamp,
-    request: Pick<Request, "number" | "acknowledgedThrough"> | undefined,
-    body: Uint8Array,
-    now: number,
-  ): Entry {
+  #append(kind: EntryKind, body: Uint8Array, now: number, session: Viewstamp = ORIGIN, request?: Request): Entry {
     const entry = makeEntry({
       kind,
       vid: this.#leadership.view.vid,
@@ -506,64 +499,52 @@ export class Serving {
     return entry;
   }
 
-  #stampEnd(live: LiveSession, how: Uint8Array, now: number): Entry {
+  #appendEnd(live: LiveSession, body: Uint8Array, now: number): Entry {
+    assert(!live.ending, "a view ends a session once");
     live.ending = true;
-    return this.#stamp("end", live.session.opened, undefined, how, now);
+    return this.#append("end", body, now, live.session.opened);
   }
 
-  #stampTick(now: number): void {
+  #appendTick(now: number): void {
+    this.#lastTickSeqno = this.#append("tick", EMPTY, now).seqno;
+  }
+
+  #appendTickIfDue(now: number): void {
     const { state, time } = this.#node;
     const deadline = state.machine.nextDeadline();
-    if (deadline === undefined || this.#tickStamped > state.appliedSeqno) return;
+    if (deadline === undefined || this.#lastTickSeqno > state.appliedSeqno) return;
     const present = time.at(now);
-    if (deadline <= present || present - state.time >= TIME_KEPT_EVERY_MS)
-      this.#tickStamped = this.#stamp("tick", ORIGIN, undefined, EMPTY, now).seqno;
+    if (deadline <= present || present - state.time >= TIME_CHECKPOINT_MS) this.#appendTick(now);
   }
 
-  #stampUpgrade(now: number): void {
+  #appendUpgradeIfDue(now: number): void {
+    const { log, versions } = this.#node;
     const to = this.#leadership.upgrade.due;
-    if (to === undefined) return;
-    const { log } = this.#node;
-    this.#stamp("upgrade", ORIGIN, undefined, encodeUpgrade({ from: this.#node.versions.after(log.end), to }), now);
+    if (to !== undefined) this.#append("upgrade", encodeUpgrade({ from: versions.after(log.end), to }), now);
   }
 
   /** Subscribers are refused too, so that none waits at a primary that may have been replaced. */
   #cancelReads(): void {
-    this.#refuseAll(this.#confirmation.cancel());
-    this.#refuseAll(this.#subscriptions.cancel());
+    this.#declineAll(this.#confirmation.cancel());
+    this.#declineAll(this.#subscriptions.cancel());
   }
 
-  #refuseAll(waiting: readonly (Asker & { readonly subscriber?: Subscriber })[]): void {
+  #declineAll(waiting: readonly (Pending & { readonly subscriber?: Subscriber })[]): void {
     for (const { client, xid, subscriber } of waiting) {
       if (subscriber !== undefined && !this.#subscriptions.remove(subscriber)) continue;
-      this.#decline(client, xid, "BUSY", "the primary is not accepting requests at the moment");
+      this.#node.output.decline(client, xid, NOT_ACCEPTING.code, NOT_ACCEPTING.text);
     }
   }
 
-  /** Requests stamped and not committed are answered too: their outcome is not known yet. */
-  #refuseStamped(): void {
-    const { log, state } = this.#node;
-    const first = Math.max(state.appliedSeqno, this.#leadership.start);
-    for (let seqno = first + 1; seqno <= log.end; seqno++) {
+  /** The entries stay in the log and may still commit, so each refusal says that the outcome is unknown. */
+  #refuseUncommitted(): void {
+    const { log, state, output } = this.#node;
+    for (let seqno = Math.max(state.appliedSeqno, this.#leadership.start) + 1; seqno <= log.end; seqno++) {
       const entry = log.entry(seqno);
       const client = this.#live.get(entry.session.seqno)?.client;
-      if (client !== undefined && entry.number > 0) this.#refuse(client, entry, "BUSY", "not committed yet", true);
+      if (client !== undefined && entry.number > 0) output.refuse(client, entry, "BUSY", UNCOMMITTED, true);
     }
-    for (const { client, xid } of this.#askers.values()) this.#decline(client, xid, "BUSY", "not committed yet", true);
-    this.#askers.clear();
-  }
-
-  #refuse(
-    client: number,
-    { session, number }: Pick<Request, "session" | "number">,
-    code: RefusalCode,
-    text: string,
-    outcomeUnknown = false,
-  ): undefined {
-    this.#node.output.answer(client, { type: "requestRefused", session, number, code, outcomeUnknown, text });
-  }
-
-  #decline(client: number, xid: number, code: RefusalCode, text: string, outcomeUnknown = false): undefined {
-    this.#node.output.answer(client, { type: "declined", xid, code, outcomeUnknown, text });
+    for (const { client, xid } of this.#pendingBySeqno.values()) output.decline(client, xid, "BUSY", UNCOMMITTED, true);
+    this.#pendingBySeqno.clear();
   }
 }

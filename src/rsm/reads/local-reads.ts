@@ -22,16 +22,12 @@ export class LocalReads {
 
   asked(client: number, { xid, body, scope }: Query): void {
     const { output, config } = this.#node;
-    const isFull = !this.#backlog.hasRoom(client, body.length);
-    if (config.view !== undefined && !isFull) {
-      this.#waiting.push({ client, xid, body, scope });
-      this.#backlog.add(client, body.length);
-      return this.#node.scheduler.requestContinue();
-    }
-    const [code, text] = isFull
-      ? (["OVERLOADED", this.#backlog.refusal] as const)
-      : (["BUSY", "this node has not joined a cluster yet"] as const);
-    output.answer(client, { type: "declined", xid, code, outcomeUnknown: false, text });
+    if (!this.#backlog.hasRoom(client, body.length))
+      return output.decline(client, xid, "OVERLOADED", this.#backlog.refusal);
+    if (config.view === undefined) return output.decline(client, xid, "BUSY", "this node has not joined a cluster yet");
+    this.#waiting.push({ client, xid, body, scope });
+    this.#backlog.add(client, body.length);
+    this.#node.scheduler.requestContinue();
   }
 
   clientGone(client: number): void {
@@ -56,7 +52,7 @@ export class LocalReads {
 
   #refuse({ client, xid }: PendingQuery): number {
     const text = "this replica has diverged, and answers nothing from its state until it is repaired";
-    this.#node.output.answer(client, { type: "declined", xid, code: "BUSY", outcomeUnknown: false, text });
+    this.#node.output.decline(client, xid, "BUSY", text);
     return 0;
   }
 }

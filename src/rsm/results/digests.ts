@@ -107,6 +107,6 @@ export class Digests {
 
   #decline(client: number, { xid }: AskDigest, code: RefusalCode, text: string): void {
     this.#forget(client);
-    this.#node.output.answer(client, { type: "declined", xid, code, outcomeUnknown: false, text });
+    this.#node.output.decline(client, xid, code, text);
   }
 }

@@ -45,7 +45,7 @@ export class StateExports {
     if (!this.#askers.has(client)) return;
     this.#forget(client);
     if (this.#byClient.size >= MOST_COPIES) {
-      return this.#decline(
+      return this.#node.output.decline(
         client,
         xid,
         "OVERLOADED",
@@ -64,7 +64,12 @@ export class StateExports {
   next(client: number, { xid, next }: Extract<ClientMessage, { type: "copy" }>): void {
     const begun = this.#byClient.get(client);
     if (begun?.next === next) return this.#give(client, xid, begun);
-    return this.#decline(client, xid, "INVALID", `chunk ${next} is not the next chunk of a backup in progress`);
+    return this.#node.output.decline(
+      client,
+      xid,
+      "INVALID",
+      `chunk ${next} is not the next chunk of a backup in progress`,
+    );
   }
 
   #forget(client: number): void {
@@ -87,16 +92,12 @@ export class StateExports {
 
   #failed(client: number, xid: number): void {
     this.#forget(client);
-    this.#decline(
+    this.#node.output.decline(
       client,
       xid,
       "INVALID",
       "a machine could not take its snapshot; the primary's log output has the error",
     );
-  }
-
-  #decline(client: number, xid: number, code: "OVERLOADED" | "INVALID", text: string): void {
-    this.#node.output.answer(client, { type: "declined", xid, code, outcomeUnknown: false, text });
   }
 }
 

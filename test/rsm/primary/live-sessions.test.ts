@@ -22,7 +22,7 @@ function allOverdue(live: LiveSessions, now: number): LiveSession[] {
       if (one === undefined) continue;
       one.ending = true;
       found.push(one);
-    } while (live.isLooking);
+    } while (live.isScanning);
     if (found.length === 0) break;
   }
   return found;
@@ -51,7 +51,7 @@ test("a session that was heard has a TTL from then on; an ending one is not ende
 test("the number stamped last is the one executed last before the activation", () => {
   const { table, live } = activated(1, 1000);
   table.get({ vid: 1, seqno: 1 })!.lastNumber = 9;
-  assert.is(live.get(1)?.stamped, 9);
+  assert.is(live.get(1)?.lastAppended, 9);
 });
 
 test("a session that is over, or opened before there was a table, is not there", () => {
@@ -78,7 +78,7 @@ test("very many sessions are looked at a few at a time, with those that are open
   assert.is(live.nextOverdue(now), undefined);
   assert.ok(looks < 1000, `${looks} at once`);
   live.add(table.open({ vid: 1, seqno: 20_000 }, 1), now);
-  while (live.isLooking) assert.is(live.nextOverdue(now), undefined);
+  while (live.isScanning) assert.is(live.nextOverdue(now), undefined);
   assert.is(looks, 10_001);
   assert.not(live.mayBeOverdue(now + 249), "not all the while, though the new one is due");
   assert.ok(live.mayBeOverdue(now + 250));

@@ -12,7 +12,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
       {
         file: "src/rsm/primary/serving.ts",
         find: 'this.#confirmation.add({ kind: "copy", client, xid });',
-        replace: "this.#copies.begin(client, xid);",
+        replace: "this.#exports.begin(client, xid);",
       },
     ],
   },

@@ -97,13 +97,7 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
   {
     name: "what was stamped is not answered when its view is over",
     rules: [15],
-    patches: [
-      {
-        file: "src/rsm/primary/serving.ts",
-        find: "this.#cancelReads();\n    this.#refuseStamped();\n  }",
-        replace: "this.#cancelReads();\n  }",
-      },
-    ],
+    patches: [{ file: "src/rsm/primary/serving.ts", within: "end", find: "this.#refuseUncommitted();", replace: "" }],
   },
   {
     name: "keep-alive confirmed without a round",
@@ -111,8 +105,9 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/primary/serving.ts",
-        find: 'this.#confirmation.add({ kind: "keepAlive", client, xid: message.xid, seqno: message.session.seqno });',
-        replace: "this.#keptAlive(client, message.xid, message.session.seqno);",
+        within: "#onKeepAlive",
+        find: "this.#confirmation.add(",
+        replace: "this.#answerKeepAlive(",
       },
     ],
   },

@@ -305,12 +305,9 @@ harmless without the first, and the first is without the second`,
     patches: [
       {
         file: "src/rsm/primary/serving.ts",
-        find: "if (blocked && !this.#blocked) this.#refuseStamped();",
-        replace: `if (blocked && !this.#blocked) {
-      this.#refuseStamped();
-      const keep = Math.max(this.#node.log.commit, this.#leadership.start);
-      if (this.#node.log.end > keep) this.#node.log.truncate(keep);
-    }`,
+        find: "if (isBlocked && !this.#isBlocked) this.#refuseUncommitted();",
+        replace:
+          "if (isBlocked && !this.#isBlocked) {\nthis.#refuseUncommitted();\nconst keep = Math.max(this.#node.log.commit, this.#leadership.start);\nif (this.#node.log.end > keep) this.#node.log.truncate(keep);\n}",
       },
     ],
     why: "it stamps other requests in the same places",

@@ -19,8 +19,8 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SERVING,
-        find: `this.#confirmation.add({ kind: "query", client, xid: message.xid, body: message.body, scope: message.scope });`,
-        replace: `this.#answer({ kind: "query", client, xid: message.xid, body: message.body }, 0);`,
+        find: 'this.#confirmation.add({ kind: "query", client, xid, body, scope });',
+        replace: 'this.#answer({ kind: "query", client, xid, body, scope }, 0);',
       },
     ],
   },
@@ -80,10 +80,9 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SERVING,
-        find: "this.#stamp(kind, message.session, message, message.skip ? EMPTY : message.body, now);",
-        replace: `this.#stamp(kind, message.session, message, message.skip ? EMPTY : message.body, now);
-    const { session: of, number } = message;
-    if (message.skip) this.#node.output.answer(client, { type: "reply", session: of, number, body: EMPTY });`,
+        find: "this.#limits.appended(live, entry);",
+        replace:
+          'this.#limits.appended(live, entry);\nif (message.skip) output.answer(client, { type: "reply", session: message.session, number: message.number, body: EMPTY });',
       },
     ],
   },
@@ -93,13 +92,10 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SERVING,
-        find: "this.#askers.set(entry.seqno, { client, xid: message.xid });\n    return undefined;\n  }\n\n  onEnd(",
-        replace: `const session = { vid: entry.vid, seqno: entry.seqno };
-    this.#node.output.answer(client, { type: "opened", xid: message.xid, session, ttlMs: message.ttlMs });
-    return undefined;
-  }
-
-  onEnd(`,
+        within: "#onOpen",
+        find: "this.#pendingBySeqno.set(entry.seqno, { client, xid });",
+        replace:
+          'this.#node.output.answer(client, { type: "opened", xid, session: { vid: entry.vid, seqno: entry.seqno }, ttlMs });',
       },
     ],
   },
@@ -146,35 +142,16 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: STATE,
-        find: "if (session === undefined) return NOTHING;\n    if (entry.number <=",
-        replace: "if (entry.number <=",
+        find: "const session = this.#sessions.get(entry.session); if (session === undefined) return NOTHING;",
+        replace:
+          "let session = this.#sessions.get(entry.session);\nif (session === undefined) {\nsession = this.#sessions.open(entry.session, 1000);\nsession.lastNumber = entry.number - 1;\n}",
       },
-      {
-        file: STATE,
-        find: "const session = this.#sessions.get(entry.session);\n",
-        replace: `let session = this.#sessions.get(entry.session);
-    if (session === undefined) {
-      session = this.#sessions.open(entry.session, 1000);
-      session.lastNumber = entry.number - 1;
-    }
-`,
-      },
+      { file: SERVING, find: "import type { Session }", replace: "import { Session }" },
       {
         file: SERVING,
-        find: `import type { Session } from "../state/sessions.ts";`,
-        replace: `import { Session } from "../state/sessions.ts";`,
-      },
-      {
-        file: SERVING,
-        find: `const session = this.#node.state.sessions.get(message.session);
-    const live = this.#live.get(message.session.seqno);`,
-        replace: `let session = this.#node.state.sessions.get(message.session);
-    let live = this.#live.get(message.session.seqno);
-    if (session === undefined && live === undefined && !this.#isFromLater(message.session) && this.isTaking) {
-      session = new Session(message.session, 1000);
-      session.lastNumber = message.number - 1;
-      live = this.#live.add(session, now);
-    }`,
+        find: "const live = this.#liveSession(message.session);",
+        replace:
+          "let live = this.#liveSession(message.session);\nif (live === undefined && !this.#mayBeNewer(message.session) && this.isTaking)\nlive = this.#live.add(Object.assign(new Session(message.session, 1000), { lastNumber: message.number - 1 }), now);",
       },
     ],
     why: "a late repetition of a request whose session has ended is executed again",
@@ -196,7 +173,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
         file: SERVING,
         find: "if (message.number <= session.lastNumber) return this.#replyAgain(client, message, session);",
         replace: `if (message.number <= session.lastNumber) {
-      if (this.isTaking) this.#stamp("command", message.session, message, message.body, now);
+      if (this.isTaking) this.#append("command", message.body, now, message.session, message);
       return undefined;
     }`,
       },
@@ -224,16 +201,8 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     name: "keep-alive confirmed after the session's end was stamped",
     rules: [12, 13],
     patches: [
-      {
-        file: SERVING,
-        find: `if (live.ending) return this.#decline(client, message.xid, "BUSY", "the session is ending");`,
-        replace: "",
-      },
-      {
-        file: SERVING,
-        find: `if (live.ending) return this.#decline(client, xid, "BUSY", "the session is ending");`,
-        replace: "",
-      },
+      { file: SERVING, within: "#onKeepAlive", find: "if (live.ending) return SESSION_ENDING;", replace: "" },
+      { file: SERVING, within: "#answerKeepAlive", find: "if (live.ending)", replace: "if (false)" },
     ],
   },
   {
@@ -266,7 +235,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
   {
     name: "silent sessions are never ended",
     rules: [12, 14, 15],
-    patches: [{ file: LIVE, find: "return this.isLooking || now >= this.#checkAt;", replace: "return now < 0;" }],
+    patches: [{ file: LIVE, find: "return this.isScanning || now >= this.#checkAt;", replace: "return now < 0;" }],
     why: "what a dead client holds is never free again",
   },
   {
@@ -288,10 +257,9 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SERVING,
-        find: `    const entry = this.#stampEnd(live, EMPTY, now);
-    this.#askers.set(entry.seqno, { client, xid: message.xid });`,
-        replace: `    this.#stampEnd(live, EMPTY, now);
-    this.#node.output.answer(client, { type: "ended", xid: message.xid });`,
+        within: "#onEnd",
+        find: "this.#pendingBySeqno.set(entry.seqno, { client, xid });",
+        replace: 'this.#node.output.answer(client, { type: "ended", xid });',
       },
     ],
   },
@@ -313,8 +281,8 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: SERVING,
-        find: "const kept = live.stamped - Math.max(session.acknowledgedThrough, acknowledged);",
-        replace: "const kept = live.stamped - Math.min(0, acknowledged);",
+        find: "Math.max(session.acknowledgedThrough, acknowledged)",
+        replace: "Math.min(0, acknowledged)",
       },
     ],
   },

@@ -59,7 +59,7 @@ export const SUBSCRIPTION_MUTANTS: readonly Mutant[] = [
     "a primary that stops serving drops its subscribers silently",
     [20, 23],
     SERVING,
-    "this.#refuseAll(this.#subscriptions.cancel());",
+    "this.#declineAll(this.#subscriptions.cancel());",
     "this.#subscriptions.cancel();",
   ),
   mutant(
