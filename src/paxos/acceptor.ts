@@ -7,7 +7,7 @@ import { type AcceptedValue, type Ballot, compareBallots } from "../protocol/bal
 import type { View } from "../protocol/view.ts";
 
 export class Acceptor {
-  /** State is never mixed with that of another instance. */
+  /** An acceptor holds the state of this instance only. */
   readonly instance: number;
   #promised: Ballot | undefined;
   #accepted: AcceptedValue | undefined;
@@ -26,23 +26,23 @@ export class Acceptor {
     return this.#accepted;
   }
 
-  /** The highest round promised, 0 before the first: a proposer goes above it. */
+  /** The highest round promised, or 0. A new proposer must choose a higher one. */
   get round(): number {
     return this.#promised?.round ?? 0;
   }
 
-  /** Promises to accept nothing below `ballot`; `false` if a higher one is promised already. */
+  /** Promises to accept nothing below `ballot`. Returns `false` if a higher ballot is already promised. */
   prepare(ballot: Ballot): boolean {
     if (this.#isBelowPromise(ballot)) return false;
     this.#promised = ballot;
     return true;
   }
 
-  /** Accepts `value` under `ballot`, which implies its promise; `false` if a higher one is promised. */
+  /** Accepts `value`, which implies a promise of `ballot`. Returns `false` if a higher ballot is already promised. */
   accept(ballot: Ballot, value: View): boolean {
     if (this.#isBelowPromise(ballot)) return false;
     this.#promised = ballot;
-    // One ballot has one value: the first one stands, a repeated accept changes nothing.
+    // A ballot has one value, so a repeated accept changes nothing.
     if (this.#accepted === undefined || compareBallots(this.#accepted.ballot, ballot) !== 0) {
       this.#accepted = { ballot, value };
     }

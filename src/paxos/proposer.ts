@@ -10,7 +10,7 @@ export class Proposer {
   readonly base: View;
   readonly instance: number;
   readonly ballot: Ballot;
-  /** Ids whose promise of this ballot is held, with the incarnation of the view: the roll call. */
+  /** The acceptors of `base` that have promised this ballot in phase 1. */
   readonly promised: Set<NodeId> = new Set();
   readonly accepted: Set<NodeId> = new Set();
   #highest: AcceptedValue | undefined;
@@ -27,7 +27,9 @@ export class Proposer {
     return this.#value;
   }
 
-  /** The value of the highest ballot any promise reported: it must be proposed unchanged. */
+  /**
+   * The value with the highest ballot among the promises. It may already be chosen, so it must be proposed unchanged.
+   */
   get adopted(): View | undefined {
     return this.#highest?.value;
   }
@@ -53,7 +55,7 @@ export class Proposer {
     this.#value = this.adopted ?? value;
   }
 
-  /** Whether this answer makes the value chosen. */
+  /** Returns whether a majority has now accepted the value. */
   onAccepted(from: Identity): boolean {
     if (this.#value === undefined || !includesIdentity(this.base.acceptors, from)) return false;
     this.accepted.add(from.id);

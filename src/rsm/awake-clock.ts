@@ -1,6 +1,6 @@
 /**
- * Monotonic time less this process's own pauses: a gap without any event means that this process was paused, not that
- * everybody else was silent.
+ * Monotonic time without this process's own pauses. A long gap between events means that this process was paused, and
+ * must not count as silence of its peers.
  * @module
  */
 
@@ -16,7 +16,7 @@ export class AwakeClock {
     this.#longestGapMs = longestGapMs;
   }
 
-  /** An event happens at `now`: gives its awake time. */
+  /** Records an event at the monotonic time `now`, and returns its awake time. */
   at(now: number): number {
     const gap = now - this.#steppedAt;
     this.#steppedAt = now;
@@ -24,7 +24,7 @@ export class AwakeClock {
     return now - this.#pausedMs;
   }
 
-  /** Monotonic time, pauses included, at an awake time since the last event. */
+  /** Converts the awake time of the current event back to monotonic time. */
   monotonic(awake: number): number {
     return awake + this.#pausedMs;
   }

@@ -15,20 +15,23 @@ import type { Identity, Member, NodeId, View, Viewstamp } from "../protocol/view
 /** The peer messages that are valid in one view only. The node's role handles them. */
 export type ViewMessage = Exclude<PeerMessage, ConfigMessage | { type: "confirm" | "joinRefused" }>;
 
-/** A part of a received snapshot was restored or a migration tried, or a part of the state was taken for an operator's copy. */
+/**
+ * Work on the whole state that can pause the process. `restore` is restoring a snapshot or a migration dry run; `copy`
+ * is serializing the state.
+ */
 export type StateWork = "restore" | "copy";
 
 export type CoreEvent =
-  /** The connection this node dialed to a peer is open and the hellos agreed; a newer one replaces an older. */
+  /** The outgoing connection to a peer has completed its handshake. It replaces any older one. */
   | { readonly type: "linkUp"; readonly peer: Identity }
-  /** That connection is lost, or could not be made. `refused`: nobody listens there any more. */
+  /** The outgoing connection is lost or could not be made. `refused` means that no process listens at the address. */
   | { readonly type: "linkDown"; readonly id: NodeId; readonly refused: boolean }
-  /** The connection that the peer dialed is open: messages come from this incarnation, which advertises this url. */
+  /** An incoming connection from a peer is open. `peer` has its incarnation and advertised address. */
   | { readonly type: "heardUp"; readonly peer: Member; readonly maxStateBytes?: number | undefined }
-  /** The connection that the peer dialed, and that messages came over, is closed. */
+  /** The incoming connection from that peer is closed. */
   | { readonly type: "heardDown"; readonly id: NodeId }
   | { readonly type: "message"; readonly from: Identity; readonly message: PeerMessage }
-  /** `client` numbers the client's connection to this node. */
+  /** `client` identifies the connection. A later connection has a higher number. */
   | { readonly type: "client"; readonly client: number; readonly message: ClientMessage }
   | { readonly type: "clientGone"; readonly client: number }
   /** All writes through number `write` are durable. */
@@ -41,63 +44,63 @@ export type CoreEvent =
       readonly index: number;
       readonly bytes: Uint8Array | undefined;
     }
-  /** The answer to `storeChunk`: the chunk is with the storage (not yet durable). */
+  /** The answer to `storeChunk`: the storage has the chunk, which is not yet durable. */
   | { readonly type: "chunkStored"; readonly at: Viewstamp; readonly index: number }
   /** The answer to `installSnapshot`: the received snapshot is durable and the newest. */
   | { readonly type: "snapshotInstalled"; readonly snapshot: SnapshotInfo }
-  /** The other answer to either: the storage has given that snapshot up, as for lack of room, and goes on without. */
+  /** The storage has abandoned the snapshot being received, for example because the disk is full. */
   | { readonly type: "receptionFailed"; readonly at: Viewstamp; readonly reason: string }
   /** The answer to `saveSnapshot`: it is durable and the newest. */
   | { readonly type: "snapshotSaved"; readonly snapshot: SnapshotInfo; readonly pauseMs: number }
-  /** The other answer to `saveSnapshot`: a machine could not make it, and why. */
+  /** The answer to `saveSnapshot` if a machine failed to produce its snapshot. */
   | { readonly type: "snapshotFailed"; readonly reason: string }
   /** The answer to `measure`. */
   | { readonly type: "measured"; readonly work: StateWork; readonly ms: number }
-  /** The answer to `continue`: the next slice of what is committed is executed, the next chunk that has come restored. */
+  /** The answer to `continue`: each component may do its next slice of work. */
   | { readonly type: "continue" }
-  /** Time passes: every `tickMs` of the core. It ends the turn too: what was stamped leaves now. */
+  /** Sent every `tickMs`. It also flushes the batches, as `turn` does. */
   | { readonly type: "tick" }
-  /** The turn ends: stamp-and-send batches leave now. */
+  /** The event-loop iteration ends, so the batched entries and acknowledgements are written and sent. */
   | { readonly type: "turn" }
-  /** Stop gracefully: hand over first; ends with the effect `stopped`, at the latest after `suspectMs`. */
+  /** Leave the view and stop. The effect `stopped` follows within `suspectMs`. */
   | { readonly type: "stop" };
 
 export type Effect =
-  /** Give the records to the storage; when they are durable, say `durable` with this number. Numbers count up by one. */
+  /** Give the records to the storage, and send `durable` with this number once they are. Numbers increase by one. */
   | { readonly type: "write"; readonly write: number; readonly records: readonly StorageRecord[] }
-  /** Send once all writes through `after` are durable (at once if they are); dropped without a link to `to`. */
+  /** Send once all writes through `after` are durable. Drop the message if there is no connection to `to`. */
   | { readonly type: "send"; readonly to: NodeId; readonly message: PeerMessage; readonly after: number }
   /** Send to a client once all writes through `after` are durable; dropped if its connection is gone. */
   | { readonly type: "answer"; readonly client: number; readonly message: ServerMessage; readonly after: number }
-  /** Push to every connected client, and say to each that connects from now on, once `after` is durable. */
+  /** Once write `after` is durable, send this to every connected client and to each client that connects later. */
   | { readonly type: "announce"; readonly news: News; readonly after: number }
   /** Give this to the storage's `recordResult`. Nothing waits for it. */
   | { readonly type: "recordResult"; readonly record: RecordedResult; readonly sync: boolean }
-  /** Keep a link to exactly these nodes (other than this one). */
+  /** Keep outgoing connections to exactly these peers. */
   | { readonly type: "peers"; readonly peers: readonly { readonly id: NodeId; readonly url: string }[] }
-  /** Drain the iterator in slices into a snapshot of the state at `at`, make it durable. One at a time. */
+  /** Save the chunks, in slices, as a durable snapshot of the state at `at`. Only one save runs at a time. */
   | { readonly type: "saveSnapshot"; readonly at: Viewstamp; readonly chunks: Iterator<Uint8Array> }
   /** Read a chunk of the newest durable snapshot, for a learner. */
   | { readonly type: "readChunk"; readonly to: NodeId; readonly at: Viewstamp; readonly index: number }
-  /** Begin to receive a snapshot; one begun before is abandoned, as is a `saveSnapshot` under way. */
+  /** Begin to receive a snapshot. Abandon any other snapshot that is being received or saved. */
   | { readonly type: "receiveSnapshot"; readonly at: Viewstamp }
   | { readonly type: "storeChunk"; readonly at: Viewstamp; readonly index: number; readonly bytes: Uint8Array }
-  /** The snapshot that is being received is not wanted any more. */
+  /** Discard the snapshot that is being received. */
   | { readonly type: "dropReception" }
   /** Commit the received snapshot. */
   | { readonly type: "installSnapshot"; readonly at: Viewstamp }
-  /** This step did such work: say `measured` with how long it took. */
+  /** This step did such work. Send `measured` with the step's duration. */
   | { readonly type: "measure"; readonly work: StateWork }
-  /** The data lacks what it must hold: set it aside and start again as a new incarnation. */
+  /** This node has lost committed entries. Quarantine its data and restart as a new incarnation. */
   | { readonly type: "setAside"; readonly reason: string }
   /**
-   * There is more work than fits in one step, such as entries to execute. Answer with `continue`: in this turn if there is
-   * time, but with `afterSending` only once the turn's messages have left. One at a time.
+   * Work is left over from this step. Send `continue`, in this event-loop iteration if there is time. With
+   * `afterSending`, first send the iteration's messages. At most one request is pending.
    */
   | { readonly type: "continue"; readonly when?: "afterSending" }
-  /** Something worth telling people; never needed for correctness. */
+  /** An event for operators. Correctness never depends on it. */
   | { readonly type: "happened"; readonly what: Happening }
-  /** The core stops for good: no more votes or replies. */
+  /** The core has stopped permanently, and will neither vote nor reply. */
   | { readonly type: "halt"; readonly error: ViewstampError }
   /** A graceful stop is complete. */
   | { readonly type: "stopped" };

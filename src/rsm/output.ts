@@ -15,20 +15,20 @@ export class Output implements ConfigOutput {
   #effects: Effect[] = [];
   #records: StorageRecord[] = [];
   #write = 0;
-  #besides = 0;
+  #otherRecords = 0;
 
   /** The number of the write that the next record belongs to: all records of a step share one. */
   get nextWrite(): number {
     return this.#write + 1;
   }
 
-  /** How many records that are no entries have been written: views, and the votes for them. */
-  get besides(): number {
-    return this.#besides;
+  /** The number of records other than entries that have been written, such as views and Paxos votes. */
+  get otherRecords(): number {
+    return this.#otherRecords;
   }
 
   persist(record: StorageRecord): number {
-    if (record.kind !== "append") this.#besides++;
+    if (record.kind !== "append") this.#otherRecords++;
     this.#records.push(record);
     return this.nextWrite;
   }

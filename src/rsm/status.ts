@@ -1,5 +1,5 @@
 /**
- * What a node says of itself and of the cluster.
+ * Builds a node's `status`, and the cluster info (`news`) that it sends to clients.
  * @module
  */
 import type { Config } from "../config/config.ts";
@@ -12,7 +12,7 @@ import type { SnapshotReceiver } from "./backup/snapshot-receiver.ts";
 import type { Components } from "./components.ts";
 import { divergedText } from "./results/texts.ts";
 
-/** To be said once the view is durable; the cluster's id was written before it. */
+/** Send this only once the view is durable. The cluster id is then durable too, because it was written first. */
 export function newsOf({ view, clusterId = "" }: Pick<Config, "view" | "clusterId">, active: boolean): News {
   if (view === undefined)
     return { type: "news", vid: 0, clusterId: "", primary: "", primaryUrl: "", active: false, urls: [] };
@@ -52,7 +52,8 @@ export function statusOf(
     sessions: state.sessions.size,
     snapshotPauseMs: node.snapshots.longestPauseMs.copy,
     restorePauseMs: node.snapshots.longestPauseMs.restore,
-    trouble: stateProblem(node, receiver) || hangText(writingMs, node.options.suspectMs) || lossOf(node, durable),
+    trouble:
+      stateProblem(node, receiver) || hangText(writingMs, node.options.suspectMs) || quarantineText(node, durable),
     machines: withoutSystem(state.versions).map((running) => ({
       ...running,
       able: versionsOf(node.state.machine.able, running.name),
@@ -78,14 +79,14 @@ function gaugesOf({ state, options, meter, config, results }: Components): reado
 }
 
 /** A learner that has begun this many snapshot transfers without finishing one is reported. */
-const MANY_LOADS = 3;
+const MANY_TRANSFERS = 3;
 
 function stateProblem({ snapshots, readiness, results }: Components, receiver: SnapshotReceiver): string {
   if (snapshots.policy.failure !== "")
     return `it cannot take a snapshot, so its log keeps growing on disk and in memory: ${snapshots.policy.failure}`;
   if (receiver.failure !== "") return `it cannot restore the snapshot that the primary sent: ${receiver.failure}`;
   if (results.divergence?.repaired === false) return divergedText(results.divergence);
-  if (receiver.transfersStarted >= MANY_LOADS)
+  if (receiver.transfersStarted >= MANY_TRANSFERS)
     return `it has started ${receiver.transfersStarted} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
   return readiness.hasFailed
     ? "it cannot upgrade its machines because migrate fails; its log output has the error"
@@ -96,8 +97,11 @@ function hangText(writingMs: number, suspectMs: number): string {
   return writingMs <= suspectMs ? "" : `its disk has not finished a write for ${Math.round(writingMs / 1000)} s`;
 }
 
-/** While it holds nothing. A view it may know, and then lose all who have a copy. */
-function lossOf({ config, log }: Components, { setAside }: DurableState): string {
+/**
+ * Reports a quarantine for as long as the log is empty. Knowing a view is not enough, because its members may fail
+ * before this node catches up.
+ */
+function quarantineText({ config, log }: Components, { setAside }: DurableState): string {
   if (setAside === undefined || config.isMember() || log.last.seqno > 0) return "";
   const missing = config.view === undefined ? "no node it reaches has a copy" : "it has not caught up since";
   return `its data was quarantined, and ${missing}: ${setAside.reason}`;

@@ -88,7 +88,7 @@ export class Following {
   /** Reports the shape of this log, from which the primary finds the last common entry. */
   sendLocated(): void {
     const { log, readiness } = this.#node;
-    this.#hasWithheldVersions = readiness.isUnwilling;
+    this.#hasWithheldVersions = readiness.withholdsVersions;
     // The primary needs every member's results to activate the view.
     this.#sendResults();
     const snapshot = this.#receiver.position;
@@ -98,7 +98,7 @@ export class Following {
       base: log.base,
       runs: log.runs,
       snapshot,
-      able: readiness.willing,
+      able: readiness.offered,
     });
   }
 
@@ -112,7 +112,7 @@ export class Following {
 
   tick(now: number): void {
     this.#receiver.tick(now);
-    if (this.#hasWithheldVersions && !this.#node.readiness.isUnwilling) this.sendLocated();
+    if (this.#hasWithheldVersions && !this.#node.readiness.withholdsVersions) this.sendLocated();
   }
 
   afterExecution(): void {

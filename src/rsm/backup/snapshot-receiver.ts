@@ -1,6 +1,6 @@
 /**
- * A learner takes a snapshot: chunk by chunk, in order, resumable over connections, and into effect in one atomic step
- * (docs/internals/view-change.md); the old log stays until then.
+ * Receives a snapshot from the primary, chunk by chunk (docs/internals/catch-up.md). The transfer can resume on a new
+ * connection. The snapshot is installed in one atomic step, and the old log and state stay in use until then.
  * @module
  */
 
@@ -14,31 +14,40 @@ import type { Uses } from "../components.ts";
 
 type Dependencies = Uses<"log" | "state" | "applier" | "snapshots" | "results">;
 
-/** In `suspectMs`: it is asked again after this at the latest. */
-const LONGEST_PATIENCE = 8;
-/** In `suspectMs`: the first wait after a snapshot that could not be taken. Each attempt may cost a whole transfer. */
-const FIRST_WAIT = 10;
-/** That wait doubles this often at most. */
+/** The timeout for a chunk grows to at most this many times `suspectMs`. */
+const MAX_TIMEOUT_SUSPECT_PERIODS = 8;
+/** After a failed transfer, wait this many times `suspectMs`, because each attempt may cost a whole transfer. */
+const RETRY_SUSPECT_PERIODS = 10;
+/** The wait after a failed transfer doubles at most this often. */
 const MAX_DOUBLINGS = 5;
 /** The wait between two repairs begins at `suspectMs` and doubles this often at most. */
 const MAX_REPAIR_DOUBLINGS = 6;
-/** In `suspectMs`: after this long without a repair, the wait is short again. */
-const REPAIRS_FORGIVEN_AFTER = 128;
+/** The wait between repairs resets after this many times `suspectMs` without one. */
+const REPAIR_RESET_SUSPECT_PERIODS = 128;
 
 interface Receiving {
   readonly info: SnapshotInfo;
   readonly restoration: CheckedRestoration;
-  /** Chunks that have come and are not restored yet: one step restores one, so that many at once are no pause. */
+  /**
+   * Chunks that have arrived and are not yet restored. A step restores only one, so that a burst does not block the
+   * event loop.
+   */
   readonly waiting: Uint8Array[];
   /** The chunk to be restored next. */
   next: number;
   /** The storage has the chunks before this one. */
   stored: number;
-  /** When it last got on, or at least heard of this snapshot: what comes twice shows a slow connection, not a lossy one. */
+  /**
+   * When a chunk last arrived or was stored. Duplicates count, because they show a slow connection rather than a lossy
+   * one.
+   */
   heardAt: number;
-  /** Silence for so long means that something is lost. It doubles each time: to ask a slow connection again chokes it. */
-  patienceMs: number;
-  /** All chunks are there and becoming durable: the state is as good as replaced. */
+  /**
+   * After this much silence, the chunks are requested again. It doubles each time, because repeats clog a slow
+   * connection.
+   */
+  timeoutMs: number;
+  /** The storage is committing the complete snapshot, which can no longer be abandoned. */
   installing: boolean;
   /** The log holds the snapshot's entry: only the state is replaced, and entries keep coming meanwhile. */
   readonly isRepair: boolean;
@@ -52,12 +61,14 @@ export class SnapshotReceiver {
   readonly #node: Dependencies;
   #vid = 0;
   #primary: NodeId = "";
-  /** The learner has promised to hold the log through this place. */
-  #boundTo = 0;
+  /**
+   * This learner has promised to hold the log through this seqno, so it must not install a snapshot that ends earlier.
+   */
+  #promisedSeqno = 0;
   #receiving: Receiving | undefined;
-  /** How often there was no room, or what came was no state, since the last one that was installed. */
+  /** The transfers that failed since the last install, because of a full disk or invalid chunks. */
   #failures = 0;
-  /** No snapshot is taken before this moment. */
+  /** Offers are ignored before this time. */
   #notBefore = Number.NEGATIVE_INFINITY;
   /** How many repairs have followed each other closely. */
   #repairs = 0;
@@ -67,17 +78,20 @@ export class SnapshotReceiver {
     this.#node = node;
   }
 
-  /** A newer view: its primary may go on with the same snapshot. `boundTo` is this view's promise, if any. */
-  follow(view: View, boundTo: number): void {
+  /**
+   * Enters a newer view, whose primary may continue the same transfer. `promisedSeqno` is this learner's promise in it,
+   * or 0.
+   */
+  follow(view: View, promisedSeqno: number): void {
     // The snapshot of a repair was taken on request. Another primary has none that is as new, and must be asked for one.
     if (view.primary !== this.#primary && this.#receiving?.isRepair === true) this.giveUp();
     this.#vid = view.vid;
     this.#primary = view.primary;
-    this.#boundTo = boundTo;
-    if (this.#receiving !== undefined) this.#receiving.patienceMs = this.#node.options.suspectMs;
+    this.#promisedSeqno = promisedSeqno;
+    if (this.#receiving !== undefined) this.#receiving.timeoutMs = this.#node.options.suspectMs;
   }
 
-  /** Where to resume, for the primary. */
+  /** The point from which the primary can resume the transfer. */
   get position(): { readonly at: Viewstamp; readonly next: number } | undefined {
     const receiving = this.#receiving;
     return receiving === undefined ? undefined : { at: receiving.info.at, next: receiving.stored };
@@ -88,25 +102,25 @@ export class SnapshotReceiver {
     return this.#receiving === undefined && now >= Math.max(this.#notBefore, this.#nextRepairAt);
   }
 
-  /** Nobody will send the rest. A snapshot that is being installed is whole. */
+  /** Abandons the transfer, unless the snapshot is already being installed. */
   giveUp(): void {
     if (this.#receiving?.installing === false) this.#drop();
   }
 
   promisedThrough(seqno: number): void {
-    this.#boundTo = Math.max(this.#boundTo, seqno);
+    this.#promisedSeqno = Math.max(this.#promisedSeqno, seqno);
   }
 
   onOffer({ at, chunks }: SnapshotOffer, now: number): void {
-    if (at.seqno < this.#boundTo || chunks < 1 || this.#receiving?.installing === true) return;
+    if (at.seqno < this.#promisedSeqno || chunks < 1 || this.#receiving?.installing === true) return;
     if (now < this.#notBefore) return;
     const { info: begun } = this.#receiving ?? {};
-    // In another number of chunks it is cut otherwise: no part of the one fits into the other.
+    // A different chunk count means that the state was split differently, so the chunks of the two cannot be mixed.
     if (begun === undefined || !sameViewstamp(begun.at, at) || begun.chunks !== chunks) {
       const restoration = this.#node.state.restore(at);
-      const { suspectMs: patienceMs } = this.#node.options;
+      const { suspectMs: timeoutMs } = this.#node.options;
       const info = { at, chunks };
-      const progress = { waiting: [], next: 0, stored: 0, heardAt: now, patienceMs, installing: false };
+      const progress = { waiting: [], next: 0, stored: 0, heardAt: now, timeoutMs, installing: false };
       this.#receiving = { info, restoration, isRepair: this.#node.log.contains(at), ...progress };
       // The storage abandons any snapshot that this node is saving.
       this.#node.snapshots.policy.abandoned();
@@ -120,12 +134,12 @@ export class SnapshotReceiver {
     const receiving = this.#receiving;
     if (receiving === undefined || !sameViewstamp(receiving.info.at, at)) return;
     receiving.heardAt = now;
-    if (index !== nextToCome(receiving) || index >= receiving.info.chunks) return;
+    if (index !== nextExpected(receiving) || index >= receiving.info.chunks) return;
     receiving.waiting.push(bytes);
     this.#node.scheduler.requestContinue();
   }
 
-  /** Restores one of the chunks that have come. */
+  /** Restores the next chunk that has arrived. */
   continued(now: number): void {
     const receiving = this.#receiving;
     const bytes = receiving?.waiting.shift();
@@ -133,13 +147,13 @@ export class SnapshotReceiver {
     const { output } = this.#node;
     try {
       receiving.restoration.chunk(bytes);
-      // Before it is durable: what is no state must not take the place of one.
+      // Validate before installing, so that an invalid snapshot never replaces a valid state.
       if (receiving.next + 1 === receiving.info.chunks) receiving.restoration.check();
     } catch (error) {
       if (error instanceof ViewstampError && error.code === "WrongMachine") throw error;
       output.path("badSnapshotChunk");
       this.#drop();
-      // The first time it may be that parts of two snapshots have met: the next one is whole.
+      // The first failure may come from mixing two primaries' snapshots, so the next attempt starts at once.
       if (this.#failures === 0) this.#failures = 1;
       else this.#postpone(now);
       this.failure = error instanceof Error ? error.message : String(error);
@@ -153,7 +167,7 @@ export class SnapshotReceiver {
 
   onStored(at: Viewstamp, index: number, now: number): void {
     const receiving = this.#receiving;
-    // A completion of a reception that was given up says nothing of this one.
+    // Ignore a completion that belongs to an abandoned transfer.
     if (receiving === undefined || !sameViewstamp(receiving.info.at, at) || index >= receiving.next) return;
     receiving.heardAt = now;
     receiving.stored = Math.max(receiving.stored, index + 1);
@@ -165,7 +179,10 @@ export class SnapshotReceiver {
     }
   }
 
-  /** The node goes on with the log that it has, and votes; an operator has to make room. */
+  /**
+   * The storage could not store the snapshot. The node keeps its log and its vote, and an operator must free disk
+   * space.
+   */
   onFailed(at: Viewstamp, reason: string, now: number): void {
     const receiving = this.#receiving;
     if (receiving === undefined || !sameViewstamp(receiving.info.at, at)) return;
@@ -176,11 +193,15 @@ export class SnapshotReceiver {
 
   #postpone(now: number): void {
     this.#notBefore =
-      now + backoffMs(FIRST_WAIT * this.#node.options.suspectMs, this.#failures, { maxDoublings: MAX_DOUBLINGS });
+      now +
+      backoffMs(RETRY_SUSPECT_PERIODS * this.#node.options.suspectMs, this.#failures, { maxDoublings: MAX_DOUBLINGS });
     this.#failures++;
   }
 
-  /** A primary can serve this log from entries alone; `false` while a snapshot is taking its place. */
+  /**
+   * The primary sends entries, so the log needs no snapshot. Returns `false` if one is being installed, and the entries
+   * must be dropped.
+   */
   yieldToLog(): boolean {
     if (this.#receiving?.isRepair === true) return true;
     if (this.#receiving?.installing === true) return false;
@@ -195,7 +216,7 @@ export class SnapshotReceiver {
     return true;
   }
 
-  /** What has come of it may be as large as the state: it must not stay on the disk. */
+  /** The partial snapshot may be as large as the state, so the storage must delete it. */
   #drop(): void {
     this.#receiving = undefined;
     this.#node.output.push({ type: "dropReception" });
@@ -220,23 +241,26 @@ export class SnapshotReceiver {
   /** Each repair costs the primary a snapshot, and the cause of the divergence may still be there. */
   #paceRepairs(now: number): void {
     const { suspectMs } = this.#node.options;
-    if (now - this.#nextRepairAt > REPAIRS_FORGIVEN_AFTER * suspectMs) this.#repairs = 0;
+    if (now - this.#nextRepairAt > REPAIR_RESET_SUSPECT_PERIODS * suspectMs) this.#repairs = 0;
     this.#nextRepairAt = now + backoffMs(suspectMs, this.#repairs++, { maxDoublings: MAX_REPAIR_DOUBLINGS });
   }
 
   tick(now: number): void {
     const receiving = this.#receiving;
-    if (receiving === undefined || now - receiving.heardAt < receiving.patienceMs) return;
-    // What it waits for is its own disk: more chunks would only fill the memory.
-    if (receiving.stored < nextToCome(receiving) || receiving.installing) return;
+    if (receiving === undefined || now - receiving.heardAt < receiving.timeoutMs) return;
+    // The transfer waits for this node's own disk, so more chunks would only fill the memory.
+    if (receiving.stored < nextExpected(receiving) || receiving.installing) return;
     receiving.heardAt = now;
-    receiving.patienceMs = backoffMs(receiving.patienceMs, 1, {
-      maxMs: LONGEST_PATIENCE * this.#node.options.suspectMs,
+    receiving.timeoutMs = backoffMs(receiving.timeoutMs, 1, {
+      maxMs: MAX_TIMEOUT_SUSPECT_PERIODS * this.#node.options.suspectMs,
     });
     this.#want(receiving);
   }
 
-  /** From what is stored, not from what has come: else a slow disk would leave the whole snapshot waiting in memory. */
+  /**
+   * Asks from the last stored chunk, not the last received. Otherwise a slow disk would leave the whole snapshot queued
+   * in memory.
+   */
   #want(receiving: Receiving): void {
     const { output, config } = this.#node;
     const { at } = receiving.info;
@@ -245,6 +269,6 @@ export class SnapshotReceiver {
   }
 }
 
-function nextToCome({ next, waiting }: Receiving): number {
+function nextExpected({ next, waiting }: Receiving): number {
   return next + waiting.length;
 }

@@ -1,6 +1,6 @@
 /**
- * How far this node's log is durable. A completed write counts only for entries that have not been dropped since it was
- * issued: after dropping and appending anew an old completion says nothing of the new entries.
+ * Tracks how much of the log is durable. A completed write counts only for entries that have not been truncated since
+ * it was issued, because other entries may have replaced them.
  * @module
  */
 
@@ -16,14 +16,14 @@ export class LogDurability {
   #truncateWrite = 0;
   #pending: PendingAppend[] = [];
   #pendingBytes = 0;
-  /** Writes under way, oldest first. */
+  /** The writes in progress, oldest first. */
   #issued: { readonly write: number; readonly at: number }[] = [];
 
   constructor(seqno: number) {
     this.#seqno = seqno;
   }
 
-  /** The log is durable through this place. */
+  /** The log is durable through this seqno. */
   get seqno(): number {
     return this.#seqno;
   }
@@ -33,12 +33,12 @@ export class LogDurability {
     return this.#write;
   }
 
-  /** Whether no drop of entries is still on its way to the disk. */
+  /** Whether every truncation is durable. */
   get isTruncated(): boolean {
     return this.#write >= this.#truncateWrite;
   }
 
-  /** What has been appended and is not durable yet. */
+  /** The size of the entries that the storage has been given and has not yet made durable. */
   get pendingBytes(): number {
     return this.#pendingBytes;
   }
@@ -47,7 +47,7 @@ export class LogDurability {
     this.#issued.push({ write, at: now });
   }
 
-  /** For how long the oldest write has been under way; 0 if there is none. */
+  /** The age of the oldest write in progress, or 0. */
   waitedMs(now: number): number {
     return now - (this.#issued[0]?.at ?? now);
   }
@@ -63,7 +63,7 @@ export class LogDurability {
     for (const append of this.#pending) append.seqno = Math.min(append.seqno, seqno);
   }
 
-  /** A durable snapshot covers the log through `seqno`; `keepsTail`: entries after it stay in the log. */
+  /** A durable snapshot covers the log through `seqno`. With `keepsTail`, the later entries stay in the log. */
   restarted(seqno: number, keepsTail: boolean): void {
     this.#seqno = keepsTail ? Math.max(this.#seqno, seqno) : seqno;
     if (keepsTail) return;

@@ -1,5 +1,6 @@
 /**
- * The operation log in memory: the entries after `base`, and their shape as runs of one view each.
+ * The log in memory: the entries after `base`. A run is the consecutive entries of one view, and the runs describe the
+ * log's shape.
  * @module
  */
 import type { Entry } from "../../protocol/entry.ts";
@@ -16,14 +17,14 @@ interface OpenRun {
 
 export class Log {
   #base: Viewstamp;
-  /** A pack stands in the place of each of its entries. */
+  /** A pack is stored at the index of each entry that it contains. */
   readonly #entries: PagedList<Entry | PackedEntries>;
   /** The entries through this seqno have been considered for packing. */
   #packedThrough = 0;
   /** Ascending in both fields; covers the entries after `base`. */
   #runs: OpenRun[];
 
-  /** There may be very many entries: they are not looked at one by one. */
+  /** Does not visit every entry, because a log can be very long. */
   constructor(base: Viewstamp, entries: readonly Entry[]) {
     this.#base = base;
     this.#entries = new PagedList<Entry | PackedEntries>(entries);
@@ -32,12 +33,12 @@ export class Log {
     assert(first === base.seqno + 1 && last === this.end, "a log's entries follow its base");
   }
 
-  /** The place before the first entry held; a snapshot covers everything through it. */
+  /** The viewstamp before the first entry. A snapshot covers everything through it. */
   get base(): Viewstamp {
     return this.#base;
   }
 
-  /** The place of the last entry. */
+  /** The seqno of the last entry. */
   get end(): number {
     return this.#base.seqno + this.#entries.length;
   }
@@ -51,7 +52,7 @@ export class Log {
     return this.#runs.map(({ vid, lastSeqno }) => ({ vid, lastSeqno }));
   }
 
-  /** The view in which the entry at this place was stamped; `undefined` where the log holds nothing. */
+  /** The view that created the entry at `seqno`, or `undefined` if the log does not hold it. */
   vidAt(seqno: number): number | undefined {
     if (seqno === this.#base.seqno) return this.#base.vid;
     return this.#find(seqno)?.vid;
@@ -90,7 +91,7 @@ export class Log {
     this.#packedThrough = last;
   }
 
-  /** Entries from `seqno` on, at least one if there is one, up to about `maxBytes`. */
+  /** The entries from `seqno` on, up to `maxBytes`. The first is included even if it is larger. */
   slice(seqno: number, maxBytes: number): Entry[] {
     const taken: Entry[] = [];
     let bytes = 0;
@@ -131,7 +132,7 @@ export class Log {
     }
   }
 
-  /** The log now begins after `at`: what is at or before it is dropped; all of it if it does not contain `at`. */
+  /** Drops the entries through `at`. If the log does not contain `at`, drops all of them. */
   startAfter(at: Viewstamp): void {
     const dropped = this.contains(at) ? at.seqno - this.#base.seqno : this.#entries.length;
     const keeps = dropped < this.#entries.length;
@@ -141,8 +142,8 @@ export class Log {
   }
 
   /**
-   * The last place where this log agrees with one of the given shape. Two logs that agree on one viewstamp agree on all
-   * before it, and a view's primary stamps from one place only, so runs of the same view begin at the same place.
+   * The last viewstamp that this log shares with a log of the given shape. Two logs that share a viewstamp agree on
+   * everything before it. Only one primary appends in a view, so runs of the same view begin at the same seqno.
    */
   lastCommon(base: Viewstamp, runs: readonly Run[]): Viewstamp | undefined {
     for (let index = runs.length - 1; index >= 0; index--) {
@@ -159,7 +160,7 @@ export class Log {
   }
 }
 
-/** Views never fall along a log, so where one ends is found by halving. */
+/** Views never decrease along a log, so a binary search finds the end of each run. */
 function runsOf(base: Viewstamp, entries: readonly Entry[]): OpenRun[] {
   const runs: OpenRun[] = [];
   for (let from = 0; from < entries.length; ) {

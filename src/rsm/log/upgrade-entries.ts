@@ -1,5 +1,5 @@
 /**
- * Where the machine versions change along a log: its `upgrade` entries.
+ * An index of the log's `upgrade` entries, which are the only places where machine versions change.
  * @module
  */
 
@@ -8,13 +8,13 @@ import type { Entry } from "../../protocol/entry.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
 import { sameVersions } from "../../protocol/machine-versions.ts";
 
-interface Switch extends UpgradeBody {
+interface UpgradeEntry extends UpgradeBody {
   readonly seqno: number;
 }
 
 export class UpgradeEntries {
-  /** In the order of their places; there are few. */
-  #all: readonly Switch[] = [];
+  /** Ordered by seqno. There are few. */
+  #all: readonly UpgradeEntry[] = [];
 
   constructor(entries: readonly Entry[]) {
     this.append(entries);
@@ -30,19 +30,18 @@ export class UpgradeEntries {
     this.#all = this.#all.filter(({ seqno }) => seqno <= through);
   }
 
-  /** The log begins after `base` now. */
   startAfter(base: number): void {
     this.#all = this.#all.filter(({ seqno }) => seqno > base);
   }
 
-  /** The place of the first one after `seqno`. */
+  /** The seqno of the first upgrade after `seqno`. */
   firstAfter(seqno: number): number | undefined {
     return this.#all.find((one) => one.seqno > seqno)?.seqno;
   }
 
   /**
-   * Whether an upgrade after `seqno` was executed and failed, where `running` is what runs after `applied`. The entry does not
-   * say so: a mended program that executed it would migrate.
+   * Whether an upgrade after `seqno` was executed and failed. The entry does not record that, so it is inferred from
+   * the versions that ran next. `running` are the versions after `applied`.
    */
   hasFailedAfter(seqno: number, applied: number, running: readonly MachineVersion[]): boolean {
     return this.#all.some(
@@ -51,7 +50,7 @@ export class UpgradeEntries {
     );
   }
 
-  /** Which versions the log has after `seqno`, where `running` is what runs after `applied`. */
+  /** The versions after `seqno`, given the versions `running` after `applied`. */
   versionsAfter(seqno: number, applied: number, running: readonly MachineVersion[]): readonly MachineVersion[] {
     if (seqno < applied) {
       const next = this.#all.find((one) => one.seqno > seqno && one.seqno <= applied);

@@ -1,5 +1,5 @@
 /**
- * An operator's changes of membership, one at a time: answered once a view with the change is decided.
+ * Handles an operator's membership changes, one at a time. Each is answered once a view with the change is decided.
  * @module
  */
 import type { MembershipChange } from "../../config/next-view.ts";
@@ -9,11 +9,14 @@ import type { Context } from "../context.ts";
 
 type Change = Extract<ClientMessage, { type: "change" }>;
 
-/** Each frame with the view has them all. */
-const MOST_INVITED = 100;
-const MOST_BARRED = 1000;
+/** These lists are bounded, because every message that carries a view contains them. */
+const MAX_INVITED = 100;
+const MAX_BARRED = 1000;
 
-/** On an empty directory such a node would begin a cluster of its own, beside that of the nodes which were added. */
+/**
+ * Restarted on an empty directory, a node that lists only itself would bootstrap a second cluster beside the added
+ * nodes.
+ */
 const ALONE =
   "the primary was started with only itself in its cluster list; restart it with the full list, and start the new nodes on empty directories";
 
@@ -36,17 +39,17 @@ export class MembershipChanges {
     const { config, output, options } = this.#node;
     const view = config.view as View;
     const change = changeOf(message);
-    // Until that is known, neither is whether this one is done already.
-    const doubt = this.#doubt(now);
-    if (doubt !== undefined) return this.#node.output.decline(client, message.xid, "BUSY", doubt);
+    // While this view may be outdated, it cannot even show that the change is already done.
+    const uncertainty = this.#whyUncertain(now);
+    if (uncertainty !== undefined) return this.#node.output.decline(client, message.xid, "BUSY", uncertainty);
     if (isDone(view, change)) {
       output.answer(client, { type: "changed", xid: message.xid, vid: view.vid }, config.viewWrite);
       return;
     }
-    const fault =
-      (change.action === "add" && config.addresses.isAlone ? ALONE : faultOf(view, change, options.minCopies)) ??
-      this.#faultOfRest(view, change, now);
-    if (fault !== undefined) return this.#node.output.decline(client, message.xid, "INVALID", fault);
+    const problem =
+      (change.action === "add" && config.addresses.isAlone ? ALONE : changeProblem(view, change, options.minCopies)) ??
+      this.#majorityProblem(view, change, now);
+    if (problem !== undefined) return this.#node.output.decline(client, message.xid, "INVALID", problem);
     this.#pending = { client, xid: message.xid, change, since: now };
     config.change(change, now);
   }
@@ -84,20 +87,23 @@ export class MembershipChanges {
     if (this.#pending?.client === client) this.#pending = { ...this.#pending, client: -1 };
   }
 
-  /** Why there may be a newer view, or soon, with or without the change that is asked for. */
-  #doubt(now: number): string | undefined {
+  /** Why this view may be outdated or about to be replaced; `undefined` if it is current. */
+  #whyUncertain(now: number): string | undefined {
     const { config } = this.#node;
     if (this.#pending !== undefined) return "another membership change is in progress";
     if (config.acceptor.accepted !== undefined) {
-      // Whoever has proposed it may have given up.
+      // The proposer may have given up, so this node finishes the Paxos instance.
       config.runInstance();
       return "a view change is in progress";
     }
     return config.suspicions.hearsMajority(now) ? undefined : "the primary cannot reach a majority of the nodes";
   }
 
-  /** The view without the node could be decided with its vote, and be the last one: without it nobody could let it back. */
-  #faultOfRest({ acceptors }: View, { action, id }: MembershipChange, now: number): string | undefined {
+  /**
+   * Refuses a removal that leaves no live majority. The removed node's own vote could decide that view, and no later
+   * view could follow.
+   */
+  #majorityProblem({ acceptors }: View, { action, id }: MembershipChange, now: number): string | undefined {
     const { suspicions } = this.#node.config;
     const rest = acceptors.filter((acceptor) => acceptor.id !== id);
     if (action !== "remove" || suspicions.hearsMajorityOf(rest, now)) return undefined;
@@ -122,15 +128,15 @@ function isDone(view: View, change: MembershipChange): boolean {
   }
 }
 
-function faultOf(view: View, change: MembershipChange, minCopies: number): string | undefined {
+function changeProblem(view: View, change: MembershipChange, minCopies: number): string | undefined {
   const { invited, barred } = view;
-  if (change.action === "add" && invited.length >= MOST_INVITED && findById(invited, change.id) === undefined)
-    return `${MOST_INVITED} nodes were added and have not joined; remove the ones that never will`;
-  if (change.action === "remove" && barred.length >= MOST_BARRED)
-    return `${MOST_BARRED} removed nodes are barred from joining; run "viewstamp members lift" for the ones that will never return`;
+  if (change.action === "add" && invited.length >= MAX_INVITED && findById(invited, change.id) === undefined)
+    return `${MAX_INVITED} nodes were added and have not joined; remove the ones that never will`;
+  if (change.action === "remove" && barred.length >= MAX_BARRED)
+    return `${MAX_BARRED} removed nodes are barred from joining; run "viewstamp members lift" for the ones that will never return`;
   if (change.action === "add" && view.barred.includes(change.id))
     return `${change.id} was removed; run "viewstamp members lift ${change.id}" first`;
-  if (change.action === "add") return faultOfAddress(view, change);
+  if (change.action === "add") return addressProblem(view, change);
   if (change.action !== "remove") return undefined;
   const left = view.members.filter((member) => member.id !== change.id).length;
   return left < minCopies
@@ -138,8 +144,8 @@ function faultOf(view: View, change: MembershipChange, minCopies: number): strin
     : undefined;
 }
 
-/** Two processes under one id, or two nodes at one address, are a mistake. */
-function faultOfAddress({ acceptors, invited }: View, { id, url }: { id: NodeId; url: string }): string | undefined {
+/** Refuses an id or an address that is already in use. */
+function addressProblem({ acceptors, invited }: View, { id, url }: { id: NodeId; url: string }): string | undefined {
   const part = findById(acceptors, id);
   if (part !== undefined) return `${id} belongs to the cluster already, at ${part.url}: choose another id`;
   const other = [...acceptors, ...invited].find((one) => one.url === url && one.id !== id);

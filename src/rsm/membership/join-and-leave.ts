@@ -1,6 +1,6 @@
 /**
- * How a node comes into the view and leaves it on purpose: it asks to join while it is no member, and before a graceful
- * stop it sees to it that the others go on without it.
+ * A node's own requests to enter and leave the view. While it is not a member, it asks the primary to admit it. Before
+ * a graceful stop, it has the view changed, so that the others need not wait for a timeout.
  * @module
  */
 
@@ -15,11 +15,11 @@ type Dependencies = Uses<"durability" | "state" | "readiness">;
 export class JoinAndLeave {
   readonly #node: Dependencies;
   #joinAt = 0;
-  #joinsInVain = 0;
+  #joinAttempts = 0;
   #stoppingSince: number | undefined;
   #leavingSentAt = Number.NEGATIVE_INFINITY;
-  /** Why an operator must act, as it was said last. */
-  #saidWhy: JoinRefused["reason"] | undefined;
+  /** The reason of the last warning, so that it is not repeated. */
+  #warnedOf: JoinRefused["reason"] | undefined;
 
   constructor(node: Dependencies) {
     this.#node = node;
@@ -31,29 +31,30 @@ export class JoinAndLeave {
 
   joinSoon(now: number): void {
     this.#joinAt = now;
-    this.#joinsInVain = 0;
+    this.#joinAttempts = 0;
   }
 
-  /** An operator must act first: ask rarely. */
+  /** A refusal usually needs an operator, so the next `join` waits long. */
   joinRefused(by: Identity, { reason, running }: JoinRefused, now: number): void {
     const { config, output, state, options, readiness } = this.#node;
-    // While it tries whether its state can become the newer one, it says that it cannot run that. By now it may have found out.
-    const isTrying = reason === "version" && canRun(state.machine.able, running) && !readiness.hasFailed;
-    this.#joinAt = now + (isTrying ? 1 : 10) * options.suspectMs;
-    if (config.isMember() || isTrying) return;
-    if (reason !== "version") return this.#sayWhy(by, reason);
+    // A node withholds newer versions during its migration dry run. If that caused the refusal, the next `join` may
+    // succeed.
+    const isInDryRun = reason === "version" && canRun(state.machine.able, running) && !readiness.hasFailed;
+    this.#joinAt = now + (isInDryRun ? 1 : 10) * options.suspectMs;
+    if (config.isMember() || isInDryRun) return;
+    if (reason !== "version") return this.#warn(by, reason);
     const refused = `refused by node "${by.id}": the cluster runs`;
-    // Its program is new enough, but cannot make the state that the cluster has of the one that is here.
+    // A build that supports the versions is refused only if its stored state fails to migrate.
     const text = canRun(state.machine.able, running)
       ? `${refused} ${versionsText(running)}, to which this node's old state cannot be migrated: start it with an empty directory`
       : cannotRun(state.machine.able, running, refused).message;
     output.happened({ event: "tooOld", running: withoutSystem(running), text });
   }
 
-  #sayWhy(by: Identity, reason: "barred" | "unknown"): void {
+  #warn(by: Identity, reason: "barred" | "unknown"): void {
     const { config, output } = this.#node;
-    if (this.#saidWhy === reason) return;
-    this.#saidWhy = reason;
+    if (this.#warnedOf === reason) return;
+    this.#warnedOf = reason;
     const { id, url } = config.self;
     const why =
       reason === "barred"
@@ -72,19 +73,22 @@ export class JoinAndLeave {
     this.#tryToLeave(now);
   }
 
-  /** A node that is no member asks the primary to be caught up and admitted, again and again. */
+  /** Repeats `join` with a back-off until this node is a member. */
   #maybeJoin(now: number): void {
     const { config, output, options } = this.#node;
     const { view } = config;
     if (view === undefined || config.isMember() || this.#stoppingSince !== undefined || now < this.#joinAt) return;
     if (!config.liveness.isLinked(view.primary)) return;
-    this.#joinAt = now + backoffMs(options.suspectMs, this.#joinsInVain, { maxDoublings: 3 });
-    this.#joinsInVain++;
+    this.#joinAt = now + backoffMs(options.suspectMs, this.#joinAttempts, { maxDoublings: 3 });
+    this.#joinAttempts++;
     output.happened({ event: "joining", vid: view.vid });
     output.send(view.primary, { type: "join", vid: view.vid, url: config.self.url }, config.viewWrite);
   }
 
-  /** The primary hands over, a backup asks to be left out, anyone else just stops. */
+  /**
+   * A primary hands over, and a backup asks to be removed. A node stops without that if it is not a member, cannot be
+   * spared, or has waited `suspectMs`.
+   */
   #tryToLeave(now: number): void {
     const { config, output, options, durability } = this.#node;
     const since = this.#stoppingSince;

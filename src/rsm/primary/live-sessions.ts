@@ -1,6 +1,7 @@
 /**
- * What the primary of an active view knows of sessions beyond the replicated state: their connection, their silence, and
- * which number was stamped last. Begun anew at every activation: every session then has a full TTL (docs/internals/replication.md).
+ * What the primary knows about sessions beyond the replicated state: their connections, when they were last heard, and
+ * their last appended request. It starts empty at each activation, so every session then has a full TTL
+ * (docs/internals/replication.md).
  * @module
  */
 import { VersionedMap } from "../../util/versioned-map.ts";
@@ -8,16 +9,16 @@ import type { Session, SessionTable } from "../state/sessions.ts";
 
 export class LiveSession {
   readonly session: Session;
-  /** The client connection it spoke on last. */
+  /** The newest client connection that has used the session. */
   client: number | undefined;
   /** The connection that was sent the outstanding notices. */
   attachedTo: number | undefined;
   heardAt: number;
-  /** The last number stamped, applied or not. */
+  /** The number of the session's last request in the log, executed or not. */
   lastAppended: number;
   /** The last number that earlier views have executed. */
   readonly inherited: number;
-  /** Its end has been lastAppended: nothing more is confirmed for it. */
+  /** The session's `end` entry has been appended, so no further keep-alive is confirmed. */
   ending = false;
   /** The seqno of its last command in this view. */
   lastCommandAt = 0;
@@ -32,37 +33,40 @@ export class LiveSession {
   }
 }
 
-/** Very many are looked at so often at most. A session may end later than it could: its client trusts it no longer for that. */
-const LOOK_EVERY_MS = 250;
+/**
+ * The shortest interval between scans that need several slices. Expiring a session late is safe, because its client
+ * stops trusting it on time.
+ */
+const MIN_SCAN_INTERVAL_MS = 250;
 
 export class LiveSessions {
-  /** So many are looked at in one go. */
+  /** The sessions that one call of `nextOverdue` visits. */
   readonly #sliceSessions: number;
-  /** By the place of the entry that opened the session: those that somebody has asked for since the activation. */
+  /** By the seqno of the `open` entry. It holds only the sessions that were used since the activation. */
   readonly #bySeqno: VersionedMap<number, LiveSession> = new VersionedMap();
   readonly #byClient: Map<number, Set<LiveSession>> = new Map();
-  /** All there are: the state's. */
+  /** Every session of the replicated state. */
   #sessions: SessionTable | undefined;
-  /** The look takes more than one go. */
+  /** The current scan has needed more than one slice. */
   #isLong = false;
   #begunAt = 0;
   /** No session can be overdue before this moment. */
   #checkAt = Number.NEGATIVE_INFINITY;
-  /** Where a look at all sessions has come to; it meets those that are opened meanwhile, too. */
-  #lookFrom: number | undefined;
-  /** Of those looked at, when the first can be overdue. */
+  /** The seqno at which the current scan continues. The scan also visits sessions that are opened meanwhile. */
+  #scanFrom: number | undefined;
+  /** The earliest expiry among the sessions that the current scan has visited. */
   #earliest = Number.POSITIVE_INFINITY;
 
   constructor(sliceSessions: number) {
     this.#sliceSessions = sliceSessions;
   }
 
-  /** The view is active: every session has a full TTL. There may be very many, so nothing is made of them yet. */
+  /** Gives every session a full TTL. There may be very many sessions, so their records are created on first use. */
   begin(sessions: SessionTable, now: number): void {
     this.#sessions = sessions;
     this.#begunAt = now;
     this.#checkAt = now;
-    this.#lookFrom = undefined;
+    this.#scanFrom = undefined;
   }
 
   get(seqno: number): LiveSession | undefined {
@@ -88,7 +92,7 @@ export class LiveSessions {
 
   heard(live: LiveSession, client: number, now: number): void {
     live.heardAt = now;
-    // The later a connection was made, the higher its number: what an older one still delivers takes nothing from a newer.
+    // Later connections have higher numbers. A late message on an older connection must not take the session back.
     if (live.client !== undefined && live.client >= client) return;
     this.#detach(live);
     live.client = client;
@@ -100,48 +104,47 @@ export class LiveSessions {
   clientGone(client: number): void {
     for (const live of this.#byClient.get(client) ?? []) {
       live.client = undefined;
-      // What is notified from now on does not reach it.
+      // Notices are lost from now on, so the next connection must be sent the outstanding ones.
       live.attachedTo = undefined;
     }
     this.#byClient.delete(client);
   }
 
-  /** Whether some session may be silent for longer than its TTL: then all are to be looked at. */
+  /** Whether a scan for expired sessions is due or in progress. */
   mayBeOverdue(now: number): boolean {
     return this.isScanning || now >= this.#checkAt;
   }
 
-  /** Not all have been looked at. */
   get isScanning(): boolean {
-    return this.#lookFrom !== undefined;
+    return this.#scanFrom !== undefined;
   }
 
   /**
-   * Looks at the next few sessions; gives the first that is silent for longer than its TTL and not ending yet. There may be
-   * very many: whoever looks goes on while `isScanning`, a few at a time.
+   * Scans the next slice of sessions, and returns the first that is past its TTL and not yet ending. The caller repeats
+   * the call while `isScanning`.
    */
   nextOverdue(now: number): LiveSession | undefined {
-    if (this.#lookFrom === undefined) {
-      this.#lookFrom = 0;
+    if (this.#scanFrom === undefined) {
+      this.#scanFrom = 0;
       this.#isLong = false;
       this.#earliest = Number.POSITIVE_INFINITY;
     }
-    let looks = 0;
-    for (const session of this.#sessions?.from(this.#lookFrom) ?? []) {
-      this.#lookFrom = session.opened.seqno + 1;
+    let visited = 0;
+    for (const session of this.#sessions?.from(this.#scanFrom) ?? []) {
+      this.#scanFrom = session.opened.seqno + 1;
       const live = this.#bySeqno.get(session.opened.seqno);
       if (live?.ending !== true) {
         const due = (live?.heardAt ?? this.#begunAt) + session.ttlMs;
         if (due < now) return live ?? this.add(session, this.#begunAt);
         this.#earliest = Math.min(this.#earliest, due);
       }
-      if (++looks < this.#sliceSessions) continue;
+      if (++visited < this.#sliceSessions) continue;
       this.#isLong = true;
       return undefined;
     }
-    this.#lookFrom = undefined;
-    // Where many fall silent each at its own moment, each would be a look at all.
-    this.#checkAt = this.#isLong ? Math.max(this.#earliest, now + LOOK_EVERY_MS) : this.#earliest;
+    this.#scanFrom = undefined;
+    // Without a minimum interval, sessions that expire at different times would each cause a full scan.
+    this.#checkAt = this.#isLong ? Math.max(this.#earliest, now + MIN_SCAN_INTERVAL_MS) : this.#earliest;
     return undefined;
   }
 

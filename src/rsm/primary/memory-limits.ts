@@ -33,7 +33,7 @@ export class MemoryLimits {
   readonly #pending: Growth = { commands: 0, bytes: 0 };
   /** The memory that the input of each of them takes, in the order of the log. */
   readonly #inputs: Queue<number> = new Queue();
-  /** Earlier commands were appended in another view. */
+  /** The first command that this view appended. `#inputs` does not cover earlier ones. */
   #firstSeqno: number | undefined;
   #expectedReplyBytes = 0;
 

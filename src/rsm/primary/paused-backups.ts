@@ -18,14 +18,14 @@ const MIN_SAMPLES = 16;
 /** Heartbeats queue behind entries, and small entries say nothing about bandwidth. Assume a slow link of 1 MB/s. */
 const BYTES_PER_MS = 1000;
 
-/** A tick that comes this share of the shortest limit after the last one means that the primary itself was held up. */
+/** A gap between ticks above this share of the shortest limit means that the primary itself was paused. */
 const LATE_TICK = 1 / 3;
 
 export class PausedBackups {
   readonly #node: Dependencies;
   readonly #view: View;
   readonly #progress: ReadonlyMap<NodeId, Progress>;
-  /** The last tick at which a backup's silence could not be held against it. */
+  /** The last tick at which a backup's silence had another explanation. Only later silence counts. */
   readonly #excusedAt: Map<NodeId, number> = new Map();
   /** The shortest limit. It spans two heartbeats, so that a running backup has had one to answer. */
   readonly #floorMs: number;
@@ -57,7 +57,7 @@ export class PausedBackups {
       const slowestMs = Math.max(pace.slowestMs, snapshots.longestPauseMs.copy);
       const limitMs = Math.max(this.#floorMs, PACE_FACTOR * slowestMs + backup.inFlight.bytes / BYTES_PER_MS);
       if (silentMs < limitMs || limitMs >= options.suspectMs) continue;
-      // If it returns, it gets more time: a backup that often pauses this long must not be removed each time.
+      // Recording the pause raises the limit, so that a backup that often pauses this long is not removed each time.
       pace.record(silentMs, now);
       output.path("pausedBackupSuspected");
       config.suspicions.markUnfit(peer.id, "idle", `silent for ${Math.floor(silentMs)} ms while writes wait for it`);

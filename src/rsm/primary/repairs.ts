@@ -27,7 +27,9 @@ export class Repairs {
     this.#view = view;
   }
 
-  /** The followers and the repairs together. It is asked after every step, and there is rarely a repair. */
+  /**
+   * The followers' progress plus that of the repairs. This runs after every step, so the usual case allocates nothing.
+   */
   withTransfers(followers: Iterable<Progress>): Iterable<Progress> {
     if (this.#byId.size === 0) return followers;
     return [...followers, ...[...this.#byId.values()].map(({ progress }) => progress)];

@@ -1,6 +1,6 @@
 /**
- * The primary's side of a state transfer: a snapshot goes to a learner in chunks, a few on their way at a time, so that
- * it never delays a heartbeat.
+ * The primary's side of a snapshot transfer. Only a few chunks are in flight at a time, so that they never delay a
+ * heartbeat.
  * @module
  */
 import { MAX_CHUNK_BYTES } from "../../protocol/machine.ts";
@@ -11,10 +11,10 @@ import type { Progress } from "./progress.ts";
 
 type Dependencies = Uses<"snapshots">;
 
-/** Chunks on their way to one learner. */
-const WINDOW = 8;
+/** The chunks in flight to one learner. */
+const WINDOW_CHUNKS = 8;
 
-/** Offers the newest snapshot. A member offered one finds that it has lost data. */
+/** Offers the newest snapshot. A member never needs one, so the offer shows a member that it has lost data. */
 export function startTransfer(node: Dependencies, view: View, progress: Progress, now: number): void {
   const { snapshots, output, config } = node;
   const snapshot = snapshots.newest;
@@ -27,8 +27,9 @@ export function startTransfer(node: Dependencies, view: View, progress: Progress
 }
 
 /**
- * The learner has part of a snapshot: from an earlier connection it goes on there if that is still the newest. Over the same
- * connection the learner itself asks again for what is lost: what is just slow must not be sent twice.
+ * The learner reports part of a snapshot. If that is still the newest, a transfer from an earlier connection resumes.
+ * On the same connection nothing is sent again, because the chunks may only be slow, and the learner asks again for
+ * lost ones.
  */
 export function resumeTransfer(
   node: Dependencies,
@@ -38,7 +39,8 @@ export function resumeTransfer(
   now: number,
 ): void {
   const snapshot = node.snapshots.newest;
-  // One that has all of it, and is not done, was told of more chunks by whoever has cut the same state otherwise.
+  // A learner that has this many chunks and still waits got its chunk count from a node that split the state
+  // differently.
   if (snapshot === undefined || !sameViewstamp(snapshot.at, position.at) || position.next >= snapshot.chunks) {
     startTransfer(node, view, progress, now);
     return;
@@ -50,7 +52,7 @@ export function resumeTransfer(
   }
   node.output.path("transferResumed");
   begin(progress, position.at, position.next, now);
-  // It has time for the next chunk, too, however long it was away.
+  // Restart the stall timer, however long the learner was away.
   progress.advancedAt = now;
   request(node, progress);
 }
@@ -71,7 +73,7 @@ export function continueTransfer(
     begin(progress, want.at, want.next, now);
   } else {
     const moved = want.next > transfer.wanted;
-    // Asked for the same chunk again after a while: what was sent is lost.
+    // A repeated request for the same chunk after `suspectMs` means that the chunks in flight were lost.
     const isLost = !moved && now - transfer.progressAt >= node.options.suspectMs;
     transfer.wanted = want.next;
     transfer.requested = isLost ? want.next : Math.max(transfer.requested, want.next);
@@ -86,11 +88,12 @@ export function continueTransfer(
 
 function begin(progress: Progress, at: Viewstamp, next: number, now: number): void {
   const { transfer: before } = progress;
-  const knows = before !== undefined && sameViewstamp(before.at, at) && before.furthest >= next;
-  const { furthest, counted } = knows ? before : { furthest: next, counted: next };
+  const isKnown = before !== undefined && sameViewstamp(before.at, at) && before.furthest >= next;
+  const { furthest, counted } = isKnown ? before : { furthest: next, counted: next };
   progress.beginTransfer({ at, requested: next, wanted: next, progressAt: now, furthest, counted });
-  if (knows) return;
-  // What an earlier view of the same primary has sent counts too: each change of the view would else begin it anew.
+  if (isKnown) return;
+  // Chunks that were sent in an earlier view count too. Otherwise each view change would shrink the log retained for
+  // the learner.
   progress.loadedBytes = next * MAX_CHUNK_BYTES;
   progress.advancedAt = now;
 }
@@ -98,7 +101,7 @@ function begin(progress: Progress, at: Viewstamp, next: number, now: number): vo
 function request({ snapshots, output }: Dependencies, { transfer, peer }: Progress): void {
   const snapshot = snapshots.newest;
   if (transfer === undefined || snapshot === undefined) return;
-  const end = Math.min(transfer.wanted + WINDOW, snapshot.chunks);
+  const end = Math.min(transfer.wanted + WINDOW_CHUNKS, snapshot.chunks);
   for (; transfer.requested < end; transfer.requested++) {
     output.push({ type: "readChunk", to: peer.id, at: transfer.at, index: transfer.requested });
   }

@@ -1,7 +1,7 @@
 /**
- * Reads and keep-alives wait here until a majority of the acceptors has confirmed, in a round started since they came,
- * that no later view was active (docs/internals/reads.md). All that wait at a moment share one round. A read then waits until all
- * is executed that was committed at that moment.
+ * Makes reads and keep-alives linearizable (docs/internals/reads.md). They wait until a majority of the acceptors
+ * confirms that no later view can be active, in a round that began after they arrived. All waiting messages share one
+ * round. A read then waits until the entries that were committed at its confirmation are executed.
  * @module
  */
 import type { Confirmed as ConfirmedMessage } from "../../protocol/messages.ts";
@@ -20,13 +20,13 @@ import type { Subscriber } from "./subscriptions.ts";
 
 type Dependencies = Uses<"log" | "state">;
 
-/** What waits; the round does not care what for. */
+/** A client message that waits for a confirmation round. */
 export type Waiting =
   | ({ readonly kind: "query"; readonly isDeferred?: true; readonly subscriber?: Subscriber } & PendingQuery)
   | { readonly kind: "copy"; readonly client: number; readonly xid: number }
   | { readonly kind: "keepAlive"; readonly client: number; readonly xid: number; readonly seqno: number };
 
-/** What is answered from the state. */
+/** A waiting message that is answered from the state. */
 export type Read = Exclude<Waiting, { kind: "keepAlive" }>;
 
 export type KeptAlive = Extract<Waiting, { kind: "keepAlive" }>;
@@ -39,7 +39,7 @@ interface Round {
   sentAt: number;
 }
 
-/** Confirmed reads that are answered once the state is that of `through`. */
+/** Confirmed reads that are answered once the log is executed through `through`. */
 interface Confirmed {
   readonly through: number;
   readonly reads: readonly Read[];
@@ -67,12 +67,14 @@ export class Confirmation {
     this.#queue.push(waiting);
   }
 
-  /** Whether a round is due. */
   get awaitsRound(): boolean {
     return this.#round === undefined && this.#queue.length > 0;
   }
 
-  /** At the end of a turn: starts a round if one is due; gives the keep-alives confirmed at once (a cluster of one). */
+  /**
+   * Starts a round if one is due. Returns the keep-alives that are confirmed at once, which happens in a cluster of
+   * one.
+   */
   startRound(now: number): readonly KeptAlive[] {
     if (!this.awaitsRound) return [];
     this.#rounds++;
@@ -82,7 +84,7 @@ export class Confirmation {
     return this.#countSelf(this.#round);
   }
 
-  /** Gives the keep-alives that are confirmed by this. */
+  /** Returns the keep-alives that this answer confirms. */
   onConfirmed(from: Identity, message: ConfirmedMessage): readonly KeptAlive[] {
     const round = this.#round;
     if (!includesIdentity(this.#view.acceptors, from)) return [];
@@ -123,7 +125,7 @@ export class Confirmation {
     this.#released(this.#ready.remove(client));
   }
 
-  /** Sends a round again to those that have not answered; gives what has waited too long. */
+  /** Repeats the round to acceptors that have not answered. Returns the messages whose round has timed out. */
   tick(now: number): readonly Waiting[] {
     const round = this.#round;
     if (round === undefined) return [];
@@ -139,7 +141,7 @@ export class Confirmation {
     return [];
   }
 
-  /** The view or its primary's right to answer has ended: gives everything that waits. */
+  /** The primary has stopped serving. Removes and returns every waiting message. */
   cancel(): readonly Waiting[] {
     const confirmed = this.#confirmed.flatMap(({ reads }) => reads);
     const all = [...this.#ready.clear(), ...confirmed, ...(this.#round?.waiting ?? []), ...this.#queue];
@@ -162,7 +164,9 @@ export class Confirmation {
     }
   }
 
-  /** The primary is an acceptor too, and is asked the same. */
+  /**
+   * Counts the primary's own confirmation, under the same condition as any acceptor's: it has accepted no later view.
+   */
   #countSelf(round: Round): readonly KeptAlive[] {
     const { config } = this.#node;
     if (config.acceptor.accepted !== undefined) {
@@ -174,7 +178,7 @@ export class Confirmation {
     return this.#answerable(round.waiting);
   }
 
-  /** A keep-alive asks nothing of the state; whoever reads must see everything that was committed when it was confirmed. */
+  /** Keep-alives can be answered at once. Reads must first see every entry that is committed now. */
   #answerable(waiting: readonly Waiting[]): readonly KeptAlive[] {
     const { state, log } = this.#node;
     const reads = waiting.filter((one) => one.kind !== "keepAlive");

@@ -1,5 +1,5 @@
 /**
- * What linearizable and local reads share: the bound on those that wait, and sending the answer.
+ * Code that linearizable and local reads share: the bound on waiting reads, and sending an answer.
  * @module
  */
 import type { ReadScope } from "../../protocol/access.ts";

@@ -1,6 +1,7 @@
 /**
- * Decides which subscribed queries must run again (docs/internals/subscriptions.md). A query whose names have changed runs
- * at once. A query that only may have changed runs in a pass, and passes are spaced by what they cost.
+ * Decides which subscribed queries must run again (docs/internals/subscriptions.md). A query whose names have changed
+ * runs at once. Queries that only may have changed run together in a pass, and the pause between passes grows with
+ * their cost.
  * @module
  */
 import type { NamePattern } from "../../protocol/access.ts";
@@ -14,7 +15,9 @@ export const TIME_STEP_MS = 250;
 const PAUSE_MS_PER_RUN = 0.2;
 const PAUSE_MS_PER_BYTE = 1 / 4096;
 const MAX_PAUSE_MS = 1000;
-/** Unused time counts for this long, so that a few queries are not delayed by a burst of writes. */
+/**
+ * Idle time of up to this long is credited against the pause, so that a burst of writes does not delay a few queries.
+ */
 const CREDIT_MS = 20;
 
 export interface Tracked {

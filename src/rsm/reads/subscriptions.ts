@@ -1,7 +1,7 @@
 /**
- * Subscriptions: queries that the primary holds back until their result differs from the one that the client has
- * (docs/internals/subscriptions.md). Each is answered once and the client asks again when it is ready, so nothing queues
- * up behind a slow reader. Nothing is written to the log.
+ * Subscriptions are queries that the primary holds back until their result differs from the one that the client has
+ * (docs/internals/subscriptions.md). Each is answered once, and the client subscribes again when it is ready, so
+ * nothing queues up behind a slow reader. Nothing is written to the log.
  * @module
  */
 import type { NamePattern, ReadScope } from "../../protocol/access.ts";
@@ -16,16 +16,24 @@ import { Staleness, TIME_STEP_MS, type Tracked } from "./staleness.ts";
 
 type Dependencies = Uses<"state">;
 
-/** A result is kept this long for subscribers that ask again or arrive later, within this many bytes in all. */
+/**
+ * A result is cached this long for subscribers that arrive later. All cached results together stay within
+ * `MAX_RECENT_BYTES`.
+ */
 const RECENT_MS = 1000;
 const MAX_RECENT_BYTES = 8 * 1024 * 1024;
 /** An estimate of the memory of a group, apart from its query and result. */
 const GROUP_BYTES = 1024;
 
-/** A running subscription leaves the table with each result. This reserve keeps new ones from taking its place meanwhile. */
+/**
+ * A subscription leaves the table with each result and then returns. Only returning ones may exceed the limit by this
+ * factor, so that new ones cannot displace them.
+ */
 const RESERVE = 1.25;
 
-/** Heartbeats are what idle subscribers cost. With many connections they are spaced to about 400 a second in all. */
+/**
+ * Pings are the only cost of idle subscribers. With many connections they are spaced to about 400 a second in total.
+ */
 const PING_INTERVAL_MS_PER_CLIENT = 2.5;
 const MAX_PING_INTERVAL_MS = 2500;
 
@@ -35,7 +43,7 @@ export interface Subscriber {
   readonly known: string;
   readonly body: Uint8Array;
   readonly scope: ReadScope | undefined;
-  /** Set while it is in the group's `unchecked` or `held`. */
+  /** Set while the subscriber is in this group's `unchecked` or `held`. */
   group: Group | undefined;
 }
 

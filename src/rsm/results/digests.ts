@@ -11,7 +11,7 @@ import { StateDigest } from "../state/state-chunks.ts";
 
 type Dependencies = Uses<"state" | "results" | "resultExchange">;
 
-/** Each one in progress keeps the old values of whatever changes meanwhile. */
+/** Bounded, because each digest in progress retains the old values of whatever changes meanwhile. */
 const MAX_DIGESTS = 2;
 
 interface Job {
@@ -49,7 +49,7 @@ export class Digests {
     try {
       job?.running?.chunks.return?.();
     } catch {
-      // The machine's runner has reported it.
+      // The machine's runner has already reported the error.
     }
   }
 

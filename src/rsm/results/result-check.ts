@@ -21,7 +21,7 @@ export interface ResultCheckSetup {
 
 interface Expected {
   readonly result: ServedResult;
-  /** It came from the active primary itself, so `acceptResultsThrough` does not apply. */
+  /** The result came from the active primary's heartbeat, so `acceptResultsThrough` does not apply. */
   readonly isLive: boolean;
 }
 
@@ -37,7 +37,10 @@ export class ResultCheck {
   #ahead: readonly Expected[] = [];
   /** The index of this node's own record. The replay is unchecked before it. */
   readonly #replayThrough: number;
-  /** The last runtime that a served result named. A heartbeat names none before its primary has sent `results`. */
+  /**
+   * The runtime of the last served result that named one. A heartbeat's result names none until its primary has sent
+   * `results`.
+   */
   #servedOn = "";
   #divergence: Divergence | undefined;
   #hasAccepted = false;
@@ -67,8 +70,8 @@ export class ResultCheck {
   }
 
   /**
-   * Whether the state may be saved. A snapshot replaces what the right program needs for its replay, so it also waits for
-   * the results that other nodes have recorded.
+   * Whether a snapshot may be saved. A snapshot discards entries that a correct build would need to replay, so it also
+   * waits until the results that other nodes have recorded are checked.
    */
   get maySave(): boolean {
     return this.isTrusted && this.#ahead.every(({ isLive }) => isLive);

@@ -7,8 +7,8 @@ import type { Uses } from "../components.ts";
 
 type Dependencies = Uses<"log" | "durability" | "results">;
 
-/** In `heartbeatMs`: the least time between two syncs. An unsynced record already survives a killed process. */
-const SYNC_EVERY = 10;
+/** Sync at most once in this many times `heartbeatMs`. An unsynced record already survives a killed process. */
+const SYNC_HEARTBEAT_PERIODS = 10;
 
 export class ResultRecord {
   readonly #node: Dependencies;
@@ -23,12 +23,12 @@ export class ResultRecord {
     this.#synced = this.#written;
   }
 
-  /** `isStopping`: this may be the last chance, so nothing is put off. */
+  /** With `isStopping`, the result is written and synced at once, because there may be no later chance. */
   tick(now: number, isStopping: boolean): void {
     const { results, options, log, durability, config, output } = this.#node;
     const served = results.newest;
     if (served === undefined || served === this.#synced || served.seqno === 0) return;
-    const sync = isStopping || now - this.#syncedAt >= SYNC_EVERY * options.heartbeatMs;
+    const sync = isStopping || now - this.#syncedAt >= SYNC_HEARTBEAT_PERIODS * options.heartbeatMs;
     if (!sync && (served === this.#written || now - this.#writtenAt < options.heartbeatMs)) return;
     // The next start takes the log as committed through this entry, so the entry and the view must be on disk.
     if (served.seqno > Math.min(log.commit, durability.seqno) || durability.write < config.viewWrite) return;

@@ -1,5 +1,5 @@
 /**
- * What operators are told about a replica that computes other results.
+ * The messages for operators about a diverged replica.
  * @module
  */
 import type { Divergence } from "../../protocol/results.ts";

@@ -1,6 +1,6 @@
 /**
- * Copies of the whole state for operators. One is begun where a linearizable query would be answered, and stays as the
- * state was then; its chunks are made as the client asks for them, one in a frame.
+ * Exports the whole state for `viewstamp backup`. An export is linearizable, and shows the state as of its start. Each
+ * chunk is produced when the client asks for it.
  * @module
  */
 import type { ClientMessage } from "../../protocol/client-messages.ts";
@@ -9,47 +9,47 @@ import type { Uses } from "../components.ts";
 
 type Dependencies = Uses<"state">;
 
-/** Each keeps what changes since it was begun in memory twice. */
-const MOST_COPIES = 4;
+/** Bounded, because each export retains the old values of whatever changes meanwhile. */
+const MAX_EXPORTS = 4;
 
-interface Begun {
+interface Export {
   readonly at: Viewstamp;
   readonly chunks: Iterator<Uint8Array>;
-  /** The chunk to be given next. */
+  /** The index of the next chunk to send. */
   next: number;
 }
 
 export class StateExports {
   readonly #node: Dependencies;
-  readonly #byClient: Map<number, Begun> = new Map();
-  /** Clients that are still there since they asked for one. */
-  readonly #askers: Set<number> = new Set();
+  readonly #byClient: Map<number, Export> = new Map();
+  /** The connected clients that have asked for an export. */
+  readonly #requesters: Set<number> = new Set();
 
   constructor(node: Dependencies) {
     this.#node = node;
   }
 
-  /** It will be begun when a read would be answered. */
+  /** The export begins after the next confirmation round. */
   asked(client: number): void {
-    this.#askers.add(client);
+    this.#requesters.add(client);
   }
 
-  /** Nobody would ever ask for the rest of a copy that is begun after this. */
+  /** Also prevents a pending export from beginning, because no client would ever finish it. */
   clientGone(client: number): void {
-    this.#askers.delete(client);
+    this.#requesters.delete(client);
     this.#forget(client);
   }
 
-  /** A client has one at a time: a new one replaces it. */
+  /** A client has one export at a time. A new one replaces the old. */
   begin(client: number, xid: number): void {
-    if (!this.#askers.has(client)) return;
+    if (!this.#requesters.has(client)) return;
     this.#forget(client);
-    if (this.#byClient.size >= MOST_COPIES) {
+    if (this.#byClient.size >= MAX_EXPORTS) {
       return this.#node.output.decline(
         client,
         xid,
         "OVERLOADED",
-        `${MOST_COPIES} backups are already in progress; try again later`,
+        `${MAX_EXPORTS} backups are already in progress; try again later`,
       );
     }
     const { state } = this.#node;
@@ -58,12 +58,12 @@ export class StateExports {
     const begun = { at: state.applied, chunks, next: 0 };
     this.#byClient.set(client, begun);
     this.#node.output.path("copyBegun");
-    return this.#give(client, xid, begun);
+    return this.#sendChunk(client, xid, begun);
   }
 
   next(client: number, { xid, next }: Extract<ClientMessage, { type: "copy" }>): void {
     const begun = this.#byClient.get(client);
-    if (begun?.next === next) return this.#give(client, xid, begun);
+    if (begun?.next === next) return this.#sendChunk(client, xid, begun);
     return this.#node.output.decline(
       client,
       xid,
@@ -78,7 +78,7 @@ export class StateExports {
     attempt(() => begun?.chunks.return?.());
   }
 
-  #give(client: number, xid: number, begun: Begun): void {
+  #sendChunk(client: number, xid: number, begun: Export): void {
     const chunk = attempt(() => begun.chunks.next());
     this.#node.output.push({ type: "measure", work: "copy" });
     if (chunk === undefined) return this.#failed(client, xid);
@@ -101,7 +101,9 @@ export class StateExports {
   }
 }
 
-/** A machine that cannot make its snapshot is no reason to stop the replica; its runner has told of it. */
+/**
+ * A machine that fails to produce its snapshot must not halt the replica. Its runner has already reported the error.
+ */
 function attempt<Result>(part: () => Result): Result | undefined {
   try {
     return part();

@@ -9,8 +9,8 @@ import type { Output } from "../output.ts";
 /** The approximate size on disk of a record that is not an entry, such as a view with three members. */
 const OTHER_RECORD_BYTES = 256;
 
-/** In `suspectMs`: the wait between attempts at a failed snapshot that a learner needs. */
-const RETRY_AFTER = 10;
+/** While a learner needs a snapshot that failed, try again after this many times `suspectMs`. */
+const RETRY_SUSPECT_PERIODS = 10;
 
 export class SnapshotPolicy {
   readonly #options: CoreOptions;
@@ -20,7 +20,7 @@ export class SnapshotPolicy {
   /** `#sinceSnapshot` when the snapshot in progress began. */
   #beforeSaving = 0;
   #grownWhileSaved = 0;
-  /** `output.besides` when the last snapshot or compaction began. */
+  /** `output.otherRecords` when the last snapshot or compaction began. */
   #otherRecordsBefore = 0;
   #isSaving = false;
   #failure = "";
@@ -37,7 +37,7 @@ export class SnapshotPolicy {
 
   /** How many bytes the log has grown since the newest snapshot or the last compaction. */
   get grown(): number {
-    return Math.max(this.#sinceSnapshot, (this.#output.besides - this.#otherRecordsBefore) * OTHER_RECORD_BYTES);
+    return Math.max(this.#sinceSnapshot, (this.#output.otherRecords - this.#otherRecordsBefore) * OTHER_RECORD_BYTES);
   }
 
   /** The part of `grown` that was written before the newest snapshot could first be sent. */
@@ -58,10 +58,13 @@ export class SnapshotPolicy {
     if (entry.kind === "upgrade") this.#dueThrough = entry.seqno;
   }
 
-  /** A learner cannot use the newest snapshot, and without that learner the log may never grow. */
+  /**
+   * A learner needs a newer snapshot. A failed one is retried by time, because the log may never grow without that
+   * learner.
+   */
   needsNewer(applied: number, now: number): void {
     if (this.#failure === "" || now < this.#nextRetryAt) return;
-    this.#nextRetryAt = now + RETRY_AFTER * this.#options.suspectMs;
+    this.#nextRetryAt = now + RETRY_SUSPECT_PERIODS * this.#options.suspectMs;
     this.#dueThrough = applied;
   }
 
@@ -78,7 +81,7 @@ export class SnapshotPolicy {
 
   /** The log is being compacted, with or without a new snapshot. */
   compacting(): void {
-    this.#otherRecordsBefore = this.#output.besides;
+    this.#otherRecordsBefore = this.#output.otherRecords;
   }
 
   saving(): void {

@@ -7,7 +7,9 @@ import type { Viewstamp } from "../../protocol/view.ts";
 const PRIME = 0x01000193;
 const MIX = 0x9e3779b1;
 
-/** FNV-1a in two lanes with different mixing, as one safe integer: an alarm, not a signature. */
+/**
+ * Two differently mixed lanes of FNV-1a, combined into one safe integer. It detects accidents and is not cryptographic.
+ */
 export function extendHash(hash: number, at: Viewstamp, reply: Uint8Array): number {
   let low = (hash >>> 0) ^ 0x811c9dc5;
   let high = Math.floor(hash / 4294967296) ^ 0x1b873593;

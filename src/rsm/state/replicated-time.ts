@@ -1,50 +1,50 @@
 /**
- * Replicated time: never a wall clock. It goes on with the monotonic clock of each primary, from the latest that is known of the
- * one before, by its entries or its heartbeats: so it counts when nothing is asked, too. Between two entries it is never more than
- * what has truly passed.
+ * Replicated time, which is not a wall clock. Each primary advances it with its monotonic clock, starting from the
+ * latest time that it knows from its predecessor's entries or heartbeats. So it advances in an idle cluster too, and
+ * never runs faster than real time.
  * @module
  */
 import type { AwakeClock } from "../awake-clock.ts";
 
 export class ReplicatedTime {
   readonly #clock: AwakeClock;
-  /** The latest that was told in a view, by its primary after it had become active; only that of the newest such view. */
-  #told = { vid: 0, time: 0 };
-  /** When this primary's view became active, by the monotonic clock, and what time it was. */
+  /** The latest time that an active primary has announced, in the newest view that has announced one. */
+  #announced = { vid: 0, time: 0 };
+  /** The monotonic time (`at`) and the replicated time at which this primary's view became active. */
   #activation: { readonly vid: number; readonly at: number; readonly time: number } | undefined;
 
   constructor(clock: AwakeClock) {
     this.#clock = clock;
   }
 
-  /** The primary of an active view has said what time it is. A later one may have gone on from less. */
+  /** Records the time that the primary of view `vid` announced. A later view overrides it, even with a lower time. */
   heard(vid: number, time: number): void {
-    if (vid < this.#told.vid) return;
-    this.#told = { vid, time: vid === this.#told.vid ? Math.max(this.#told.time, time) : time };
+    if (vid < this.#announced.vid) return;
+    this.#announced = { vid, time: vid === this.#announced.vid ? Math.max(this.#announced.time, time) : time };
   }
 
   /**
-   * This primary's view has just become active; its last entry was stamped in view `lastVid`, at `lastTime`. What was told in an
-   * earlier view than that does not count: the entries of that view may have gone on from less.
+   * This primary's view has become active. Its last entry is of view `lastVid` and has the time `lastTime`.
+   * Announcements from before `lastVid` are ignored, because that view may have continued from a lower time.
    */
   begin(vid: number, now: number, lastVid: number, lastTime: number): void {
-    const told = this.#told.vid >= lastVid ? this.#told.time : 0;
-    this.#activation = { vid, at: this.#clock.monotonic(now), time: Math.max(told, lastTime) };
+    const announced = this.#announced.vid >= lastVid ? this.#announced.time : 0;
+    this.#activation = { vid, at: this.#clock.monotonic(now), time: Math.max(announced, lastTime) };
   }
 
-  /** It is over. */
+  /** This primary's view has ended. */
   end(): void {
     this.#activation = undefined;
   }
 
   /**
-   * What it is now, at the primary of an active view. This process's pauses count: under load there may be many, and what should
-   * last for a second would last for several.
+   * The present time on an active primary, and otherwise the last announced time. This process's pauses count, or TTLs
+   * would stretch under load.
    */
   at(now: number): number {
-    if (this.#activation === undefined) return this.#told.time;
+    if (this.#activation === undefined) return this.#announced.time;
     const { vid, at, time } = this.#activation;
     this.heard(vid, Math.floor(time + (this.#clock.monotonic(now) - at)));
-    return this.#told.time;
+    return this.#announced.time;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The table of sessions in the replicated state: what makes a retried request run once.
+ * The session table in the replicated state. It retains replies, so that a retried request runs only once.
  * @module
  */
 import { type SessionId, sessionIdOf } from "../../protocol/session.ts";
@@ -16,11 +16,14 @@ export function retainedBytes(replies: readonly Uint8Array[]): number {
   return replies.reduce((sum, reply) => sum + reply.length + REPLY_OVERHEAD_BYTES, 0);
 }
 
-/** Made of few objects: there may be hundreds of thousands, and for each that is new a garbage collector stops the process. */
+/**
+ * Uses few objects, because there may be hundreds of thousands of sessions, and each new object lengthens garbage
+ * collection.
+ */
 export class Session {
   readonly opened: Viewstamp;
   readonly ttlMs: number;
-  /** The last number executed; all before it were too. */
+  /** The number of the last executed request. All earlier ones were executed too. */
   lastNumber = 0;
   /** The client has the replies through this number. */
   #acknowledgedThrough = 0;
@@ -42,7 +45,7 @@ export class Session {
     return this.#acknowledgedThrough;
   }
 
-  /** Those that are not acknowledged, one for each number in their order. */
+  /** The unacknowledged replies, in the order of their request numbers. */
   get replies(): readonly Uint8Array[] {
     return this.#replies;
   }
@@ -56,14 +59,17 @@ export class Session {
     return this.#replies[number - this.#acknowledgedThrough - 1];
   }
 
-  /** The reply of the next number. */
+  /** Retains the reply to the next request. */
   keep(reply: Uint8Array): void {
     this.#replyBytes += reply.length + REPLY_OVERHEAD_BYTES;
     if (this.#replies.length === 0) this.#replies = [reply];
     else this.#replies.push(reply);
   }
 
-  /** Forgets replies the client has. A client can't have a reply of a number not executed. */
+  /**
+   * Drops the replies that the client has received. `through` is capped, because a request that has not run has no
+   * reply.
+   */
   acknowledge(through: number): void {
     const bound = Math.min(through, this.lastNumber);
     const count = bound - this.#acknowledgedThrough;
@@ -76,8 +82,8 @@ export class Session {
   }
 }
 
-/** What a session was at a moment; replies are never changed once made. */
-export interface NotedSession {
+/** A session at one moment. It can share the reply arrays, because they never change. */
+export interface FrozenSession {
   readonly opened: Viewstamp;
   readonly ttlMs: number;
   readonly lastNumber: number;
@@ -85,53 +91,53 @@ export interface NotedSession {
   readonly replies: readonly Uint8Array[];
 }
 
-function noteOf({ opened, ttlMs, lastNumber, acknowledgedThrough, replies }: Session): NotedSession {
+function copyOf({ opened, ttlMs, lastNumber, acknowledgedThrough, replies }: Session): FrozenSession {
   return { opened, ttlMs, lastNumber, acknowledgedThrough, replies: replies.slice() };
 }
 
 /**
- * All sessions as they were when it was made, given one by one. To note them all at once would take long, so only one that
- * is about to change before its turn is noted at once.
+ * Iterates onDone the sessions as they were at its creation. Copying them all at once would block, so a session is copied
+ * early only if it is about to change.
  */
-export class SessionMoment implements Iterator<NotedSession, undefined> {
+export class SessionsSnapshot implements Iterator<FrozenSession, undefined> {
   readonly size: number;
-  /** In the order of the places that opened them. */
+  /** Ordered by the seqno of their `open` entries. */
   readonly #sessions: Iterator<[number, Session]>;
-  /** Of the session that was opened last by then. */
+  /** The seqno of the newest session that this snapshot includes. */
   readonly #last: number;
-  readonly #noted: Map<Session, NotedSession> = new Map();
-  readonly #over: () => void;
+  readonly #copied: Map<Session, FrozenSession> = new Map();
+  readonly #onDone: () => void;
   #next: Session | undefined;
 
-  constructor(sessions: Iterator<[number, Session]>, size: number, last: number, over: () => void) {
+  constructor(sessions: Iterator<[number, Session]>, size: number, last: number, onDone: () => void) {
     this.#sessions = sessions;
     this.size = size;
     this.#last = last;
-    this.#over = over;
+    this.#onDone = onDone;
     this.#advance();
   }
 
-  next(): IteratorResult<NotedSession, undefined> {
+  next(): IteratorResult<FrozenSession, undefined> {
     const session = this.#next;
     if (session === undefined) return this.return();
     this.#advance();
-    const value = this.#noted.get(session) ?? noteOf(session);
-    this.#noted.delete(session);
+    const value = this.#copied.get(session) ?? copyOf(session);
+    this.#copied.delete(session);
     return { done: false, value };
   }
 
-  return(): IteratorResult<NotedSession, undefined> {
+  return(): IteratorResult<FrozenSession, undefined> {
     this.#next = undefined;
-    this.#noted.clear();
-    this.#over();
+    this.#copied.clear();
+    this.#onDone();
     return { done: true, value: undefined };
   }
 
-  /** The session will not be what it is any longer. */
+  /** Copies a session that is about to change, if the iteration has yet to reach it. */
   before(session: Session): void {
     const { seqno } = session.opened;
     if (this.#next === undefined || seqno < this.#next.opened.seqno || seqno > this.#last) return;
-    if (!this.#noted.has(session)) this.#noted.set(session, noteOf(session));
+    if (!this.#copied.has(session)) this.#copied.set(session, copyOf(session));
   }
 
   #advance(): void {
@@ -141,12 +147,12 @@ export class SessionMoment implements Iterator<NotedSession, undefined> {
 }
 
 export class SessionTable {
-  /** By the place of the entry that opened it. A `Map` of so many stops the process when it grows. */
+  /** By the seqno of the `open` entry. A plain `Map` of this size would block the event loop whenever it grows. */
   readonly #bySeqno: VersionedMap<number, Session> = new VersionedMap();
-  /** Looked at now. */
-  readonly #moments: Set<SessionMoment> = new Set();
+  /** The snapshots in progress. */
+  readonly #snapshots: Set<SessionsSnapshot> = new Set();
   #last = 0;
-  /** The sum of `replyBytes` over all sessions. Code that changes a session's replies updates it. */
+  /** The sum of `replyBytes` onDone all sessions. Code that changes a session's replies updates it. */
   replyBytes = 0;
 
   get size(): number {
@@ -164,7 +170,7 @@ export class SessionTable {
     return session?.opened.vid === opened.vid ? session : undefined;
   }
 
-  /** The session that was opened at this place, in whatever view. */
+  /** The session that was opened at this seqno, in any view. */
   at(seqno: number): Session | undefined {
     return this.#bySeqno.get(seqno);
   }
@@ -178,17 +184,19 @@ export class SessionTable {
     return session;
   }
 
-  /** To be called before a session is changed. */
+  /** Must be called before a session changes, so that the snapshots in progress can copy it. */
   changes(session: Session): void {
-    if (this.#moments.size > 0) for (const moment of this.#moments) moment.before(session);
+    if (this.#snapshots.size > 0) for (const snapshot of this.#snapshots) snapshot.before(session);
   }
 
-  /** The sessions as they are now, whatever happens to them; drained or returned, it costs nothing more. */
-  moment(): SessionMoment {
-    const over = (): unknown => this.#moments.delete(moment);
-    const moment: SessionMoment = new SessionMoment(this.#bySeqno.snapshot(), this.size, this.#last, over);
-    this.#moments.add(moment);
-    return moment;
+  /**
+   * The sessions as they are now, unaffected by later changes. The caller must exhaust the iterator or call `return`.
+   */
+  snapshot(): SessionsSnapshot {
+    const onDone = (): unknown => this.#snapshots.delete(snapshot);
+    const snapshot: SessionsSnapshot = new SessionsSnapshot(this.#bySeqno.snapshot(), this.size, this.#last, onDone);
+    this.#snapshots.add(snapshot);
+    return snapshot;
   }
 
   restore(session: Session): void {
@@ -197,12 +205,11 @@ export class SessionTable {
     this.#last = Math.max(this.#last, seqno);
   }
 
-  /** Those that were opened at this place and after it; none may be opened or ended meanwhile. */
+  /** The sessions opened at or after `seqno`. No session may be opened or ended during the iteration. */
   *from(seqno: number): IterableIterator<Session> {
     for (const [, session] of this.#bySeqno.entries(seqno)) yield session;
   }
 
-  /** All of them, as `from` gives them. */
   [Symbol.iterator](): IterableIterator<Session> {
     return this.from(0);
   }

@@ -1,7 +1,8 @@
 /**
- * A snapshot of the replicated state as bytes: a header chunk, session chunks, the machine's own, then the end. Each chunk
- * begins with what it is (u8) and its number (u32), so that none can be missing unnoticed. The end has the CRC-32 (u32) of all
- * that stands between: two replicas may cut one state in different ways, and a learner may have had parts of both.
+ * A snapshot of the replicated state as bytes: a header chunk, session chunks, the machines' chunks, and an end chunk.
+ * Each chunk begins with its kind (u8) and its index (u32), so a missing chunk is detected. The end chunk has the
+ * CRC-32 (u32) of the chunks in between, because two replicas may split one state differently and a learner may have
+ * received chunks from both.
  * @module
  */
 
@@ -11,7 +12,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { CheckedRestoration, MachineDigester } from "../../protocol/machine.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
 import { crc32 } from "../../util/crc32.ts";
-import { Session, type SessionMoment, SessionTable } from "./sessions.ts";
+import { Session, type SessionsSnapshot, SessionTable } from "./sessions.ts";
 
 export interface StateHeader {
   readonly at: Viewstamp;
@@ -30,13 +31,13 @@ const CHUNK_BYTES = 24 * 1024;
 
 type SessionRecord = [vid: number, seqno: number, ttlMs: number, lastNumber: number, acknowledgedThrough: number];
 
-/** The state as it is now, each chunk made when it is asked for. */
+/** The state as it is now. Each chunk is produced on demand. */
 export function chunksOfState(
   header: StateHeader,
   sessions: SessionTable,
   machine: Iterator<Uint8Array>,
 ): Iterator<Uint8Array> {
-  const held = sessions.moment();
+  const held = sessions.snapshot();
   const chunks = allChunks(header, held, machine);
   let count = 0;
   let digest = 0;
@@ -50,7 +51,7 @@ export function chunksOfState(
     },
     return: (value) => {
       chunks.return(undefined);
-      // A generator that has not begun closes nothing.
+      // A generator that has not started runs no clean-up, so its sources are closed here.
       held.return();
       machine.return?.();
       return { done: true, value };
@@ -59,15 +60,15 @@ export function chunksOfState(
 }
 
 /**
- * The first chunk of a snapshot, as that of the same state at another place.
- * @throws {ViewstampError} `BadMessage` if it is no first chunk
+ * Rewrites a snapshot's header chunk with another viewstamp.
+ * @throws {ViewstampError} `BadMessage` if `chunk` is not a header
  */
 export function movedHeader(chunk: Uint8Array, at: Viewstamp): Uint8Array {
   if (chunk.length < TAG_BYTES || chunk[0] !== HEADER) throw badSnapshot("no header");
   return tagged(HEADER, 0, encodeValue({ ...headerOf(decodeValue(chunk.subarray(TAG_BYTES))), at }));
 }
 
-/** Of which place a state is, by its first and its last chunk; `undefined` if these are not the ends of one. */
+/** The viewstamp of a snapshot, given its first and last chunks; `undefined` if they are not a header and an end. */
 export function placeOfState(first: Uint8Array, last: Uint8Array): Viewstamp | undefined {
   if (first.length < TAG_BYTES || first[0] !== HEADER || last[0] !== END) return undefined;
   try {
@@ -81,7 +82,7 @@ type Chunk = readonly [tag: number, body: Uint8Array];
 
 function* allChunks(
   header: StateHeader,
-  held: SessionMoment,
+  held: SessionsSnapshot,
   machine: Iterator<Uint8Array>,
 ): Generator<Chunk, undefined> {
   yield [HEADER, encodeValue({ ...header, sessions: held.size })];
@@ -95,7 +96,7 @@ function* allChunks(
     for (const [index, reply] of replies.entries()) {
       if (bytes + reply.length > CHUNK_BYTES) {
         yield [SESSIONS, encodeValue(batch)];
-        // The rest of a session's replies goes on in the next chunk.
+        // The rest of this session's replies continues in the next chunk.
         batch = [[record, []]];
         bytes = 64;
       }
@@ -113,7 +114,7 @@ function* allChunks(
   return undefined;
 }
 
-/** Of the header nothing counts: a state may move to another place. */
+/** The checksum excludes the header, so that recovery can rewrite a snapshot's viewstamp. */
 function extend(digest: number, tag: number, body: Uint8Array): number {
   return tag === HEADER ? digest : crc32(body, 0, body.length, digest);
 }
@@ -205,7 +206,7 @@ export class StateRestoration {
     }
   }
 
-  /** The end of a snapshot of the first days has nothing in it. */
+  /** The oldest snapshots have an empty end chunk, without a checksum. */
   #end(body: Uint8Array): void {
     const expected = fourBytes(this.#digest);
     if (body.length > 0 && !expected.every((byte, at) => body[at] === byte))

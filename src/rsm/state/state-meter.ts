@@ -23,7 +23,7 @@ const MIN_COMMANDS = 32;
 /** Such a measurement still waits this many times as long as the last one took, because a `snapshot` can be slow. */
 const EARLY_REST_FACTOR = 10;
 
-/** What an entry is assumed to add besides its body, on a node that has not looked at its input. */
+/** The memory that an entry is assumed to add besides its body. Only the primary measures the real input. */
 const ENTRY_BYTES = 256;
 
 /** A measurement that finds no unexplained growth divides the allowance by the commands it covers, and at least by this. */
@@ -105,7 +105,7 @@ export class StateMeter {
     if (kind === "upgrade") this.#measureAnew();
   }
 
-  /** The primary knows what the input of the command that was just executed really takes. */
+  /** Replaces the assumed size of the command that was just executed with the size that the primary measured. */
   correct({ body }: Entry, inputBytes: number): void {
     this.#unmeasured.bytes += Math.max(0, inputBytes - body.length - ENTRY_BYTES);
   }
@@ -165,7 +165,8 @@ export class StateMeter {
   #finish(done: Measurement): void {
     const { commands, bytes } = done.covers;
     if (this.#last !== undefined && this.#isComparable) this.#learn(done.bytes - this.#last.bytes - bytes, commands);
-    // The whole history can lower the allowance. Otherwise a restarted node would take every command for the largest possible.
+    // A first measurement derives the allowance from the whole history. Otherwise a restarted node would assume the
+    // largest size for every command.
     else this.#learn(Math.min(done.bytes, this.#allowance * done.through), done.through);
     this.#unmeasured.commands -= commands;
     this.#unmeasured.bytes -= bytes;

@@ -26,15 +26,17 @@ import { chunksOfState, type StateHeader, StateRestoration } from "./state-chunk
 
 const EMPTY = new Uint8Array(0);
 
-/** What stands for the outcome of an upgrade in the running hash: replicas of which only some could migrate differ. */
+/**
+ * The outcome of an upgrade enters the running hash, so that a migration that fails on some replicas only is detected.
+ */
 const MIGRATED = new Uint8Array([1]);
 const NOT_MIGRATED = new Uint8Array([0]);
 
-/** What executing one entry gave. */
+/** The result of executing one entry. */
 export interface AppliedEntry {
-  /** The reply of a request; `undefined` where there is none to give (its session is over, or it is no request). */
+  /** The reply to a request; `undefined` for other entries, and if the session has ended. */
   readonly reply: Uint8Array | undefined;
-  /** It was executed before and gave its old reply. */
+  /** The request was executed before, and `reply` is the retained reply. */
   readonly duplicate: boolean;
   readonly notices: readonly Notice[];
   /** What the machine threw on this node, if the reply is `MachineFailed`. Not replicated. */
@@ -50,8 +52,11 @@ export class ReplicatedState {
   #applied: Viewstamp = ORIGIN;
   #time = 0;
   #hash = 0;
-  /** The log begins with versions that this program cannot run: only a snapshot can give it a state. */
-  #lacks: readonly MachineVersion[] | undefined;
+  /**
+   * The versions that the log begins with, if this build cannot run them. Only a snapshot can then give this node a
+   * state.
+   */
+  #unsupportedOrigin: readonly MachineVersion[] | undefined;
 
   constructor(machine: ReplicatedMachine) {
     this.machine = machine;
@@ -66,7 +71,7 @@ export class ReplicatedState {
     return this.#applied.seqno;
   }
 
-  /** Replicated time: that of the last entry executed, in milliseconds. */
+  /** The replicated time of the last executed entry, in milliseconds. */
   get time(): number {
     return this.#time;
   }
@@ -79,24 +84,25 @@ export class ReplicatedState {
     return this.#sessions;
   }
 
-  /** What runs after the last entry executed. */
+  /** The machine versions after the last executed entry. */
   get versions(): readonly MachineVersion[] {
     return this.machine.versions;
   }
 
-  /** The empty state as the cluster began with it: before the first entry is executed. */
+  /** Creates the empty state in the machine versions of the bootstrap. */
   begin(origin: readonly MachineVersion[]): void {
     assert(this.#applied.seqno === 0, "a state begins before its first entry");
     if (canRun(this.machine.able, origin)) this.machine.begin(origin);
-    else this.#lacks = origin;
+    else this.#unsupportedOrigin = origin;
   }
 
   /**
-   * Executes the next committed entry; an upgrade that was executed before, with one of these `outcomes`, comes to the same.
-   * @throws {ViewstampError} `WrongMachine` if it is not for the versions that this program can run
+   * Executes the next committed entry. An upgrade that is listed in `outcomes` is replayed with the same outcome.
+   * @throws {ViewstampError} `WrongMachine` if this build cannot run the entry's machine versions
    */
   apply(entry: Entry, outcomes: Outcomes = NONE): AppliedEntry {
-    if (this.#lacks !== undefined) throw cannotRun(this.machine.able, this.#lacks, "the cluster's log begins with");
+    if (this.#unsupportedOrigin !== undefined)
+      throw cannotRun(this.machine.able, this.#unsupportedOrigin, "the cluster's log begins with");
     assert(entry.seqno === this.#applied.seqno + 1, "entries are executed in order, each once");
     this.#applied = { vid: entry.vid, seqno: entry.seqno };
     this.#time = Math.max(this.#time, entry.time);
@@ -110,7 +116,7 @@ export class ReplicatedState {
     return this.machine.query(body, time);
   }
 
-  /** The state now, as chunks that stay as they are while it changes. */
+  /** The current state as chunks. Later changes do not affect them. */
   snapshot(): Iterator<Uint8Array> {
     const header: StateHeader = { at: this.#applied, time: this.#time, hash: this.#hash };
     return chunksOfState(header, this.#sessions, this.machine.snapshot());
@@ -133,7 +139,7 @@ export class ReplicatedState {
       finish: () => {
         const { header, sessions } = whole();
         restoration.finishMachine();
-        this.#lacks = undefined;
+        this.#unsupportedOrigin = undefined;
         this.#sessions = sessions;
         this.#applied = header.at;
         this.#time = header.time;
@@ -168,7 +174,7 @@ export class ReplicatedState {
     if (entry.number <= session.lastNumber) {
       return { reply: session.replyTo(entry.number), duplicate: true, notices: [] };
     }
-    assert(entry.number === session.lastNumber + 1, "a session's numbers are stamped consecutively");
+    assert(entry.number === session.lastNumber + 1, "a session's numbers are appended consecutively");
     this.#sessions.changes(session);
     const retained = session.replyBytes;
     session.acknowledge(entry.acknowledgedThrough);

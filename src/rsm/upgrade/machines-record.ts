@@ -1,5 +1,5 @@
 /**
- * What a node's data says of the versions of machines, beside its log: what it has promised to run, and what came of upgrades.
+ * The durable record of the machine versions that this node has promised to run, and of each upgrade's outcome.
  * @module
  */
 import type { Config } from "../../config/config.ts";
@@ -29,7 +29,7 @@ export class MachinesRecord {
     return this.#outcomes;
   }
 
-  /** The place of the last upgrade through `end` that was executed here, in whatever life; 0 if there is none. */
+  /** The seqno of the last upgrade through `end` that this node executed, in any process run; 0 if there is none. */
   lastExecuted(end: number): number {
     return this.#outcomes.findLast(({ seqno }) => seqno <= end)?.seqno ?? 0;
   }
@@ -39,8 +39,8 @@ export class MachinesRecord {
   }
 
   /**
-   * Promises that no program which cannot run these versions ever starts on this data; gives the write that makes the
-   * promise durable. It never promises less than before.
+   * Promises that only builds which support these versions will start on this data. A promise never shrinks. Returns
+   * the write that makes it durable.
    */
   promise(versions: readonly MachineVersion[]): number {
     const promised = newestOfBoth(this.#promised, versions);
@@ -51,8 +51,8 @@ export class MachinesRecord {
   }
 
   /**
-   * The upgrade at this place is executed; whether for the first time. None is forgotten: there are few, and a recovery by force
-   * may have to do without the snapshot that covers it.
+   * Records an upgrade's outcome, and returns whether it is new. Outcomes are never dropped: there are few, and a
+   * forced recovery may have to replay the log without the snapshot that covers them.
    */
   note(seqno: number, isMigrated: boolean): boolean {
     if (this.#outcomes.some((one) => one.seqno === seqno)) return false;

@@ -38,7 +38,7 @@ export class UpgradeReadiness {
     return this.#dryRun !== undefined;
   }
 
-  get isUnwilling(): boolean {
+  get withholdsVersions(): boolean {
     return this.#hasFailed || this.isRunning;
   }
 
@@ -46,9 +46,9 @@ export class UpgradeReadiness {
    * The versions that this node offers to run. It offers nothing newer during a dry run or after a failure: the
    * migration would fail again here, while nodes with a fixed build succeed.
    */
-  get willing(): readonly MachineAbility[] {
+  get offered(): readonly MachineAbility[] {
     const { versions: running, machine } = this.#setup.state;
-    if (!this.isUnwilling) return machine.able;
+    if (!this.withholdsVersions) return machine.able;
     return running.map(({ name, version: newest }) => ({
       name,
       versions: versionsOf(machine.able, name).filter((version) => version <= newest),
@@ -60,7 +60,7 @@ export class UpgradeReadiness {
     if (this.#dueAt !== undefined || (!this.#hasBegun && this.#applied < commit)) return false;
     if (!this.#hasBegun) this.#begin();
     this.#advanceMeasured();
-    return this.#dryRun === undefined && canRun(this.willing, versions);
+    return this.#dryRun === undefined && canRun(this.offered, versions);
   }
 
   /** The state was restored from a snapshot, which another build may have written. */
@@ -78,7 +78,9 @@ export class UpgradeReadiness {
     if (this.#dueAt !== undefined) this.#dueAt = Math.min(this.#dueAt, seqno);
   }
 
-  /** An upgrade entry was executed. A failure that is only replayed may be that of an earlier build. */
+  /**
+   * An upgrade entry was executed. A replayed failure may be an earlier build's, so this build gets its own dry run.
+   */
   upgraded(isMigrated: boolean, isReplayed: boolean): void {
     this.#end();
     this.#hasFailed = !isMigrated;
@@ -86,9 +88,9 @@ export class UpgradeReadiness {
   }
 
   /** Called after each slice of execution. */
-  executed(mayGoOn: boolean): void {
+  executed(mayRunSlice: boolean): void {
     if (this.#dueAt !== undefined && this.#applied >= this.#dueAt) this.#begin();
-    if (mayGoOn) this.#advanceMeasured();
+    if (mayRunSlice) this.#advanceMeasured();
   }
 
   get #applied(): number {

@@ -22,10 +22,10 @@ interface Attempt {
 export class Upgrade {
   readonly #node: Dependencies;
   readonly #vid: number;
-  /** Everyone whom the view's primary speaks to. */
+  /** The view's backups and learners. */
   readonly #progress: ReadonlyMap<NodeId, Progress>;
   #attempt: Attempt | undefined;
-  /** The cluster runs the newest versions that this program has. That stays so, because versions never fall. */
+  /** The cluster runs the newest versions of this build. That cannot change, because versions never decrease. */
   #runsNewest = false;
 
   constructor(node: Dependencies, vid: number, progress: ReadonlyMap<NodeId, Progress>) {
@@ -34,7 +34,7 @@ export class Upgrade {
     this.#progress = progress;
   }
 
-  /** The versions that may be stamped now: every member can run them, and has promised to. */
+  /** The versions to append an upgrade to now, because every member has promised to run them. */
   get due(): readonly MachineVersion[] | undefined {
     const attempt = this.#attempt;
     if (attempt === undefined) return undefined;
@@ -44,12 +44,12 @@ export class Upgrade {
     return this.#members().every((member) => hasPromised(member, to)) ? to : undefined;
   }
 
-  /** The entry is executed. */
+  /** The upgrade entry was executed. */
   executed(): void {
     this.#attempt = undefined;
   }
 
-  /** In an active view: asks for promises as long as one is missing. */
+  /** Asks the members for their promises until all have arrived. Called only in an active view. */
   tick(now: number): void {
     const to = this.#wanted();
     if (to === undefined) return;
@@ -68,23 +68,23 @@ export class Upgrade {
     }
   }
 
-  /** Newer versions than those of the log that every member is to run, as it has said on this connection. */
+  /** The newest versions that every member supports, if they are newer than the running ones. */
   #wanted(): readonly MachineVersion[] | undefined {
     const { readiness, log, state } = this.#node;
-    // Asked at every tick, and nearly always this program knows nothing newer.
+    // A fast path, because this runs at every tick.
     if (this.#runsNewest) return undefined;
-    const { willing } = readiness;
-    // One at a time: an entry that is stamped and not executed may still be lost.
+    const { offered } = readiness;
+    // Upgrades go one at a time, because an appended entry may still be lost or fail to migrate.
     if (log.upgrades.firstAfter(state.appliedSeqno) !== undefined) return undefined;
-    const programs = this.#members().map((member) => (member.isReplicating ? member.connection.supported : undefined));
-    if (programs.includes(undefined)) return undefined;
-    const to = newestCommon([willing, ...(programs as (readonly MachineAbility[])[])]);
+    const builds = this.#members().map((member) => (member.isReplicating ? member.connection.supported : undefined));
+    if (builds.includes(undefined)) return undefined;
+    const to = newestCommon([offered, ...(builds as (readonly MachineAbility[])[])]);
     if (to === undefined) return undefined;
     if (sameVersions(to, state.versions)) {
       this.#runsNewest = sameVersions(to, newestCommon([state.machine.able]) ?? []);
       return undefined;
     }
-    // Who is on the way to the upgrade once more, after a restart, says less than what the cluster runs by now.
+    // A restarted member that is still replaying an upgrade may report older versions than the cluster runs.
     return isOlder(to, state.versions) ? undefined : to;
   }
 

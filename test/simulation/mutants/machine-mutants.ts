@@ -125,13 +125,13 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/state/replicated-time.ts",
-        find: "vid === this.#told.vid ? Math.max(this.#told.time, time) : time",
-        replace: "Math.max(this.#told.time, time)",
+        find: "vid === this.#announced.vid ? Math.max(this.#announced.time, time) : time",
+        replace: "Math.max(this.#announced.time, time)",
       },
       {
         file: "src/rsm/state/replicated-time.ts",
-        find: "this.#told.vid >= lastVid ? this.#told.time : 0",
-        replace: "this.#told.time",
+        find: "this.#announced.vid >= lastVid ? this.#announced.time : 0",
+        replace: "this.#announced.time",
       },
     ],
     overrides: { nodes: 3, faults: ["time forgotten"] },

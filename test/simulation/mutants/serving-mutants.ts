@@ -166,7 +166,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
         find: `if (entry.number <= session.lastNumber) {
       return { reply: session.replyTo(entry.number), duplicate: true, notices: [] };
     }
-    assert(entry.number === session.lastNumber + 1, "a session's numbers are stamped consecutively");`,
+    assert(entry.number === session.lastNumber + 1, "a session's numbers are appended consecutively");`,
         replace: "",
       },
       {
@@ -314,8 +314,8 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/primary/transfer.ts",
-        find: "const end = Math.min(transfer.wanted + WINDOW, snapshot.chunks);",
-        replace: "const end = Math.min(WINDOW, snapshot.chunks);",
+        find: "const end = Math.min(transfer.wanted + WINDOW_CHUNKS, snapshot.chunks);",
+        replace: "const end = Math.min(WINDOW_CHUNKS, snapshot.chunks);",
       },
     ],
   },

@@ -72,8 +72,8 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/upgrade/upgrade.ts",
-        find: "newestCommon([willing, ...(programs as (readonly MachineAbility[])[])])",
-        replace: "newestCommon([willing])",
+        find: "newestCommon([offered, ...(builds as (readonly MachineAbility[])[])])",
+        replace: "newestCommon([offered])",
       },
       {
         file: "src/rsm/backup/following.ts",
