@@ -211,7 +211,7 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
   client: { lowestVersion, errorOf, methods: methodsOf },
 }) as typeof kv;
 
-builtIn(kv);
+builtIn(kv, 2);
 
 /** Version 1 refuses unknown fields even if they are `undefined`, so a plain `put` is sent without them. */
 function lowestVersion(name: string, input: unknown): VersionedInput {

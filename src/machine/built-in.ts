@@ -8,27 +8,26 @@ import { chainOf } from "./chain.ts";
 import type { AnyMachine } from "./definition.ts";
 import type { Parts } from "./parts.ts";
 
-/** The newest version of a built-in machine that users' machines inherit. Never raise it. */
-const MAX_INHERITED_VERSION = 2;
-
 type Fields = Readonly<Record<string, unknown>>;
 
 /** Where a function or object stands in a built-in machine. */
 interface Origin {
-  readonly builtIn: AnyMachine;
+  /** The newest version of that machine which users' machines inherit. */
+  readonly inherited: Parts;
   /** The part that stands in the same position in another version, if that version has one. */
   readonly partIn: (version: Parts) => unknown;
 }
 
 const origins: WeakMap<object, Origin> = new WeakMap();
 
-/** The users' machines that were written for a built-in version older than `MAX_INHERITED_VERSION`, and that version. */
+/** The users' machines that were written for a built-in version older than `Origin.inherited`, and that version. */
 const pinned: WeakMap<object, Parts> = new WeakMap();
 
-/** Registers the exported version of a built-in machine. */
-export function builtIn<Machine extends AnyMachine>(machine: Machine): Machine {
+/** Registers the exported version of a built-in machine. No later release may raise `inheritedVersion`. */
+export function builtIn<Machine extends AnyMachine>(machine: Machine, inheritedVersion: number): Machine {
+  const inherited = newestUpTo(chainOf(machine), inheritedVersion)!;
   const register = (part: unknown, partIn: Origin["partIn"]): void => {
-    if (Object(part) === part) origins.set(part as object, { builtIn: machine, partIn });
+    if (Object(part) === part) origins.set(part as object, { inherited, partIn });
   };
   register(machine, (version) => version);
   for (const [field, part] of Object.entries(machine))
@@ -44,8 +43,8 @@ export function withInheritedParts(definition: Fields, define: (resolved: Fields
   const resolve = (part: unknown): unknown => {
     const origin = origins.get(part as object);
     if (origin === undefined) return part;
-    const { builtIn, partIn } = origin;
-    return partIn(base?.name === builtIn.name ? base : newestUpTo(builtIn, MAX_INHERITED_VERSION)!);
+    const { inherited, partIn } = origin;
+    return partIn(base?.name === inherited.name ? base : inherited);
   };
   const resolveAll = (parts: Fields): Fields => {
     const resolved: Record<string, unknown> = { ...parts };
@@ -69,11 +68,12 @@ export function withInheritedParts(definition: Fields, define: (resolved: Fields
 
 /** A version 2 with `previous: kv` can only have been written when `kv` was at version 1. Its successors inherit that. */
 function pinnedBase({ previous, version }: Fields): Parts | undefined {
-  const builtIn = origins.get(previous as object)?.builtIn;
-  if (builtIn === undefined) return pinned.get(previous as object);
-  return Number(version) <= MAX_INHERITED_VERSION ? newestUpTo(builtIn, Number(version) - 1) : undefined;
+  const inherited = origins.get(previous as object)?.inherited;
+  if (inherited === undefined) return pinned.get(previous as object);
+  if (Number(version) > inherited.version) return undefined;
+  return newestUpTo(chainOf(previous as AnyMachine), Number(version) - 1);
 }
 
-function newestUpTo(machine: AnyMachine, version: number): Parts | undefined {
-  return chainOf(machine).findLast((one) => one.version <= version);
+function newestUpTo(chain: readonly Parts[], version: number): Parts | undefined {
+  return chain.findLast((one) => one.version <= version);
 }

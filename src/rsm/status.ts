@@ -81,7 +81,7 @@ function gaugesOf({ state, options, meter, config, results }: Components): reado
 /** A learner that has begun this many snapshot transfers without finishing one is reported. */
 const MANY_TRANSFERS = 3;
 
-function stateProblem({ snapshots, readiness, results }: Components, receiver: SnapshotReceiver): string {
+function stateProblem({ snapshots, readiness, results, state }: Components, receiver: SnapshotReceiver): string {
   if (snapshots.policy.failure !== "")
     return `it cannot take a snapshot, so its log keeps growing on disk and in memory: ${snapshots.policy.failure}`;
   if (receiver.failure !== "") return `it cannot restore the snapshot that the primary sent: ${receiver.failure}`;
@@ -90,7 +90,7 @@ function stateProblem({ snapshots, readiness, results }: Components, receiver: S
     return `it has started ${receiver.transfersStarted} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
   return readiness.hasFailed
     ? "it cannot upgrade its machines because migrate fails; its log output has the error"
-    : "";
+    : (state.machine.problem?.() ?? "");
 }
 
 function hangText(writingMs: number, suspectMs: number): string {

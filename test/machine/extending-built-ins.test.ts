@@ -59,7 +59,7 @@ test("a later version of a built-in machine changes none of them", () => {
     });
   const first = release(1);
   const second = release(2, first);
-  const third = builtIn(release(3, second));
+  const third = builtIn(release(3, second), 2);
   const expectedOf = (machine) => ({ ...machine, commands: { put: machine.commands.put } });
   for (const [fields, base] of [
     [{ version: 2, previous: third }, first],

@@ -3,6 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { kv } from "../../src/kv/machine.ts";
+import { locks } from "../../src/locks/machine/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
@@ -30,7 +31,7 @@ const own = defineMachine({
 });
 
 function start(options: Partial<CoreOptions> = { maxStateBytes: QUOTA }) {
-  const world = new World(["a", "b", "c"], options, undefined, {}, () => replicated([kv, own]));
+  const world = new World(["a", "b", "c"], options, undefined, {}, () => replicated([kv, locks, own]));
   world.until("a is active", () => world.node("a").core.isTaking);
   return world;
 }
@@ -85,6 +86,62 @@ test("puts are refused at the quota, deletes go on, and a delete ends the refusa
   assert.is(client.call("kv.delete", "k0"), "ok");
   assert.is(client.call("kv.put", put(0)), "ok");
   assert.is(client.call("kv.put", put(20)), "QUOTA_EXCEEDED");
+});
+
+/** Takes cached shared locks, and returns for each a function that makes the input of its `settle`. */
+function cacheLocks(world: World, client: ReturnType<typeof sessionAt>, count: number) {
+  let xid = count;
+  return Array.from({ length: count }, (_, index) => {
+    const request = { name: `lock${index}`, xid: index + 1 };
+    client.call("locks.acquire", { ...request, mode: "shared", owner: "", how: "wait", keep: true, ageMs: 0 });
+    const { token } = decodeReply(answer(world, "a", "reply").body).value;
+    const use = () => ({ xid: ++xid, token, mode: "shared", ageMs: 0 });
+    return (uses: number) => ({ ...request, token, uses: Array.from({ length: uses }, use) });
+  });
+}
+
+test("settle cannot take a session past its limit of locks, even in a pipeline", () => {
+  const world = start({ maxStateBytes: 1000 * QUOTA });
+  const client = sessionAt(world, "a");
+  const inputs = cacheLocks(world, client, 8).map((settlement) => settlement(4000));
+  for (let round = 0; round < 10; round++) {
+    for (const [index, input] of inputs.entries()) client.send(9 + index, "locks.settle", input, 8);
+    world.run(10);
+  }
+  const numbers = (list: { number: number }[]) => [...new Set(list.map(({ number }) => number))].filter((n) => n > 8);
+  assert.equal(numbers(answers(world, "a", "reply")), [9, 10, 11, 12]);
+  assert.equal(numbers(answers(world, "a", "requestRefused").filter(({ code }) => code === "QUOTA_EXCEEDED")), [13]);
+});
+
+test("at the quota settle goes on within a reserve, and a refused lock can still be cancelled", () => {
+  const world = start();
+  const client = sessionAt(world, "a");
+  const [small, large, refused, single] = cacheLocks(world, client, 4);
+  client.fill("kv.put", put);
+  assert.is(client.call("locks.settle", small(3)), "ok");
+  assert.is(client.call("locks.settle", large(1000)), "ok");
+  assert.is(client.call("locks.settle", refused(2)), "QUOTA_EXCEEDED");
+  assert.is(client.call("locks.cancel", { name: "lock2", xid: 3 }), "ok");
+  assert.is(client.call("locks.settle", single(1)), "ok");
+});
+
+test("a tick that throws is reported by every node, and does not fill the log", () => {
+  const broken = defineMachine({
+    name: "broken",
+    version: 1,
+    init: () => ({}),
+    commands: {},
+    deadline: () => 0,
+    tick: fail,
+  });
+  const world = new World(["a", "b", "c"], {}, undefined, {}, () => replicated(broken));
+  world.until("a is active", () => world.node("a").core.isTaking);
+  world.run(6000);
+  for (const id of ["a", "b", "c"]) {
+    const { trouble, applied } = world.node(id).core.status();
+    assert.match(trouble, /^tick of machine "broken" throws.*planted$/);
+    assert.ok(applied >= 3 && applied <= 8, `${applied} entries`);
+  }
 });
 
 test("overwrites that keep the state small are never refused", () => {

@@ -2,6 +2,7 @@
  * The machine behind `viewstamp/jobs` (docs/internals/jobs.md).
  * @module
  */
+import { builtIn } from "../../machine/built-in.ts";
 import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, Machine, Query, StepContext } from "../../machine/definition.ts";
 import type {
@@ -141,6 +142,8 @@ export const viewstampJobs: JobsMachine = defineMachine({
   restore: restoration,
   client: { errorOf },
 }) as unknown as JobsMachine;
+
+builtIn(viewstampJobs, 1);
 
 function get(tables: Tables, { queue, id }: JobRef): JobInfo | undefined {
   const job = tables.job(queue, id);

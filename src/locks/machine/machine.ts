@@ -164,7 +164,7 @@ function defineVersion2(): LockMachine {
     snapshot: sliceWithRevision,
     restore: restoreTable,
   });
-  return builtIn(machine as LockMachine);
+  return builtIn(machine as LockMachine, 2);
 }
 
 /** The released version. Its replies, notifications and snapshots must never change. */

@@ -1,6 +1,7 @@
 /**
- * The primary's check of a command against the quota on state and the bound on retained replies, before the command
- * is appended. Commands that declare `grows: false` pass both, so deletes and releases always go on.
+ * The primary's checks of a command before it is appended: the quota on state, the bound on retained replies, and a
+ * machine's limit per session. Commands that declare `grows: false` pass the first two, so deletes and releases always
+ * go on.
  * @module
  */
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
@@ -12,7 +13,7 @@ import { retainedBytes } from "../state/sessions.ts";
 import type { Growth } from "../state/state-meter.ts";
 import type { LiveSession } from "./live-sessions.ts";
 
-type Dependencies = Uses<"state" | "meter">;
+type Dependencies = Uses<"state" | "meter" | "log">;
 
 /** The expected size of a reply rises at once and falls by this factor with each smaller one. */
 const REPLY_DECAY = 15 / 16;
@@ -26,6 +27,19 @@ const MEASURING: Refusal = {
   code: "OVERLOADED",
   text: "the state may be near its quota (maxStateBytes), and the primary is measuring it",
 };
+
+const SESSION_FULL: Refusal = {
+  code: "QUOTA_EXCEEDED",
+  text: "the command would take its session past the machine's limit for one client; release something first",
+};
+
+const SESSION_MAYBE_FULL: Refusal = {
+  code: "OVERLOADED",
+  text: "the session may be near the machine's limit for one client, so its earlier commands must finish first",
+};
+
+/** Commands that use the reserve (`CallAccess.usesReserve`) are accepted up to this multiple of the quota. */
+const WITH_RESERVE = 9 / 8;
 
 export class MemoryLimits {
   readonly #node: Dependencies;
@@ -46,9 +60,8 @@ export class MemoryLimits {
     if (request.skip) return undefined;
     // The client was told that this command failed, so a duplicate that arrives later must fail too.
     if (live.overQuota?.has(request.number) === true) return this.#quotaExceeded();
-    const refusal = this.#stateRefusal(live) ?? this.#replyRefusal(live, request);
-    if (refusal === undefined || !this.#node.state.machine.access("command", request.body).grows) return undefined;
-    if (refusal.code !== "QUOTA_EXCEEDED") return refusal;
+    const refusal = this.#sessionRefusal(live, request) ?? this.#memoryRefusal(live, request);
+    if (refusal?.code !== "QUOTA_EXCEEDED") return refusal;
     if (request.number - live.lastAppended > this.#node.options.maxSessionReplies) return MEASURING;
     (live.overQuota ??= new Set()).add(request.number);
     return refusal;
@@ -74,15 +87,36 @@ export class MemoryLimits {
     this.#expectedReplyBytes = Math.max(reply?.length ?? 0, this.#expectedReplyBytes * REPLY_DECAY);
   }
 
+  #memoryRefusal(live: LiveSession, request: Request): Refusal | undefined {
+    const refusal = this.#stateRefusal(live, 1) ?? this.#replyRefusal(live, request);
+    if (refusal === undefined) return undefined;
+    const { grows, usesReserve } = this.#node.state.machine.access("command", request.body);
+    if (!grows) return undefined;
+    return usesReserve ? this.#stateRefusal(live, WITH_RESERVE) : refusal;
+  }
+
+  /** The refusal is final only once the session's earlier commands are executed, because they may add or release. */
+  #sessionRefusal({ session }: LiveSession, { body, number }: Request): Refusal | undefined {
+    const { state, log } = this.#node;
+    let room = state.machine.sessionRoom?.(body, session.id);
+    if (room === undefined) return undefined;
+    if (number === session.lastNumber + 1) return room < 0 ? SESSION_FULL : undefined;
+    for (let seqno = state.applied.seqno + 1; seqno <= log.end && room >= 0; seqno++) {
+      const entry = log.entry(seqno);
+      if (entry.session.seqno === session.opened.seqno) room -= entry.body.length;
+    }
+    return room < 0 ? SESSION_MAYBE_FULL : undefined;
+  }
+
   /** Only a measurement gives a final refusal. An estimate may be too high, so it only makes the client wait. */
-  #stateRefusal(live: LiveSession): Refusal | undefined {
+  #stateRefusal(live: LiveSession, factor: number): Refusal | undefined {
     const { meter, config } = this.#node;
     const quota = meter.quota(config.view);
     if (quota === undefined) return undefined;
     if (meter.bytes === undefined) return MEASURING;
-    if (meter.bytes + meter.growth(this.#pending) < quota) return undefined;
+    if (meter.bytes + meter.growth(this.#pending) < factor * quota) return undefined;
     // The session's own last command may have been a delete that made room.
-    return meter.bytes >= quota && meter.through >= live.lastCommandAt ? this.#quotaExceeded() : MEASURING;
+    return meter.bytes >= factor * quota && meter.through >= live.lastCommandAt ? this.#quotaExceeded() : MEASURING;
   }
 
   #quotaExceeded(): Refusal {
