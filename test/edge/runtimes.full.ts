@@ -1,14 +1,12 @@
-// The edge client in real workerd and in Chromium, each through a fail-over. workerd is installed into a temporary folder.
-import { existsSync } from "node:fs";
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
-import { delimiter, join } from "node:path";
-import { chromium } from "playwright-core";
+import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { issueCredential } from "../../src/auth/credentials.ts";
 import { edgeClient } from "../../src/entry/edge.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { launchChromium } from "../harness/chromium.ts";
 import { freePorts } from "../harness/ports.ts";
 import { Cluster } from "../http/cluster.ts";
 import { Project } from "../package/project.ts";
@@ -93,11 +91,6 @@ test("a Worker with one module-level client gets its lock in every request", asy
 });
 
 test("a page in Chromium gets its lock from a cluster on another origin", async () => {
-  const executablePath = (process.env["PATH"] ?? "")
-    .split(delimiter)
-    .flatMap((folder) => ["chromium", "chromium-browser", "google-chrome"].map((name) => join(folder, name)))
-    .find(existsSync);
-  if (executablePath === undefined) throw new Error("this test needs chromium on PATH");
   const [port] = await freePorts(1);
   const origin = `http://127.0.0.1:${port}`;
   const cluster = await Cluster.ready(["a", "b", "c"], { secret, transport: webSocket({ origins: [origin] }) });
@@ -106,7 +99,7 @@ test("a page in Chromium gets its lock from a cluster on another origin", async 
     response.setHeader("content-type", "text/html").end(`<script type="module">${code}</script>`),
   ).listen(port, "127.0.0.1");
   afterwards(() => server.close());
-  const browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
+  const browser = await launchChromium();
   afterwards(() => browser.close());
   const page = await browser.newPage();
   const faults: Error[] = [];

@@ -1,11 +1,10 @@
-// The dashboard in Chromium, which must be on PATH. VIEWSTAMP_SCREENSHOTS names a folder for screenshots.
-import { existsSync } from "node:fs";
-import { delimiter, join } from "node:path";
-import { type Browser, chromium, type Page } from "playwright-core";
+import { join } from "node:path";
+import type { Browser, Page } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { defineMachine, generateSecret, issueCredential } from "../../../mod.ts";
 import { viewstampJobs } from "../../../src/entry/jobs.ts";
+import { launchChromium } from "../../harness/chromium.ts";
 import { Cluster } from "../cluster.ts";
 import { closeAll, closedAfterwards, eventually, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
@@ -15,12 +14,7 @@ let browser: Browser;
 const faults: string[] = [];
 
 test.before(async () => {
-  const executablePath = (process.env["PATH"] ?? "")
-    .split(delimiter)
-    .flatMap((folder) => ["chromium", "chromium-browser", "google-chrome"].map((name) => join(folder, name)))
-    .find(existsSync);
-  if (executablePath === undefined) throw new Error("this test needs chromium on PATH");
-  browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
+  browser = await launchChromium();
 });
 test.after(() => browser.close());
 test.after.each(closeAll);
