@@ -1,7 +1,7 @@
 /**
  * A web app that is also a node of its own cluster. Its pages, the replica and the HTTP API share one port.
  *
- *     node --import tsx examples/embedded/app.ts ID CLUSTER DATA_DIRECTORY
+ *     node --import tsx app.ts ID CLUSTER DATA_DIRECTORY
  *
  * @module
  */
@@ -16,10 +16,11 @@ const [id = "", list = "", data = ""] = process.argv.slice(2);
 const cluster: Record<string, string> = Object.fromEntries(list.split(",").map((node) => node.split("=")));
 const { hostname, port } = new URL(cluster[id] ?? "");
 
+const client = await connect({ cluster, machine: kv, lazy: true });
 const server = createServer(async (request, response) => {
   if (request.url !== "/") return void response.writeHead(404).end("This app has no such page.\n");
   try {
-    const { value } = await (await client).increment({ key: "visits" });
+    const { value } = await client.increment({ key: "visits" });
     response.end(`visit ${value}, served by ${id}\n`);
   } catch (error) {
     response.writeHead(503).end(`${(error as Error).message}\n`);
@@ -35,7 +36,6 @@ const replica = await startReplica({
   transport: webSocket({ server }),
 });
 server.listen(Number(port), hostname);
-const client = connect({ cluster: Object.values(cluster), machine: kv });
 
 async function stop(): Promise<void> {
   await replica.stop();

@@ -1,28 +1,33 @@
 /**
  * Starts three copies of app.ts, counts visits through all of them, kills the primary, and goes on counting.
- *
- *     node --import tsx examples/embedded/main.ts [--keep]
- *
  * @module
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { freePorts } from "../../test/harness/ports.ts";
 
 const START_MS = 60_000;
 const ids = ["a", "b", "c"];
-const ports = await freePorts(ids.length);
+const ports = await Promise.all(ids.map(freePort));
 const hostOf = (id: string): string => `127.0.0.1:${ports[ids.indexOf(id)]}`;
 const cluster = ids.map((id) => `${id}=ws://${hostOf(id)}/viewstamp`).join(",");
 const data = mkdtempSync(join(tmpdir(), "viewstamp-embedded-"));
 const program = fileURLToPath(new URL("app.ts", import.meta.url));
 const copies = new Map(ids.map((id) => [id, fork(program, [id, cluster, join(data, id)])]));
 const exits = [...copies.values()].map((copy) => once(copy, "exit"));
+
+async function freePort(): Promise<number> {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), "close");
+  return port;
+}
 
 async function isReady(id: string): Promise<boolean> {
   const response = await fetch(`http://${hostOf(id)}/viewstamp/readyz`).catch(() => undefined);

@@ -1,16 +1,18 @@
 /**
- * A worker: `worker.ts NAME URL…`. It waits on a live query, so it sends no polls. It reports in JSON lines.
+ * A worker: `worker.ts NAME CLUSTER`. It waits on a live query, so it sends no polls.
  * @module
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, MachineError, ViewstampError } from "viewstamp";
 import jobs from "./machine.ts";
 
-const [name, ...cluster] = process.argv.slice(2);
+process.on("disconnect", () => process.exit());
+const [name, cluster = ""] = process.argv.slice(2);
 const queue = await connect({ cluster, machine: jobs, sessionTtlMs: 1000 });
 
 function report(event: string, id: number): void {
-  console.log(JSON.stringify({ event, id }));
+  if (process.send === undefined) console.log(`${event} job ${id}`);
+  else process.send({ event, id });
 }
 
 /** Does the oldest waiting job; false if there is none. */

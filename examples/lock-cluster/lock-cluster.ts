@@ -4,8 +4,8 @@
  */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
-import type { Runtime } from "../../test/runtimes.ts";
-import { type Fact, program, ReplicaProcess } from "./replica-process.ts";
+import { program, type Runtime } from "./host.ts";
+import { type Fact, ReplicaProcess } from "./replica-process.ts";
 
 const ids = ["a", "b", "c"];
 /** The limit on each wait, generous enough for a slow machine. */

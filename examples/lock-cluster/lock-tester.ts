@@ -3,7 +3,7 @@
  * tokens increase, and that every wait ends. Scenarios, the simulator and the example run it.
  * @module
  */
-import type { Lock, LockClient } from "../../src/entry/locks.ts";
+import type { Lock, LockClient } from "viewstamp/locks";
 import { Referee } from "./referee.ts";
 
 /** The clock and random source. The simulator supplies its own. */
@@ -132,7 +132,7 @@ class Tester {
       const { held, pending } = await this.#clients[0]!.query();
       const remains = [...held, ...pending].filter(({ name }) => name.startsWith(this.#prefix));
       if (remains.length === 0) return;
-      // A client that could not say within a second what it uses is shown as if it used what it keeps.
+      // `query` shows a cached lock as held if its client did not answer within a second.
       if (Date.now() < end) continue;
       for (const { name } of remains) this.#referee.fail(`${name} is still held or waited for at the end`);
       return;

@@ -8,9 +8,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { connectLocks } from "viewstamp/locks";
-import { freePorts } from "../../test/harness/ports.ts";
-import { getRuntime } from "../../test/runtimes.ts";
 import { Fight } from "./fight.ts";
+import { cliCommand, freePorts, runtimes } from "./host.ts";
 import { LockCluster } from "./lock-cluster.ts";
 import type { TesterReport } from "./lock-tester.ts";
 import { gray, green, Narrator, red } from "./narrator.ts";
@@ -18,11 +17,7 @@ import { gray, green, Narrator, red } from "./narrator.ts";
 const { values: options } = parseArgs({ options: { keep: { type: "boolean", default: false } } });
 const narrator = new Narrator();
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-lock-cluster-"));
-const cluster = new LockCluster(
-  folder,
-  await freePorts(3),
-  (["node", "bun", "deno"] as const).map((name) => getRuntime(name)),
-);
+const cluster = new LockCluster(folder, await freePorts(3), runtimes());
 const interrupted = new Promise<"interrupted">((resolve) => {
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => resolve("interrupted"));
 });
@@ -86,7 +81,7 @@ function verdict({ ok, failures, grants, longestGapMs, longestWaitMs }: TesterRe
 }
 
 async function keep(): Promise<void> {
-  const program = "node --import tsx src/cli/main.ts";
+  const program = cliCommand;
   const where = `--cluster ${cluster.urls.join(",")}`;
   narrator.say("The cluster stays up. In another terminal, in this folder:\n");
   narrator.say(`  ${program} status ${where}`);

@@ -2,7 +2,7 @@
  * Checks locks from the outside: their holders, their tokens, and how long a lock was free while a client waited.
  * @module
  */
-import type { Lock } from "../../src/entry/locks.ts";
+import type { Lock } from "viewstamp/locks";
 import type { TesterProgress, TesterReport, TesterTime } from "./lock-tester.ts";
 
 /** What the referee knows of one lock. */

@@ -4,11 +4,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
-import type { Runtime } from "../../test/runtimes.ts";
-
-/** The program `viewstamp`, from source. */
-export const program: string = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
+import { program, type Runtime } from "./host.ts";
 
 /** A line of `serve --json`. */
 export interface Fact {

@@ -1,8 +1,6 @@
 /**
  * Three versions of one machine in the simulator: two with a bug, which it finds, and the correct one, which passes.
  *
- *     node --import tsx examples/simulate-your-machine/main.ts
- *
  * The exit code is 0 if both bugs were found and the correct machine passed.
  */
 import * as v from "valibot";

@@ -1,5 +1,5 @@
 /**
- * What the machines of this example do: guests take the seats of a theatre, and wait in line when all are taken.
+ * The state of this example: guests take the seats of a theatre, and wait in line when all are taken.
  */
 import type { StateRestoration } from "viewstamp";
 

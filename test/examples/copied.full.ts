@@ -1,0 +1,39 @@
+// Each example, copied out of the repository, runs on the packed tarball with the commands of its README.
+import { execSync } from "node:child_process";
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { root } from "../runtimes.ts";
+
+const scratch = mkdtempSync(join(tmpdir(), "viewstamp-examples-"));
+const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+const tarball = join(scratch, `viewstamp-${version}.tgz`);
+const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^npm_/i.test(name)));
+
+function run(command: string, cwd: string): void {
+  try {
+    execSync(command, { cwd, env, stdio: "pipe", timeout: 300_000 });
+  } catch (error) {
+    throw new Error(`${command}: ${error.stdout}${error.stderr}`);
+  }
+}
+
+test.before(() => run(`npm pack --pack-destination ${scratch}`, root));
+test.after(() => rmSync(scratch, { recursive: true, force: true }));
+
+for (const name of readdirSync(join(root, "examples")).filter((one) => !["deploy", "README.md"].includes(one))) {
+  test(name, () => {
+    const folder = join(scratch, name);
+    cpSync(join(root, "examples", name), folder, { recursive: true, filter: (path) => !path.endsWith("dist") });
+    const read = (file: string) => readFileSync(join(folder, file), "utf8");
+    assert.match(read("README.md"), /```sh\nnpm install\nnpm start /);
+    assert.is(JSON.parse(read("package.json")).dependencies.viewstamp, `^${version}`);
+    run(`npm install --prefer-offline --no-audit --no-fund ${tarball}`, folder);
+    run(name === "playground" ? "npm start -- --build" : "npm start", folder);
+    if (name === "playground") assert.ok(existsSync(join(folder, "dist/index.html")));
+  });
+}
+
+test.run();
