@@ -6,7 +6,8 @@ import type { CallOptions } from "../client/contract.ts";
 import { toJson } from "../client/http/json.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import { check, checkOptions } from "./checks.ts";
+import { checkOption } from "../protocol/option-checks.ts";
+import { checkOptions } from "./checks.ts";
 import { newKey, type Settings, send } from "./send.ts";
 import type { EdgeKv, EdgeMachineOptions } from "./types.ts";
 
@@ -15,7 +16,7 @@ type Method = (input?: unknown, options?: CallOptions) => Promise<unknown>;
 const KV_QUERIES = ["get", "getWithTtl", "getMany", "list", "scan", "changes"];
 
 export function machineCalls(settings: Settings, name: string, options: EdgeMachineOptions<AnyMachine> = {}): object {
-  check(typeof name === "string" && /^[\w$]+$/.test(name), "machine", "the name of a machine", name);
+  checkOption(typeof name === "string" && /^[\w$]+$/.test(name), "machine", "the name of a machine", name);
   checkOptions(options, ["version", "queries"], "machine");
   return methods((call) => methodOf(settings, name, call, options));
 }

@@ -3,7 +3,8 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
-import { check, checkOptions } from "./checks.ts";
+import { checkOption, invalidOption } from "../protocol/option-checks.ts";
+import { checkOptions } from "./checks.ts";
 import { hold, type Lease, sendLease, trustedMs } from "./lease.ts";
 import { enterLocalQueue } from "./local-queue.ts";
 import { type Answer, newKey, type Settings, send } from "./send.ts";
@@ -14,6 +15,8 @@ export type LockCallback = (lock: EdgeLock | null) => unknown;
 
 const OPTIONS = ["mode", "ifAvailable", "steal", "signal", "timeoutMs", "ttlMs", "owner"];
 const MAX_WAIT_MS = 86_400_000;
+/** A node refuses a longer request head. Some runtimes just close the connection, which would look like an outage. */
+const MAX_PATH_LENGTH = 16 * 1024;
 const DEFAULT_TTL_MS = 10_000;
 
 export async function requestLock(
@@ -23,12 +26,18 @@ export async function requestLock(
   callback: LockCallback,
 ): Promise<unknown> {
   // A URL cannot carry half of a surrogate pair.
-  check(typeof name === "string" && !/\p{Cs}/u.test(name), "name", "a well-formed string", name);
-  check(typeof callback === "function", "callback", "a function", callback);
+  checkOption(typeof name === "string" && !/\p{Cs}/u.test(name), "name", "a well-formed string", name);
+  const path = `locks/?name=${encodeURIComponent(name)}`;
+  if (path.length > MAX_PATH_LENGTH)
+    throw invalidOption(
+      "name",
+      `the lock name is too long: a URL has room for ${MAX_PATH_LENGTH} characters, once encoded`,
+    );
+  checkOption(typeof callback === "function", "callback", "a function", callback);
   checkOptions(options, OPTIONS, "a lock request", MAX_WAIT_MS);
   const { mode = "exclusive", ifAvailable, steal, signal, owner } = options;
   const { timeoutMs = settings.timeoutMs, ttlMs = DEFAULT_TTL_MS } = options;
-  check(!(steal && ifAvailable), "steal", "false with ifAvailable", "true");
+  checkOption(!(steal && ifAvailable), "steal", "false with ifAvailable", "true");
   signal?.throwIfAborted();
 
   const what = `the lock ${JSON.stringify(name.slice(0, 80))}`;
@@ -38,7 +47,6 @@ export async function requestLock(
   const limitMs = (): number => timeoutMs + settings.silenceMs - elapsed();
   const ask = (key: string, wait: () => number, timeoutMs: number, signal?: AbortSignal): Promise<Answer> => {
     const body = (): string => JSON.stringify({ ttlMs, waitMs: wait(), mode, owner, steal });
-    const path = `locks/?name=${encodeURIComponent(name)}`;
     return send(settings, { what, method: "POST", path, body, key, timeoutMs, signal });
   };
   const leaseOf = ({ value }: Answer): Lease => {

@@ -7,8 +7,10 @@
  */
 
 import { fromJson } from "../client/http/json.ts";
+import { STATUSES } from "../client/http/statuses.ts";
 import type { ClientCredential } from "../client/options.ts";
 import { withJson } from "../locks/client/inspect.ts";
+import { isCertificateError } from "../protocol/certificate-errors.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
 import { backoffMs } from "../util/backoff.ts";
@@ -70,6 +72,8 @@ const CODES: Readonly<Record<string, ErrorCode>> = {
   TooManyKeys: "Overloaded",
   NotFound: "InvalidOptions",
 };
+const TRUST_ADVICE = "check its expiry and host name, or name its root in NODE_EXTRA_CA_CERTS or DENO_CERT";
+const MAX_REASON_LENGTH = 300;
 const MIN_KEY_TTL_MS = 300_000;
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 2000;
@@ -90,6 +94,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
   const open = new Set<AbortController>();
   /** Why each address that was tried has not answered. */
   const reasons = new Map<string, string>();
+  const untrusted = new Set<string>();
   // The key must outlast every attempt, including one that a paused node reads late.
   const keyTtlMs = Math.ceil(Math.max(MIN_KEY_TTL_MS, 2 * Math.min(timeoutMs, MAX_CALL_MS)));
   const keyHeaders = key === undefined ? {} : { "idempotency-key": key, "idempotency-ttl-ms": String(keyTtlMs) };
@@ -142,17 +147,26 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
         redirect: "manual",
         signal: aborted,
       };
+      const target = `${url}/v1/${call.path}`;
       let response: Response;
       let text: string;
       undecided++;
       try {
-        response = await fetch(`${url}/v1/${call.path}`, init);
+        response = await fetch(target, init);
         text = await response.text();
       } catch (error) {
         // Node gives the code in the cause, Bun in the error, and Deno in the text. Browsers do not say.
         const { cause = error } = Object(error);
-        const reason = String(cause?.code ?? cause);
-        if (/ECONNREFUSED|Connection ?refused/i.test(reason)) undecided--;
+        const reason = shortened(String(cause?.code ?? cause).replaceAll(target, url));
+        const isUntrusted = isCertificateError(reason);
+        if (isUntrusted || /ECONNREFUSED|Connection ?refused/i.test(reason)) undecided--;
+        if (isUntrusted) untrusted.add(url);
+        if (urls.every((one) => untrusted.has(one)))
+          throw errorOf(
+            "InvalidOptions",
+            `the TLS certificate of ${url} is not trusted (${reason}); ${TRUST_ADVICE}`,
+            error,
+          );
         return reason;
       }
       const { status, headers } = response;
@@ -165,14 +179,19 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
       } catch {
         // The answer is not from a node, but from a proxy for example.
       }
-      const { code = [413, 414, 431].includes(status) && "TooLarge", message = `HTTP status ${status}`, data } = body;
-      if (typeof code !== "string") return message;
-      if (body.refused === true) throw new MachineError(code, data);
+      const { code, message = `HTTP status ${status}`, data } = body;
+      if (status === 409 && body.refused === true && typeof code === "string") throw new MachineError(code, data);
+      if (typeof code !== "string" || STATUSES[code as ErrorCode] !== status) {
+        // A proxy may have failed after it forwarded the request, so only a refusal for size is final.
+        if (![413, 414, 431].includes(status)) return shortened(message);
+        undecided--;
+        throw errorOf("InvalidInput", `the request is too large (HTTP status ${status})`);
+      }
       if (code === "LockUnavailable" || code === "LockLost") return { ...answer, value: undefined, refusal: code };
       // This refusal is stored under the key, so it also settles the earlier attempts.
       if (code === "Fenced") throw new ViewstampError(code, message, { data: withTokens(data) });
-      if (body.outcomeUnknown !== true) undecided--;
-      if (status >= 502 && status <= 504) return message;
+      if (body.outcomeUnknown !== true && code !== "Internal") undecided--;
+      if (status === 503 || status === 408) return message;
       // A credential can expire on the way or during a wait, and a function then gives a fresh one.
       if (
         status === 401 &&
@@ -221,6 +240,11 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
     if (signal?.aborted) abort();
     else start();
   });
+}
+
+/** Keeps the end, where runtimes put the cause. */
+function shortened(reason: unknown): string {
+  return String(reason).slice(-MAX_REASON_LENGTH);
 }
 
 /** The tokens in the data of `Fenced` arrive as decimal strings. */

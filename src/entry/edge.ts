@@ -12,10 +12,11 @@
  */
 import { addressesOf, normalizeAddress } from "../client/connection/cluster-list.ts";
 import { kvCalls, machineCalls } from "../edge/calls.ts";
-import { check, checkOptions } from "../edge/checks.ts";
+import { checkOptions } from "../edge/checks.ts";
 import { type LockCallback, requestLock } from "../edge/locks.ts";
 import type { Settings } from "../edge/send.ts";
 import type { EdgeClient, EdgeClientOptions, EdgeLockOptions } from "../edge/types.ts";
+import { checkOption } from "../protocol/option-checks.ts";
 import { systemClock } from "./clock.ts";
 
 /**
@@ -28,11 +29,11 @@ export function edgeClient(options: EdgeClientOptions): EdgeClient {
   checkOptions(options, ["cluster", "credential", "timeoutMs", "silenceMs", "fetch"], "edgeClient");
   const { credential = "", timeoutMs = 30_000, silenceMs = 1000, fetch = globalFetch } = options;
   const isCredential = typeof credential === "string" || typeof credential === "function";
-  check(isCredential, "credential", "a string or a function", credential);
-  check(typeof fetch === "function", "fetch", "a function", fetch);
+  checkOption(isCredential, "credential", "a string or a function", credential);
+  checkOption(typeof fetch === "function", "fetch", "a function", fetch);
   const urls = addressesOf(options.cluster).map(({ url }) => {
     const address = normalizeAddress(url);
-    check(/^wss?:[^?#]*$/.test(address), "cluster", "HTTP or WebSocket addresses without a query", url);
+    checkOption(/^wss?:[^?#]*$/.test(address), "cluster", "HTTP or WebSocket addresses without a query", url);
     return address.replace("ws", "http");
   });
   const settings: Settings = { urls, credential, timeoutMs, silenceMs, fetch, environment: systemClock };

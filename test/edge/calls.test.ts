@@ -6,9 +6,11 @@ import { issueCredential } from "../../src/auth/credentials.ts";
 import { edgeClient, MachineError, ViewstampError } from "../../src/entry/edge.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
+import { webSocket } from "../../transports/websocket.ts";
 import { freePorts } from "../harness/ports.ts";
 import { Cluster } from "../http/cluster.ts";
-import { cleanUp } from "../transports/recorder.ts";
+import { authority } from "../transports/certificates.ts";
+import { cleanUp, echo, listen } from "../transports/recorder.ts";
 import { bundle } from "./bundle.ts";
 import { clientOf, failure, hangingAddress, loseAnswer, never, stopPrimary, until } from "./support.ts";
 
@@ -195,6 +197,12 @@ test("outcomeUnknown is true only if an attempt may have taken effect", async ()
     [[overloaded], "Timeout", false],
     [[refuse(503, { code: "Timeout", outcomeUnknown: true }), overloaded], "Timeout", true],
     [[never], "Timeout", true],
+    [[refuse(500, { code: "FST_REPLY_FROM_INTERNAL_SERVER_ERROR" }), overloaded], "Timeout", true],
+    [[refuse(504, { code: "Timeout" })], "Timeout", true],
+    [[refuse(502, { code: "NO", refused: true })], "Timeout", true],
+    [[refuse(500, { code: "Internal" })], "Internal", true],
+    [[refuse(408, { code: "RequestTimeout" })], "Timeout", false],
+    [[refuse(413, { code: "FST_ERR_CTP_BODY_TOO_LARGE" })], "InvalidInput", false],
     [[refuse(403, { code: "Forbidden" })], "Forbidden", false],
     [[refuse(429, { code: "TooManyKeys" })], "Overloaded", false],
     [[() => Promise.reject(new TypeError("reset")), refuse(401, { code: "Unauthorized" })], "Unauthorized", true],
@@ -216,6 +224,27 @@ test("a timeout names each address and its fault", async () => {
   assert.match(error.message, `${hanging}: no answer`);
   assert.match(error.message, new RegExp(`${port}: [^;]*refused`, "i"));
   assert.is((error.cause as ViewstampError).code, "NoQuorum");
+});
+
+test("an untrusted certificate fails a call at once, unless another address serves it", async () => {
+  const listener = await listen(webSocket({ tls: authority().issue() }), "wss://127.0.0.1:0", echo);
+  const { url } = listener.listener;
+  const error = await failure(edgeClient({ cluster: url }).kv.delete("a"), "InvalidOptions");
+  assert.match(error.message, /certificate of https:\S+ is not trusted/);
+  assert.is(error.outcomeUnknown, false);
+  const { kv } = edgeClient({ cluster: [url, ...(await oneNode()).urls] });
+  for (let count = 1; count <= 5; count++) assert.is((await kv.increment({ key: "n" })).value, count);
+});
+
+test("an error does not repeat the whole URL", async () => {
+  const fetch = (url: string) => Promise.reject(new TypeError(`error sending request for url (${url}): reset`));
+  const { locks } = edgeClient({ cluster: "a:1", fetch, timeoutMs: 50, silenceMs: 50 });
+  const error = await failure(
+    locks.request("x".repeat(5000), { steal: true }, () => {}),
+    "Timeout",
+  );
+  assert.match(error.message, "(http://a:1): reset");
+  assert.ok(error.message.length < 300);
 });
 
 test("a signal ends a call that hangs, and its requests", async () => {
