@@ -3,10 +3,11 @@
  * @module
  */
 import { Hono } from "hono";
+import { DOT_SEGMENT, HAS_DOT_SEGMENT } from "../protocol/http-paths.ts";
 import type { HttpNode } from "../replica/monitor.ts";
 import { apiHandler } from "./api/routes.ts";
 import { dashboardRoutes } from "./dashboard/routes.ts";
-import { errorResponse } from "./errors.ts";
+import { errorResponse, invalidInput } from "./errors.ts";
 import { monitoringRoutes } from "./monitoring.ts";
 import { webPageCheck } from "./web-pages.ts";
 
@@ -14,7 +15,7 @@ import { webPageCheck } from "./web-pages.ts";
 export function httpRoutes(node: HttpNode): (request: Request) => Response | Promise<Response> {
   const base = new URL(node.url).pathname.replace(/\/$/, "");
   const getPath = (request: Request): string => {
-    const { pathname } = new URL(request.url);
+    const pathname = pathOf(request);
     return `${pathname}/`.startsWith(`${base}/`) ? pathname.slice(base.length) || "/" : pathname;
   };
   const app = new Hono({ getPath });
@@ -22,6 +23,10 @@ export function httpRoutes(node: HttpNode): (request: Request) => Response | Pro
     await next();
     context.header("Cache-Control", "no-store");
     context.header("X-Content-Type-Options", "nosniff");
+  });
+  app.use(({ req }, next) => {
+    if (DOT_SEGMENT.test(pathOf(req.raw))) throw invalidInput(HAS_DOT_SEGMENT);
+    return next();
   });
   // Probes and Prometheus reach a node under names that it cannot know, so their routes are not checked.
   const check = webPageCheck(node);
@@ -34,6 +39,11 @@ export function httpRoutes(node: HttpNode): (request: Request) => Response | Pro
   app.notFound((context) => context.json({ code: "NotFound", message: `there is no such route. ${ROUTES}` }, 404));
   app.onError(errorResponse);
   return (request) => app.fetch(request);
+}
+
+/** The path as the client sent it, where the server has kept that. `new URL` would resolve dot segments and backslashes. */
+function pathOf({ url }: Request): string {
+  return /^[^/]*\/\/[^/]*([^?]*)/.exec(url)?.[1] || "/";
 }
 
 const ROUTES = "A node answers GET /livez, /readyz, /health, /status, /metrics, /ui and /v1/openapi.json.";

@@ -4,45 +4,8 @@
  */
 
 import { toJson } from "../client/http/json.ts";
+import { type HttpCode, STATUSES } from "../client/http/statuses.ts";
 import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
-
-/** Conditions that are errors only in HTTP. */
-type HttpCode =
-  | "NotFound"
-  | "MethodNotAllowed"
-  | "LockUnavailable"
-  | "PreconditionFailed"
-  | "TooLarge"
-  | "IdempotencyKeyReused"
-  | "TooManyKeys";
-
-/** Every other code is a 500. */
-export const STATUSES: Partial<Record<ErrorCode | HttpCode, number>> = {
-  InvalidInput: 400,
-  Unauthorized: 401,
-  Forbidden: 403,
-  NotFound: 404,
-  LockLost: 404,
-  UnknownCommand: 404,
-  MethodNotAllowed: 405,
-  LockUnavailable: 409,
-  Fenced: 409,
-  PreconditionFailed: 412,
-  TooLarge: 413,
-  IdempotencyKeyReused: 422,
-  TooManyKeys: 429,
-  MachineFailed: 500,
-  Internal: 500,
-  WrongMachine: 501,
-  WrongProtocol: 501,
-  Timeout: 503,
-  Busy: 503,
-  NoQuorum: 503,
-  Overloaded: 503,
-  Closed: 503,
-  SessionExpired: 503,
-  QuotaExceeded: 507,
-};
 
 export class HttpError extends Error {
   readonly code: HttpCode;
@@ -70,18 +33,21 @@ export function errorBody(error: unknown): { readonly code: string; readonly [fi
       refused: true,
     };
   }
-  // The text of an unexpected error may reveal internals to a caller who has proved nothing.
+  // The text of an unexpected error may reveal internals to an unauthenticated caller.
   if (!(error instanceof ViewstampError)) return { code: "Internal", message: "the node failed to handle the request" };
   const { code, message, outcomeUnknown } = error;
   const data = code === "Fenced" ? error.toJSON()["data"] : undefined;
   return { code, message, data, outcomeUnknown: outcomeUnknown || undefined };
 }
 
+export function statusOf(error: unknown): number {
+  return error instanceof MachineError ? 409 : (STATUSES[errorBody(error).code as ErrorCode] ?? 500);
+}
+
 export function errorResponse(error: Error): Response {
-  const body = errorBody(error);
-  const status = error instanceof MachineError ? 409 : (STATUSES[body.code as ErrorCode] ?? 500);
+  const status = statusOf(error);
   const headers = new Headers(error instanceof HttpError ? error.headers : {});
   if (status === 401) headers.set("WWW-Authenticate", 'Bearer realm="viewstamp"');
   if (status === 503) headers.set("Retry-After", "1");
-  return Response.json(body, { status, headers });
+  return Response.json(errorBody(error), { status, headers });
 }

@@ -20,8 +20,9 @@ export function monitoringRoutes(node: HttpNode): Hono {
     return inspection;
   };
   const app = new Hono();
-  app.get("/livez", (context) => context.json({ live: true }));
-  app.on("GET", ["/readyz", "/health"], async (context) => {
+  // Load balancers differ in their default method: HAProxy sends OPTIONS.
+  app.all("/livez", (context) => context.json({ live: true }));
+  app.on("ALL", ["/readyz", "/health"], async (context) => {
     const { obstacle: reason } = (await node.inspect()) ?? { obstacle: NOT_RUNNING };
     return reason === undefined ? context.json({ ready: true }) : context.json({ ready: false, reason }, 503);
   });

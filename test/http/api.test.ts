@@ -122,7 +122,7 @@ test("a bad request gets its error and writes nothing", async () => {
     ["PUT /v1/kv/k?ttl=5", {}, invalid],
     ["PUT /v1/kv/k?ttlMs=", {}, invalid],
     ["PUT /v1/kv/k?ttlMs=1&ttlMs=2", {}, invalid],
-    ["PUT /v1/kv/k", { headers: { "If-Match": "*" } }, invalid],
+    ["PUT /v1/kv/k", { headers: { "If-Match": "*, 1" } }, invalid],
     ["PUT /v1/kv/k", { headers: { "If-Match": "" } }, invalid],
     ["PUT /v1/kv/k", { body: Uint8Array.of(255) }, invalid],
     ["PUT /v1/kv/k", keyed("k".repeat(256)), invalid],

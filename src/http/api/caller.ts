@@ -131,11 +131,11 @@ export class ApiCaller {
 
   /**
    * A command that `ignoresSession` may run in the node's own session. It then needs no gateway, and works on a cluster
-   * that has nodes of the first release.
+   * that has nodes of the first release. A request that runs several commands numbers them with `step`.
    */
-  async execute(call: Call, ignoresSession: boolean = false): Promise<unknown> {
+  async execute(call: Call, ignoresSession: boolean = false, step: number = 0): Promise<unknown> {
     const body = this.authorize("command", call);
-    const origin = await this.origin(body);
+    const origin = await this.origin(body, step);
     // A caller that has gone may have retried elsewhere long ago, if this node was paused.
     if (this.request.signal.aborted) throw cancelledError();
     if (ignoresSession && call.version === 1 && origin.key === undefined)
@@ -144,7 +144,7 @@ export class ApiCaller {
   }
 
   /** The subject and the idempotency key. `meaning` is what must be equal in a retry. */
-  async origin(meaning: unknown): Promise<Origin> {
+  async origin(meaning: unknown, step: number = 0): Promise<Origin> {
     const { subject, request } = this;
     const name = request.headers.get("Idempotency-Key");
     const ttlMs = wholeNumber("Idempotency-TTL-Ms", request.headers.get("Idempotency-TTL-Ms"), 1000, 3_600_000);
@@ -152,7 +152,12 @@ export class ApiCaller {
     if (name === "" || name.length > MAX_KEY_LENGTH)
       throw invalidInput(`Idempotency-Key must have 1 to ${MAX_KEY_LENGTH} characters, not ${name.length}`);
     const hash = await crypto.subtle.digest("SHA-256", encodeValue(meaning));
-    return { subject, key: { name, fingerprint: toBase64(new Uint8Array(hash, 0, 18)), ttlMs: ttlMs ?? KEY_TTL_MS } };
+    // A header cannot contain a line break, so no caller can choose the key of a later step.
+    const stepName = step === 0 ? name : `${name}\n${step}`;
+    return {
+      subject,
+      key: { name: stepName, fingerprint: toBase64(new Uint8Array(hash, 0, 18)), ttlMs: ttlMs ?? KEY_TTL_MS },
+    };
   }
 
   /** `about` names the call in errors. */

@@ -8,17 +8,24 @@ import type { KvCompared } from "../../kv/calls.ts";
 import { MAX_PAGE_ENTRIES } from "../../kv/pages.ts";
 import { type KvValue, type KvVersioned, MAX_KEY_LENGTH, MAX_TTL_MS, MAX_VALUE_BYTES } from "../../kv/values.ts";
 import type { Call } from "../../protocol/calls.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
 import { HttpError, invalidInput } from "../errors.ts";
 import type { ApiCaller } from "./caller.ts";
+import { Preconditions } from "./preconditions.ts";
 import { nameOf, type Parameters, parametersOf, textOf, wholeNumber } from "./request.ts";
+import { TIMEOUT_MS } from "./upstream.ts";
 
 const BYTES = "application/octet-stream";
 
 export async function getKey(caller: ApiCaller, rest: string): Promise<Response> {
   const key = keyOf(rest, parametersOf(caller.request, ["key"]));
+  const preconditions = new Preconditions(caller.request.headers);
   const found = (await caller.ask(kvCall("get", key))) as KvVersioned | undefined;
   if (found === undefined) throw new HttpError("NotFound", `there is no key ${quoted(key)}`);
   const { value, version } = found;
+  const failed = preconditions.failedAt(version);
+  if (failed === "If-Match") throw preconditionFailed(key);
+  if (failed === "If-None-Match") return new Response(null, { status: 304, headers: etag(version) });
   const headers = { ...etag(version), "Content-Type": typeof value === "string" ? "text/plain; charset=utf-8" : BYTES };
   return new Response(value as string | Uint8Array<ArrayBuffer>, { headers });
 }
@@ -34,25 +41,54 @@ export async function putKey(caller: ApiCaller, rest: string): Promise<Response>
   const key = keyOf(rest, parameters);
   const ttlMs = wholeNumber("ttlMs", parameters["ttlMs"], 1, MAX_TTL_MS);
   const fence = fenceOf(parameters["fence"]);
-  const version = expectedVersion(caller.request);
+  const preconditions = new Preconditions(caller.request.headers);
   const value = await valueIn(caller);
-  let call: Call;
-  if (ttlMs === undefined && fence === undefined)
-    call = version === undefined ? kvCall("put", { key, value }) : kvCall("compareAndSet", { key, version, value });
-  else if (version === undefined) call = kvCall("put", { key, value, ttlMs, fence }, 2);
-  else call = kvCall("transact", { checks: [{ key, version }], writes: [{ key, value, ttlMs, fence }] }, 2);
-  const result = (await caller.execute(call, true)) as KvCompared;
-  if (version !== undefined && !result.done) throw otherVersion(key, version);
-  return Response.json({ version: result.version }, { headers: etag(result.version) });
+  const isPlain = ttlMs === undefined && fence === undefined;
+  const write = isPlain ? { key, value } : { key, value, ttlMs, fence };
+  const putIf = (version: number): Call =>
+    isPlain
+      ? kvCall("compareAndSet", { key, version, value })
+      : kvCall("transact", { checks: [{ key, version }], writes: [write] }, 2);
+  const { version } = preconditions.isEmpty
+    ? ((await caller.execute(kvCall("put", write, isPlain ? 1 : 2), true)) as { version: number })
+    : await writeIf(caller, key, preconditions, putIf);
+  return Response.json({ version }, { headers: etag(version) });
 }
 
 export async function deleteKey(caller: ApiCaller, rest: string): Promise<Response> {
   const key = keyOf(rest, parametersOf(caller.request, ["key"]));
-  const version = expectedVersion(caller.request);
-  if (version === undefined) return Response.json({ deleted: await caller.execute(kvCall("delete", key), true) });
-  const { done } = (await caller.execute(kvCall("compareAndSet", { key, version }), true)) as KvCompared;
-  if (!done) throw otherVersion(key, version);
-  return Response.json({ deleted: version !== 0 });
+  const preconditions = new Preconditions(caller.request.headers);
+  if (preconditions.isEmpty) return Response.json({ deleted: await caller.execute(kvCall("delete", key), true) });
+  const deleteIf = (version: number): Call => kvCall("compareAndSet", { key, version });
+  const { previous } = await writeIf(caller, key, preconditions, deleteIf);
+  return Response.json({ deleted: previous !== 0 });
+}
+
+/**
+ * `kv` compares a key with one version. If the preconditions allow several, this reads the version and writes against it, and
+ * starts again if another writer came between.
+ */
+async function writeIf(
+  caller: ApiCaller,
+  key: string,
+  preconditions: Preconditions,
+  callFor: (version: number) => Call,
+): Promise<{ readonly previous: number; readonly version: number }> {
+  const { environment } = caller.node;
+  const { onlyVersion } = preconditions;
+  let step = 0;
+  const run = (call: Call): Promise<KvCompared> => caller.execute(call, true, step++) as Promise<KvCompared>;
+  // Deleting a key only if it is absent changes nothing and reports the version. Unlike a query's, this reply is stored under
+  // the idempotency key, so a retry takes the same steps as the first attempt.
+  const readVersion = kvCall("compareAndSet", { key, version: 0 });
+  for (const deadline = environment.now() + TIMEOUT_MS; environment.now() < deadline; ) {
+    const previous = onlyVersion ?? (await run(readVersion)).version;
+    if (preconditions.failedAt(previous) !== undefined) throw preconditionFailed(key);
+    const { done, version } = await run(callFor(previous));
+    if (done) return { previous, version };
+    if (onlyVersion !== undefined) throw preconditionFailed(key, onlyVersion);
+  }
+  throw new ViewstampError("Timeout", `other writers kept changing the key ${quoted(key)}: try again`);
 }
 
 export function kvCall(name: string, input: unknown, version: number = 1): Call {
@@ -72,9 +108,9 @@ async function valueIn(caller: ApiCaller): Promise<KvValue> {
   const bytes = await caller.body();
   const isBytes = caller.request.headers.get("Content-Type")?.split(";")[0]?.trim().toLowerCase() === BYTES;
   const value = isBytes ? bytes : textOf(bytes, `send bytes with Content-Type: ${BYTES}`);
-  const [most, unit] = isBytes ? [MAX_VALUE_BYTES, "bytes"] : [MAX_VALUE_BYTES / 2, "characters"];
-  if (value.length <= most) return value;
-  throw new HttpError("TooLarge", `the value has ${value.length} ${unit}, and the limit is ${most}`);
+  const [max, unit] = isBytes ? [MAX_VALUE_BYTES, "bytes"] : [MAX_VALUE_BYTES / 2, "characters"];
+  if (value.length <= max) return value;
+  throw new HttpError("TooLarge", `the value has ${value.length} ${unit}, and the limit is ${max}`);
 }
 
 function fenceOf(text: string | undefined): bigint | undefined {
@@ -83,21 +119,9 @@ function fenceOf(text: string | undefined): bigint | undefined {
   throw invalidInput(`fence must be a fencing token in decimal digits, not ${quoted(text)}`);
 }
 
-/** A condition that is not understood is refused, because ignoring it would turn the write into an unconditional one. */
-function expectedVersion({ headers }: Request): number | undefined {
-  const match = headers.get("If-Match");
-  const noneMatch = headers.get("If-None-Match");
-  if (noneMatch !== null) {
-    if (noneMatch === "*" && match === null) return 0;
-    throw invalidInput("If-None-Match must be *, and cannot be combined with If-Match");
-  }
-  // A proxy that compresses a response marks its ETag as weak.
-  const version = match?.replace(/^(?:W\/)?"(.*)"$/, "$1");
-  return wholeNumber("the version in If-Match", version, 0, Number.MAX_SAFE_INTEGER);
-}
-
-function otherVersion(key: string, version: number): Error {
-  const text = version === 0 ? "exists already" : `does not have version ${version}: read it again`;
+function preconditionFailed(key: string, expected?: number): Error {
+  const wanted = expected === undefined ? "satisfy If-Match or If-None-Match" : `have version ${expected}`;
+  const text = expected === 0 ? "exists already" : `does not ${wanted}: read it again`;
   return new HttpError("PreconditionFailed", `the key ${quoted(key)} ${text}`);
 }
 

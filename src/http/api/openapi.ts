@@ -2,7 +2,7 @@
  * The OpenAPI description of the routes under `/v1`.
  * @module
  */
-import { STATUSES } from "../errors.ts";
+import { STATUSES } from "../../client/http/statuses.ts";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -27,7 +27,7 @@ const ANY_VALUE = {
 };
 /** The statuses that every route can give. */
 const COMMON_ERRORS = [400, 401, 403, 404, 500, 501, 503];
-const WRITE_ERRORS = [422, 429];
+const WRITE_ERRORS = [408, 415, 422, 429];
 
 export function openApi(): Json {
   const statuses = [...new Set(Object.values(STATUSES))];
@@ -55,7 +55,10 @@ export function openApi(): Json {
 
 function keyPaths(): Json {
   const prefix = parameter("query", "prefix", TEXT, "Only keys that begin with this.");
-  const ifMatch = parameter("header", "If-Match", TEXT, "The version that the key must have; 0 if it must not exist.");
+  const conditions = [
+    parameter("header", "If-Match", TEXT, "The key must have one of these ETags. With *, it must exist."),
+    parameter("header", "If-None-Match", TEXT, "The key must have none of these ETags. With *, it must not exist."),
+  ];
   return {
     "/v1/kv": {
       get: operation("listKeys", "List keys, a page at a time", [], {
@@ -74,20 +77,22 @@ function keyPaths(): Json {
     },
     "/v1/kv/{key}": {
       parameters: [parameter("path", "key", TEXT, "The key. It may contain slashes.")],
-      get: operation("getKey", "Read a key", [], { ok: { content: VALUE_CONTENT, headers: ETAG } }),
+      get: operation("getKey", "Read a key", [304, 412], {
+        parameters: conditions,
+        ok: { content: VALUE_CONTENT, headers: ETAG },
+      }),
       put: operation("putKey", "Write a key", [...WRITE_ERRORS, 409, 412, 413, 507], {
         parameters: [
           parameter("query", "ttlMs", { ...WHOLE, minimum: 1 }, "The key expires after this many milliseconds."),
           parameter("query", "fence", TOKEN, "The write is refused if the key has seen a higher token."),
-          ifMatch,
-          parameter("header", "If-None-Match", { type: "string", enum: ["*"] }, "The key must not exist."),
+          ...conditions,
           ...retryParameters(),
         ],
         requestBody: { content: VALUE_CONTENT },
         ok: { ...json(object({ version: WHOLE })), headers: ETAG },
       }),
       delete: operation("deleteKey", "Delete a key", [...WRITE_ERRORS, 412], {
-        parameters: [ifMatch, ...retryParameters()],
+        parameters: [...conditions, ...retryParameters()],
         ok: json(object({ deleted: FLAG })),
       }),
     },
@@ -174,7 +179,7 @@ function retryParameters(): Json[] {
 function operation(operationId: string, summary: string, errors: number[], { ok, ...rest }: Json & { ok: Json }): Json {
   const failures = [...COMMON_ERRORS, ...errors].map((status) => [
     status,
-    { $ref: `#/components/responses/Error${status}` },
+    status === 304 ? { description: "Not modified." } : { $ref: `#/components/responses/Error${status}` },
   ]);
   const responses = { 200: { description: "Success.", ...ok }, ...Object.fromEntries(failures) };
   return { operationId, summary, ...rest, responses };

@@ -11,7 +11,7 @@ export type Parameters = Readonly<Record<string, string | undefined>>;
 /** `URLSearchParams` would replace invalid UTF-8, and so address another key. */
 export function parametersOf(request: Request, known: readonly string[]): Parameters {
   const parameters: Record<string, string> = {};
-  for (const pair of new URL(request.url).search.slice(1).split("&")) {
+  for (const pair of (/\?(.*)/s.exec(request.url)?.[1] ?? "").split("&")) {
     if (pair === "") continue;
     const [name = "", ...value] = pair.split("=").map((part) => percentDecoded(part.replaceAll("+", " ")));
     if (!known.includes(name))
@@ -52,22 +52,41 @@ export function wholeNumber(
   throw invalidInput(`${what} must be a whole number from ${min} to ${max}, not ${quoted(text)}`);
 }
 
+/** The API would take a part of a value, or its encoded form, for the value itself. */
+function checkWholeAndPlain(headers: Headers): void {
+  if (headers.has("Content-Range")) throw invalidInput("a body cannot be sent in parts: leave out Content-Range");
+  const refuseIf = (name: string, encoded: RegExp): void => {
+    const value = headers.get(name) ?? "";
+    if (!encoded.test(value)) return;
+    const text = `a node does not decode a body with ${name} ${quoted(value)}: send the bytes or the UTF-8 text as they are`;
+    throw new HttpError("UnsupportedEncoding", text, { "Accept-Encoding": "identity" });
+  };
+  // Some clients put the character set into Content-Encoding.
+  refuseIf("Content-Encoding", /^(?!(?:identity|utf-?8)?$)/i);
+  refuseIf("Transfer-Encoding", /^(?!(?:chunked|identity)?$)/i);
+  refuseIf("Content-Type", /^multipart\/|^(?!application\/octet-stream).*charset="?utf-?(?:16|32)/i);
+}
+
 /** Stops reading at the limit, whatever `Content-Length` claims. */
 export async function bytesOf(request: Request, maxBytes: number): Promise<Uint8Array<ArrayBuffer>> {
   const tooLarge = (): Error => new HttpError("TooLarge", `the body has more than ${maxBytes} bytes: send less`);
-  if (Number(request.headers.get("Content-Length")) > maxBytes) throw tooLarge();
+  const incomplete = (): Error => invalidInput("the body is incomplete: send the request again");
+  checkWholeAndPlain(request.headers);
+  const declared = Number(request.headers.get("Content-Length"));
+  if (declared > maxBytes) throw tooLarge();
   const reader = request.body?.getReader();
   const chunks: Uint8Array[] = [];
   let size = 0;
   while (reader !== undefined) {
     const { done, value } = await reader.read().catch(() => {
-      throw invalidInput("the body is incomplete: send the request again");
+      throw incomplete();
     });
     if (done) break;
     size += value.length;
     if (size > maxBytes) throw tooLarge();
     chunks.push(value);
   }
+  if (size < declared) throw incomplete();
   const bytes = new Uint8Array(size);
   let at = 0;
   for (const chunk of chunks) {
@@ -86,10 +105,10 @@ export function textOf(bytes: Uint8Array, advice: string): string {
   }
 }
 
-/** An empty body is `undefined`. */
+/** An empty body is `undefined`. Windows tools put a byte order mark before JSON, and RFC 8259 allows ignoring it. */
 export function inputOf(bytes: Uint8Array): unknown {
   if (bytes.length === 0) return undefined;
-  const text = textOf(bytes, "send JSON in UTF-8");
+  const text = textOf(bytes, "send JSON in UTF-8").replace(/^\uFEFF/, "");
   let json: unknown;
   try {
     json = JSON.parse(text);

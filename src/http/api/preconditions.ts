@@ -1,0 +1,58 @@
+/**
+ * `If-Match` and `If-None-Match` (RFC 9110, section 13). A key's entity tag is its version, and version 0 means that the key does
+ * not exist.
+ * @module
+ */
+import { quoted } from "../../auth/rights.ts";
+import { invalidInput } from "../errors.ts";
+
+type Tags = "*" | readonly number[];
+
+/** One member of the list: a quoted tag, or a version without quotes. */
+const MEMBER = /(?:(?:W\/)?"([^"]*)"|(\d+))\s*(?:,[\s,]*|$)/y;
+/** A proxy that compresses a response marks its tag as weak (nginx, HAProxy) or appends the coding to it (Apache, Caddy, Jetty). */
+const VERSION = /^(\d{1,16})(?:[-;:]{1,2}(?:gzip|br|zstd|deflate))*$/;
+
+export class Preconditions {
+  readonly #match: Tags | undefined;
+  readonly #noneMatch: Tags | undefined;
+
+  /** @throws {ViewstampError} `InvalidInput`, because ignoring a malformed header would make a write unconditional */
+  constructor(headers: Headers) {
+    this.#match = tagsOf(headers, "If-Match");
+    this.#noneMatch = tagsOf(headers, "If-None-Match");
+  }
+
+  get isEmpty(): boolean {
+    return this.#match === undefined && this.#noneMatch === undefined;
+  }
+
+  /** The version that satisfies the headers, if exactly one does. */
+  get onlyVersion(): number | undefined {
+    if (this.#match === undefined) return this.#noneMatch === "*" ? 0 : undefined;
+    const versions = this.#match === "*" ? [] : this.#match.filter((one) => this.failedAt(one) === undefined);
+    return versions.length === 1 ? versions[0] : undefined;
+  }
+
+  /** The first header that a key of this version does not satisfy. */
+  failedAt(version: number): "If-Match" | "If-None-Match" | undefined {
+    const isIn = (tags: Tags): boolean => (tags === "*" ? version !== 0 : tags.includes(version));
+    if (this.#match !== undefined && !isIn(this.#match)) return "If-Match";
+    return this.#noneMatch !== undefined && isIn(this.#noneMatch) ? "If-None-Match" : undefined;
+  }
+}
+
+/** A well-formed tag that is not a version matches nothing. */
+function tagsOf(headers: Headers, name: string): Tags | undefined {
+  const text = headers.get(name);
+  if (text === null || text === "*") return text ?? undefined;
+  const versions: number[] = [];
+  MEMBER.lastIndex = text.search(/[^\s,]|$/);
+  do {
+    const member = MEMBER.exec(text);
+    if (member === null) throw invalidInput(`${name} must be * or a list of ETags such as "12", not ${quoted(text)}`);
+    const version = Number(VERSION.exec(member[1] ?? member[2] ?? "")?.[1]);
+    if (Number.isSafeInteger(version)) versions.push(version);
+  } while (MEMBER.lastIndex < text.length);
+  return versions;
+}
