@@ -153,7 +153,7 @@ export class ApiCaller {
       throw invalidInput(`Idempotency-Key must have 1 to ${MAX_KEY_LENGTH} characters, not ${name.length}`);
     const hash = await crypto.subtle.digest("SHA-256", encodeValue(meaning));
     // A header cannot contain a line break, so no caller can choose the key of a later step.
-    const stepName = step === 0 ? name : `${name}\n${step}`;
+    const stepName = step === 0 ? name : `${toBase64(new Uint8Array(await crypto.subtle.digest("SHA-256", encodeValue(name))))}\n${step}`;
     return {
       subject,
       key: { name: stepName, fingerprint: toBase64(new Uint8Array(hash, 0, 18)), ttlMs: ttlMs ?? KEY_TTL_MS },
