@@ -55,4 +55,7 @@ export const STATUSES: Readonly<Record<ErrorCode | HttpCode, number>> = {
   Diverged: 500,
   FlightFailed: 500,
   ChangeRefused: 500,
+  JobCancelled: 500,
+  JobFailed: 500,
+  JobNotFound: 500,
 };
