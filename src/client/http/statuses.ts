@@ -58,4 +58,5 @@ export const STATUSES: Readonly<Record<ErrorCode | HttpCode, number>> = {
   JobCancelled: 500,
   JobFailed: 500,
   JobNotFound: 500,
+  Stale: 500,
 };
