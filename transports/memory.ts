@@ -64,7 +64,7 @@ const immediate: ((task: () => void) => unknown) | undefined =
 /** Microtasks would starve timers and I/O under a steady load. */
 const nextIteration = (task: () => void): unknown => (immediate === undefined ? setTimeout(task, 0) : immediate(task));
 
-/** What happens on a network, in one order: all that was asked for in one turn happens in the next. */
+/** Orders all events of a network. A task that is queued in one iteration of the event loop runs in the next. */
 class TaskQueue {
   #tasks: (() => void)[] = [];
   #scheduled = false;
@@ -88,7 +88,7 @@ class TaskQueue {
     try {
       while (done < tasks.length) tasks[done++]!();
     } finally {
-      // A handler that throws takes nothing with it: what is left comes next turn, ahead of what is new.
+      // If a handler throws, the remaining tasks run in the next iteration, ahead of newer ones.
       if (done < tasks.length) {
         this.#tasks = [...tasks.slice(done), ...this.#tasks];
         this.#schedule();
@@ -102,7 +102,7 @@ class End implements Connection {
   readonly #handler: ConnectionHandler;
   readonly #ended: () => void;
   #peer: End | undefined;
-  /** `closing`: what was sent is still delivered, nothing more is received. */
+  /** While `closing`, queued frames are still delivered, but nothing more is received. */
   #phase: "opening" | "open" | "closing" | "ended" = "opening";
   #queuedBytes = 0;
 

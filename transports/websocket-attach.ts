@@ -6,11 +6,12 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Duplex } from "node:stream";
 import { ViewstampError } from "../src/protocol/errors.ts";
+import { invalidOption } from "../src/protocol/option-checks.ts";
 import type { Connection, ConnectionHandler, Listener, ListenOptions } from "../src/protocol/transport.ts";
 import { type Address, formatAddress } from "./websocket-address.ts";
-import { requestListener, upgradeRequired } from "./websocket-http.ts";
-import { invalid, type Settings } from "./websocket-options.ts";
-import { PendingSockets } from "./websocket-pending.ts";
+import { requestListener, targetOf, upgradeRequired } from "./websocket-http.ts";
+import { SocketLimits } from "./websocket-limits.ts";
+import type { Settings } from "./websocket-options.ts";
 import { declineUpgrade, type UpgradeChoice, Upgrades, wantsWebSocket } from "./websocket-upgrades.ts";
 
 interface Mount {
@@ -26,24 +27,25 @@ export function attach(
   address: Address,
   accept: (connection: Connection) => ConnectionHandler,
   settings: Settings,
-  { handshake, admitsOrigin, fetch = upgradeRequired }: ListenOptions,
+  options: ListenOptions,
 ): Listener {
   const server = settings.server as Server;
   const { path } = address;
   const port = address.port || (server.address() as AddressInfo | null)?.port;
   if (port === undefined)
-    throw invalid(`${formatAddress(address)} has port 0, but the server has no port yet: wait until it listens`);
+    throw invalidOption(
+      "listen",
+      `${formatAddress(address)} has port 0, but the server has no port yet: wait until it listens`,
+    );
   const mounts = mountsOf(server);
   if (mounts.has(path))
     throw new ViewstampError("AddressInUse", `another replica uses the path ${path} of this server: choose another`);
 
-  const pending = new PendingSockets(handshake);
-  const maxHandshakeBytes = handshake?.maxBytes ?? Number.POSITIVE_INFINITY;
-  const upgrades = new Upgrades({ path, settings, accept, pending, admitsOrigin, maxHandshakeBytes });
-  const mount: Mount = {
-    upgrades,
-    respond: requestListener(fetch, address.isSecure ? "https" : "http", pending, false),
-  };
+  const { fetch = upgradeRequired } = options;
+  const limits = new SocketLimits(options, settings.limits.idleTimeoutMs);
+  const upgrades = new Upgrades({ ...options, path, settings, accept, limits });
+  const scheme = address.isSecure ? "https" : "http";
+  const mount: Mount = { upgrades, respond: requestListener({ fetch, scheme, limits, ownsSockets: false }) };
   mounts.set(path, mount);
   // A server reports upgrades only while it has a listener for them.
   const listener = (): void => {};
@@ -63,7 +65,7 @@ const ownListeners = new WeakSet<object>();
 
 /**
  * Intercepts `emit`, because a listener cannot keep an event from other listeners, and those would answer too. The
- * interception stays when the last replica has gone, since others may have wrapped it meanwhile. It then passes everything on.
+ * interception stays when the last replica has gone, since other code may have wrapped it meanwhile. It then passes everything on.
  */
 function mountsOf(server: Server): Map<string, Mount> {
   const known = mountsByServer.get(server);
@@ -106,13 +108,13 @@ function takeUpgrade(
     return true;
   }
   if (isUsersUpgrade(server, mounts, request)) return false;
-  // This is what the server would do with it if nobody listened for upgrades.
+  // This is what the server would do with it if it had no upgrade listener.
   declineUpgrade(server, request, socket, head);
   return true;
 }
 
 function upgradeMount(mounts: Map<string, Mount>, request: IncomingMessage): Mount | undefined {
-  return wantsWebSocket(request) ? mounts.get(pathOf(request)) : undefined;
+  return wantsWebSocket(request) ? mounts.get(targetOf(request).path) : undefined;
 }
 
 function isUsersUpgrade(server: Server, mounts: Map<string, Mount>, request: IncomingMessage): boolean {
@@ -122,11 +124,7 @@ function isUsersUpgrade(server: Server, mounts: Map<string, Mount>, request: Inc
 
 /** The root is never taken: it would hide all of the user's routes. */
 function mountAbove(mounts: Map<string, Mount>, request: IncomingMessage): Mount | undefined {
-  const wanted = `${pathOf(request)}/`;
+  const wanted = `${targetOf(request).path}/`;
   const paths = [...mounts.keys()].filter((path) => path !== "/" && wanted.startsWith(path.replace(/\/?$/, "/")));
   return mounts.get(paths.sort().at(-1) ?? "");
-}
-
-function pathOf({ url = "/" }: IncomingMessage): string {
-  return url.split("?", 1)[0] as string;
 }

@@ -14,6 +14,8 @@ export interface Limits {
   readonly closeTimeoutMs: number;
   /** An accepted connection is pinged about this often. */
   readonly probeMs: number;
+  /** An HTTP connection that makes no progress for this long is closed. */
+  readonly idleTimeoutMs: number;
 }
 
 /** The listener's side of an accepted connection. */
@@ -28,12 +30,12 @@ const MAX_UNANSWERED_PINGS = 3;
 /** A resolver usually gives each name server 5 seconds, and tries each twice. */
 const DNS_TIMEOUT_MS = 30_000;
 
-const normalClosure = 1000;
-const unsupportedData = 1003;
-const maxReasonBytes = 123;
+const NORMAL_CLOSURE = 1000;
+const UNSUPPORTED_DATA = 1003;
+const MAX_REASON_BYTES = 123;
 
-/** Names for the close codes that carry no reason of the peer's. */
-const meanings: Readonly<Record<number, string>> = {
+/** Describes a close frame that has a code but no reason. */
+const CLOSE_REASONS: Readonly<Record<number, string>> = {
   1000: "closed by the peer",
   1001: "the peer went away",
   1003: "the peer does not accept this type of frame",
@@ -47,12 +49,12 @@ export class WebSocketConnection implements Connection {
   readonly #handler: ConnectionHandler;
   readonly #acceptance: Acceptance | undefined;
   #socket: WebSocket | undefined;
-  /** `closing`: what was sent is still delivered, nothing more is received. */
+  /** While `closing`, queued frames are still delivered, but nothing more is received. */
   #phase: "opening" | "open" | "closing" | "ended" = "opening";
   #dialing: string | undefined;
   #reason = "";
   #dialFailure: Omit<Closed, "reason"> = { refused: false };
-  /** Of the dial, the next probe, or the close. */
+  /** Depending on the phase: the dial deadline, the next ping, or the close deadline. */
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** Pings since the peer last sent anything. */
   #unanswered = 0;
@@ -63,7 +65,7 @@ export class WebSocketConnection implements Connection {
     this.#handler = handlerOf(this);
   }
 
-  /** Waits for the socket that `connect` makes; what it throws ends the connection. */
+  /** Waits for the socket that `connect` returns. If `connect` throws, the connection ends. */
   dial(connect: () => WebSocket): void {
     this.connecting();
     try {
@@ -102,7 +104,7 @@ export class WebSocketConnection implements Connection {
       this.#unanswered = 0;
     });
     this.#open();
-    this.#probeLater(socket);
+    this.#pingLater(socket);
   }
 
   get dialing(): string | undefined {
@@ -130,7 +132,7 @@ export class WebSocketConnection implements Connection {
   close(reason: string, abrupt = false): void {
     if (this.#phase === "ended") return;
     if (abrupt || this.#phase === "opening") this.#abort(reason);
-    else this.#leave(normalClosure, reason);
+    else this.#sendClose(NORMAL_CLOSURE, reason);
   }
 
   #attach(socket: WebSocket): void {
@@ -148,7 +150,7 @@ export class WebSocketConnection implements Connection {
     }
     socket.onerror = ({ error, message }) => this.#fail(error, message);
     socket.onclose = ({ code, reason }) =>
-      this.#end(this.#reason || reason || (meanings[code] ?? `closed with code ${code}`));
+      this.#end(this.#reason || reason || (CLOSE_REASONS[code] ?? `closed with code ${code}`));
   }
 
   #open(): void {
@@ -158,8 +160,8 @@ export class WebSocketConnection implements Connection {
     this.#handler.opened();
   }
 
-  /** Connections that were made at once, after a fail-over say, are not probed at once. */
-  #probeLater(socket: WebSocket): void {
+  /** The jitter spreads out the pings of connections that opened together, as after a fail-over. */
+  #pingLater(socket: WebSocket): void {
     if (this.#phase !== "open") return;
     const { probeMs } = this.#limits;
     this.#timer = setTimeout(
@@ -170,7 +172,7 @@ export class WebSocketConnection implements Connection {
         }
         this.#unanswered++;
         socket.ping();
-        this.#probeLater(socket);
+        this.#pingLater(socket);
       },
       probeMs * (0.5 + Math.random() / 2),
     );
@@ -180,12 +182,12 @@ export class WebSocketConnection implements Connection {
   #receive(frame: Uint8Array | undefined): void {
     if (this.#phase !== "open") return;
     this.#unanswered = 0;
-    if (frame === undefined) this.#leave(unsupportedData, "text frames are not supported");
+    if (frame === undefined) this.#sendClose(UNSUPPORTED_DATA, "text frames are not supported");
     else if (frame.byteLength > MAX_FRAME_BYTES) this.#abort(this.#tooLarge(frame.byteLength));
     else this.#handler.received(frame);
   }
 
-  /** The socket closes itself after an error; if it opened once, it first tells the peer why. */
+  /** The socket closes itself after an error. An open socket first sends a close frame, which gets a deadline here. */
   #fail(error: unknown, message: string | undefined): void {
     const text = message || "connection failed";
     if (this.#phase === "opening") {
@@ -194,19 +196,19 @@ export class WebSocketConnection implements Connection {
       this.#dialFailure = failure;
     }
     this.#reason ||= text;
-    if (this.#phase === "open") this.#wait();
+    if (this.#phase === "open") this.#awaitClose();
   }
 
-  #leave(code: number, reason: string): void {
+  #sendClose(code: number, reason: string): void {
     if (this.#phase === "closing") return;
     this.#reason = reason;
-    this.#wait();
+    this.#awaitClose();
     const socket = this.#socket;
-    // Pages may not say why in a code of the standard's.
-    if (socket !== undefined) socket.close("terminate" in socket ? code : normalClosure, fit(reason));
+    // A browser allows no standard close code other than 1000.
+    if (socket !== undefined) socket.close("terminate" in socket ? code : NORMAL_CLOSURE, fit(reason));
   }
 
-  #wait(): void {
+  #awaitClose(): void {
     clearTimeout(this.#timer);
     this.#phase = "closing";
     this.#timer = setTimeout(() => this.#abort(this.#reason), this.#limits.closeTimeoutMs);
@@ -236,13 +238,13 @@ export class WebSocketConnection implements Connection {
   }
 }
 
-/** A browser's WebSocket can't be terminated: it closes in good order, and nobody listens to it any more. */
+/** A browser's WebSocket has no `terminate`. It closes gracefully, and its later events are ignored. */
 function discard(socket: WebSocket): void {
   if ("terminate" in socket) socket.terminate();
   else (socket as WebSocket).close();
 }
 
-/** A close frame has room for this much of the reason, in whole characters. */
+/** Cuts the reason, at a character boundary, to what fits into a close frame. */
 function fit(reason: string): string {
-  return reason.slice(0, new TextEncoder().encodeInto(reason, new Uint8Array(maxReasonBytes)).read);
+  return reason.slice(0, new TextEncoder().encodeInto(reason, new Uint8Array(MAX_REASON_BYTES)).read);
 }

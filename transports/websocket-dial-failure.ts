@@ -20,7 +20,7 @@ function certificateAdvice(code: string): string {
   if (code.includes("ALTNAME")) return "dial a name that it lists, or reissue it for this one";
   return (
     "pass its authority as tls.ca or --tls-ca, and check that it has not expired. " +
-    "An intermediate certificate alone is not enough: add the root if that is missing"
+    "If that holds only an intermediate certificate, the root is missing"
   );
 }
 

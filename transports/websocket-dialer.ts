@@ -4,11 +4,12 @@
  */
 import type { LookupFunction } from "node:net";
 import WebSocket from "isomorphic-ws";
+import { invalidOption } from "../src/protocol/option-checks.ts";
 import { type Connection, type ConnectionHandler, MAX_FRAME_BYTES, type Transport } from "../src/protocol/transport.ts";
 import { ADDRESS_FORM, parseAddress } from "./websocket-address.ts";
 import { WebSocketConnection } from "./websocket-connection.ts";
 import { lookUpFailure, Resolver } from "./websocket-dns.ts";
-import { invalid, type Settings, settingsOf, type WebSocketOptions } from "./websocket-options.ts";
+import { type Settings, settingsOf, type TlsOptions, type WebSocketOptions } from "./websocket-options.ts";
 
 /**
  * A WebSocket transport that dials but cannot listen.
@@ -21,11 +22,13 @@ export function webSocketDialer(options: WebSocketOptions = {}): Transport {
 export class WebSocketDialer implements Transport {
   readonly #settings: Settings;
   readonly #resolver = new Resolver();
-  #ca: string | undefined;
+  #tls: TlsOptions;
+  /** A node's certificate is for its listener. If its dials used it too, a half-finished renewal would make them fail. */
+  protected isNode = false;
 
   constructor(settings: Settings) {
     this.#settings = settings;
-    this.#ca = settings.firstTls.ca;
+    this.#tls = settings.firstTls;
   }
 
   dial(url: string, handler: ConnectionHandler): Connection {
@@ -39,33 +42,37 @@ export class WebSocketDialer implements Transport {
   }
 
   listen(..._: Parameters<Transport["listen"]>): ReturnType<Transport["listen"]> {
-    return Promise.reject(invalid("a client's transport cannot listen: use webSocket()"));
+    return Promise.reject(invalidOption("transport", "a client's transport cannot listen: use webSocket()"));
   }
 
   #connect(url: string, connection: WebSocketConnection): WebSocket {
     const refusal = this.refusal(url);
-    if (refusal !== undefined) throw invalid(refusal);
+    if (refusal !== undefined) throw invalidOption("cluster", refusal);
     // A browser's WebSocket takes no options. It compresses only if the listener agrees.
     if (!("terminate" in WebSocket.prototype)) return new WebSocket(url);
+    const { ca, ...identity } = this.#currentTls();
     const options = {
       perMessageDeflate: false,
       maxPayload: MAX_FRAME_BYTES,
       // How long one address of a host may take before the next is tried. It must be less than the time to suspect a node.
       autoSelectFamilyAttemptTimeout: Math.max(10, Math.min(400, Math.floor(this.#settings.limits.dialTimeoutMs / 2))),
       lookup: this.#lookupFor(connection),
-      ca: this.#currentCa(),
+      ca,
+      // Accepts an intermediate certificate in `ca` without its root, where the runtime supports that.
+      allowPartialTrustChain: ca !== undefined,
+      ...(!this.isNode && identity),
       rejectUnauthorized: true,
     };
     return new WebSocket(url, options as WebSocket.ClientOptions);
   }
 
-  #currentCa(): string | undefined {
+  #currentTls(): TlsOptions {
     try {
-      this.#ca = this.#settings.currentTls().ca;
+      this.#tls = this.#settings.currentTls();
     } catch {
       // The files may be in the middle of a renewal. A node's listener reports the failure.
     }
-    return this.#ca;
+    return this.#tls;
   }
 
   #lookupFor(connection: WebSocketConnection): LookupFunction {

@@ -9,7 +9,7 @@ type Addresses = readonly LookupAddress[];
 
 /** A look-up that takes longer than this is answered with the host's last known addresses. */
 const SLOW_MS = 250;
-/** Nodes tell clients further host names, so the table needs a bound. */
+/** Nodes send clients further host names, so the table needs a bound. */
 const MAX_HOSTS = 256;
 
 export class Resolver {
@@ -37,7 +37,7 @@ export class Resolver {
         this.#known.set(host, addresses);
         resolve(addresses);
       };
-      // ENOTFOUND is an answer: the name is gone. Any other failure says nothing about the host.
+      // ENOTFOUND is an answer: the name is gone. Any other failure reveals nothing about the host.
       lookUp(host, hints).then(finish, (error) => finish(error?.code === "ENOTFOUND" ? undefined : known, error));
     });
   }

@@ -5,36 +5,42 @@
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
+import { DOT_SEGMENT, HAS_DOT_SEGMENT } from "../src/protocol/http-paths.ts";
 import type { ListenOptions } from "../src/protocol/transport.ts";
-import type { PendingSockets } from "./websocket-pending.ts";
+import { SOCKET_BYTES, type SocketLimits } from "./websocket-limits.ts";
 
-type Fetch = NonNullable<ListenOptions["fetch"]>;
+export interface HttpOptions {
+  readonly fetch: NonNullable<ListenOptions["fetch"]>;
+  readonly scheme: "http" | "https";
+  readonly limits: SocketLimits;
+  /** False on the application's server, which times out its own sockets between requests. */
+  readonly ownsSockets: boolean;
+}
 
-/** The URL parser would resolve it, so a key such as `users/../admin` would address another key. */
-const DOT_SEGMENT = /^[^?]*\/(?:\.|%2e){1,2}(?:[/?]|$)/i;
-const HAS_DOT_SEGMENT = 'a path cannot have the segment "." or "..": pass such a name as ?key= or ?name=';
+/** A socket reports progress only when a whole write is done, so large chunks are written in pieces. */
+const PIECE_BYTES = 64 * 1024;
 
-/**
- * A socket counts as pending whenever the node waits for the client: for a request, for the rest of its body, or for room
- * to write. While the client waits for the handler, there is no deadline. Unless the node `ownsSockets`, an idle socket is
- * left to the server that accepted it.
- */
-export function requestListener(
-  fetch: Fetch,
-  scheme: string,
-  pending: PendingSockets,
-  ownsSockets: boolean,
-): RequestListener {
+/** The idle deadline runs only while the node waits for the client. A handler may take as long as it needs. */
+export function requestListener(options: HttpOptions): RequestListener {
+  const { buffers } = options.limits;
   return (incoming, outgoing) => {
-    // A pipelined request has no socket until the responses before it are written. Its handler starts then.
-    if (outgoing.socket === null) outgoing.once("socket", () => queueMicrotask(run));
-    else run();
-
-    function run(): void {
-      const { socket } = incoming;
-      new Exchange(incoming, outgoing, pending).run(fetch, scheme, ownsSockets).catch(() => socket.destroy());
-    }
+    const { socket } = incoming;
+    const run = (): void => void new Exchange(incoming, outgoing, options).run().catch(() => socket.destroy());
+    if (outgoing.socket !== null) return run();
+    // A pipelined request gets its socket when the responses before it are written. Its handler starts then.
+    buffers.hold(socket, SOCKET_BYTES);
+    outgoing.once("socket", () => {
+      buffers.release(socket, SOCKET_BYTES);
+      queueMicrotask(run);
+    });
   };
+}
+
+/** Accepts the absolute form (`GET http://host/path`), whose host replaces the `Host` header (RFC 9112, section 3.2.2). */
+export function targetOf({ url = "/", headers }: IncomingMessage): { host: string; path: string; target: string } {
+  const [, host = headers.host ?? "localhost", rest] = /^https?:\/\/([^/?]*)\/?(.*)$/i.exec(url) ?? [];
+  const target = rest === undefined ? url : `/${rest}`;
+  return { host, path: target.split("?", 1)[0] as string, target };
 }
 
 export function upgradeRequired(): Response {
@@ -43,7 +49,7 @@ export function upgradeRequired(): Response {
 }
 
 function failure(status: number, code: string, message: string): Response {
-  return Response.json({ code, message }, { status });
+  return Response.json({ code, message }, { status, headers: status === 408 ? { Connection: "close" } : {} });
 }
 
 /** One request and its response. */
@@ -51,74 +57,93 @@ class Exchange {
   readonly #incoming: IncomingMessage;
   readonly #outgoing: ServerResponse;
   readonly #socket: Duplex;
-  readonly #pending: PendingSockets;
-  readonly #gone = new AbortController();
+  readonly #options: HttpOptions;
+  readonly #disconnected = new AbortController();
+  /** Set when the handler starts to read the body. */
+  #chunks: AsyncIterator<Uint8Array> | undefined;
+  #hasBodyStalled = false;
 
-  constructor(incoming: IncomingMessage, outgoing: ServerResponse, pending: PendingSockets) {
+  constructor(incoming: IncomingMessage, outgoing: ServerResponse, options: HttpOptions) {
     this.#incoming = incoming;
     this.#outgoing = outgoing;
     this.#socket = incoming.socket;
-    this.#pending = pending;
+    this.#options = options;
   }
 
-  async run(fetch: Fetch, scheme: string, ownsSocket: boolean): Promise<void> {
-    const abort = (): void => this.#gone.abort();
+  async run(): Promise<void> {
+    const { limits, ownsSockets } = this.#options;
+    const abort = (): void => {
+      this.#disconnected.abort();
+      limits.closed(this.#socket);
+    };
     this.#socket.once("close", abort);
     if (this.#socket.destroyed) abort();
-    this.#pending.delete(this.#socket);
+    limits.stopWaiting(this.#socket);
     try {
-      await this.#write(await this.#respond(fetch, scheme));
+      await this.#write(await this.#respond());
     } finally {
       this.#socket.off("close", abort);
-      if (ownsSocket) this.#pending.add(this.#socket);
-      else this.#pending.delete(this.#socket);
+      if (ownsSockets) limits.awaitProgress(this.#socket);
+      else limits.stopWaiting(this.#socket);
     }
+    // The rest of a refused body would block the next request on this connection. Node discards only a body that is untouched.
+    if (this.#chunks !== undefined && !this.#hasBodyStalled) while ((await this.#chunks.next()).done !== true);
   }
 
-  async #respond(fetch: Fetch, scheme: string): Promise<Response> {
-    if (DOT_SEGMENT.test(this.#incoming.url ?? "")) return failure(400, "InvalidInput", HAS_DOT_SEGMENT);
-    const request = this.#request(scheme);
+  async #respond(): Promise<Response> {
+    const { fetch, limits } = this.#options;
+    const { host, target } = targetOf(this.#incoming);
+    if (DOT_SEGMENT.test(target)) return failure(400, "InvalidInput", HAS_DOT_SEGMENT);
+    const request = this.#request(host, target);
     if (request === undefined) return failure(400, "InvalidInput", "the request is not valid HTTP");
+    let response: Response;
     try {
-      return await fetch(request);
+      response = await fetch(request);
     } catch {
-      return failure(500, "Internal", "the node failed to handle the request");
+      response = failure(500, "Internal", "the node failed to handle the request");
     }
+    if (!this.#hasBodyStalled) return response;
+    return failure(408, "RequestTimeout", `no more of the body arrived for ${limits.idleTimeoutMs} ms: send it again`);
   }
 
-  #request(scheme: string): Request | undefined {
-    const { method = "GET", url = "/", headers, rawHeaders } = this.#incoming;
-    const { host = "localhost" } = headers;
+  #request(host: string, target: string): Request | undefined {
+    const { method = "GET", rawHeaders } = this.#incoming;
     // Otherwise the Host header could change the path.
-    if (!url.startsWith("/") || !/^[\w.:[\]-]+$/.test(host)) return undefined;
-    const pairs = rawHeaders.flatMap((name, at): [string, string][] => (at % 2 ? [] : [[name, rawHeaders[at + 1]!]]));
+    if (!target.startsWith("/") || !/^[\w.:[\]-]+$/.test(host)) return undefined;
+    const pairs = rawHeaders.flatMap((name, at): [string, string][] =>
+      at % 2 === 1 || name.toLowerCase() === "host" ? [] : [[name, rawHeaders[at + 1]!]],
+    );
+    pairs.push(["host", host]);
     const body = method === "GET" || method === "HEAD" ? null : this.#body();
-    const init = { method, headers: pairs, body, duplex: "half", signal: this.#gone.signal };
+    const init = { method, headers: pairs, body, duplex: "half", signal: this.#disconnected.signal };
     try {
       // The URL parser would turn a backslash into a slash and cut at "#", and so address another key.
-      return new Request(`${scheme}://${host}${url.replace(/[\\#]/g, encodeURIComponent)}`, init);
+      return new Request(`${this.#options.scheme}://${host}${target.replace(/[\\#]/g, encodeURIComponent)}`, init);
     } catch {
       return undefined;
     }
   }
 
-  /** Reads nothing until the handler does. The whole body has one deadline, from the first read on. */
+  /** Reads nothing until the handler does. Each chunk restarts the idle deadline. */
   #body(): ReadableStream<Uint8Array> {
-    let chunks: AsyncIterator<Uint8Array> | undefined;
+    const { limits } = this.#options;
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
-      if (chunks === undefined) this.#pending.add(this.#socket);
-      chunks ??= this.#incoming[Symbol.asyncIterator]();
-      const { done, value } = await chunks.next();
-      if (!done) return controller.enqueue(value);
-      if (!this.#outgoing.writableEnded) this.#pending.delete(this.#socket);
-      controller.close();
+      limits.awaitProgress(this.#socket, () => {
+        this.#hasBodyStalled = true;
+        controller.error(new Error("the body has stalled"));
+      });
+      this.#chunks ??= this.#incoming[Symbol.asyncIterator]();
+      const { done, value } = await this.#chunks.next();
+      if (!this.#outgoing.writableEnded) limits.stopWaiting(this.#socket);
+      if (done) controller.close();
+      else controller.enqueue(value);
     };
     return new ReadableStream({ pull }, { highWaterMark: 0 });
   }
 
   async #write({ status, headers, body }: Response): Promise<void> {
     const outgoing = this.#outgoing;
-    const { signal } = this.#gone;
+    const { signal } = this.#disconnected;
     outgoing.statusCode = status;
     headers.forEach((value, name) => void outgoing.appendHeader(name, value));
     if (body !== null) {
@@ -126,19 +151,32 @@ class Exchange {
       const cancel = (): void => void reader.cancel().catch(() => {});
       if (signal.aborted) cancel();
       signal.addEventListener("abort", cancel);
-      for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
-        if (!outgoing.write(chunk.value)) await this.#drained();
-      }
+      while (await this.#writeNextChunk(reader));
     }
     outgoing.end();
   }
 
-  #drained(): Promise<void> {
-    const { signal } = this.#gone;
-    this.#pending.add(this.#socket);
-    return new Promise((resolve) => {
+  /** Returns `false` at the end. This is a method of its own so that an idle stream does not keep its last chunk alive. */
+  async #writeNextChunk(reader: ReadableStreamDefaultReader<Uint8Array>): Promise<boolean> {
+    const { done, value } = await reader.read();
+    if (done) return false;
+    for (let at = 0; at < value.length && !this.#socket.destroyed; at += PIECE_BYTES)
+      if (!this.#outgoing.write(value.subarray(at, at + PIECE_BYTES))) await this.#drained(value.length);
+    return true;
+  }
+
+  async #drained(heldBytes: number): Promise<void> {
+    const { limits } = this.#options;
+    const { signal } = this.#disconnected;
+    // A reader that keeps up drains within this iteration of the event loop, and must not evict others or be evicted.
+    const stalled = setTimeout(() => {
+      isCounted = true;
+      limits.awaitProgress(this.#socket);
+      limits.buffers.hold(this.#socket, heldBytes);
+    }, 0);
+    let isCounted = false;
+    await new Promise<void>((resolve) => {
       const done = (): void => {
-        this.#pending.delete(this.#socket);
         signal.removeEventListener("abort", done);
         resolve();
       };
@@ -146,5 +184,8 @@ class Exchange {
       signal.addEventListener("abort", done);
       if (signal.aborted) done();
     });
+    clearTimeout(stalled);
+    limits.stopWaiting(this.#socket);
+    if (isCounted) limits.buffers.release(this.#socket, heldBytes);
   }
 }

@@ -2,13 +2,19 @@
  * The options of the WebSocket transport, with their defaults and checks.
  * @module
  */
-import { ViewstampError } from "../src/protocol/errors.ts";
+import {
+  checkOption,
+  checkWhole,
+  invalidOption,
+  MAX_TIMEOUT_MS,
+  refuseUnknown,
+} from "../src/protocol/option-checks.ts";
 import { isOrigin } from "./websocket-address.ts";
 import type { Limits } from "./websocket-connection.ts";
 
 /** Certificates and keys as PEM text (the contents of the files, not their names). */
 export interface TlsOptions {
-  /** The certificate that a listener serves, followed by any intermediate certificates. Requires `key`. */
+  /** The certificate that a listener serves or a client shows to a proxy, followed by any intermediates. Requires `key`. */
   readonly cert?: string | undefined;
   /** The unencrypted private key of `cert`. */
   readonly key?: string | undefined;
@@ -43,6 +49,12 @@ export interface WebSocketOptions {
    */
   readonly probeMs?: number;
   /**
+   * A listener closes an HTTP connection that has made no progress for this many milliseconds: between requests, within a
+   * request's body, or in reading a response. Keep it above the idle timeout of a proxy in front, which is often 60 seconds.
+   * @default 75_000
+   */
+  readonly idleTimeoutMs?: number | undefined;
+  /**
    * The origins of the web pages that may connect to a listener, such as `["https://app.example"]`. `"localhost"` admits
    * every page served from a loopback address, on any port, and `"*"` admits every page. The list is needed because a
    * browser lets any page dial any address. Clients on Node, Bun and Deno send no origin and are always admitted.
@@ -76,13 +88,11 @@ export interface Settings {
   readonly currentTls: () => TlsOptions;
 }
 
-const DEFAULT_LIMITS: Limits = { dialTimeoutMs: 2_000, closeTimeoutMs: 2_000, probeMs: 30_000 };
-
-/** Longer delays overflow the timers of every runtime, which then fire at once. */
-const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+const DEFAULT_LIMITS: Limits = { dialTimeoutMs: 2_000, closeTimeoutMs: 2_000, probeMs: 30_000, idleTimeoutMs: 75_000 };
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export function settingsOf(options: WebSocketOptions): Settings {
+  refuseUnknown(options, [...Object.keys(DEFAULT_LIMITS), "origins", "tls", "server"], "webSocket");
   const { origins = [], tls = {}, server, ...limits } = options;
   const read = typeof tls === "function" ? (): TlsOptions => checkedTls(tls()) : undefined;
   const firstTls = read?.() ?? checkedTls(tls);
@@ -95,31 +105,27 @@ export function settingsOf(options: WebSocketOptions): Settings {
 function checkServer(server: unknown): void {
   const { emit, address, setTimeout } = Object(server) as Record<string, unknown>;
   if (![emit, address, setTimeout].every((method) => typeof method === "function"))
-    throw invalid("server must be a server of node:http or node:https, as createServer() or app.listen() returns it");
+    throw invalidOption(
+      "server",
+      "server must be a server of node:http or node:https, as createServer() or app.listen() returns it",
+    );
 }
 
-function checkedLimits(options: Partial<Limits>): Limits {
+function checkedLimits(options: Readonly<Record<string, unknown>>): Limits {
   const limits = { ...DEFAULT_LIMITS };
-  for (const [name, value] of Object.entries(options)) {
-    if (!Object.hasOwn(limits, name))
-      throw invalid(
-        `webSocket has no option "${name}"; its options are ${Object.keys(limits).join(", ")}, origins, tls, server`,
-      );
-    if (value === undefined) continue;
-    if (!Number.isInteger(value) || value < 1 || value > MAX_TIMEOUT_MS)
-      throw invalid(`${name} must be a whole number from 1 to ${MAX_TIMEOUT_MS}, not ${shown(value)}`);
-    limits[name as keyof Limits] = value;
-  }
+  for (const [name, value] of Object.entries(options))
+    if (value !== undefined) limits[name as keyof Limits] = checkWhole(name, value, 1, MAX_TIMEOUT_MS);
   return limits;
 }
 
 function checkedOrigins(origins: readonly string[]): ReadonlySet<string> {
   const example = 'such as "https://app.example"';
-  if (!Array.isArray(origins)) throw invalid(`origins must be a list of origins ${example}, not ${shown(origins)}`);
+  checkOption(Array.isArray(origins), "origins", `a list of origins ${example}`, origins);
   const wrong = origins.findIndex((origin) => origin !== "*" && origin !== "localhost" && !isOrigin(origin));
   if (wrong === -1) return new Set(origins);
-  throw invalid(
-    `${shown(String(origins[wrong]))} in origins is not an origin: write it as browsers send it, ${example}, ` +
+  throw invalidOption(
+    "origins",
+    `${JSON.stringify(String(origins[wrong]))} in origins is not an origin: write it as browsers send it, ${example}, ` +
       'or use "localhost" for local pages or "*" for all pages',
   );
 }
@@ -129,25 +135,24 @@ const PEM_LABELS: Readonly<Record<string, string>> = { cert: "CERTIFICATE", key:
 /** The messages never show a value, because it may be a private key. */
 function checkedTls(tls: unknown): TlsOptions {
   if (typeof tls !== "object" || tls === null || "then" in tls)
-    throw invalid("tls must be { cert, key, ca } with PEM text, or a synchronous function that returns that");
+    throw invalidOption(
+      "tls",
+      "tls must be { cert, key, ca } with PEM text, or a synchronous function that returns that",
+    );
+  refuseUnknown(tls, Object.keys(PEM_LABELS), "tls");
   const texts: Record<string, string> = {};
   for (const [name, value] of Object.entries(tls)) {
-    if (!Object.hasOwn(PEM_LABELS, name)) throw invalid(`tls has no option "${name}"; its options are cert, key, ca`);
     if (value === undefined) continue;
     // `readFileSync` without an encoding gives bytes.
     const text: unknown = ArrayBuffer.isView(value) ? new TextDecoder().decode(value as Uint8Array) : value;
     if (typeof text !== "string" || !text.includes(`${PEM_LABELS[name]}-----`))
-      throw invalid(`tls.${name} has no ${PEM_LABELS[name]} in PEM format: pass the text of a PEM file, not its name`);
+      throw invalidOption(
+        "tls",
+        `tls.${name} has no ${PEM_LABELS[name]} in PEM format: pass the text of a PEM file, not its name`,
+      );
     texts[name] = text;
   }
-  if ("cert" in texts !== "key" in texts) throw invalid("tls has only one of cert and key: pass both, or neither");
+  if ("cert" in texts !== "key" in texts)
+    throw invalidOption("tls", "tls has only one of cert and key: pass both, or neither");
   return texts;
-}
-
-function shown(value: unknown): string {
-  return typeof value === "string" ? JSON.stringify(value) : String(value);
-}
-
-export function invalid(message: string): ViewstampError {
-  return new ViewstampError("InvalidOptions", message);
 }

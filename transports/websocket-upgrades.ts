@@ -1,5 +1,5 @@
 /**
- * Turns HTTP upgrade requests into connections. It does not depend on who owns the HTTP server.
+ * Turns HTTP upgrade requests into connections. It works on the listener's own server and on the application's.
  * @module
  */
 import type { EventEmitter } from "node:events";
@@ -14,17 +14,17 @@ import {
 } from "../src/protocol/transport.ts";
 import { admitsOrigin } from "./websocket-address.ts";
 import { WebSocketConnection } from "./websocket-connection.ts";
+import { targetOf } from "./websocket-http.ts";
+import type { BufferBudget, SocketLimits } from "./websocket-limits.ts";
 import type { Settings } from "./websocket-options.ts";
-import type { PendingSockets } from "./websocket-pending.ts";
 
-export interface UpgradeOptions {
+const MAX_FRAME_HEADER_BYTES = 14;
+
+export interface UpgradeOptions extends ListenOptions {
   readonly path: string;
   readonly settings: Settings;
   readonly accept: (connection: Connection) => ConnectionHandler;
-  readonly pending: PendingSockets;
-  readonly admitsOrigin: ListenOptions["admitsOrigin"];
-  /** The most bytes that a connection may send before `handshakeDone`. */
-  readonly maxHandshakeBytes: number;
+  readonly limits: SocketLimits;
 }
 
 export class Upgrades {
@@ -43,11 +43,9 @@ export class Upgrades {
 
   handle(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const refusal = this.#refusal(request);
-    // The deadline of a socket that this listener has accepted is running already.
-    if (!this.#options.pending.has(socket)) {
-      this.#options.pending.add(socket);
-      socket.once("close", () => this.#options.pending.delete(socket));
-    }
+    const { limits } = this.#options;
+    limits.awaitHandshake(socket);
+    socket.once("close", () => limits.closed(socket));
     if (refusal !== undefined) socket.once("finish", () => socket.destroy()).end(refusal);
     else this.#webSockets.handleUpgrade(request, socket, head, (webSocket) => this.#take(webSocket, request));
   }
@@ -56,14 +54,17 @@ export class Upgrades {
     for (const connection of this.#connections) connection.close("the listener was closed", true);
   }
 
-  #refusal({ url = "/", headers: { origin, host = "" } }: IncomingMessage): string | undefined {
+  #refusal(request: IncomingMessage): string | undefined {
+    const { origin } = request.headers;
+    const { host, path } = targetOf(request);
     const isListed = origin === undefined || admitsOrigin(this.#options.settings.origins, origin);
     if (!isListed && this.#options.admitsOrigin?.(origin, host) !== true) return FORBIDDEN;
-    return url.split("?", 1)[0] === this.#options.path ? undefined : NOT_FOUND;
+    return path === this.#options.path ? undefined : NOT_FOUND;
   }
 
   #take(webSocket: WebSocket, { socket }: IncomingMessage): void {
-    const { settings, accept, pending, maxHandshakeBytes } = this.#options;
+    const { settings, accept, limits, handshake } = this.#options;
+    const maxHandshakeBytes = handshake?.maxBytes ?? Number.POSITIVE_INFINITY;
     let bytes = 0;
     const count = (chunk: Uint8Array): void => {
       bytes += chunk.byteLength;
@@ -75,13 +76,36 @@ export class Upgrades {
       remoteAddress: socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, ""),
       handshakeDone: () => {
         socket.off("data", count);
-        pending.delete(socket);
+        limits.stopWaiting(socket);
       },
       ended: () => this.#connections.delete(connection),
     });
+    countIncompleteFrames(webSocket, socket, limits.buffers);
     this.#connections.add(connection);
     connection.take(webSocket);
   }
+}
+
+/** `ws` does not reveal how much it has buffered, so this subtracts the messages from the bytes that have arrived. */
+function countIncompleteFrames(webSocket: WebSocket, socket: Duplex, buffers: BufferBudget): void {
+  let held = 0;
+  let delivered = 0;
+  const deliver = (data: Buffer): void => {
+    delivered += data.length + MAX_FRAME_HEADER_BYTES;
+  };
+  webSocket.on("message", deliver).on("ping", deliver).on("pong", deliver);
+  // This listener runs after that of `ws`, so the messages that the chunk completes have been delivered.
+  socket.on("data", ({ length }: Uint8Array) => {
+    let added = length;
+    if (delivered > 0) {
+      added = Math.max(0, Math.min(length, held + length - delivered));
+      if (held > 0) buffers.release(socket, held);
+      held = 0;
+      delivered = 0;
+    }
+    held += added;
+    buffers.hold(socket, added);
+  });
 }
 
 export function wantsWebSocket({ headers }: IncomingMessage): boolean {

@@ -18,6 +18,7 @@ import { WebSocketDialer } from "./websocket-dialer.ts";
 import { type Settings, settingsOf, type WebSocketOptions } from "./websocket-options.ts";
 
 export type {
+  CertificateStatus,
   Closed,
   Connection,
   ConnectionHandler,
@@ -59,6 +60,7 @@ class WebSocketTransport extends WebSocketDialer {
     accept: (connection: Connection) => ConnectionHandler,
     options: ListenOptions = {},
   ): Promise<Listener> {
+    this.isNode = true;
     // Loaded on demand, because a client never needs it.
     const { listen } = await import("./websocket-listener.ts");
     return listen(url, accept, this.#settings, options);

@@ -50,10 +50,22 @@ export interface ConnectionHandler {
   closed(closed: Closed): void;
 }
 
+/** The validity of a listener's TLS certificate. */
+export interface CertificateStatus {
+  /** When the first certificate of the chain expires, in milliseconds since 1970. */
+  readonly expiresAt: number;
+  /** `expiring` means that a renewal is overdue. */
+  readonly state: "valid" | "expiring" | "expired";
+  /** A description for the operator. */
+  readonly text: string;
+}
+
 /** Accepts connections at one address. */
 export interface Listener {
   /** The address that was bound. If port 0 was requested, it has the real port. */
   readonly url: string;
+  /** Present if the listener serves TLS itself. */
+  readonly certificate?: (() => CertificateStatus) | undefined;
   /** Stops listening and ends every accepted connection. The address is free when the promise resolves. */
   close(): Promise<void>;
 }
@@ -72,6 +84,10 @@ export interface HandshakeLimits {
 export interface ListenOptions {
   /** Default: no limits. */
   readonly handshake?: HandshakeLimits | undefined;
+  /** How many more clients the node would admit now. Idle HTTP connections may use their descriptors meanwhile. */
+  readonly spareClients?: (() => number) | undefined;
+  /** The memory for incomplete frames and unread responses. Waiting sockets may take as much again. Default: no limit. */
+  readonly maxBufferedBytes?: number | undefined;
   /** Answers plain HTTP requests on the same port. */
   readonly fetch?: ((request: Request) => Response | Promise<Response>) | undefined;
   /** Admits further web pages, such as those of the node's own origin. `host` is the request's `Host` header. */

@@ -6,11 +6,17 @@ export interface Authority {
   readonly pem: string;
   /** `hosts` are names or IPv4 addresses. A negative `days` gives an expired certificate. */
   issue(hosts?: readonly string[], days?: number): { cert: string; key: string };
+  /** An authority that this one has signed. */
+  intermediate(days?: number): Authority;
 }
 
-export function authority(): Authority {
-  const { publicKey, privateKey } = newKeys();
-  const issuer = name(`viewstamp test authority ${randomBytes(4).toString("hex")}`);
+const newIdentity = () => ({
+  ...newKeys(),
+  issuer: name(`viewstamp test authority ${randomBytes(4).toString("hex")}`),
+});
+
+export function authority({ publicKey, privateKey, issuer } = newIdentity(), pem?: string): Authority {
+  const isAuthority = [extension(BASIC_CONSTRAINTS, sequence(der(0x01, hex("ff"))))];
   const certify = (subject: Buffer, key: KeyObject, days: number, extensions: Buffer[]): string => {
     const body = sequence(
       der(0xa0, der(0x02, hex("02"))),
@@ -27,7 +33,11 @@ export function authority(): Authority {
     return `-----BEGIN CERTIFICATE-----\n${lines.join("\n")}\n-----END CERTIFICATE-----\n`;
   };
   return {
-    pem: certify(issuer, publicKey, 30, [extension(BASIC_CONSTRAINTS, sequence(der(0x01, hex("ff"))))]),
+    pem: pem ?? certify(issuer, publicKey, 30, isAuthority),
+    intermediate(days = 30) {
+      const identity = newIdentity();
+      return authority(identity, certify(identity.issuer, identity.publicKey, days, isAuthority));
+    },
     issue(hosts = ["localhost", "127.0.0.1"], days = 30) {
       const keys = newKeys();
       const names = extension(SUBJECT_ALT_NAME, sequence(...hosts.map(altName)));

@@ -11,7 +11,8 @@ import { afterwards, cleanUp, echo, eventually, listen, type Place, pair, patter
 test.after.each(cleanUp);
 
 const ca = authority();
-const transport = webSocket({ tls: { ...ca.issue(), ca: ca.pem } });
+const tls = { ...ca.issue(), ca: ca.pem };
+const transport = webSocket({ tls });
 const get = (path: string, headers = "Host: node\r\n") => `GET ${path} HTTP/1.1\r\n${headers}\r\n`;
 const post = (length: number) => `POST / HTTP/1.1\r\nHost: node\r\nContent-Length: ${length}\r\n\r\n`;
 const upgrade = get(
@@ -55,9 +56,10 @@ async function raw({ listener: { url } }: Place, bytes?: string): Promise<Raw> {
 const mirror = async (request: Request) => new Response(`<${request.method} ${request.url} ${await request.text()}>`);
 
 for (const scheme of ["ws", "wss"]) {
-  const start = (limits: Partial<HandshakeLimits>, fetch: ListenOptions["fetch"] = mirror) => {
+  type Limits = Partial<HandshakeLimits> & ListenOptions & { idleTimeoutMs?: number };
+  const start = ({ idleTimeoutMs, ...limits }: Limits, fetch: ListenOptions["fetch"] = mirror) => {
     const handshake = { maxBytes: 1024, timeoutMs: 60_000, maxPending: 100, ...limits };
-    return listen(transport, `${scheme}://127.0.0.1:0`, echo, { handshake, fetch });
+    return listen(webSocket({ tls, idleTimeoutMs }), `${scheme}://127.0.0.1:0`, echo, { ...limits, handshake, fetch });
   };
   const origin = `${scheme.replace("ws", "http")}://node`;
 
@@ -66,11 +68,81 @@ for (const scheme of ["ws", "wss"]) {
     const [dialer, taker] = await pair(transport, place);
     taker.connection.handshakeDone!();
     assert.is(taker.connection.remoteAddress, "127.0.0.1");
-    const stages = [undefined, "", "GET / HT", `${post(10)}half`, get("/"), upgrade];
+    const stages = [undefined, "", "GET / HT", upgrade];
+    const served = await raw(place, get("/first"));
+    const uploading = await raw(place, `${post(8)}half`);
     await Promise.all(stages.map(async (bytes) => (await raw(place, bytes)).closes(JSON.stringify(bytes))));
     await place.taken[1]!.isClosed();
     dialer.connection.send(pattern(100_000, 1));
     await dialer.has(1);
+    assert.match(served.text, /Keep-Alive: timeout=75/i);
+    uploading.socket.write("half");
+    await uploading.says("halfhalf>");
+    served.socket.write(get("/second"));
+    await served.says("/second >");
+  });
+
+  test(`${scheme}: the idle limit ends a served socket and a stalled body, but not a slow one`, async () => {
+    const place = await start({ idleTimeoutMs: 1_000 });
+    const [served, stalled, slow] = await Promise.all(
+      [get("/"), `${post(10)}half`, post(15)].map((one) => raw(place, one)),
+    );
+    for (let sent = 0; sent < 15; sent++) {
+      await new Promise((resolve) => setTimeout(resolve, 100));
+      slow!.socket.write("x");
+    }
+    await slow!.says(`${"x".repeat(15)}>`);
+    await stalled!.says("HTTP/1.1 408");
+    await Promise.all([served!.closes(), stalled!.closes()]);
+  });
+
+  test(`${scheme}: served sockets give way, oldest first, when clients need their descriptors`, async () => {
+    let spare = 10;
+    const place = await start({ maxPending: 2, spareClients: () => spare });
+    const served: Raw[] = [];
+    while (served.length < 5) {
+      served.push(await raw(place, get("/")));
+      await served.at(-1)!.says(">");
+    }
+    assert.not(served.some(({ isClosed }) => isClosed));
+    spare = 2;
+    await pair(transport, place);
+    for (const client of served.slice(0, 3)) await client.closes();
+    served[3]!.socket.write(get("/again"));
+    await served[3]!.says("/again >");
+  });
+
+  test(`${scheme}: a connection serves the next request after a body that was read only in part`, async () => {
+    const place = await start({}, async (request) => {
+      await request.body?.getReader().read();
+      return new Response(`<${request.method}>`);
+    });
+    await (await raw(place, post(1_000_000) + "x".repeat(1_000_000) + get("/"))).says("<GET>");
+  });
+
+  test(`${scheme}: incomplete frames and pipelined requests share a bound, and the stalled socket goes first`, async () => {
+    const warnings: string[] = [];
+    const limits = { maxBytes: 1e9, maxBufferedBytes: 1_000_000, warn: (text: string) => warnings.push(text) };
+    const place = await start(limits, () => new Promise(() => {}));
+    const [dialer] = await pair(transport, place);
+    const stalled = [await raw(place, upgrade), await raw(place, upgrade)];
+    for (const client of stalled) {
+      await client.says("101");
+      // The header of a 1 MiB frame, and 600 kB of it.
+      client.socket.write(Buffer.concat([Buffer.from("82ff000000000010000000000000", "hex"), Buffer.alloc(600_000)]));
+    }
+    await eventually("the end of a stalled socket", () => stalled.some(({ isClosed }) => isClosed));
+    for (let count = 1; count <= 20; count++) dialer.connection.send(pattern(200_000, count));
+    await dialer.has(20);
+    assert.is(stalled.filter(({ isClosed }) => isClosed).length, 1);
+    await (await raw(place, get("/").repeat(200))).closes();
+    assert.match(warnings.join(), /^closing stalled connections[^;]*heap limit$/);
+  });
+
+  test(`${scheme}: a target in absolute form is served, and its host counts`, async () => {
+    const place = await start({});
+    await (await raw(place, get("http://other:1/a?b"))).says(`<GET ${origin.replace("node", "other:1")}/a?b >`);
+    await (await raw(place, get("http://other/a/../b"))).says("HTTP/1.1 400");
   });
 
   test(`${scheme}: idle sockets are bounded in number and cannot lock out a dialer`, async () => {
@@ -121,7 +193,7 @@ for (const scheme of ["ws", "wss"]) {
   test(`${scheme}: a streamed response outlives the deadline, and is cancelled when the client leaves`, async () => {
     const seen: string[] = [];
     let send = (_text: string): void => {};
-    const place = await start({ timeoutMs: 1_500 }, (request) => {
+    const place = await start({ timeoutMs: 1_000, idleTimeoutMs: 500 }, (request) => {
       request.signal.addEventListener("abort", () => seen.push("aborted"));
       const begin = (stream: ReadableStreamDefaultController) => {
         send = (text) => stream.enqueue(new TextEncoder().encode(text));
@@ -147,7 +219,7 @@ for (const scheme of ["ws", "wss"]) {
       },
     });
     let stopReading = (): void => {};
-    const { listener } = await start({ timeoutMs: 1_500 }, () => {
+    const { listener } = await start({ idleTimeoutMs: 500 }, () => {
       stopReading();
       return new Response(endless);
     });

@@ -8,7 +8,7 @@ import * as assert from "uvu/assert";
 import { type TlsOptions, type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
 import { authority } from "./certificates.ts";
 import { failure, testTransport } from "./conformance.ts";
-import { afterwards, cleanUp, dial, echo, listen, pair, pattern } from "./recorder.ts";
+import { afterwards, cleanUp, dial, echo, eventually, listen, pair, pattern } from "./recorder.ts";
 
 test.after.each(cleanUp);
 
@@ -34,7 +34,7 @@ test("a dial fails, and says why, unless the certificate is trusted, valid and f
     const place = await listen(webSocket({ tls: served }), anyPort);
     const closed = await dial(webSocket({ tls: { ca: trusted } }), place.listener.url).isClosed();
     assert.match(closed.reason, reason);
-    assert.is(closed.refused, false);
+    assert.equal([closed.refused, closed.untrusted], [false, true]);
     assert.is(place.taken.length, 0);
   }
 });
@@ -131,6 +131,52 @@ test("a certificate that a ws:// listener does not use causes a warning", async 
   const warnings: string[] = [];
   await listen(webSocket({ tls: own }), "ws://127.0.0.1:0", echo, { warn: (text) => warnings.push(text) });
   assert.match(warnings.join(), /not encrypted: use wss/);
+});
+
+test("an intermediate authority alone is trusted, or the reason says that the root is missing", async () => {
+  const intermediate = ca.intermediate();
+  const place = await listen(webSocket({ tls: intermediate.issue() }), anyPort);
+  const dialer = dial(webSocket({ tls: { ca: intermediate.pem } }), place.listener.url);
+  await eventually("the dial's outcome", () => place.taken.length > 0 || dialer.end !== undefined);
+  if (dialer.end !== undefined) assert.match(dialer.end.reason, "the root is missing");
+});
+
+test("a client shows its certificate to a proxy that asks for one", async () => {
+  const identity = ca.issue();
+  let shown: string | undefined;
+  const proxy = createServer({ ...own, ca: ca.pem, requestCert: true }, (socket) => {
+    shown = socket.getPeerCertificate().serialNumber;
+    socket.destroy();
+  }).listen(0, "127.0.0.1");
+  afterwards(() => proxy.close());
+  await once(proxy, "listening");
+  const url = `wss://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  await dial(webSocket({ tls: { ...identity, ca: ca.pem } }), url).isClosed();
+  assert.is(shown, serialOf(identity));
+});
+
+test("a listener warns once of each stage of expiry, also for an authority in its chain", async () => {
+  const oldAuthority = ca.intermediate(-1);
+  const stages = [
+    [ca.issue(undefined, 10), "valid"],
+    [ca.issue(undefined, 2), "expiring"],
+    [ca.issue(undefined, -1), "expired"],
+    [{ ...oldAuthority.issue(), ca: oldAuthority.pem }, "expired"],
+    [{ ...own, ca: oldAuthority.pem + ca.pem }, "valid"],
+  ] as const;
+  let current: TlsOptions = own;
+  const warnings: string[] = [];
+  const warn = (text: string) => warnings.push(text.replace(/ at .*/, ""));
+  const { listener } = await listen(webSocket({ tls: () => current }), anyPort, echo, { warn });
+  for (const [tls, state] of stages) {
+    current = tls;
+    for (const _ of [1, 2]) assert.is(listener.certificate!().state, state);
+  }
+  assert.equal(warnings, [
+    "the TLS certificate expires",
+    "the TLS certificate expired",
+    "an authority of the TLS certificate expired",
+  ]);
 });
 
 const serialOf = ({ cert }: { cert: string }): string => new X509Certificate(cert).serialNumber;
