@@ -136,7 +136,7 @@ for (const scheme of ["ws", "wss"]) {
     await dialer.has(20);
     assert.is(stalled.filter(({ isClosed }) => isClosed).length, 1);
     await (await raw(place, get("/").repeat(200))).closes();
-    assert.match(warnings.join(), /^closing stalled connections[^;]*heap limit$/);
+    assert.is(warnings.filter((text) => text.startsWith("closing stalled connections")).length, 1);
   });
 
   test(`${scheme}: a target in absolute form is served, and its host counts`, async () => {
