@@ -40,6 +40,8 @@ export async function listen(
   const upgrades = new Upgrades({ ...options, path: address.path, settings, accept, limits });
   const respond = requestListener({ fetch, scheme: address.isSecure ? "https" : "http", limits, ownsSockets: true });
   const http = (await builtin("http")).createServer({ maxHeaderSize: MAX_HEADER_BYTES }, respond);
+  // Deno closes each connection after its first response unless the server claims to listen.
+  Object.defineProperty(http, "listening", { value: true });
   // These would end a request that still makes progress. `limits` has the deadlines.
   http.headersTimeout = 0;
   http.requestTimeout = 0;

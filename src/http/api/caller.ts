@@ -151,13 +151,9 @@ export class ApiCaller {
     if (name === null) return { subject };
     if (name === "" || name.length > MAX_KEY_LENGTH)
       throw invalidInput(`Idempotency-Key must have 1 to ${MAX_KEY_LENGTH} characters, not ${name.length}`);
-    const hash = await crypto.subtle.digest("SHA-256", encodeValue(meaning));
     // A header cannot contain a line break, so no caller can choose the key of a later step.
-    const stepName = step === 0 ? name : `${toBase64(new Uint8Array(await crypto.subtle.digest("SHA-256", encodeValue(name))))}\n${step}`;
-    return {
-      subject,
-      key: { name: stepName, fingerprint: toBase64(new Uint8Array(hash, 0, 18)), ttlMs: ttlMs ?? KEY_TTL_MS },
-    };
+    const stepName = step === 0 ? name : `${await digestOf(name)}\n${step}`;
+    return { subject, key: { name: stepName, fingerprint: await digestOf(meaning), ttlMs: ttlMs ?? KEY_TTL_MS } };
   }
 
   /** `about` names the call in errors. */
@@ -181,6 +177,10 @@ export class ApiCaller {
     this.node.refused("UNAUTHORIZED");
     return new ViewstampError("Unauthorized", text);
   }
+}
+
+async function digestOf(value: unknown): Promise<string> {
+  return toBase64(new Uint8Array(await crypto.subtle.digest("SHA-256", encodeValue(value)), 0, 18));
 }
 
 export function cancelledError(): ViewstampError {
