@@ -28,7 +28,16 @@ export const QUICK = {
   ],
 
   /** Unit suites that Bun and Deno run too. */
-  onEveryRuntime: ["transports/", "storage/", "locks/", "compat/"],
+  onEveryRuntime: [
+    ...["cli/arguments.", "cli/call.", "cli/kv.", "cli/operations.", "cli/program.", "cli/settings.", "cli/watch."],
+    "client/",
+    "edge/calls.",
+    "entry/environment.",
+    "transports/",
+    "storage/",
+    "locks/",
+    "compat/",
+  ],
 
   /** The exceptions to `onEveryRuntime`: long random searches over code that does no I/O. */
   onNodeOnly: [
