@@ -61,3 +61,22 @@ tests:
           - { labels: '{alertname="ViewstampLimitNear"}', value: 1 }
           - { labels: '{alertname="ViewstampLimitReached"}', value: 1 }
           - { labels: '{alertname="ViewstampRefusingRequests"}', value: 1 }
+
+  - name: a repaired divergence, an overdue backup and a stopped schedule are raised, but a standby process is not
+    interval: 1m
+    input_series:
+      - { series: 'viewstamp_divergences{job="viewstamp", instance="a"}', values: 0x30 }
+      - { series: 'viewstamp_divergences{job="viewstamp", instance="b"}', values: 0x5 1x25 }
+      - { series: 'up{job="snapshots-viewstamp-stopped", instance="a"}', values: 0x30 }
+      - { series: 'viewstamp_snapshot_schedule_interval_seconds{location="late"}', values: 60x30 }
+      - { series: 'viewstamp_snapshot_schedule_last_success_timestamp_seconds{location="late"}', values: 60x30 }
+      - { series: 'viewstamp_snapshot_schedule_interval_seconds{location="fine"}', values: 60x30 }
+      - { series: 'viewstamp_snapshot_schedule_last_success_timestamp_seconds{location="fine", instance="a"}', values: 0+60x30 }
+      - { series: 'viewstamp_snapshot_schedule_last_success_timestamp_seconds{location="fine", instance="b"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="ViewstampReplicaDiverged"}', value: 1 }
+          - { labels: '{alertname="ViewstampSnapshotOverdue"}', value: 1 }
+          - { labels: '{alertname="ViewstampSnapshotScheduleDown"}', value: 1 }

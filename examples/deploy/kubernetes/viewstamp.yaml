@@ -45,7 +45,9 @@ spec:
   replicas: 3
   # A new cluster needs all pods before any is ready. With OrderedReady, the second pod would never start.
   podManagementPolicy: Parallel
-  minReadySeconds: 5
+  # With Parallel, a rolling update may stop a pod while another is unready. README.md has the loop that replaces it.
+  updateStrategy:
+    type: OnDelete
   selector:
     matchLabels:
       app.kubernetes.io/name: viewstamp

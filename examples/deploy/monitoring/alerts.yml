@@ -127,3 +127,32 @@ groups:
         annotations:
           summary: 'A job of {{ $labels.job }} has been due for more than five minutes.'
           description: 'A queue has no worker, or too few. Run viewstamp jobs to see which.'
+
+      - alert: ViewstampReplicaDiverged
+        # The count outlasts the repair, which may be over between two scrapes.
+        expr: viewstamp_divergences > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} computed other results than the cluster served.'
+          description: 'Run "viewstamp status --verify", and compare the builds and runtimes. The alert ends when the node restarts.'
+
+      - alert: ViewstampSnapshotOverdue
+        expr: >-
+          time() - max by (job, location) (viewstamp_snapshot_schedule_last_success_timestamp_seconds)
+          > 2 * max by (job, location) (viewstamp_snapshot_schedule_interval_seconds)
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'No backup has reached {{ $labels.location }} for two intervals.'
+          description: 'The log of "viewstamp snapshot schedule" gives the reason.'
+
+      - alert: ViewstampSnapshotScheduleDown
+        expr: max by (job) (up{job=~"snapshots-viewstamp.*"}) == 0
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'No process of {{ $labels.job }} runs, so no backups are taken.'
+          description: 'Start "viewstamp snapshot schedule".'

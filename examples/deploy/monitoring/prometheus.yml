@@ -10,3 +10,8 @@ scrape_configs:
       credentials_file: credential
     static_configs:
       - targets: ["10.0.0.1:7001", "10.0.0.2:7001", "10.0.0.3:7001"]
+
+  # The processes of "viewstamp snapshot schedule --metrics". The name must begin with "snapshots-viewstamp".
+  - job_name: snapshots-viewstamp
+    static_configs:
+      - targets: ["10.0.0.1:7100"]
