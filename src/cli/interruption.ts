@@ -2,7 +2,7 @@
  * Lets work that writes files clean up after Ctrl-C.
  * @module
  */
-import { onEndSignal, signalCode } from "./signals.ts";
+import { endSignals, onSignals, signalCode } from "./signals.ts";
 
 /** A signal has asked the process to exit. */
 export class Interrupted extends Error {
@@ -17,9 +17,12 @@ export class Interrupted extends Error {
 }
 
 /** Calls back on the first signal; the second exits at once. Returns a function that stops listening. */
-export function onInterruption(callback: (signal: NodeJS.Signals) => void): () => void {
+export function onInterruption(
+  callback: (signal: NodeJS.Signals) => void,
+  signals: readonly NodeJS.Signals[] = endSignals,
+): () => void {
   let isInterrupted = false;
-  return onEndSignal((signal) => {
+  return onSignals(signals, (signal) => {
     if (isInterrupted) process.exit(signalCode(signal));
     isInterrupted = true;
     callback(signal);

@@ -1,5 +1,5 @@
 // `snapshot save --stdout`, `snapshot verify`, and `snapshot schedule` into a directory.
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -87,10 +87,12 @@ test("of two schedules one is elected, and its successor continues from the stor
   assert.equal(readdirSync(join(folder, "shared")), [basename(`${file}`)]);
 });
 
-test("a schedule reports a failure and carries on", async () => {
+test("a schedule carries on after SIGHUP, and after a failure that it reports", async () => {
   const child = scheduleIn("flaky", 100);
   await next(child, "saved");
-  rmSync(join(folder, "flaky"), { recursive: true, maxRetries: 5 });
+  child.signal("SIGHUP");
+  await next(child, "warning");
+  renameSync(join(folder, "flaky"), join(folder, "moved"));
   assert.match(`${(await next(child, "failed")).text}`, "flaky");
   mkdirSync(join(folder, "flaky"), { recursive: true });
   await next(child, "saved", child.facts.length);

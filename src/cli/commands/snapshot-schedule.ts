@@ -17,9 +17,10 @@ import { BackupSchedule, type ScheduleEvent } from "../backup/schedule.ts";
 import { directoryStore } from "../backup/store.ts";
 import { accessOf, timeoutOf } from "../connection.ts";
 import { exitCode, messageOf, UsageError } from "../exit-codes.ts";
-import { interruptible } from "../interruption.ts";
+import { onInterruption } from "../interruption.ts";
 import type { OptionSpecs } from "../option-spec.ts";
 import type { Terminal } from "../output/terminal.ts";
+import { onSignals } from "../signals.ts";
 import { existingDirectory } from "./log.ts";
 
 const MIN_INTERVAL_MS = 100;
@@ -49,15 +50,21 @@ export async function schedule(location: string, args: Arguments, terminal: Term
   const observer = (event: ScheduleEvent): void => logEvent(event, log);
   const backups = new BackupSchedule({ source, store, clusterId: view.clusterId, everyMs, keep, observer });
   const server = address && (await serveMetrics(address, () => metricsOf(backups, store.location, everyMs), log));
+  const stop = new AbortController();
+  const stopWatching = onInterruption(() => stop.abort(), ["SIGTERM", "SIGINT"]);
+  // Log rotation sends SIGHUP, which must not end the backups.
+  const stopIgnoring = onSignals(["SIGHUP"], () => log("warning", "ignored SIGHUP"));
   try {
-    await interruptible(async (stopped) => {
-      if (view.machines.some(({ name }) => name === "locks"))
-        return await whileElected(source, store.location, stopped, log, (signal) => backups.run(signal));
+    if (view.machines.some(({ name }) => name === "locks")) {
+      await whileElected(source, store.location, stop.signal, log, (signal) => backups.run(signal));
+    } else {
       log("warning", "the cluster has no lock machine to hold an election, so run only one such process");
-      await backups.run(stopped);
-    });
+      await backups.run(stop.signal);
+    }
     return exitCode.ok;
   } finally {
+    stopWatching();
+    stopIgnoring();
     server?.close();
   }
 }

@@ -7,7 +7,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, sep } from "node:path";
 import type { Backup } from "../../offline/backup.ts";
-import { versionsText, withoutSystem } from "../../protocol/machine-versions.ts";
+import { withoutSystem } from "../../protocol/machine-versions.ts";
 import { Corruption } from "../../storage/errors.ts";
 import type { Arguments } from "../arguments.ts";
 import { saveToFile, saveToStream, sizeOf, verifyFile } from "../backup/file.ts";
@@ -150,7 +150,9 @@ function printVerified(file: string, { info, offsets, bytes }: Backup, args: Arg
   const lines = [
     `${file}: ${terminal.dataStyle.green("sound")}, ${bytes} bytes`,
     `the state of cluster ${clusterId} at ${viewstampText(at)}, saved ${new Date(savedAt).toISOString()}`,
-    `machines: ${versionsText(withoutSystem(machines))}`,
+    `machines: ${withoutSystem(machines)
+      .map(({ name, version }) => `${name} v${version}`)
+      .join(", ")}`,
   ];
   const json = JSON.stringify({ file, ...info, chunks: offsets.length, bytes });
   for (const line of args.has("json") ? [json] : lines) terminal.data(line);
