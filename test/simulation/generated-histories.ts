@@ -8,15 +8,15 @@ type Entry = HistoryEntry<RegisterOp>;
 const CLIENTS = 50;
 const KEYS = 10;
 const OPS = 1800;
-const MOST_MS = 40;
+const MAX_MS = 40;
 
 /** What the clients of ten registers were told: each call takes effect at some moment between its call and its end. */
 export function drawHistories(random: Random): Entry[][] {
   const calls = Array.from({ length: CLIENTS }, (_, client) => {
-    let now = random.between(0, MOST_MS);
+    let now = random.between(0, MAX_MS);
     return Array.from({ length: OPS / CLIENTS }, (_, number) => {
       const call = now;
-      now += random.between(1, MOST_MS);
+      now += random.between(1, MAX_MS);
       return { client, call, end: now, moment: random.between(call, now), text: `x ${client} ${number} y` };
     });
   }).flat();

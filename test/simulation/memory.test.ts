@@ -7,7 +7,7 @@ import { Stage } from "./scenarios/stage.ts";
 
 const HOUR_MS = 3_600_000;
 /** A heartbeat comes 36,000 times in an hour: eight bytes for each would be more. */
-const MOST_BYTES = 250_000;
+const MAX_BYTES = 250_000;
 
 /** After all garbage is gone. */
 function collector(): () => number {
@@ -36,7 +36,7 @@ async function grownInAnHour(): Promise<number> {
 test("a quiet cluster does not grow", async () => {
   if ("bun" in process.versions || "deno" in process.versions) return console.log("skipped: the test on Node looks");
   const grown = await grownInAnHour();
-  assert.ok(grown < MOST_BYTES, `${grown} bytes in an hour`);
+  assert.ok(grown < MAX_BYTES, `${grown} bytes in an hour`);
 });
 
 test.run();

@@ -3,9 +3,9 @@ import { runLockTester, TESTER_PARTS, type TesterProgress } from "../../../examp
 import type { Load, Stage } from "./stage.ts";
 
 const GRANTS_THAT_SHOW_SERVICE = 10;
-const MOST_GRANTS = 60;
+const MAX_GRANTS = 60;
 /** Nobody waits longer for a lock: one view change, and all who are before him in the line. */
-const MOST_WAIT_MS = 4_000;
+const MAX_WAIT_MS = 4_000;
 const WHOLE_PASS_MS = 20_000;
 const LAST_PART_MS = 10_000;
 
@@ -27,7 +27,7 @@ export class LockTesterLoad implements Load {
     };
     this.#tester = runLockTester({
       connect: () => Promise.resolve(stage.visitor().locks),
-      maxWaitMs: MOST_WAIT_MS,
+      maxWaitMs: MAX_WAIT_MS,
       until: this.#over.signal,
       onProgress: (progress) => this.#see(progress),
       time,
@@ -39,7 +39,7 @@ export class LockTesterLoad implements Load {
 
   /** Waits until some more locks have been granted, how many the seed knows. */
   async randomMoment(): Promise<void> {
-    await this.#grantsMore(this.#stage.random.integer(1, MOST_GRANTS), 10 * MOST_WAIT_MS);
+    await this.#grantsMore(this.#stage.random.integer(1, MAX_GRANTS), 10 * MAX_WAIT_MS);
     await this.#stage.passes(this.#stage.random.between(0, 20));
   }
 
