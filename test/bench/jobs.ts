@@ -1,0 +1,174 @@
+// Jobs on three nodes beside BullMQ on one Redis with `appendfsync always`. Both run at once and take turns under load. The
+// producer and the worker share this process, each with its own connection. It installs BullMQ in a temporary folder.
+//
+//   --redis=redis-server   the program to run
+//   --seconds=2            the length of a turn
+//   --rounds=5             the turns of each product for each row; the figures are their medians
+//   --only=viewstamp       leave out BullMQ
+import { spawn } from "node:child_process";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { columns } from "../../src/cli/output/table.ts";
+import { connectJobs } from "../../src/entry/jobs.ts";
+import { RETAINED_JOBS } from "../../src/jobs/machine/limits.ts";
+import { freePorts } from "../harness/ports.ts";
+import { startNodes } from "../jobs/processes.ts";
+import { Project } from "../package/project.ts";
+import { quantile } from "./rates.ts";
+import { cpuMs } from "./resources.ts";
+
+const { values: options } = parseArgs({
+  options: {
+    redis: { type: "string", default: "redis-server" },
+    seconds: { type: "string", default: "2" },
+    rounds: { type: "string", default: "5" },
+    only: { type: "string" },
+  },
+});
+const PACKAGES = ["bullmq@6.9.0", "ioredis@6.2.0"];
+const IN_FLIGHT = 64;
+const data = { text: "x".repeat(100) };
+let lastId = 0;
+
+interface Product extends AsyncDisposable {
+  readonly name: string;
+  readonly serverPids: readonly number[];
+  add(queue: string): Promise<unknown>;
+  /** Adds a job to the queue "done", and resolves when the producer knows that its outcome is recorded. */
+  addAndWait(): Promise<unknown>;
+  work(queue: string, concurrency: number, handler: () => Promise<void>): { close(): Promise<void> };
+}
+
+async function viewstamp(): Promise<Product> {
+  const nodes = await startNodes(["node"]);
+  const [producer, consumer] = [await connectJobs({ cluster: nodes.urls }), await connectJobs({ cluster: nodes.urls })];
+  const add = (queue: string) => producer.add(queue, data, { id: `j${++lastId}` });
+  return {
+    name: "viewstamp",
+    serverPids: [...nodes.children.values()].map(({ pid }) => pid),
+    add,
+    addAndWait: async () => producer.result("done", (await add("done")).id),
+    work: (queue, concurrency, handler) => consumer.work(queue, handler, { concurrency }),
+    async [Symbol.asyncDispose]() {
+      await Promise.all([producer.close(), consumer.close()]);
+      await nodes[Symbol.asyncDispose]();
+    },
+  };
+}
+
+async function bullmq(): Promise<Product> {
+  const project = new Project();
+  project.write({ "package.json": {} });
+  project.install(...PACKAGES);
+  const { Queue, QueueEvents, Worker } = createRequire(join(project.folder, "package.json"))("bullmq");
+  const connection = { host: "127.0.0.1", port: (await freePorts(1))[0] };
+  const settings = `--bind 127.0.0.1 --port ${connection.port} --appendonly yes --appendfsync always`.split(" ");
+  const redis = spawn(options.redis, [...settings, "--save", "", "--dir", project.folder]);
+  process.on("exit", () => redis.kill("SIGKILL"));
+  let version = "";
+  for await (const line of createInterface({ input: redis.stdout })) {
+    version = /version=([\d.]+)/.exec(line)?.[1] ?? version;
+    if (line.includes("Ready to accept")) break;
+  }
+  redis.stdout.resume();
+  console.log(`${PACKAGES.join(", ")}, Redis ${version}, Node ${process.versions.node}`);
+
+  const queues = { done: new Queue("done", { connection }), backlog: new Queue("backlog", { connection }) };
+  const add = (queue: string, jobId = `j${++lastId}`) =>
+    queues[queue].add("job", data, { jobId, removeOnComplete: RETAINED_JOBS });
+  // One listener for all jobs is faster than `waitUntilFinished`, which makes a further call for each.
+  const waiting = new Map<string, () => void>();
+  const events = new QueueEvents("done", { connection }).on("completed", ({ jobId }) => {
+    waiting.get(jobId)?.();
+    waiting.delete(jobId);
+  });
+  await events.waitUntilReady();
+  return {
+    name: "BullMQ",
+    serverPids: [redis.pid!],
+    add,
+    addAndWait() {
+      const id = `j${++lastId}`;
+      return Promise.all([new Promise<void>((resolve) => waiting.set(id, resolve)), add("done", id)]);
+    },
+    work: (queue, concurrency, handler) => new Worker(queue, handler, { connection, concurrency }),
+    async [Symbol.asyncDispose]() {
+      await Promise.all([events, ...Object.values(queues)].map((one) => one.close()));
+      redis.kill("SIGKILL");
+    },
+  };
+}
+
+/** Puts a product under load, and calls `ended` for each job, with its latency if it has one. Returns how to stop the load. */
+type Load = (product: Product, ended: (ms?: number) => void) => () => Promise<unknown>;
+
+function addToDone(inFlight: number): Load {
+  return (product, ended) => {
+    const worker = product.work("done", inFlight, async () => {});
+    let isOver = false;
+    const loops = Array.from({ length: inFlight }, async () => {
+      while (!isOver) {
+        const start = performance.now();
+        await product.addAndWait();
+        ended(performance.now() - start);
+      }
+    });
+    return () => {
+      isOver = true;
+      return Promise.all(loops).then(() => worker.close());
+    };
+  };
+}
+
+/** Each handler adds a job, so the backlog keeps its size. */
+const underBacklog: Load = (product, ended) => {
+  const worker = product.work("backlog", IN_FLIGHT, () => product.add("backlog").then(() => ended()));
+  return () => worker.close();
+};
+
+async function turn(product: Product, load: Load, ms: number): Promise<number[]> {
+  const cpu = () => [product.serverPids, [process.pid]].map((pids) => pids.reduce((sum, pid) => sum + cpuMs(pid), 0));
+  let latencies: number[] = [];
+  const stop = load(product, (latency = Number.NaN) => latencies.push(latency));
+  await sleep(200);
+  latencies = [];
+  const [start, before] = [performance.now(), cpu()];
+  await sleep(ms);
+  const sorted = latencies.toSorted((a, b) => a - b);
+  const perSecond = (1000 * sorted.length) / (performance.now() - start);
+  const cpuPerJob = cpu().map((after, index) => (1000 * (after - before[index]!)) / sorted.length);
+  await stop();
+  return [perSecond, quantile(sorted, 0.5), quantile(sorted, 0.99), ...cpuPerJob];
+}
+
+async function measure(what: string, products: readonly Product[], load: Load): Promise<string[][]> {
+  const turnMs = 1000 * Number(options.seconds);
+  for (const product of products) await turn(product, load, 2 * turnMs);
+  const turns = products.map((): number[][] => []);
+  for (let round = 0; round < Number(options.rounds); round++)
+    for (const [index, product] of products.entries()) turns[index]!.push(await turn(product, load, turnMs));
+  return turns.map((own, index) => {
+    const medians = [0, 2, 2, 0, 0].map((digits, figure) => {
+      const sorted = own.map((figures) => figures[figure]!).sort((a, b) => a - b);
+      return Number.isNaN(sorted[0]) ? "" : quantile(sorted, 0.5).toFixed(digits);
+    });
+    return [what, products[index]!.name, ...medians];
+  });
+}
+
+await using ours = await viewstamp();
+await using theirs = options.only === "viewstamp" ? undefined : await bullmq();
+const products = theirs === undefined ? [ours] : [ours, theirs];
+const rows = [["work", "product", "jobs/s", "median ms", "p99 ms", "servers' CPU µs/job", "client's CPU µs/job"]];
+for (const inFlight of [IN_FLIGHT, 1])
+  rows.push(...(await measure(`add to done, ${inFlight} in flight`, products, addToDone(inFlight))));
+let waiting = 0;
+for (const wanted of [10_000, 100_000]) {
+  for (; waiting < wanted; waiting += 500)
+    for (const product of products) await Promise.all(Array.from({ length: 500 }, () => product.add("backlog")));
+  rows.push(...(await measure(`${wanted} waiting`, products, underBacklog)));
+}
+console.log(columns(rows).join("\n"));

@@ -1,0 +1,39 @@
+// Three `viewstamp serve` processes with their data on disk.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { listOf, serving } from "../compat/release.ts";
+import { Child } from "../harness/child.ts";
+import { freePorts } from "../harness/ports.ts";
+import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
+
+export const IDS = ["a", "b", "c"];
+
+export async function startNodes(runtimes: readonly RuntimeName[], flags: readonly string[] = []) {
+  const folder = mkdtempSync(join(tmpdir(), "viewstamp-jobs-"));
+  const ports = await freePorts(IDS.length);
+  const urls = Object.fromEntries(IDS.map((id, index) => [id, `ws://127.0.0.1:${ports[index]}`]));
+  const children = new Map<string, Child>();
+  const nodes = {
+    urls: Object.values(urls),
+    children,
+    async start(...ids: string[]) {
+      for (const id of ids) {
+        const args = ["serve", "--id", id, "--cluster", listOf(urls), "--data", join(folder, id), "--json"];
+        const runtime = getRuntime(runtimes[IDS.indexOf(id) % runtimes.length]!);
+        children.set(id, new Child(id, runtime, join(root, "src/cli/main.ts"), [...args, "--with-parent", ...flags]));
+      }
+      await Promise.all(ids.map((id) => serving(children.get(id)!)));
+    },
+    async kill(...ids: string[]) {
+      for (const id of ids) children.get(id)!.signal("SIGKILL");
+      await Promise.all(ids.map((id) => children.get(id)!.exited));
+    },
+    async [Symbol.asyncDispose]() {
+      await nodes.kill(...IDS);
+      rmSync(folder, { recursive: true, force: true });
+    },
+  };
+  await nodes.start(...IDS);
+  return nodes;
+}
