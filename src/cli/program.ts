@@ -59,7 +59,7 @@ function overview(commands: readonly Command[]): string[] {
   return [
     "Usage: viewstamp COMMAND [options]",
     "",
-    "Runs and manages a replicated lock service and key-value store.",
+    "Runs and manages a replicated lock service, key-value store and job queue.",
     "",
     "Commands:",
     ...definitions(commands.map((command) => [command.name, command.summary])),

@@ -139,10 +139,12 @@ story("workers and waiting results ride out an outage that ends their session", 
   await started;
   await world.cluster.kill("a");
   await lost;
-  const late = await world.connect({ lazy: true });
+  const late = await world.connect({ lazy: true, timeoutMs: 1 });
+  const declared = late.schedule("s", { queue: "other", everyMs: 3_600_000 });
   await late.work("q", () => {}).close();
   await world.cluster.restart("a");
   assert.is(await result, "again");
+  assert.is((await declared).nextAt % 3_600_000, 0);
 });
 
 story("a schedule that two instances declare gives each slot one job", async () => {

@@ -7,7 +7,7 @@ const print = (fact: object): void => console.log(JSON.stringify(fact));
 const now = (): number => Number(process.hrtime.bigint() / 1000n);
 
 process.stdin.resume().on("end", () => process.exit());
-const jobs = await connectJobs({ cluster: process.argv[2]!, sessionTtlMs: 4000, lazy: true, timeoutMs: 600_000 });
+const jobs = await connectJobs({ cluster: process.argv[2]!, sessionTtlMs: 4000, lazy: true });
 jobs.work(
   "work",
   async ({ id, data, attempt, token, signal }) => {
@@ -24,5 +24,4 @@ jobs.work(
   { concurrency: 16 },
 );
 jobs.work("slots", () => {});
-// A lost session rejects the call, and the other instances declare the same schedule.
-await jobs.schedule("tick", { queue: "slots", cron: "* * * * * *", attempts: 100 }).catch(() => {});
+await jobs.schedule("tick", { queue: "slots", cron: "* * * * * *", attempts: 100 });

@@ -57,7 +57,7 @@ const options: OptionSpecs = {
 
 export const serve: Command = {
   name: "serve",
-  summary: "Run one node of a cluster, with the lock service and the key-value store",
+  summary: "Run one node of a cluster, with locks, the key-value store and jobs",
   positionals: [],
   options: Object.fromEntries(Object.entries(options).map(([name, spec]) => [name, { environment: true, ...spec }])),
   details: [

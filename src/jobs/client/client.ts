@@ -2,6 +2,7 @@
  * The client of `viewstamp/jobs`, built on the typed client of its machine.
  * @module
  */
+import { sleep } from "../../client/aborts.ts";
 import type { CallOptions, QueryOptions, SessionChange } from "../../client/contract.ts";
 import { encodedLength } from "../../machine/encoded-length.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
@@ -27,7 +28,7 @@ import type {
   ScheduleSpec,
 } from "../machine/calls.ts";
 import { MAX_CONCURRENCY, MAX_ID_LENGTH, MAX_NAME_LENGTH, MAX_REPLY_BYTES } from "../machine/limits.ts";
-import type { JobsConnection } from "./connection.ts";
+import { isTransient, type JobsConnection, RETRY_MS } from "./connection.ts";
 import { Results } from "./results.ts";
 import { firstSlot } from "./slots.ts";
 import type {
@@ -134,16 +135,29 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
 
   /**
    * Declares a schedule, or changes the one of this name. Every instance may declare it at every start. Each slot gives one
-   * job, provided that the queue has a worker.
+   * job, provided that the queue has a worker. Without a `timeoutMs` or a `signal` the call waits through an outage.
    * @throws {ViewstampError} `InvalidOptions`, `InvalidInput`, `Forbidden`, `QuotaExceeded`
    */
   async schedule(
     name: string,
     schedule: ScheduleOptions<Queues>,
-    options?: CallOptions,
+    options: CallOptions = {},
   ): Promise<{ readonly nextAt: number }> {
     refuseUnknown(schedule, SCHEDULE_OPTIONS, "schedule");
-    const spec: ScheduleSpec = schedule;
+    refuseUnknown(options, CALL_OPTIONS, "the third argument of schedule");
+    const { timers, closed } = this.#connection;
+    for (;;) {
+      try {
+        return await this.#declare(name, schedule, { ...options, timeoutMs: options.timeoutMs ?? MAX_TIMEOUT_MS });
+      } catch (error) {
+        if (options.timeoutMs !== undefined || !isTransient(error)) throw error;
+        options.signal?.throwIfAborted();
+        await sleep(timers, RETRY_MS, closed);
+      }
+    }
+  }
+
+  async #declare(name: string, spec: ScheduleSpec, options: CallOptions): Promise<{ readonly nextAt: number }> {
     for (let conflicts = 0; conflicts < MAX_SCHEDULE_CONFLICTS; conflicts++) {
       const { date, schedule: old } = await this.#client.getSchedule(name, options);
       const nextAt = spec.cron === undefined ? undefined : firstSlot(spec, date);

@@ -64,7 +64,7 @@ class JobLoad implements Load {
         key: random.pick([undefined, "a", "b"]),
         delayMs: random.pick([0, 0, 0, 200]),
         attempts: random.pick([1, 2, 4]),
-        backoffMs: random.pick([0, 50]),
+        backoffMs: random.pick([0, 50, 600]),
       };
       await insist(client, () => jobs.add(QUEUE, id, options));
       results.push(this.#awaitResult(jobs, id));
@@ -107,7 +107,7 @@ class JobLoad implements Load {
         this.#violated(28, `client ${client.number} runs ${id} with token ${token}, and that attempt has ended`);
       return true;
     };
-    const stepMs = queue === QUEUE ? random.pick([0, 10, 100, 300]) : 0;
+    const stepMs = queue === QUEUE ? random.pick([0, 0, 10, 100, 700]) : 0;
     for (let step = 0; step < 3 && isTrusted(); step++) await client.sleep(stepMs);
     // The real client never sends the outcome of an attempt that it has lost, so the refusal needs a call of its own.
     if (!isTrusted()) void this.#sendStaleOutcome(client, queue, id, token);
