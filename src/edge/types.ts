@@ -7,6 +7,8 @@ import type { Caller } from "../client/connect.ts";
 import type { ClusterAddresses } from "../client/connection/cluster-list.ts";
 import type { CallOptions } from "../client/contract.ts";
 import type { ClientCredential } from "../client/options.ts";
+import type { AddOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
+import type { Added, JobInfo } from "../jobs/machine/calls.ts";
 import type { KvCommands, KvQueries } from "../kv/calls.ts";
 import type { Lock, LockOptions } from "../locks/client/types.ts";
 import type { AnyCommand, AnyMachine, AnyQuery, InputOf, OutputOf } from "../machine/definition.ts";
@@ -71,6 +73,18 @@ export type EdgeCalls<Of extends AnyMachine> = EdgeCallers<Of["commands"]> & Edg
 /** The calls of the key-value store. */
 export type EdgeKv = EdgeCallers<KvCommands> & EdgeCallers<KvQueries>;
 
+/** The jobs of a cluster. `Queues` maps each queue's name to the type of its data. Workers need `connectJobs`. */
+export interface EdgeJobs<Queues extends object = UntypedQueues> {
+  /** Adds a job, as `add` of `connectJobs` does. */
+  add<Queue extends QueueName<Queues>>(queue: Queue, data: Queues[Queue], options?: AddOptions): Promise<Added>;
+  /** A job with its state and result, or `undefined` if it was never added or is no longer retained. */
+  get<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    id: string,
+    options?: CallOptions,
+  ): Promise<JobInfo<Queues[Queue]> | undefined>;
+}
+
 /** What the client cannot know about a machine of which it has only the type. */
 export interface EdgeMachineOptions<Of extends AnyMachine> {
   /** Calls reject with `WrongMachine` while the cluster runs an older version. Default: any version will do. */
@@ -80,11 +94,13 @@ export interface EdgeMachineOptions<Of extends AnyMachine> {
 }
 
 /** A client that has no connection and no state. It needs no closing, and can be a module-level constant. */
-export interface EdgeClient {
+export interface EdgeClient<Queues extends object = UntypedQueues> {
   /** Cluster-wide locks. */
   readonly locks: EdgeLocks;
   /** The key-value store. */
   readonly kv: EdgeKv;
+  /** The job queues. */
+  readonly jobs: EdgeJobs<Queues>;
   /**
    * The calls of a machine. Import only the machine's type, so that its code stays out of the bundle.
    *

@@ -13,19 +13,22 @@
 import { addressesOf, normalizeAddress } from "../client/connection/cluster-list.ts";
 import { kvCalls, machineCalls } from "../edge/calls.ts";
 import { checkOptions } from "../edge/checks.ts";
+import { jobCalls } from "../edge/jobs.ts";
 import { type LockCallback, requestLock } from "../edge/locks.ts";
 import type { Settings } from "../edge/send.ts";
 import type { EdgeClient, EdgeClientOptions, EdgeLockOptions } from "../edge/types.ts";
+import type { UntypedQueues } from "../jobs/client/types.ts";
 import { checkOption } from "../protocol/option-checks.ts";
 import { systemClock } from "./clock.ts";
 
 /**
  * Creates a client of a cluster's HTTP API. It does no I/O until it is called, so it can be a module-level constant. Each
  * call fails over between the addresses, and is retried under an idempotency key so that it takes effect once.
+ * `Queues` maps the name of each job queue to the type of its data.
  *
  * @throws {ViewstampError} `InvalidOptions`
  */
-export function edgeClient(options: EdgeClientOptions): EdgeClient {
+export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeClientOptions): EdgeClient<Queues> {
   checkOptions(options, ["cluster", "credential", "timeoutMs", "silenceMs", "fetch"], "edgeClient");
   const { credential = "", timeoutMs = 30_000, silenceMs = 1000, fetch = globalFetch } = options;
   const isCredential = typeof credential === "string" || typeof credential === "function";
@@ -42,7 +45,7 @@ export function edgeClient(options: EdgeClientOptions): EdgeClient {
       ? requestLock(settings, name, {}, second)
       : requestLock(settings, name, second ?? {}, third);
   const machine = machineCalls.bind(undefined, settings);
-  return { locks: { request }, kv: kvCalls(settings), machine } as EdgeClient;
+  return { locks: { request }, kv: kvCalls(settings), jobs: jobCalls(settings), machine } as EdgeClient<Queues>;
 }
 
 /** Looks `fetch` up at each call, because frameworks and test tools replace it. */
@@ -55,5 +58,7 @@ export type { ClusterAddresses } from "../client/connection/cluster-list.ts";
 export type { CallOptions } from "../client/contract.ts";
 export type { ClientCredential } from "../client/options.ts";
 export type * from "../edge/types.ts";
+export type { AddOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
+export type { Added, JobInfo, JobState } from "../jobs/machine/calls.ts";
 export type { Lock, LockMode, LockOptions } from "../locks/client/types.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";

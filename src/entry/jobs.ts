@@ -6,7 +6,7 @@
  * import { connectJobs } from "viewstamp/jobs";
  *
  * const jobs = await connectJobs<{ mail: { to: string } }>({ cluster: "ws://127.0.0.1:7001" });
- * jobs.work("mail", async ({ data, signal }) => send(data.to, signal), { concurrency: 8 });
+ * jobs.work("mail", ({ data }) => console.log("sending to", data.to), { concurrency: 8 });
  * await jobs.add("mail", { to: "ada@example.com" });
  * await jobs.schedule("digest", { queue: "mail", data: { to: "all@example.com" }, cron: "0 9 * * *" });
  * ```

@@ -10,6 +10,7 @@ import { pathToFileURL } from "node:url";
 import { format } from "node:util";
 import * as assert from "uvu/assert";
 import { startReplica } from "../../mod.ts";
+import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { freePorts } from "../harness/ports.ts";
@@ -18,7 +19,7 @@ import { samplesIn } from "./samples.ts";
 import { readFile } from "./source.ts";
 
 const OUTAGE_MS = 95_000;
-const PAGES = ["locks", "lock-cache", "elections", "run-once", "single-flight", "migrating", "state-machines"];
+const PAGES = ["locks", "lock-cache", "elections", "run-once", "single-flight", "migrating", "jobs", "state-machines"];
 /** What each long-lived recipe must print once the cluster is back. The others must run to their end. */
 const AFTER_OUTAGE = {
   'elect("scheduler")': /leading[\s\S]*scheduler on host 5|scheduler on host 5[\s\S]*leading/,
@@ -30,7 +31,7 @@ const folder = mkdtempSync(join(tmpdir(), "viewstamp-recipes-"));
 const entries = JSON.parse(readFile("deno.json")).exports;
 const recipes = ["getting-started", ...PAGES.map((page) => `guides/${page}`)]
   .flatMap((page) => samplesIn(`docs/${page}.md`, readFile(`docs/${page}.md`)))
-  .filter(({ code }) => /await connect(Locks)?\(/.test(code));
+  .filter(({ code }) => /await connect(Locks|Jobs<.*>)?\(/.test(code));
 const urls = (await freePorts(5)).map((port) => `ws://127.0.0.1:${port}`);
 const runs = [];
 const crashes = [];
@@ -82,7 +83,7 @@ const stock = recipes.find(({ code }) => code.includes("startReplica"));
 const deskCode = recipes.find(({ code }) => code.includes("const desk")).code;
 const { desk } = await load(`${deskCode.slice(0, deskCode.indexOf("const client"))}export { desk };`);
 const startNode = (url, data) =>
-  startReplica({ id: "a", cluster: { a: url }, machines: [locks, desk], storage: fileStorage(data) });
+  startReplica({ id: "a", cluster: { a: url }, machines: [locks, viewstampJobs, desk], storage: fileStorage(data) });
 const startClients = (url, label) =>
   recipes.filter((recipe) => recipe !== stock).map((recipe) => start(recipe, label, () => `"${url}"`));
 const startStock = (id) => start(stock, `node ${id}`, (address) => `"${urls[Number(address.at(-2)) + 1]}"`, id);

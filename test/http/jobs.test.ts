@@ -2,7 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
+import { edgeClient } from "../../src/entry/edge.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
+import { rejection } from "../jobs/support.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster } from "./cluster.ts";
@@ -27,6 +29,25 @@ test("a job added over HTTP reaches a worker once, and bad or forbidden requests
   assert.is((await jobs.counts("mail/eu")).waiting, 1);
   jobs.work("mail/eu", ({ data }) => data + 1n);
   assert.is(await jobs.result("mail/eu", id), 8n);
+});
+
+test("the edge client adds a job once although the first answer is lost", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  let requests = 0;
+  const losingFirst = async (url: string, init: RequestInit) => {
+    const response = await fetch(url, init);
+    if (++requests > 1) return response;
+    await response.text();
+    throw new TypeError("fetch failed");
+  };
+  const { jobs } = edgeClient({ cluster: cluster.urls, fetch: losingFirst });
+  const at = new Date("2999-01-01T00:00Z");
+  const { id } = await jobs.add("mail", new Set([1]), { at });
+  const job = await jobs.get("mail", id);
+  assert.equal([job?.state, job?.at, job?.data], ["delayed", at.getTime(), new Set([1])]);
+  await rejection(jobs.add("mail", 1, { delay: 1 } as never), "InvalidOptions");
+  await using client = await connectJobs({ cluster: cluster.urls });
+  assert.is((await client.counts("mail")).delayed, 1);
 });
 
 test.run();

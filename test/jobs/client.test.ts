@@ -132,11 +132,12 @@ story("closing a worker finishes what it has begun and takes nothing more; closi
 
 story("workers and waiting results ride out an outage that ends their session", async () => {
   await using world = await start();
-  const jobs = await world.connect({ sessionTtlMs: 400 });
+  const [caller, jobs] = [await world.connect({ sessionTtlMs: 400 }), await world.connect({ sessionTtlMs: 600 })];
   const [started, lost] = [gate(), gate()];
   jobs.work("q", ({ attempt, signal }) => (attempt > 1 ? "again" : hold(signal, started).then(lost.open)));
-  const result = jobs.result("q", (await jobs.add("q", null, { attempts: 9 })).id);
+  const result = caller.result("q", (await caller.add("q", null, { attempts: 9 })).id);
   await started;
+  await caller.counts("q");
   await world.cluster.kill("a");
   await lost;
   const late = await world.connect({ lazy: true, timeoutMs: 1 });

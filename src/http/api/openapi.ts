@@ -36,12 +36,12 @@ export function openApi(): Json {
     info: {
       title: "viewstamp",
       version: "1",
-      description: "Keys, locks and machine calls. Any node serves any request.",
+      description: "Keys, locks, jobs and machine calls. Any node serves any request.",
     },
     // Relative to this document, so it also holds under the path of a node's address.
     servers: [{ url: ".." }],
     security: [{ credential: [] }, {}],
-    paths: { ...keyPaths(), ...lockPaths(), ...callPaths() },
+    paths: { ...keyPaths(), ...lockPaths(), ...jobPaths(), ...callPaths() },
     components: {
       securitySchemes: { credential: { type: "http", scheme: "bearer", bearerFormat: "JWT" } },
       schemas: {
@@ -134,6 +134,28 @@ function lockPaths(): Json {
       delete: operation("releaseLease", "Release a lock", WRITE_ERRORS, {
         parameters: retryParameters(),
         ok: json(object({ released: FLAG })),
+      }),
+    },
+  };
+}
+
+function jobPaths(): Json {
+  const fields = {
+    data: ANY_VALUE,
+    id: { ...TEXT, description: "An id is added once while its job is retained." },
+    key: { ...TEXT, description: "Jobs with the same key run one at a time, in order." },
+    delayMs: { ...WHOLE, description: "The job is due after this many milliseconds." },
+    at: { oneOf: [WHOLE, { ...TEXT, format: "date-time" }], description: "The job is due at this date." },
+    attempts: { ...WHOLE, minimum: 1, default: 3 },
+    backoffMs: { ...WHOLE, default: 1000, description: "The first delay between attempts. It doubles." },
+  };
+  return {
+    "/v1/jobs/{queue}": {
+      parameters: [parameter("path", "queue", TEXT, "The queue's name. It may contain slashes.")],
+      post: operation("addJob", "Add a job", [...WRITE_ERRORS, 413, 507], {
+        parameters: retryParameters(),
+        requestBody: json({ type: "object", properties: fields, additionalProperties: false }),
+        ok: json(object({ id: TEXT, added: FLAG })),
       }),
     },
   };

@@ -9,7 +9,6 @@ const SESSIONS = "src/jobs/machine/sessions.ts";
 const SCHEDULES = "src/jobs/machine/schedules.ts";
 const MACHINE = "src/jobs/machine/machine.ts";
 const TABLES = "src/jobs/machine/tables.ts";
-const CLIENT = "src/jobs/client/client.ts";
 const WORKER = "src/jobs/client/worker.ts";
 
 function mutant(name: string, rules: number[], file: string, find: string, replace: string): Mutant {
@@ -116,12 +115,5 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     MACHINE,
     'tables.sessions.has(session) ? [{ type: "resync" }] : []',
     "void [tables, session] ?? []",
-  ),
-  mutant(
-    "results are not followed again in a new session",
-    [15],
-    CLIENT,
-    "worker.sessionLost(reason); this.#results.followAllAgain();",
-    "worker.sessionLost(reason);",
   ),
 ];

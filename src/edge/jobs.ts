@@ -1,0 +1,23 @@
+/**
+ * Adding and reading jobs over HTTP.
+ * @module
+ */
+import type { AddOptions } from "../jobs/client/types.ts";
+import type { JobsMachine } from "../jobs/machine/machine.ts";
+import { machineCalls } from "./calls.ts";
+import { checkOptions } from "./checks.ts";
+import type { Settings } from "./send.ts";
+import type { EdgeCalls, EdgeJobs } from "./types.ts";
+
+const ADD_OPTIONS = ["id", "key", "delayMs", "at", "attempts", "backoffMs", "signal", "timeoutMs"];
+
+export function jobCalls(settings: Settings): EdgeJobs {
+  const machine = machineCalls(settings, "viewstampJobs", { queries: ["get"] }) as EdgeCalls<JobsMachine>;
+  const add = async (queue: string, data: unknown, options: AddOptions = {}) => {
+    checkOptions(options, ADD_OPTIONS, "add");
+    const { signal, timeoutMs, at, ...job } = options;
+    const input = { ...job, queue, data, at: at instanceof Date ? at.getTime() : at };
+    return machine.add(input, { signal, timeoutMs } as AddOptions);
+  };
+  return { add, get: (queue, id, options) => machine.get({ queue, id }, options) };
+}
