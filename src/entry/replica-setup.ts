@@ -25,6 +25,7 @@ import { realCoreFactory } from "../replica/core-factory.ts";
 import { withinOpenFiles } from "../replica/net/connection-limits.ts";
 import { CORE_NAMES, coreOptionsOf } from "./core-options.ts";
 import { systemEnvironment } from "./environment.ts";
+import { heapLimitBytes } from "./heap-limit.ts";
 import type { Host } from "./host.ts";
 import { runtimeName } from "./runtime.ts";
 
@@ -129,6 +130,7 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
     options: core,
     limits: {
       ...DRIVER_LIMITS,
+      heapBytes: heapLimitBytes(),
       ...withinOpenFiles(
         {
           maxClients: options.maxClients ?? DRIVER_LIMITS.maxClients,

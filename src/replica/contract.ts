@@ -64,6 +64,8 @@ export interface Tap {
 
 /** Limits of the I/O driver. Times are milliseconds, sizes are bytes. */
 export interface DriverLimits {
+  /** The heap limit. The listener and the HTTP API bound their memory by shares of it. */
+  readonly heapBytes: number;
   /** A connection with more unsent bytes than this is closed. */
   readonly maxQueuedBytes: number;
   /** The most unsent bytes on all client connections together. */
@@ -91,6 +93,7 @@ export interface DriverLimits {
 }
 
 export const DRIVER_LIMITS: DriverLimits = {
+  heapBytes: 2 ** 31,
   maxQueuedBytes: 16 * 1024 * 1024,
   maxUnreadBytes: 512 * 1024 * 1024,
   maxClients: 10_000,

@@ -53,6 +53,7 @@ export interface HttpNode {
   readonly id: NodeId;
   readonly machines: readonly AnyMachine[];
   readonly options: CoreOptions;
+  readonly heapBytes: number;
   readonly web: WebAccess;
   /** Aborts when the node begins to stop. */
   readonly stopping: AbortSignal;

@@ -138,6 +138,8 @@ export class NodeRun {
     const accept = (connection: Connection): ConnectionHandler => this.accept(connection);
     const options: ListenOptions = {
       handshake: handshakeLimits(this.#setup.limits),
+      spareClients: () => this.#components?.clients.spare ?? 0,
+      maxBufferedBytes: this.#setup.limits.heapBytes / 8,
       fetch: this.#owner.fetch,
       admitsOrigin: webAccessOf(this.#setup).admitsOrigin,
       warn: (text) => this.#owner.emit({ event: "warning", text }),

@@ -122,6 +122,7 @@ export class Replica implements RunOwner {
     };
     return {
       ...{ id, url: listen, security, environment, transport, cluster, machines, options, local, refused, inspect },
+      heapBytes: this.#setup.limits.heapBytes,
       web: webAccessOf(this.#setup),
       stopping: this.#stopping.signal,
       advertised: () => advertise ?? this.#url,

@@ -252,31 +252,6 @@ test("a watch goes on across a fail-over, and resumes on another node without a 
   resumed.close();
 });
 
-test("large snapshots take turns, and neither a small one nor a watcher that has left waits for them", async () => {
-  const { cluster, api } = await single();
-  for (let at = 0; at < 20; at++) await api.ok(`PUT /v1/kv/large/${at}`, { body: "x".repeat(60_000) });
-  // Without a socket nothing is buffered, so a stream advances only when it is read.
-  const watcher = async (prefix: string) => {
-    const { body } = await cluster.replicas.get("a")!.fetch(new Request(`${api.url}/v1/watch?prefix=${prefix}`));
-    const reader = body!.getReader();
-    const next = async () => new TextDecoder().decode((await reader.read()).value);
-    const untilPiece = async (pattern: RegExp) => {
-      while (!pattern.test(await next()));
-    };
-    await next();
-    return { next, untilPiece, leave: () => reader.cancel() };
-  };
-  const [first, second, left, third, fourth] = await Promise.all([1, 2, 3, 4, 5].map(() => watcher("large/")));
-  for (const one of [first!, second!]) await one.untilPiece(/event: snapshot/);
-  await (await watcher("small/")).untilPiece(/event: snapshot/);
-  assert.equal(await Promise.all([left!.next(), third!.next(), fourth!.next()]), Array(3).fill(":\n\n"));
-  await left!.leave();
-  await first!.leave();
-  await second!.untilPiece(/\]\}\n\n$/);
-  void second!.next();
-  for (const one of [third!, fourth!]) await one.untilPiece(/event: snapshot/);
-});
-
 test("watches count against maxClients until their client leaves", async () => {
   const { api } = await single({ maxClients: 3 });
   assert.is((await api.send("HEAD /v1/watch")).status, 200);

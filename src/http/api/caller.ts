@@ -18,6 +18,7 @@ import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { HttpError, invalidInput } from "../errors.ts";
 import { bytesOf, wholeNumber } from "./request.ts";
+import { BODY_COPIES } from "./request-memory.ts";
 import type { Upstream } from "./upstream.ts";
 
 const KEY_TTL_MS = 300_000;
@@ -31,9 +32,10 @@ export class ApiCaller {
   readonly request: Request;
   /** `undefined` if the node admits the request without a credential. */
   readonly #principal: Principal | undefined;
-  /** The request counts against `maxClients` until all holders have let go. */
+  /** The request counts against `maxClients` until every `hold` has been released. */
   readonly #release: () => void;
   #holders = 0;
+  #reservedBytes = 0;
 
   constructor(node: HttpNode, upstream: Upstream, request: Request, principal: Principal | undefined) {
     this.node = node;
@@ -45,7 +47,10 @@ export class ApiCaller {
       node.refused("OVERLOADED");
       throw new ViewstampError(admitted.code, admitted.text);
     }
-    this.#release = admitted;
+    this.#release = () => {
+      admitted();
+      upstream.requestMemory.release(this.#reservedBytes);
+    };
   }
 
   get core(): ClientCore {
@@ -56,7 +61,7 @@ export class ApiCaller {
     return this.#principal?.subject ?? "";
   }
 
-  /** Keeps the request's place among the node's clients. The returned function must be called exactly once. */
+  /** Keeps the request counted among the node's clients. The returned function must be called exactly once. */
   hold(): () => void {
     this.#holders++;
     return () => {
@@ -64,9 +69,23 @@ export class ApiCaller {
     };
   }
 
+  /**
+   * Counts memory for this request until its last `hold` is released.
+   * @throws {ViewstampError} `Overloaded`
+   */
+  reserve(bytes: number): void {
+    try {
+      this.upstream.requestMemory.reserve(bytes);
+    } catch (error) {
+      this.node.refused("OVERLOADED");
+      throw error;
+    }
+    this.#reservedBytes += bytes;
+  }
+
   /** JSON takes more room than the encoded call, to which `maxBodyBytes` applies. */
   body(): Promise<Uint8Array<ArrayBuffer>> {
-    return bytesOf(this.request, 2 * this.node.options.maxBodyBytes);
+    return bytesOf(this.request, 2 * this.node.options.maxBodyBytes, (bytes) => this.reserve(BODY_COPIES * bytes));
   }
 
   /** @throws {ViewstampError} `UnknownCommand` */
@@ -136,7 +155,7 @@ export class ApiCaller {
   async execute(call: Call, ignoresSession: boolean = false, step: number = 0): Promise<unknown> {
     const body = this.authorize("command", call);
     const origin = await this.origin(body, step);
-    // A caller that has gone may have retried elsewhere long ago, if this node was paused.
+    // If this node was paused, a caller that has disconnected may have retried elsewhere long ago.
     if (this.request.signal.aborted) throw cancelledError();
     if (ignoresSession && call.version === 1 && origin.key === undefined)
       return this.#outcome(call, this.core.execute(call.machine, call.name, call.input));

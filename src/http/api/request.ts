@@ -6,6 +6,8 @@ import { quoted } from "../../auth/rights.ts";
 import { fromJson } from "../../client/http/json.ts";
 import { HttpError, invalidInput } from "../errors.ts";
 
+const MIN_CHUNK_BYTES = 64;
+
 export type Parameters = Readonly<Record<string, string | undefined>>;
 
 /** `URLSearchParams` would replace invalid UTF-8, and so address another key. */
@@ -67,8 +69,12 @@ function checkWholeAndPlain(headers: Headers): void {
   refuseIf("Content-Type", /^multipart\/|^(?!application\/octet-stream).*charset="?utf-?(?:16|32)/i);
 }
 
-/** Stops reading at the limit, whatever `Content-Length` claims. */
-export async function bytesOf(request: Request, maxBytes: number): Promise<Uint8Array<ArrayBuffer>> {
+/** Stops reading at the limit, whatever `Content-Length` claims. `reserve` is called for each chunk, and may throw. */
+export async function bytesOf(
+  request: Request,
+  maxBytes: number,
+  reserve: (bytes: number) => void,
+): Promise<Uint8Array<ArrayBuffer>> {
   const tooLarge = (): Error => new HttpError("TooLarge", `the body has more than ${maxBytes} bytes: send less`);
   const incomplete = (): Error => invalidInput("the body is incomplete: send the request again");
   checkWholeAndPlain(request.headers);
@@ -84,6 +90,8 @@ export async function bytesOf(request: Request, maxBytes: number): Promise<Uint8
     if (done) break;
     size += value.length;
     if (size > maxBytes) throw tooLarge();
+    // A body that trickles in has many small chunks, each with an object of its own.
+    reserve(Math.max(value.length, MIN_CHUNK_BYTES));
     chunks.push(value);
   }
   if (size < declared) throw incomplete();

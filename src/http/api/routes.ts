@@ -11,8 +11,9 @@ import { addJob } from "./jobs.ts";
 import { deleteKey, getKey, listKeys, putKey } from "./keys.ts";
 import { acquireLock, releaseLease, renewLease } from "./leases.ts";
 import { openApi } from "./openapi.ts";
+import { REQUEST_BYTES } from "./request-memory.ts";
 import { Upstream } from "./upstream.ts";
-import { watchKeys } from "./watch.ts";
+import { asErrorEvent, watchKeys } from "./watch.ts";
 
 /** `rest` is what the route's pattern has captured, still percent-encoded. */
 type Handler = (caller: ApiCaller, rest: string) => Promise<Response>;
@@ -42,12 +43,20 @@ export function apiHandler(node: HttpNode): (request: Request, path: string) => 
       const allowed = Object.keys(handlers).join(", ");
       throw new HttpError("MethodNotAllowed", `this route takes ${allowed}`, { Allow: allowed });
     }
-    const caller = new ApiCaller(node, upstream, request, await authenticate(node, request));
-    const release = caller.hold();
+    let release: (() => void) | undefined;
     try {
+      const caller = new ApiCaller(node, upstream, request, await authenticate(node, request));
+      release = caller.hold();
+      caller.reserve(
+        [...request.headers].reduce((sum, [, value]) => sum + value.length, REQUEST_BYTES + request.url.length),
+      );
       return await handler(caller, pattern?.exec(path)?.[1] ?? "");
+    } catch (error) {
+      const event = handler === watchKeys ? asErrorEvent(request, error) : undefined;
+      if (event === undefined) throw error;
+      return event;
     } finally {
-      release();
+      release?.();
     }
   };
 }

@@ -11,27 +11,29 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
+import { EventMemory } from "./event-memory.ts";
 import { dialLoopback } from "./loopback.ts";
-import { Turns } from "./turns.ts";
+import { RequestMemory } from "./request-memory.ts";
 
 /** How long a request waits for the cluster. It covers a fail-over many times. */
 export const TIMEOUT_MS = 10_000;
-/** The waiters of a dead node keep their places for this long. */
+/** The waiters of a dead node stay in their queues for this long. */
 const SESSION_TTL_MS = 5000;
-/** The most that a client allows. */
+/** The highest value that a client accepts. */
 const MAX_OUTSTANDING = 2047;
-const MAX_LARGE_SNAPSHOTS = 2;
 
 export class Upstream {
-  /** A watch holds its whole snapshot in memory until it is sent, so large ones take turns. */
-  readonly largeSnapshots: Turns = new Turns(MAX_LARGE_SNAPSHOTS);
+  readonly requestMemory: RequestMemory;
+  readonly eventMemory: EventMemory;
   readonly #node: HttpNode;
-  /** By ticket: the lock requests that wait for a notice. */
+  /** By ticket: the lock requests that wait for a notification. */
   readonly #waiting: Map<string, () => void> = new Map();
   #core: ClientCore | undefined;
 
   constructor(node: HttpNode) {
     this.#node = node;
+    this.requestMemory = new RequestMemory(node.heapBytes);
+    this.eventMemory = new EventMemory(node.heapBytes);
   }
 
   /** @throws {ViewstampError} `Closed` */
@@ -41,7 +43,7 @@ export class Upstream {
     return this.#core;
   }
 
-  /** Calls `wake` whenever there may be news for a lock request, until the returned function is called. */
+  /** Calls `wake` whenever a lock request may have been granted, until the returned function is called. */
   onNotification(ticket: string, wake: () => void): () => void {
     this.#waiting.set(ticket, wake);
     return () => void this.#waiting.delete(ticket);
@@ -67,7 +69,7 @@ export class Upstream {
       for (const wake of [...this.#waiting.values()]) wake();
     };
     core.onNotice(SYSTEM_MACHINE, (ticket) => this.#waiting.get(ticket as string)?.());
-    // The waiters have lost their places with the session, and queue again.
+    // The waiters left their queues with the session, and must queue again.
     core.onSession(({ type }) => type === "lost" && wakeAll());
     stopping.addEventListener("abort", () => {
       void core.close();

@@ -148,6 +148,11 @@ export class Clients {
     return { ...message, status: guard === undefined ? status : { ...status, anonymous: this.#anonymous() } };
   }
 
+  /** How many more clients would be admitted now. */
+  get spare(): number {
+    return Math.max(0, this.#options.maxClients - this.#load);
+  }
+
   /** A relayed client counts twice, because it takes two connections. */
   get #load(): number {
     const { relayed, httpRequests } = this.#options;

@@ -1,0 +1,84 @@
+/**
+ * Bounds the memory of the events that a node's watch streams are collecting or sending (docs/internals/http-gateway.md).
+ * @module
+ */
+
+const HEAP_SHARE = 1 / 16;
+/** A full socket buffer takes this long to drain at about 150 kB a second. */
+const STALL_MS = 10_000;
+
+/** What one stream holds for its next event. */
+export interface EventHolder {
+  /** When the client last took a piece of the event. `undefined` while the event is being collected. */
+  readonly sentAt: number | undefined;
+  /** Ends the stream, which then calls `release`. */
+  evict(): void;
+}
+
+interface Waiter {
+  readonly bytes: number;
+  readonly isWhole: boolean;
+  readonly resume: () => void;
+}
+
+export class EventMemory {
+  readonly #maxBytes: number;
+  readonly #held: Map<EventHolder, number> = new Map();
+  /** Oldest first. */
+  readonly #waiting: Map<EventHolder, Waiter> = new Map();
+  /** The sum of `#held`. */
+  #bytes = 0;
+  /** One event may have any size and is not counted. Otherwise events that are each half collected could wait for one another. */
+  #unlimited: EventHolder | undefined;
+  #checkedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(heapBytes: number) {
+    this.#maxBytes = heapBytes * HEAP_SHARE;
+  }
+
+  /** `isWhole` means that these bytes are all of an event. Half of the memory is kept for those, so they pass large snapshots. */
+  tryReserve(holder: EventHolder, bytes: number, isWhole: boolean): boolean {
+    if (holder === this.#unlimited) return true;
+    if (this.#bytes + bytes <= (isWhole ? this.#maxBytes : this.#maxBytes / 2)) {
+      this.#held.set(holder, (this.#held.get(holder) ?? 0) + bytes);
+      this.#bytes += bytes;
+      return true;
+    }
+    if (this.#unlimited !== undefined) return false;
+    this.#forget(holder);
+    this.#unlimited = holder;
+    return true;
+  }
+
+  /** Resolves once the bytes are reserved, or the holder is released. Call it after `tryReserve` has failed. */
+  waitFor(holder: EventHolder, bytes: number, isWhole: boolean): Promise<void> {
+    return new Promise((resume) => this.#waiting.set(holder, { bytes, isWhole, resume }));
+  }
+
+  release(holder: EventHolder): void {
+    this.#waiting.get(holder)?.resume();
+    this.#waiting.delete(holder);
+    if (holder === this.#unlimited) this.#unlimited = undefined;
+    else if (!this.#held.has(holder)) return;
+    this.#forget(holder);
+    for (const [waiter, { bytes, isWhole, resume }] of this.#waiting) {
+      if (this.tryReserve(waiter, bytes, isWhole)) {
+        this.#waiting.delete(waiter);
+        resume();
+      } else if (isWhole) return;
+    }
+  }
+
+  /** While streams wait for memory, ends those whose clients have stopped reading in the middle of an event. */
+  evictStalled(now: number): void {
+    if (this.#waiting.size === 0 || now - this.#checkedAt < STALL_MS / 10) return;
+    this.#checkedAt = now;
+    for (const holder of [this.#unlimited, ...this.#held.keys()])
+      if (holder?.sentAt !== undefined && now - holder.sentAt >= STALL_MS) holder.evict();
+  }
+
+  #forget(holder: EventHolder): void {
+    this.#bytes -= this.#held.get(holder) ?? 0;
+    this.#held.delete(holder);
+  }
+}

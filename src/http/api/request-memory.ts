@@ -1,0 +1,34 @@
+/**
+ * Bounds the memory of the API requests that are in progress on one node (docs/reference/limits.md).
+ * @module
+ */
+import { ViewstampError } from "../../protocol/errors.ts";
+
+const HEAP_SHARE = 1 / 8;
+/** An estimate for the objects of one request. An idle event stream, the largest kind, takes about this much. */
+export const REQUEST_BYTES: number = 24 * 1024;
+/** A body is held as bytes, as text, as a parsed value and as an encoded call. */
+export const BODY_COPIES: number = 4;
+
+export class RequestMemory {
+  readonly #maxBytes: number;
+  #bytes = 0;
+
+  constructor(heapBytes: number) {
+    this.#maxBytes = Math.floor(heapBytes * HEAP_SHARE);
+  }
+
+  /** @throws {ViewstampError} `Overloaded` */
+  reserve(bytes: number): void {
+    if (this.#bytes + bytes > this.#maxBytes)
+      throw new ViewstampError(
+        "Overloaded",
+        `the HTTP requests on this node have reached their limit of ${this.#maxBytes} bytes: ask another node, or raise its heap limit`,
+      );
+    this.#bytes += bytes;
+  }
+
+  release(bytes: number): void {
+    this.#bytes -= bytes;
+  }
+}

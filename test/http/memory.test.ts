@@ -1,0 +1,109 @@
+// What the HTTP API holds for its callers stays within shares of the heap.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { setupOf } from "../../src/entry/replica-setup.ts";
+import { EventMemory } from "../../src/http/api/event-memory.ts";
+import { httpRoutes } from "../../src/http/app.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { launch } from "../../src/replica/replica.ts";
+import { memoryStorage } from "../../src/storage/memory.ts";
+import { afterwards, cleanUp } from "../transports/recorder.ts";
+import { Api, until } from "./api.ts";
+
+test.after.each(cleanUp);
+
+/** A node that believes in a small heap. Without a socket nothing is buffered, so a stream advances only when it is read. */
+async function nodeWithHeap(mebibytes: number): Promise<Api> {
+  const setup = setupOf({ id: "a", cluster: "a=ws://127.0.0.1:0", machine: kv, storage: memoryStorage() });
+  const limits = { ...setup.limits, heapBytes: mebibytes * 2 ** 20 };
+  const replica = await launch({ ...setup, limits, http: httpRoutes });
+  afterwards(() => replica.stop());
+  const api = new Api(replica.url);
+  api.fetch = async (url, init) => replica.fetch!(new Request(url, init));
+  return api;
+}
+
+async function watcher(api: Api, prefix: string) {
+  const reader = (await api.open(`GET /v1/watch?prefix=${prefix}`)).body!.getReader();
+  const untilPiece = async (pattern: RegExp) => {
+    for (;;) {
+      const { done, value } = await reader.read();
+      assert.not(done, `the stream ended before ${pattern}`);
+      if (pattern.test(new TextDecoder().decode(value))) return;
+    }
+  };
+  return { untilPiece, leave: () => reader.cancel() };
+}
+
+test("large snapshots wait for memory, and neither a small one nor a watcher that has left waits for them", async () => {
+  const api = await nodeWithHeap(16);
+  for (let at = 0; at < 10; at++) await api.ok(`PUT /v1/kv/large/${at}`, { body: "x".repeat(60_000) });
+  await api.ok("PUT /v1/kv/small/a", { body: "a" });
+  const first = await watcher(api, "large/");
+  await first.untilPiece(/event: snapshot/);
+  const [left, second] = [await watcher(api, "large/"), await watcher(api, "large/")];
+  left.untilPiece(/never/).catch(() => {});
+  let hasBegun = false;
+  const begins = second.untilPiece(/event: snapshot/).then(() => (hasBegun = true));
+  for (let round = 0; round < 30; round++) {
+    const small = await watcher(api, "small/");
+    await small.untilPiece(/small\/a/);
+    await small.leave();
+  }
+  assert.not(hasBegun);
+  await first.leave();
+  await left.leave();
+  await begins;
+  await second.untilPiece(/large\/9/);
+});
+
+test("every stream gets all of a transaction, though the copies do not fit into memory together", async () => {
+  const api = await nodeWithHeap(16);
+  const streams = await Promise.all(Array.from({ length: 30 }, () => api.events("/v1/watch")));
+  for (const stream of streams) await stream.next();
+  const writes = Array.from({ length: 1000 }, (_, at) => ({ key: `${at}`, value: "x".repeat(100) }));
+  await api.ok("POST /v1/machines/kv/transact", { body: { writes } });
+  const counts = await Promise.all(streams.map(async (stream) => (await stream.next())!.data.changes.length));
+  assert.equal(counts, Array(30).fill(1000));
+  for (const stream of streams) stream.close();
+});
+
+test("a stalled reader is evicted only while another stream waits", async () => {
+  const memory = new EventMemory(1600);
+  const evicted: string[] = [];
+  const holderOf = (name: string, sentAt?: number) => {
+    const evict = () => {
+      evicted.push(name);
+      memory.release(holder);
+    };
+    const holder = { sentAt, evict };
+    return holder;
+  };
+  assert.ok(memory.tryReserve(holderOf("reading", 15_000), 1000, false));
+  assert.ok(memory.tryReserve(holderOf("stalled", 0), 100, true));
+  memory.evictStalled(20_000);
+  assert.equal(evicted, []);
+  const waiter = holderOf("waiting");
+  assert.not(memory.tryReserve(waiter, 10, true));
+  const reserved = memory.waitFor(waiter, 10, true);
+  memory.evictStalled(20_000);
+  await reserved;
+  assert.equal(evicted, ["stalled"]);
+});
+
+test("past the share for requests a body is refused, an EventSource is told to retry, and the memory comes back", async () => {
+  const api = await nodeWithHeap(2);
+  const put = () => api.outcome("PUT /v1/kv/k", { body: "x".repeat(40_000) });
+  assert.is(await put(), "200");
+  const streams = [await watcher(api, "none/")];
+  while (streams.length < 10) streams.push(await watcher(api, "none/"));
+  assert.is(await put(), "503 Overloaded");
+  assert.is(await api.outcome("GET /v1/watch"), "503 Overloaded");
+  const headers = { Accept: "text/event-stream" };
+  assert.match(await api.ok("GET /v1/watch", { headers }), /^retry: \d+\nevent: error\ndata: \{"code":"Overloaded"/);
+  for (const stream of streams) await stream.leave();
+  await until("there is room", async () => (await put()) === "200");
+  assert.is(await api.outcome("GET /v1/watch?after=x", { headers }), "400 InvalidInput");
+});
+
+test.run();
