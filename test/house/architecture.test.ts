@@ -6,7 +6,7 @@ import { impurities, runtimeNamesIn } from "./purity.ts";
 import { published, readFile, type Source, source } from "./source.ts";
 
 const dependencies = Object.keys(JSON.parse(readFile("package.json")).dependencies);
-const law = suite("the import law");
+const law = suite("the import rules");
 
 function breaks(path: string, specifier: string): boolean {
   return brokenImports(source(path, `import { x } from "${specifier}";`), dependencies).length > 0;
@@ -90,7 +90,7 @@ life("are found, also when they import each other", () => {
 
 life.run();
 
-const purity = suite("the core has no hands");
+const purity = suite("the core does no I/O");
 
 function impure(text: string): boolean {
   return impurities(source("src/rsm/primary.ts", text)).length > 0;

@@ -45,7 +45,7 @@ function recovered(
   entries: readonly Entry[] = ENTRIES,
   facts: Partial<Salvaged["facts"]> = { machines: { origin: [{ name: "kv", version: 1 }], promised: [] } },
 ): { made: Made | undefined; error: Error | undefined } {
-  const found = { facts, snapshot: undefined, base: ORIGIN, entries, damage: undefined, highest: entries.length };
+  const found = { facts, snapshot: undefined, base: ORIGIN, entries, corruption: undefined, highest: entries.length };
   const member = { id: "a", incarnation: "0123456789abcdef", url: "memory://a" };
   const machine = replicated(machines);
   let result: { made: Made | undefined; error: Error | undefined } = { made: undefined, error: undefined };

@@ -351,7 +351,7 @@ test("takes of all that was set aside what reaches furthest, also without the no
     assert.equal([found.quarantine, found.entries.length, found.facts.view?.vid], [2, 7, 1]);
     assert.equal(
       found.others.filter(({ quarantine }) => quarantine !== undefined),
-      [{ aside: 3, vid: 0, through: { vid: 0, seqno: 0 } }],
+      [{ quarantine: 3, vid: 0, through: { vid: 0, seqno: 0 } }],
     );
   }
 });
@@ -366,7 +366,7 @@ test("takes what was set aside rather than a log that has not come as far, and a
   await write(third, { kind: "append", entries: entriesFrom(at(0, 0), 1, 3) });
   const begun = (await salvaged(disk.contents)) as Salvaged;
   assert.equal([begun.quarantine, begun.entries.length], [2, 7]);
-  assert.equal(begun.others.at(-1), { aside: undefined, vid: 2, through: at(1, 3) });
+  assert.equal(begun.others.at(-1), { quarantine: undefined, vid: 2, through: at(1, 3) });
   await write(third, { kind: "view", view: viewNumbered(3, "i3") });
   const member = (await salvaged(disk.contents)) as Salvaged;
   assert.equal(

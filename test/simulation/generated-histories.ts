@@ -11,7 +11,7 @@ const OPS = 1800;
 const MAX_MS = 40;
 
 /** What the clients of ten registers were told: each call takes effect at some moment between its call and its end. */
-export function drawHistories(random: Random): Entry[][] {
+export function generateHistories(random: Random): Entry[][] {
   const calls = Array.from({ length: CLIENTS }, (_, client) => {
     let now = random.between(0, MAX_MS);
     return Array.from({ length: OPS / CLIENTS }, (_, number) => {
@@ -52,7 +52,7 @@ export function withStaleRead(history: readonly Entry[], random: Random): Entry[
 const TEXTS = ["a", "b", "ab", null];
 
 /** A few calls of every kind that overlap, told anything. */
-export function drawSmallHistory(random: Random): Entry[] {
+export function generateSmallHistory(random: Random): Entry[] {
   const kinds = random.pick([
     ["get", "put", "append"],
     ["get", "put", "cas"],

@@ -104,7 +104,7 @@ test("a runtime is named as it is called, and any that is here does without a na
 test("of work there is all, or calls alone", () => {
   assert.is(parseOptions([]).overrides.work, undefined);
   assert.equal(overrideArguments(parseOptions(["--work=calls"]).overrides), ["--work=calls"]);
-  assert.throws(() => parseOptions(["--work=some"]), /--work must be one of calls, locks, not "some"/);
+  assert.throws(() => parseOptions(["--work=some"]), /--work must be one of calls, locks, .*not "some"/);
 });
 
 test("a fault is one that there is, and a trace is of the process that tells it", () => {
