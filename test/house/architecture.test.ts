@@ -36,7 +36,7 @@ law("keeps the edges apart", () => {
   assert.not(breaks("src/entry/cluster.ts", "../../transports/memory.ts"));
   assert.not(breaks("src/simulator/world/world.ts", "../replica/replica.ts"));
   assert.ok(breaks("src/simulator/world/world.ts", "../../transports/websocket.ts"));
-  assert.ok(breaks("src/locks/client/client.ts", "../../mod.ts"));
+  assert.ok(breaks("src/locks/client/client.ts", "../../../mod.ts"));
   assert.ok(breaks("src/locks/client/client.ts", "../../../test/runtimes.ts"));
   assert.ok(breaks("src/cellar/wine.ts", "../protocol/view.ts"));
 });
