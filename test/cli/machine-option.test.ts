@@ -41,7 +41,7 @@ test("a restart with --machine adds it to existing data, which then needs it", a
   );
   assert.equal(
     (machines as { name: string }[]).map(({ name }) => name),
-    ["kv", "locks", "notes"],
+    ["kv", "locks", "notes", "viewstampJobs"],
   );
   await usesBoth(url);
   node.signal("SIGKILL");

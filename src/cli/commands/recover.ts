@@ -6,6 +6,7 @@ import { existsSync } from "node:fs";
 import { lstat, readdir, readFile, realpath, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { withSystem } from "../../gateway/system.ts";
+import { viewstampJobs } from "../../jobs/machine/machine.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import { replicated } from "../../machine/replicated.ts";
 import { clusterFromSalvage, machinesKnown, type NewCluster, withCalledSystem } from "../../offline/new-cluster.ts";
@@ -13,7 +14,7 @@ import { type Salvaged, salvage } from "../../offline/salvage.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
-import { sameVersions, versionsText, withoutSystem } from "../../protocol/machine-versions.ts";
+import { SYSTEM_MACHINE, sameVersions, versionsText, withoutSystem } from "../../protocol/machine-versions.ts";
 import { compareIds, type Member, type Viewstamp } from "../../protocol/view.ts";
 import { placeOfState } from "../../rsm/state/state-chunks.ts";
 import { asStorageError, Corruption } from "../../storage/errors.ts";
@@ -184,7 +185,7 @@ async function createCluster(
     terminal.message(
       `viewstamp: the log calls no command of the built-in ${namesake.name}, so it is treated as a custom machine of that name`,
     );
-  const machine = namesake === undefined ? replicated(withSystem(machines)) : undefined;
+  const machine = namesake === undefined ? replicated(withSystem(machinesForReplay(machines, found))) : undefined;
   const cluster = await got<Made>((made) =>
     clusterFromSalvage({ clusterId: newClusterId(), found, member, skip, machine }, made),
   );
@@ -201,6 +202,20 @@ async function createCluster(
   else terminal.data(`cluster ${clusterId}, with ${member.id} at ${member.url}; the old data is in ${kept}`);
   terminal.message(WHAT_NEXT);
   return exitCode.ok;
+}
+
+/**
+ * If the data no longer records its machines, every machine of the replay is assumed. Earlier releases lack the jobs machine, so it
+ * is assumed only if the log may call it. Nodes that have it add it later.
+ */
+function machinesForReplay(machines: readonly AnyMachine[], found: Salvaged): readonly AnyMachine[] {
+  if (machinesKnown(found) !== undefined || found.snapshot !== undefined) return machines;
+  const called = new Set(
+    found.entries.map(({ kind, body }) => (kind === "command" ? callIn(body)?.machine : undefined)),
+  );
+  return called.has(viewstampJobs.name) || called.has(SYSTEM_MACHINE)
+    ? machines
+    : machines.filter((one) => one !== viewstampJobs);
 }
 
 type Made = NewCluster & { readonly isRenumbered: boolean };
