@@ -14,14 +14,16 @@ import { isCertificateError } from "../protocol/certificate-errors.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
 import { backoffMs } from "../util/backoff.ts";
+import { ackHeader, type PendingAcks } from "./acks.ts";
 import { MAX_CALL_MS } from "./checks.ts";
 import { authorizationOf } from "./credential.ts";
 import { type Stopwatch, startStopwatch } from "./stopwatch.ts";
 
-/** What a client knows. It never changes, so requests of a Worker can share it. */
+/** What a client knows. It holds no I/O object, so requests of a Worker can share it. */
 export interface Settings {
   readonly urls: readonly string[];
   readonly credential: ClientCredential | undefined;
+  readonly acks: PendingAcks;
   readonly timeoutMs: number;
   readonly silenceMs: number;
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
@@ -97,7 +99,9 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
   const untrusted = new Set<string>();
   // The key must outlast every attempt, including one that a paused node reads late.
   const keyTtlMs = Math.ceil(Math.max(MIN_KEY_TTL_MS, 2 * Math.min(timeoutMs, MAX_CALL_MS)));
-  const keyHeaders = key === undefined ? {} : { "idempotency-key": key, "idempotency-ttl-ms": String(keyTtlMs) };
+  const acks = key === undefined ? [] : settings.acks.take();
+  const keyHeaders =
+    key === undefined ? {} : { "idempotency-key": key, "idempotency-ttl-ms": String(keyTtlMs), ...ackHeader(acks) };
   let attempts = 0;
   let failures = 0;
   let silences = 0;
@@ -118,6 +122,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
     };
     const fail = (error: unknown): void => {
       end();
+      settings.acks.add(acks);
       reject(error);
     };
     const abort = (): void => fail(signal?.reason);
@@ -223,6 +228,9 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
           open.delete(attempt);
           if (typeof result !== "string") {
             end();
+            // Queries and older nodes store no answer and ignore acknowledgements.
+            const isStored = key !== undefined && result.headers.has("viewstamp-answer");
+            settings.acks.add(isStored ? [{ key, isOnlyAttempt: !result.wasRetried }] : acks);
             return resolve(result);
           }
           reasons.set(url, result);

@@ -11,6 +11,7 @@
  * @module
  */
 import { addressesOf, normalizeAddress } from "../client/connection/cluster-list.ts";
+import { PendingAcks } from "../edge/acks.ts";
 import { kvCalls, machineCalls } from "../edge/calls.ts";
 import { checkOptions } from "../edge/checks.ts";
 import { jobCalls } from "../edge/jobs.ts";
@@ -39,7 +40,15 @@ export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeC
     checkOption(/^wss?:[^?#]*$/.test(address), "cluster", "HTTP or WebSocket addresses without a query", url);
     return address.replace("ws", "http");
   });
-  const settings: Settings = { urls, credential, timeoutMs, silenceMs, fetch, environment: systemClock };
+  const settings: Settings = {
+    urls,
+    credential,
+    timeoutMs,
+    silenceMs,
+    fetch,
+    environment: systemClock,
+    acks: new PendingAcks(),
+  };
   const request = (name: string, second: EdgeLockOptions | LockCallback, third: LockCallback): Promise<unknown> =>
     typeof second === "function"
       ? requestLock(settings, name, {}, second)

@@ -5,8 +5,11 @@
  */
 import * as v from "valibot";
 import { type Acquisition, LOCK_MACHINE } from "../locks/machine/messages.ts";
+import type { ClientParts } from "../machine/definition.ts";
 import type { NamePattern } from "../protocol/access.ts";
 import type { Call } from "../protocol/calls.ts";
+import type { MachineVersion } from "../protocol/machine.ts";
+import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 
 /** An `Idempotency-Key`. */
 export interface RetryKey {
@@ -85,6 +88,13 @@ export function lowestVersionOf(command: GatewayCommand): 1 | 2 {
   const usesBudget = command.key !== undefined && ("budgetBytes" in command.key || "acks" in command.key);
   return usesPlainLeases || usesBudget ? 2 : 1;
 }
+
+/** The system machine as a node's own client calls it. */
+export const GATEWAY_MACHINE: MachineVersion & { readonly client: ClientParts } = {
+  name: SYSTEM_MACHINE,
+  version: 2,
+  client: { lowestVersion: (_, input) => ({ version: lowestVersionOf(input as GatewayCommand), input }) },
+};
 
 /** The name of the one command and of the one query. */
 export const GATEWAY_CALL = "gateway";

@@ -10,7 +10,7 @@ import type { HttpNode } from "../replica/monitor.ts";
 const PREFLIGHT = {
   "Access-Control-Allow-Methods": "GET, PUT, POST, DELETE",
   "Access-Control-Allow-Headers":
-    "Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Idempotency-TTL-Ms, Last-Event-ID",
+    "Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Idempotency-TTL-Ms, Idempotency-Ack, Last-Event-ID",
   "Access-Control-Max-Age": "600",
 };
 
@@ -42,7 +42,7 @@ export function webPageCheck(node: HttpNode): MiddlewareHandler {
     headers.set("Access-Control-Allow-Origin", origin);
     headers.set(
       "Access-Control-Expose-Headers",
-      "ETag, Retry-After, Viewstamp-Result, Viewstamp-Waited, Viewstamp-Drift-Percent",
+      "ETag, Retry-After, Viewstamp-Answer, Viewstamp-Result, Viewstamp-Waited, Viewstamp-Drift-Percent",
     );
     headers.append("Vary", "Origin");
   };

@@ -1,4 +1,4 @@
-// A cluster of the first release is upgraded node by node, under load from that release's client.
+// A cluster of each earlier release is upgraded node by node, under load from that release's client.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,107 +15,123 @@ import { HANG_MS, within } from "../harness/within.ts";
 import { root } from "../runtimes.ts";
 import { underLoad } from "../scenarios/load.ts";
 import { steadily } from "../scenarios/steady.ts";
-import { buildRelease, listOf, serve, serving } from "./release.ts";
+import { buildRelease, listOf, RELEASE_NAMES, serve, serving } from "./release.ts";
 
-const old = await buildRelease();
 const currentCli = join(root, "src/cli/main.ts");
 const SESSION_TTL_MS = 60_000;
 
 // Node a starts as the primary. The first order has an old primary lead new backups. The second gives the role to a new
 // node while an old backup remains, because the smallest id takes over.
-for (const [order, signal] of [
+const ORDERS = [
   [["c", "b", "a"], "SIGTERM"],
   [["b", "a", "c"], "SIGKILL"],
-] as const) {
-  test(`nodes stopped with ${signal} are upgraded in the order ${order.join(", ")} and no call fails`, async () => {
-    const folder = mkdtempSync(join(tmpdir(), "viewstamp-upgrade-"));
-    const ports = await freePorts(3);
-    const urls = Object.fromEntries(["a", "b", "c"].map((id, index) => [id, `ws://127.0.0.1:${ports[index]}`]));
-    const options = { cluster: Object.values(urls), sessionTtlMs: SESSION_TTL_MS };
-    const nodes = new Map(Object.keys(urls).map((id) => [id, serve(old.cli, id, urls, folder)]));
-    const clients: { close(): Promise<void> }[] = [];
-    const opened = async <Client extends { close(): Promise<void> }>(connecting: Promise<Client>) => {
-      const client = await connecting;
-      clients.push(client);
-      return client;
-    };
-    const stop = (node: Child, how: NodeJS.Signals) => {
-      node.signal(how);
-      return within(HANG_MS, `${node.name} exits`, node.exited);
-    };
-    try {
-      await Promise.all([...nodes.values()].map(serving));
-      const store = await opened(old.connect({ ...options, machine: old.kv, transport: old.webSocket() }));
-      const held = await (await opened(old.connectLocks(options))).acquire("held throughout");
+] as const;
 
-      // A write that is lost or executed twice makes a comparison fail.
-      let count = 0;
-      let version = 0;
-      const increment = async () => {
-        const reply = await store.compareAndSet({ key: "count", version, value: String(count + 1) });
-        assert.ok(reply.done, `write ${count + 1} found version ${reply.version}, not ${version}`);
-        version = reply.version;
-        return ++count;
+for (const release of RELEASE_NAMES) {
+  const old = await buildRelease(release);
+  for (const [order, signal] of ORDERS)
+    test(`${release} nodes stopped with ${signal} are upgraded in the order ${order.join(", ")} and no call fails`, async () => {
+      const folder = mkdtempSync(join(tmpdir(), "viewstamp-upgrade-"));
+      const ports = await freePorts(3);
+      const urls = Object.fromEntries(["a", "b", "c"].map((id, index) => [id, `ws://127.0.0.1:${ports[index]}`]));
+      const options = { cluster: Object.values(urls), sessionTtlMs: SESSION_TTL_MS };
+      const nodes = new Map(Object.keys(urls).map((id) => [id, serve(old.cli, id, urls, folder)]));
+      const clients: { close(): Promise<void> }[] = [];
+      const opened = async <Client extends { close(): Promise<void> }>(connecting: Promise<Client>) => {
+        const client = await connecting;
+        clients.push(client);
+        return client;
       };
-      const currentClientWorks = async () => {
-        const current = await opened(connect({ ...options, machine: kv, transport: webSocket() }));
-        const acknowledged = count;
-        assert.ok(Number((await current.get("count"))?.value) >= acknowledged);
-        assert.ok((await current.put({ key: "current", value: "x", ttlMs: undefined })).version > 0);
-        const locks = await opened(connectLocks(options));
-        assert.is(await locks.request(held.name, { ifAvailable: true }, (lock) => lock), null);
-        assert.ok((await locks.request("current", (lock) => lock.token)) > held.token);
+      const stop = (node: Child, how: NodeJS.Signals) => {
+        node.signal(how);
+        return within(HANG_MS, `${node.name} exits`, node.exited);
       };
+      try {
+        await Promise.all([...nodes.values()].map(serving));
+        const store = await opened(old.connect({ ...options, machine: old.kv, transport: old.webSocket() }));
+        const held = await (await opened(old.connectLocks(options))).acquire("held throughout");
 
-      const newer = await opened(connect({ ...options, machine: kv, transport: webSocket() }));
-      const putWithTtl = () =>
-        newer.put({ key: "expiring", value: "x", ttlMs: 600_000 }).then(
-          () => "done",
-          (error) => error.code,
-        );
-      const switched = async () => {
-        let outcome = await putWithTtl();
-        while (outcome === "WrongMachine") outcome = await putWithTtl();
-        return outcome;
-      };
+        // A write that is lost or executed twice makes a comparison fail.
+        let count = 0;
+        let version = 0;
+        const increment = async () => {
+          const reply = await store.compareAndSet({ key: "count", version, value: String(count + 1) });
+          assert.ok(reply.done, `write ${count + 1} found version ${reply.version}, not ${version}`);
+          version = reply.version;
+          return ++count;
+        };
+        const currentClientWorks = async () => {
+          const current = await opened(connect({ ...options, machine: kv, transport: webSocket() }));
+          const acknowledged = count;
+          assert.ok(Number((await current.get("count"))?.value) >= acknowledged);
+          assert.ok((await current.put({ key: "current", value: "x", ttlMs: undefined })).version > 0);
+          const locks = await opened(connectLocks(options));
+          assert.is(await locks.request(held.name, { ifAvailable: true }, (lock) => lock), null);
+          assert.ok((await locks.request("current", (lock) => lock.token)) > held.token);
+        };
 
-      await underLoad({ strangerWithLocks: () => old.connectLocks(options) }, async (load) => {
-        await steadily(increment, async (goesOn) => {
-          await goesOn();
-          await currentClientWorks();
-          for (const id of order) {
-            assert.is(await putWithTtl(), "WrongMachine", "kv version 2 waits for the last released node");
-            await stop(nodes.get(id)!, signal);
-            nodes.set(id, serve(currentCli, id, urls, folder));
-            await serving(nodes.get(id)!);
+        const newer = await opened(connect({ ...options, machine: kv, transport: webSocket() }));
+        const putWithTtl = () =>
+          newer.put({ key: "expiring", value: "x", ttlMs: 600_000 }).then(
+            () => "done",
+            (error) => error.code,
+          );
+        // The node that is upgraded first serves HTTP from then on, whichever release the primary runs.
+        const overHttp = async (path: string, body: object, headers = {}) => {
+          const init = { method: "POST", body: JSON.stringify(body), headers };
+          return (await fetch(`${urls[order[0]]!.replace("ws", "http")}/v1/${path}`, init)).json();
+        };
+        const createLease = async () => (await overHttp("leases", {})).code ?? "done";
+        const keyedIncrement = () => overHttp("machines/kv/increment", { key: "keyed" }, { "Idempotency-Key": "k" });
+        const switched = async () => {
+          let outcome = await createLease();
+          while (outcome === "WrongMachine") outcome = await createLease();
+          return outcome;
+        };
+
+        await underLoad({ strangerWithLocks: () => old.connectLocks(options) }, async (load) => {
+          await steadily(increment, async (goesOn) => {
             await goesOn();
-            await load.goesOn();
             await currentClientWorks();
-          }
-          assert.is(await within(HANG_MS, "the cluster switches to kv version 2", switched()), "done");
-          assert.equal(Object.keys((await store.get("expiring"))!), ["value", "version"]);
-          await goesOn();
+            for (const id of order) {
+              assert.is(await putWithTtl(), release === "0.1.0" ? "WrongMachine" : "done");
+              if (id !== order[0]) {
+                assert.is(await createLease(), "WrongMachine", "feature level 2 waits for the last released node");
+                if (release !== "0.1.0") assert.is((await keyedIncrement()).value, 1);
+              }
+              await stop(nodes.get(id)!, signal);
+              nodes.set(id, serve(currentCli, id, urls, folder));
+              await serving(nodes.get(id)!);
+              await goesOn();
+              await load.goesOn();
+              await currentClientWorks();
+            }
+            assert.is(await within(HANG_MS, "the cluster switches to feature level 2", switched()), "done");
+            assert.is(await putWithTtl(), "done");
+            assert.is((await keyedIncrement()).value, 1);
+            assert.equal(Object.keys((await store.get("expiring"))!), ["value", "version"]);
+            await goesOn();
+          });
         });
-      });
 
-      held.assertHeld();
-      assert.equal(await store.get("count"), { value: String(count), version });
-      for (const { name, facts } of nodes.values())
-        assert.equal(
-          facts.filter(({ event }) => ["setAside", "rejected", "stopped"].includes(event)),
-          [],
-          name,
-        );
-      const args = [old.cli, "status", "--json", "--cluster", listOf(urls)];
-      const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
-      assert.is(status, 0, stdout + stderr);
-      assert.equal(JSON.parse(stdout).members, ["a", "b", "c"]);
-    } finally {
-      await Promise.all(clients.map((client) => client.close()));
-      await Promise.all([...nodes.values()].map((node) => stop(node, "SIGKILL")));
-      rmSync(folder, { recursive: true, force: true });
-    }
-  });
+        held.assertHeld();
+        assert.equal(await store.get("count"), { value: String(count), version });
+        for (const { name, facts } of nodes.values())
+          assert.equal(
+            facts.filter(({ event }) => ["setAside", "rejected", "stopped"].includes(event)),
+            [],
+            name,
+          );
+        const args = [old.cli, "status", "--json", "--cluster", listOf(urls)];
+        const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
+        assert.is(status, 0, stdout + stderr);
+        assert.equal(JSON.parse(stdout).members, ["a", "b", "c"]);
+      } finally {
+        await Promise.all(clients.map((client) => client.close()));
+        await Promise.all([...nodes.values()].map((node) => stop(node, "SIGKILL")));
+        rmSync(folder, { recursive: true, force: true });
+      }
+    });
 }
 
 test.run();

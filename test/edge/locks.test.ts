@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { PendingAcks } from "../../src/edge/acks.ts";
 import { requestLock } from "../../src/edge/locks.ts";
 import { systemClock } from "../../src/entry/clock.ts";
 import { type EdgeLock, edgeClient } from "../../src/entry/edge.ts";
@@ -18,7 +19,15 @@ const PATIENT = { silenceMs: 60_000 };
 function requestWithClocks(cluster: Cluster, clocks: object, ttlMs: number, callback, send = fetch) {
   const urls = cluster.urls.map((url) => url.replace("ws", "http"));
   const environment = { ...systemClock, ...clocks };
-  const settings = { urls, credential: undefined, timeoutMs: 30_000, ...PATIENT, fetch: send, environment };
+  const settings = {
+    urls,
+    credential: undefined,
+    timeoutMs: 30_000,
+    ...PATIENT,
+    fetch: send,
+    environment,
+    acks: new PendingAcks(),
+  };
   return requestLock(settings, "a", { ttlMs }, callback);
 }
 

@@ -198,7 +198,7 @@ test("a cluster with only its own machine serves that, with every kind of value"
   }
   const failed = await api.send("POST /v1/machines/own/fail");
   assert.equal([failed.status, failed.json.message], [500, "own.fail: the machine threw Error: broken"]);
-  for (const route of ["GET /v1/kv/a", "GET /v1/watch", "POST /v1/locks/a", `PUT /v1/leases/${"0".repeat(32)}`]) {
+  for (const route of ["GET /v1/kv/a", "GET /v1/watch", "POST /v1/locks/a", "GET /v1/locks"]) {
     const { status, json } = await api.send(route);
     assert.match(`${status} ${json.message}`, /^404 this node has no machine "(kv|locks)"/);
   }

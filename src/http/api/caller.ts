@@ -4,12 +4,13 @@
  * @module
  */
 import { expiredText, type Principal } from "../../auth/credentials.ts";
-import { forbiddenText, missingRight, quoted, readScope } from "../../auth/rights.ts";
+import { forbiddenText, invalidInputText, missingRight, quoted, readScope } from "../../auth/rights.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { toBase64 } from "../../client/http/json.ts";
 import { GATEWAY_CALL, type GatewayCommand, type GatewayRefusal, type Origin } from "../../gateway/calls.ts";
 import type { CallKind } from "../../machine/access.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
+import { covers, EVERY_NAME, type NamePattern } from "../../protocol/access.ts";
 import { type Call, encodeCall } from "../../protocol/calls.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Timer } from "../../protocol/environment.ts";
@@ -17,12 +18,12 @@ import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { HttpError, invalidInput } from "../errors.ts";
+import { MAX_KEY_LENGTH } from "./answer-budget.ts";
 import { bytesOf, wholeNumber } from "./request.ts";
 import { BODY_COPIES } from "./request-memory.ts";
 import type { Upstream } from "./upstream.ts";
 
 const KEY_TTL_MS = 300_000;
-const MAX_KEY_LENGTH = 255;
 /** The wall clock can jump, and timers overflow after 24 days. */
 const MAX_EXPIRY_TIMER_MS = 3_600_000;
 
@@ -36,6 +37,8 @@ export class ApiCaller {
   readonly #release: () => void;
   #holders = 0;
   #reservedBytes = 0;
+  /** Whether the gateway has stored an answer for this request and processed its acknowledgements. */
+  hasStoredAnswer = false;
 
   constructor(node: HttpNode, upstream: Upstream, request: Request, principal: Principal | undefined) {
     this.node = node;
@@ -98,7 +101,7 @@ export class ApiCaller {
 
   /**
    * Returns the encoded call if the caller may make it.
-   * @throws {ViewstampError} `Unauthorized`, `Forbidden`, `UnknownCommand`
+   * @throws {ViewstampError} `Unauthorized`, `Forbidden`, `InvalidInput`, `UnknownCommand`
    */
   authorize(kind: CallKind, { machine, name, input, version }: Call): Uint8Array {
     this.machine(machine);
@@ -113,8 +116,11 @@ export class ApiCaller {
     if (principal === undefined) return body;
     const expired = this.#expiry();
     if (expired !== undefined) throw expired;
-    const missing = missingRight(principal.rights, this.node.access(kind, body).needs);
+    const access = this.node.access(kind, body);
+    const missing = missingRight(principal.rights, access.needs);
     if (missing === undefined) return body;
+    const invalid = invalidInputText(principal.rights, access);
+    if (invalid !== undefined) throw invalidInput(invalid);
     this.node.refused("FORBIDDEN");
     throw new ViewstampError("Forbidden", forbiddenText(principal.subject, missing));
   }
@@ -135,10 +141,12 @@ export class ApiCaller {
     return { cancel: () => timer?.cancel() };
   }
 
-  async ask(call: Call): Promise<unknown> {
+  /** A `prefix` limits a listing to the names that begin with it. */
+  async ask(call: Call, prefix: string = ""): Promise<unknown> {
     const body = this.authorize("query", call);
     const rights = this.#principal?.rights;
-    const readable = rights === undefined || rights.includes("admin") ? undefined : readScope(rights)(call.machine);
+    const granted = rights === undefined || rights.includes("admin") ? undefined : readScope(rights)(call.machine);
+    const readable = prefix === "" ? granted : narrowed(granted ?? [EVERY_NAME], { name: prefix, isPrefix: true });
     const isPlain = readable === undefined && call.version === 1;
     return this.#outcome(
       call,
@@ -159,7 +167,26 @@ export class ApiCaller {
     if (this.request.signal.aborted) throw cancelledError();
     if (ignoresSession && call.version === 1 && origin.key === undefined)
       return this.#outcome(call, this.core.execute(call.machine, call.name, call.input));
-    return this.send(call, { type: "call", ...origin, body });
+    return this.#sendCall(call, { type: "call", ...origin, body });
+  }
+
+  /** Runs a command in the session of a lease. */
+  async executeUnder(lease: string, call: Call, step: number = 0): Promise<unknown> {
+    const body = this.authorize("command", call);
+    const origin = await this.origin([lease, body], step);
+    if (this.request.signal.aborted) throw cancelledError();
+    return this.#sendCall(call, { type: "call", ...origin, body, lease });
+  }
+
+  /** A replicated reply cannot quote a schema library, so this node parses refused input again to name the field. */
+  async #sendCall(call: Call, command: GatewayCommand & { readonly type: "call" }): Promise<unknown> {
+    try {
+      return await this.send(call, command);
+    } catch (error) {
+      const isInvalid = error instanceof ViewstampError && error.code === "InvalidInput";
+      const invalid = isInvalid ? this.node.access("command", command.body).invalid : undefined;
+      throw invalid === undefined ? error : invalidInput(invalid.text);
+    }
   }
 
   /** The subject and the idempotency key. `meaning` is what must be equal in a retry. */
@@ -170,14 +197,20 @@ export class ApiCaller {
     if (name === null) return { subject };
     if (name === "" || name.length > MAX_KEY_LENGTH)
       throw invalidInput(`Idempotency-Key must have 1 to ${MAX_KEY_LENGTH} characters, not ${name.length}`);
+    const budget = await this.upstream.answerBudget.fieldsFor(request);
     // A header cannot contain a line break, so no caller can choose the key of a later step.
     const stepName = step === 0 ? name : `${await digestOf(name)}\n${step}`;
-    return { subject, key: { name: stepName, fingerprint: await digestOf(meaning), ttlMs: ttlMs ?? KEY_TTL_MS } };
+    return {
+      subject,
+      key: { name: stepName, fingerprint: await digestOf(meaning), ttlMs: ttlMs ?? KEY_TTL_MS, ...budget },
+    };
   }
 
   /** `about` names the call in errors. */
   async send(about: Pick<Call, "machine" | "name">, command: GatewayCommand): Promise<unknown> {
-    return this.#outcome(about, this.core.execute(SYSTEM_MACHINE, GATEWAY_CALL, command));
+    const reply = await this.#outcome(about, this.core.execute(SYSTEM_MACHINE, GATEWAY_CALL, command));
+    this.hasStoredAnswer ||= command.key?.budgetBytes !== undefined;
+    return reply;
   }
 
   async #outcome({ machine, name }: Pick<Call, "machine" | "name">, pending: Promise<unknown>): Promise<unknown> {
@@ -202,13 +235,18 @@ async function digestOf(value: unknown): Promise<string> {
   return toBase64(new Uint8Array(await crypto.subtle.digest("SHA-256", encodeValue(value)), 0, 18));
 }
 
+/** The names that are both granted and wanted. */
+function narrowed(granted: readonly NamePattern[], wanted: NamePattern): NamePattern[] {
+  return granted.flatMap((one) => (covers(wanted, one) ? one : covers(one, wanted) ? wanted : []));
+}
+
 export function cancelledError(): ViewstampError {
   return new ViewstampError("Closed", "the request was cancelled");
 }
 
 /** The client's messages name the gateway call, of which an HTTP caller knows nothing. */
 function reworded({ code, message, outcomeUnknown, data }: ViewstampError, what: string): Error {
-  if (code === "UnknownCommand" && message.endsWith(`"${SYSTEM_MACHINE}"`)) {
+  if ((code === "UnknownCommand" || code === "WrongMachine") && message.includes(`machine "${SYSTEM_MACHINE}"`)) {
     const text = `${what} cannot be called this way yet, because the cluster has a member of an older release: upgrade every node`;
     return new ViewstampError("WrongMachine", text);
   }
@@ -224,10 +262,15 @@ function gatewayError(code: GatewayRefusal): Error | undefined {
         "IdempotencyKeyReused",
         "this Idempotency-Key was used for a different request: choose a new key",
       );
+    case "~Acknowledged":
+      return new HttpError(
+        "IdempotencyKeyReused",
+        "the request under this Idempotency-Key has run, and its answer was acknowledged and dropped: choose a new key",
+      );
     case "~TooManyKeys":
       return new HttpError(
         "TooManyKeys",
-        "the answers stored under idempotency keys have reached their limit: try later, or send a shorter Idempotency-TTL-Ms",
+        "this subject's stored answers have reached their limit: try later, send Idempotency-Ack, or a shorter Idempotency-TTL-Ms",
       );
     case "~TooManyLeases":
       return new ViewstampError(
@@ -237,7 +280,7 @@ function gatewayError(code: GatewayRefusal): Error | undefined {
     case "~NoLease":
       return new ViewstampError(
         "LockLost",
-        "the lease has expired, was stolen or was released: acquire the lock again",
+        "the lease has expired, was stolen or was released: acquire the lock or create the lease again",
       );
     case "~OtherSubject":
       return new ViewstampError(

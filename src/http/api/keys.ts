@@ -11,6 +11,7 @@ import type { Call } from "../../protocol/calls.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { HttpError, invalidInput } from "../errors.ts";
 import type { ApiCaller } from "./caller.ts";
+import { checkLeaseId } from "./leases.ts";
 import { Preconditions } from "./preconditions.ts";
 import { nameOf, type Parameters, parametersOf, textOf, wholeNumber } from "./request.ts";
 import { TIMEOUT_MS } from "./upstream.ts";
@@ -37,21 +38,23 @@ export async function listKeys(caller: ApiCaller): Promise<Response> {
 }
 
 export async function putKey(caller: ApiCaller, rest: string): Promise<Response> {
-  const parameters = parametersOf(caller.request, ["key", "ttlMs", "fence"]);
+  const parameters = parametersOf(caller.request, ["key", "ttlMs", "fence", "lease"]);
   const key = keyOf(rest, parameters);
   const ttlMs = wholeNumber("ttlMs", parameters["ttlMs"], 1, MAX_TTL_MS);
   const fence = fenceOf(parameters["fence"]);
+  const { lease } = parameters;
+  if (lease !== undefined) checkLeaseId(lease);
   const preconditions = new Preconditions(caller.request.headers);
   const value = await valueIn(caller);
-  const isPlain = ttlMs === undefined && fence === undefined;
-  const write = isPlain ? { key, value } : { key, value, ttlMs, fence };
+  const isPlain = ttlMs === undefined && fence === undefined && lease === undefined;
+  const write = isPlain ? { key, value } : { key, value, ttlMs, fence, ...(lease && { ephemeral: true }) };
   const putIf = (version: number): Call =>
     isPlain
       ? kvCall("compareAndSet", { key, version, value })
       : kvCall("transact", { checks: [{ key, version }], writes: [write] }, 2);
   const { version } = preconditions.isEmpty
-    ? ((await caller.execute(kvCall("put", write, isPlain ? 1 : 2), true)) as { version: number })
-    : await writeIf(caller, key, preconditions, putIf);
+    ? await runner(caller, lease)(kvCall("put", write, isPlain ? 1 : 2))
+    : await writeIf(caller, key, preconditions, putIf, lease);
   return Response.json({ version }, { headers: etag(version) });
 }
 
@@ -73,11 +76,11 @@ async function writeIf(
   key: string,
   preconditions: Preconditions,
   callFor: (version: number) => Call,
+  lease?: string,
 ): Promise<{ readonly previous: number; readonly version: number }> {
   const { environment } = caller.node;
   const { onlyVersion } = preconditions;
-  let step = 0;
-  const run = (call: Call): Promise<KvCompared> => caller.execute(call, true, step++) as Promise<KvCompared>;
+  const run = runner(caller, lease);
   // Deleting a key only if it is absent changes nothing and reports the version. Unlike a query's, this reply is stored under
   // the idempotency key, so a retry takes the same steps as the first attempt.
   const readVersion = kvCall("compareAndSet", { key, version: 0 });
@@ -89,6 +92,15 @@ async function writeIf(
     if (onlyVersion !== undefined) throw preconditionFailed(key, onlyVersion);
   }
   throw new ViewstampError("Timeout", `other writers kept changing the key ${quoted(key)}: try again`);
+}
+
+/** Runs the commands of one request, in the session of its lease if it has one. */
+function runner(caller: ApiCaller, lease: string | undefined): (call: Call) => Promise<KvCompared> {
+  let step = 0;
+  return (call) =>
+    (lease === undefined
+      ? caller.execute(call, true, step++)
+      : caller.executeUnder(lease, call, step++)) as Promise<KvCompared>;
 }
 
 export function kvCall(name: string, input: unknown, version: number = 1): Call {

@@ -35,20 +35,36 @@ const optionsSchema = v.strictObject(
   "is not valid: the body is a JSON object with ttlMs, waitMs, mode, owner or steal",
 );
 
+const leaseSchema = v.strictObject(
+  { ttlMs: v.optional(wholeMs) },
+  "is not valid: the body is a JSON object with ttlMs",
+);
+
+export async function createLease(caller: ApiCaller): Promise<Response> {
+  parametersOf(caller.request, []);
+  const ttlMs = ttlOf(caller, parsed(leaseSchema, inputOf(await caller.body())).ttlMs);
+  const origin = await caller.origin(["create", ttlMs]);
+  const reply = await caller.send(
+    { machine: "leases", name: "create" },
+    { type: "create", ...origin, ttlMs, ...newLease(caller) },
+  );
+  return leaseResponse(caller, reply as { readonly lease: string });
+}
+
 export async function acquireLock(caller: ApiCaller, rest: string): Promise<Response> {
   const name = nameOf(rest, parametersOf(caller.request, ["name"]), "name");
   if (name.startsWith("-")) throw invalidInput('lock names that begin with "-" are reserved: choose another name');
   if (name.length > MAX_NAME_LENGTH) throw invalidInput(`a lock name may have at most ${MAX_NAME_LENGTH} characters`);
-  const { ttlMs, waitMs, mode, owner, steal } = optionsOf(caller, inputOf(await caller.body()));
+  const { waitMs, mode, owner, steal, ...options } = parsed(optionsSchema, inputOf(await caller.body()));
+  const ttlMs = ttlOf(caller, options.ttlMs);
+  if (steal && mode !== "exclusive") throw invalidInput("only an exclusive request can steal");
   const how = steal ? "steal" : waitMs === 0 ? "ifAvailable" : "wait";
   caller.authorize("command", acquireCall({ name, mode, how, owner }));
-  const { environment, options } = caller.node;
   const request: LeaseRequest = {
     type: "acquire",
     ...(await caller.origin(["acquire", name, ttlMs, mode, owner, steal])),
     ...{ name, mode, how, owner, ttlMs },
-    ticket: environment.randomId() + environment.randomId(),
-    maxLeases: options.maxSessions,
+    ...newLease(caller),
     isLast: false,
   };
   const { reply, hasWaited } = await waitForLease(
@@ -65,15 +81,18 @@ export async function acquireLock(caller: ApiCaller, rest: string): Promise<Resp
 
 export async function renewLease(caller: ApiCaller, lease: string): Promise<Response> {
   await checkLease(caller, lease);
-  const reply = await caller.send({ ...ACQUIRE, name: "renew" }, { type: "renew", subject: caller.subject, lease });
-  const { token, ttlMs } = reply as { token: bigint; ttlMs: number };
-  return leaseResponse(caller, { token: `${token}`, ttlMs });
+  const reply = await caller.send(
+    { machine: "leases", name: "renew" },
+    { type: "renew", subject: caller.subject, lease },
+  );
+  const { token, ttlMs } = reply as { token: bigint | undefined; ttlMs: number };
+  return leaseResponse(caller, { token: token?.toString(), ttlMs });
 }
 
 export async function releaseLease(caller: ApiCaller, lease: string): Promise<Response> {
   await checkLease(caller, lease);
   const origin = await caller.origin(["release", lease]);
-  await caller.send({ ...ACQUIRE, name: "release" }, { type: "release", ...origin, lease });
+  await caller.send({ machine: "leases", name: "release" }, { type: "release", ...origin, lease });
   return Response.json({ released: true });
 }
 
@@ -81,23 +100,31 @@ async function checkLease(caller: ApiCaller, lease: string): Promise<void> {
   parametersOf(caller.request, []);
   // If a longer `ttlMs` were ignored, its sender would trust the lease after it has expired.
   if (Object.keys(inputOf(await caller.body()) ?? {}).length > 0)
-    throw invalidInput("this route takes no body: a lease keeps the ttlMs with which it was acquired");
-  caller.machine("locks");
+    throw invalidInput("this route takes no body: a lease keeps the ttlMs with which it began");
+  checkLeaseId(lease);
+}
+
+export function checkLeaseId(lease: string): void {
   if (!/^[\da-f]{32}$/.test(lease))
     throw new ViewstampError("LockLost", "there is no such lease: a lease id has 32 hexadecimal digits");
 }
 
-function optionsOf(caller: ApiCaller, body: unknown = {}): v.InferOutput<typeof optionsSchema> & { ttlMs: number } {
-  const parsed = v.safeParse(optionsSchema, Array.isArray(body) ? null : body);
-  if (!parsed.success) {
-    const [issue] = parsed.issues;
-    throw invalidInput(`${quoted(v.getDotPath(issue) ?? "body")} ${issue.message}`);
-  }
-  const { minSessionTtlMs: least, maxSessionTtlMs: most } = caller.node.options;
-  const { ttlMs = Math.min(Math.max(DEFAULT_TTL_MS, least), most), steal, mode } = parsed.output;
-  if (ttlMs < least || ttlMs > most) throw invalidInput(`ttlMs must be from ${least} to ${most}, not ${ttlMs}`);
-  if (steal && mode !== "exclusive") throw invalidInput("only an exclusive request can steal");
-  return { ...parsed.output, ttlMs };
+function newLease({ node: { environment, options } }: ApiCaller): Pick<LeaseRequest, "ticket" | "maxLeases"> {
+  return { ticket: environment.randomId() + environment.randomId(), maxLeases: options.maxSessions };
+}
+
+function parsed<Schema extends v.GenericSchema>(schema: Schema, body: unknown = {}): v.InferOutput<Schema> {
+  const result = v.safeParse(schema, Array.isArray(body) ? null : body);
+  if (result.success) return result.output;
+  const [issue] = result.issues;
+  throw invalidInput(`${quoted(v.getDotPath(issue) ?? "body")} ${issue.message}`);
+}
+
+function ttlOf(caller: ApiCaller, given: number | undefined): number {
+  const { minSessionTtlMs: min, maxSessionTtlMs: max } = caller.node.options;
+  const ttlMs = given ?? Math.min(Math.max(DEFAULT_TTL_MS, min), max);
+  if (ttlMs < min || ttlMs > max) throw invalidInput(`ttlMs must be from ${min} to ${max}, not ${ttlMs}`);
+  return ttlMs;
 }
 
 /** Sends the request, and sends it again after each notice and when the time is up. */

@@ -62,16 +62,7 @@ function keyPaths(): Json {
   return {
     "/v1/kv": {
       get: operation("listKeys", "List keys, a page at a time", [], {
-        parameters: [
-          prefix,
-          parameter("query", "after", TEXT, "The next of the previous page."),
-          parameter(
-            "query",
-            "limit",
-            { type: "integer", minimum: 1, maximum: 1000, default: 100 },
-            "The most entries.",
-          ),
-        ],
+        parameters: [prefix, ...pageParameters()],
         ok: json(object({ entries: { type: "array", items: { $ref: "#/components/schemas/Entry" } } }, { next: TEXT })),
       }),
     },
@@ -85,6 +76,7 @@ function keyPaths(): Json {
         parameters: [
           parameter("query", "ttlMs", { ...WHOLE, minimum: 1 }, "The key expires after this many milliseconds."),
           parameter("query", "fence", TOKEN, "The write is refused if the key has seen a higher token."),
+          parameter("query", "lease", TEXT, "The key is deleted when this lease ends."),
           ...conditions,
           ...retryParameters(),
         ],
@@ -117,7 +109,21 @@ function lockPaths(): Json {
     owner: { type: "string", maxLength: 256, description: "A label for listings." },
     steal: { ...FLAG, default: false, description: "Takes the lock from its holders. It needs the admin right." },
   };
+  const request = object(
+    { name: TEXT, mode: { type: "string", enum: options.mode.enum }, owner: TEXT, ageMs: WHOLE },
+    { token: TOKEN, cached: FLAG, permits: WHOLE, availableInMs: { type: "number" } },
+  );
+  const requests = { type: "array", items: request };
   return {
+    "/v1/locks": {
+      get: operation("listLocks", "List holders and waiters, a page at a time", [], {
+        parameters: [
+          parameter("query", "prefix", TEXT, "Only locks and semaphores whose name begins with this."),
+          ...pageParameters(),
+        ],
+        ok: json(object({ held: requests, pending: requests }, { next: TEXT })),
+      }),
+    },
     "/v1/locks/{name}": {
       parameters: [parameter("path", "name", TEXT, "The lock's name. It may contain slashes.")],
       post: operation("acquireLock", "Acquire a lock", [...WRITE_ERRORS, 409, 413, 507], {
@@ -126,12 +132,19 @@ function lockPaths(): Json {
         ok: { ...json(object({ lease: TEXT, token: TOKEN })), headers: DRIFT },
       }),
     },
-    "/v1/leases/{lease}": {
-      parameters: [parameter("path", "lease", TEXT, "The lease that acquiring the lock returned.")],
-      put: operation("renewLease", "Renew a lease; 404 once it is lost", [], {
-        ok: { ...json(object({ token: TOKEN, ttlMs: WHOLE })), headers: DRIFT },
+    "/v1/leases": {
+      post: operation("createLease", "Create a lease without a lock", [...WRITE_ERRORS, 413, 507], {
+        parameters: retryParameters(),
+        requestBody: json({ type: "object", properties: { ttlMs: options.ttlMs }, additionalProperties: false }),
+        ok: { ...json(object({ lease: TEXT })), headers: DRIFT },
       }),
-      delete: operation("releaseLease", "Release a lock", WRITE_ERRORS, {
+    },
+    "/v1/leases/{lease}": {
+      parameters: [parameter("path", "lease", TEXT, "The id of the lease.")],
+      put: operation("renewLease", "Renew a lease; 404 once it is lost", [], {
+        ok: { ...json(object({ ttlMs: WHOLE }, { token: TOKEN })), headers: DRIFT },
+      }),
+      delete: operation("releaseLease", "End a lease, with its lock and keys", WRITE_ERRORS, {
         parameters: retryParameters(),
         ok: json(object({ released: FLAG })),
       }),
@@ -181,6 +194,14 @@ function callPaths(): Json {
   };
 }
 
+function pageParameters(): Json[] {
+  const limit = { type: "integer", minimum: 1, maximum: 1000, default: 100 };
+  return [
+    parameter("query", "after", TEXT, "The next of the previous page."),
+    parameter("query", "limit", limit, "The maximum number of entries."),
+  ];
+}
+
 function retryParameters(): Json[] {
   return [
     parameter(
@@ -195,6 +216,7 @@ function retryParameters(): Json[] {
       { type: "integer", minimum: 1000, maximum: 3_600_000, default: 300_000 },
       "How long the answer is given again.",
     ),
+    parameter("header", "Idempotency-Ack", TEXT, "Earlier keys whose answers have arrived: KEY[;only-attempt], ..."),
   ];
 }
 

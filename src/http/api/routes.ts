@@ -9,7 +9,8 @@ import { ApiCaller } from "./caller.ts";
 import { callMachine } from "./calls.ts";
 import { addJob } from "./jobs.ts";
 import { deleteKey, getKey, listKeys, putKey } from "./keys.ts";
-import { acquireLock, releaseLease, renewLease } from "./leases.ts";
+import { acquireLock, createLease, releaseLease, renewLease } from "./leases.ts";
+import { listLocks } from "./lock-list.ts";
 import { openApi } from "./openapi.ts";
 import { REQUEST_BYTES } from "./request-memory.ts";
 import { Upstream } from "./upstream.ts";
@@ -23,7 +24,9 @@ const ROUTES: readonly (readonly [RegExp, Readonly<Record<string, Handler>>])[] 
   [/^\/v1\/kv$/, { GET: listKeys }],
   [/^\/v1\/kv\/(.*)$/, { GET: getKey, PUT: putKey, DELETE: deleteKey }],
   [/^\/v1\/watch$/, { GET: watchKeys }],
+  [/^\/v1\/locks$/, { GET: listLocks }],
   [/^\/v1\/locks\/(.*)$/, { POST: acquireLock }],
+  [/^\/v1\/leases$/, { POST: createLease }],
   [/^\/v1\/leases\/([^/]*)$/, { PUT: renewLease, DELETE: releaseLease }],
   [/^\/v1\/jobs\/(.*)$/, { POST: addJob }],
   [/^\/v1\/machines\/([^/]+\/[^/]+)$/, { POST: callMachine }],
@@ -50,7 +53,9 @@ export function apiHandler(node: HttpNode): (request: Request, path: string) => 
       caller.reserve(
         [...request.headers].reduce((sum, [, value]) => sum + value.length, REQUEST_BYTES + request.url.length),
       );
-      return await handler(caller, pattern?.exec(path)?.[1] ?? "");
+      const response = await handler(caller, pattern?.exec(path)?.[1] ?? "");
+      if (caller.hasStoredAnswer) response.headers.set("Viewstamp-Answer", "stored");
+      return response;
     } catch (error) {
       const event = handler === watchKeys ? asErrorEvent(request, error) : undefined;
       if (event === undefined) throw error;

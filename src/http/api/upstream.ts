@@ -7,10 +7,12 @@ import { nodeCredential } from "../../auth/node-credential.ts";
 import { canonicalUrl } from "../../client/connection/cluster-list.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { startCore } from "../../client/core.ts";
+import { GATEWAY_MACHINE } from "../../gateway/calls.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
+import { AnswerBudget } from "./answer-budget.ts";
 import { EventMemory } from "./event-memory.ts";
 import { dialLoopback } from "./loopback.ts";
 import { RequestMemory } from "./request-memory.ts";
@@ -25,6 +27,7 @@ const MAX_OUTSTANDING = 2047;
 export class Upstream {
   readonly requestMemory: RequestMemory;
   readonly eventMemory: EventMemory;
+  readonly answerBudget: AnswerBudget;
   readonly #node: HttpNode;
   /** By ticket: the lock requests that wait for a notification. */
   readonly #waiting: Map<string, () => void> = new Map();
@@ -34,6 +37,7 @@ export class Upstream {
     this.#node = node;
     this.requestMemory = new RequestMemory(node.heapBytes);
     this.eventMemory = new EventMemory(node.heapBytes);
+    this.answerBudget = new AnswerBudget(node);
   }
 
   /** @throws {ViewstampError} `Closed` */
@@ -57,8 +61,9 @@ export class Upstream {
       cluster: [own, ...others],
       transport: this.#transport(own),
       environment,
-      // The primary may lack a machine that is being added, and would then refuse the connection.
-      machines: [],
+      // The user's machines are not listed: the primary may lack one that is being added, and would refuse the
+      // connection.
+      machines: [GATEWAY_MACHINE],
       credential: security && (() => nodeCredential((data) => security.sign("node", data), environment.wallNow())),
       sessionTtlMs: Math.min(Math.max(SESSION_TTL_MS, options.minSessionTtlMs), options.maxSessionTtlMs),
       timeoutMs: TIMEOUT_MS,
