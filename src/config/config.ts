@@ -5,7 +5,7 @@
  */
 import type { Acceptor } from "../paxos/acceptor.ts";
 import { assert } from "../protocol/errors.ts";
-import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
+import type { MachineVersion, SupportedVersions } from "../protocol/machine.ts";
 import { cannotRun, canRun, oldestOf } from "../protocol/machine-versions.ts";
 import type {
   Accept,
@@ -47,7 +47,7 @@ export interface ConfigSetup {
   readonly cluster: readonly Invitation[];
   readonly options: CoreOptions;
   /** The machine versions that this build supports. */
-  readonly able: readonly MachineAbility[];
+  readonly able: readonly SupportedVersions[];
   readonly durable: DurableState;
   /** False once this node's data has been quarantined. Such a node may only join a cluster. */
   readonly mayFound: boolean;
@@ -71,7 +71,7 @@ export class Config {
   readonly #voting: Voting;
   readonly #campaigns: Campaigns;
   readonly #bootstrap: Bootstrap | undefined;
-  readonly #able: readonly MachineAbility[];
+  readonly #able: readonly SupportedVersions[];
   /** The machine versions in which the cluster's log begins. */
   #origin: readonly MachineVersion[] | undefined;
   #clusterId: ClusterId | undefined;
@@ -389,7 +389,7 @@ export class Config {
     return this.liveness.silence(primaryOf(view), now) > this.#options.suspectMs;
   }
 
-  #onFresh(from: Identity, able: readonly MachineAbility[], now: number): View | undefined {
+  #onFresh(from: Identity, able: readonly SupportedVersions[], now: number): View | undefined {
     if (this.view !== undefined) return this.#sendGenesis(from);
     this.#bootstrap?.onFresh(from, able);
     return this.#tryToBootstrap(now);

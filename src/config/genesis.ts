@@ -4,8 +4,8 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
-import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
-import { abilitiesText, newestCommon } from "../protocol/machine-versions.ts";
+import type { MachineVersion, SupportedVersions } from "../protocol/machine.ts";
+import { newestCommon, supportedVersionsText } from "../protocol/machine-versions.ts";
 import type { Genesis } from "../protocol/messages.ts";
 import {
   compareIds,
@@ -24,7 +24,7 @@ export class Bootstrap {
   readonly #cluster: readonly Invitation[];
   readonly bootstrapper: NodeId;
   /** The nodes that reported `fresh` over connections that are still open. */
-  readonly #fresh: Map<NodeId, { readonly incarnation: Incarnation; readonly able: readonly MachineAbility[] }> =
+  readonly #fresh: Map<NodeId, { readonly incarnation: Incarnation; readonly able: readonly SupportedVersions[] }> =
     new Map();
   /**
    * The bootstrapper's incarnation on the outbound link, while that is up. Inbound messages may come from an earlier
@@ -62,7 +62,7 @@ export class Bootstrap {
     this.#sentFreshTo = this.#linked;
   }
 
-  onFresh(from: Identity, able: readonly MachineAbility[]): void {
+  onFresh(from: Identity, able: readonly SupportedVersions[]): void {
     this.#fresh.set(from.id, { incarnation: from.incarnation, able });
   }
 
@@ -87,12 +87,12 @@ export class Bootstrap {
    * The machines with which the cluster begins: those that all nodes have, in the newest versions that all can run.
    * @throws {ViewstampError} `WrongMachine` if there are none
    */
-  origin(own: readonly MachineAbility[]): MachineVersion[] {
+  origin(own: readonly SupportedVersions[]): MachineVersion[] {
     const others = this.#cluster.flatMap(({ id }) => (id === this.#self.id ? [] : [this.#fresh.get(id)?.able ?? []]));
     const common = newestCommon([own, ...others]);
     if (common !== undefined) return common;
-    const theirs = others.map(abilitiesText).join("; ");
-    const text = `the nodes have no machine version in common: this node can run ${abilitiesText(own)}, the others ${theirs}`;
+    const theirs = others.map(supportedVersionsText).join("; ");
+    const text = `the nodes have no machine version in common: this node can run ${supportedVersionsText(own)}, the others ${theirs}`;
     throw new ViewstampError("WrongMachine", `${text}: start all nodes with the same machines`);
   }
 

@@ -4,11 +4,11 @@
  * @module
  */
 import { encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
-import type { MachineAbility, MachineDigester } from "../protocol/machine.ts";
+import type { MachineDigester, SupportedVersions } from "../protocol/machine.ts";
 import { crc32 } from "../util/crc32.ts";
 import { SnapshotRestoration } from "./snapshot.ts";
 
-export function digester(able: readonly MachineAbility[]): MachineDigester {
+export function digester(supported: readonly SupportedVersions[]): MachineDigester {
   const digests = new Map<string, number>();
   const add = (name: string, value: unknown): void => {
     for (const item of Array.isArray(value) ? value : [value]) {
@@ -16,7 +16,7 @@ export function digester(able: readonly MachineAbility[]): MachineDigester {
       digests.set(name, crc32(bytes, 0, bytes.length, digests.get(name)));
     }
   };
-  const machines = able.map(({ name, versions }) => ({
+  const machines = supported.map(({ name, versions }) => ({
     name,
     versions,
     restoration: (version: number) => {

@@ -11,11 +11,11 @@ import type {
   EntryContext,
   Exception,
   Gauge,
-  MachineAbility,
   MachineDigester,
   MachineVersion,
   Notice,
   ReplicatedMachine,
+  SupportedVersions,
 } from "../protocol/machine.ts";
 import type { Measured } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
@@ -66,7 +66,7 @@ export function checkMachines(machines: AnyMachine | readonly AnyMachine[]): rea
 }
 
 class Combination implements ReplicatedMachine {
-  readonly able: readonly MachineAbility[];
+  readonly supported: readonly SupportedVersions[];
   readonly #router: Router;
   /** The interceptor if there is one, and otherwise the router. */
   readonly #front: Executor;
@@ -77,7 +77,7 @@ class Combination implements ReplicatedMachine {
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
     const router = new Router(machines.map((machine) => new MachineRunner(machine, hooks)));
     const intercepting = machines.find(isIntercepting);
-    this.able = router.running.map(({ name, versions }) => ({ name, versions }));
+    this.supported = router.running.map(({ name, versions }) => ({ name, versions }));
     this.#router = router;
     this.#front = intercepting?.intercept(router, () => router.find(intercepting.name)) ?? router;
     this.#interceptorName = intercepting?.name;
@@ -113,7 +113,7 @@ class Combination implements ReplicatedMachine {
     return true;
   }
 
-  *rehearse(): Generator<number, boolean> {
+  *dryRunMigration(): Generator<number, boolean> {
     for (const runner of this.#router.all.values()) {
       const dryRun = this.#router.running.includes(runner) ? runner.dryRun() : runner.dryRunOfInit();
       if (!(yield* dryRun)) return false;
@@ -232,6 +232,6 @@ class Combination implements ReplicatedMachine {
   }
 
   digester(): MachineDigester {
-    return digester(this.able);
+    return digester(this.supported);
   }
 }

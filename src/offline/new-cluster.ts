@@ -162,8 +162,8 @@ function machinesGuessed({ found: { entries }, skip, machine }: SalvageOptions):
   if (skip === 0 || machine === undefined) return undefined;
   const called = versionsCalled(entries);
   const origin = called.has(SYSTEM_MACHINE)
-    ? machine.able.map(({ name, versions }) => ({ name, version: versions.at(-1)! }))
-    : oldestOf(machine.able).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
+    ? machine.supported.map(({ name, versions }) => ({ name, version: versions.at(-1)! }))
+    : oldestOf(machine.supported).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
   const isAll = [...called.keys()].every((name) => origin.some((one) => one.name === name));
   return isAll ? { origin, promised: [] } : undefined;
 }
@@ -190,7 +190,7 @@ function versionsCalled(entries: readonly Entry[]): Map<string, number> {
 function unknownBeginning(entries: readonly Entry[], machine: ReplicatedMachine | undefined): ViewstampError {
   const versions = withoutSystem([...versionsCalled(entries)].map(([name, version]) => ({ name, version })));
   const called = versions.map(({ name, version }) => `${name}=${version}`).join();
-  const own = oldestOf(machine?.able ?? []).map(({ name, version }) => `${name}=${version}`);
+  const own = oldestOf(machine?.supported ?? []).map(({ name, version }) => `${name}=${version}`);
   return new ViewstampError(
     "InvalidInput",
     "the data does not record the machine versions that its log starts with, and only those versions can replay it. Use another node's " +
@@ -311,7 +311,7 @@ function movedSnapshot(at: Viewstamp, { count, chunk }: ChunkList): NewSnapshot 
 
 /** Data without a snapshot starts from the empty state, which only a build with its machines can create. */
 function emptyState(machine: ReplicatedMachine | undefined, origin: readonly MachineVersion[] | undefined): ChunkList {
-  if (machine === undefined || origin === undefined || !canRun(machine.able, origin)) {
+  if (machine === undefined || origin === undefined || !canRun(machine.supported, origin)) {
     const what = origin === undefined ? "unknown machines" : versionsText(origin);
     throw new ViewstampError(
       "InvalidInput",

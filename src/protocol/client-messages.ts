@@ -291,7 +291,7 @@ export interface Copied {
  * What a node knows of the cluster. It is sent after the hello and whenever it changes. `active` says that the primary
  * takes requests; only the primary knows that for certain.
  */
-export interface News {
+export interface ClusterInfo {
   readonly type: "news";
   readonly vid: number;
   /**
@@ -399,7 +399,7 @@ export type ServerMessage =
   | KeptAlive
   | Changed
   | Copied
-  | News
+  | ClusterInfo
   | NoticeMessage
   | StatusMessage
   | Digest

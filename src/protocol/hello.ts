@@ -4,7 +4,7 @@
  * @module
  */
 import type { ErrorCode } from "./errors.ts";
-import type { MachineAbility } from "./machine.ts";
+import type { SupportedVersions } from "./machine.ts";
 import type { ClusterId, Identity, NodeId } from "./view.ts";
 
 /** The protocol versions this code speaks. Versions 2 and 3 add client messages. New peer messages depend on the feature level. */
@@ -30,7 +30,7 @@ export interface Hello {
    * For a peer: both nodes must have a version of their machines in common. For a client: the machines that it calls,
    * each in the one version that it knows. The node must have those machines, and each call states its version.
    */
-  readonly machines: readonly MachineAbility[];
+  readonly machines: readonly SupportedVersions[];
   /** Peers only. */
   readonly options: AgreedOptions | undefined;
   /** A client's credential as UTF-8, or the nonce of a peer that has a secret. */

@@ -3,7 +3,7 @@
  * @module
  */
 import { ViewstampError } from "./errors.ts";
-import type { MachineAbility, MachineVersion } from "./machine.ts";
+import type { MachineVersion, SupportedVersions } from "./machine.ts";
 import { compareIds } from "./view.ts";
 
 /**
@@ -43,12 +43,12 @@ export function withoutSystem<Named extends { readonly name: string }>(machines:
 /**
  * Whether a build supports each of these machines in its version. It may have further machines, which then do not run.
  */
-export function canRun(supported: readonly MachineAbility[], versions: readonly MachineVersion[]): boolean {
+export function canRun(supported: readonly SupportedVersions[], versions: readonly MachineVersion[]): boolean {
   return versions.length > 0 && versions.every(({ name, version }) => versionsOf(supported, name).includes(version));
 }
 
 /** The versions of one machine that a build supports; empty if it lacks the machine. */
-export function versionsOf(supported: readonly MachineAbility[], name: string): readonly number[] {
+export function versionsOf(supported: readonly SupportedVersions[], name: string): readonly number[] {
   return supported.find((one) => one.name === name)?.versions ?? [];
 }
 
@@ -61,7 +61,7 @@ export function versionOf(versions: readonly MachineVersion[], name: string): nu
  * The machines that all builds have, each in the newest version that all support. `undefined` if the builds share none
  * of the user's machines, or no version of a machine that they share.
  */
-export function newestCommon(builds: readonly (readonly MachineAbility[])[]): MachineVersion[] | undefined {
+export function newestCommon(builds: readonly (readonly SupportedVersions[])[]): MachineVersion[] | undefined {
   const [first = [], ...others] = builds;
   const common: MachineVersion[] = [];
   for (const { name, versions } of first) {
@@ -81,7 +81,7 @@ export function newestOfBoth(a: readonly MachineVersion[], b: readonly MachineVe
 }
 
 /** The oldest versions that a build supports. The oldest clusters have no system machine. */
-export function oldestOf(supported: readonly MachineAbility[]): MachineVersion[] {
+export function oldestOf(supported: readonly SupportedVersions[]): MachineVersion[] {
   return withoutSystem(supported).map(({ name, versions }) => ({ name, version: versions[0] as number }));
 }
 
@@ -105,7 +105,7 @@ export function versionsText(versions: readonly MachineVersion[]): string {
 }
 
 /** For messages: `"kv" version 1 and "stock" version 1 or 2`. */
-export function abilitiesText(supported: readonly MachineAbility[]): string {
+export function supportedVersionsText(supported: readonly SupportedVersions[]): string {
   if (supported.length === 0) return "no machine";
   return withoutSystem(supported)
     .map(({ name, versions }) => `"${name}" version ${versions.join(" or ")}`)
@@ -114,15 +114,15 @@ export function abilitiesText(supported: readonly MachineAbility[]): string {
 
 /** The error for a build that is too old or too new for these versions. */
 export function cannotRun(
-  supported: readonly MachineAbility[],
+  supported: readonly SupportedVersions[],
   versions: readonly MachineVersion[],
   what: string,
 ): ViewstampError {
-  const text = `${what} ${versionsText(versions)}, but this build can run ${abilitiesText(supported)}`;
+  const text = `${what} ${versionsText(versions)}, but this build can run ${supportedVersionsText(supported)}`;
   return new ViewstampError("WrongMachine", `${text}: ${remedy(supported, versions)}`);
 }
 
-function remedy(supported: readonly MachineAbility[], versions: readonly MachineVersion[]): string {
+function remedy(supported: readonly SupportedVersions[], versions: readonly MachineVersion[]): string {
   const own = withoutSystem(versions);
   if (canRun(supported, own))
     return `the cluster is at feature level ${featureLevel(versions)}, so start this node with the release of viewstamp that the others have`;

@@ -45,7 +45,7 @@ export interface MachineVersion {
 }
 
 /** The versions of one machine that a build supports, oldest first. */
-export interface MachineAbility {
+export interface SupportedVersions {
   readonly name: string;
   readonly versions: readonly number[];
 }
@@ -91,7 +91,7 @@ export interface ReplicatedMachine {
   /** The machine versions that run now, sorted by name. */
   readonly versions: readonly MachineVersion[];
   /** The versions that this build supports, sorted by name. A snapshot, `begin` and `upgrade` choose among them. */
-  readonly able: readonly MachineAbility[];
+  readonly supported: readonly SupportedVersions[];
   /** Resets to the empty state of these versions, where a log begins. The caller has checked `canRun`. */
   begin(versions: readonly MachineVersion[]): void;
   /**
@@ -104,7 +104,7 @@ export interface ReplicatedMachine {
    * yields the bytes that it processed. Entries may be executed between steps, but an upgrade or a restore ends the dry
    * run. Never throws.
    */
-  rehearse(): Iterator<number, boolean>;
+  dryRunMigration(): Iterator<number, boolean>;
   /** Never throws: a refusal or failure is an encoded reply. */
   apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied;
   /**

@@ -5,7 +5,7 @@
  */
 import type { AcceptedValue, Ballot } from "./ballot.ts";
 import type { Entry } from "./entry.ts";
-import type { MachineAbility, MachineVersion } from "./machine.ts";
+import type { MachineVersion, SupportedVersions } from "./machine.ts";
 import type { ServedResult } from "./results.ts";
 import type { ClusterId, View, Viewstamp } from "./view.ts";
 
@@ -75,7 +75,7 @@ export interface Fetch {
  */
 export interface Fresh {
   readonly type: "fresh";
-  readonly able: readonly MachineAbility[];
+  readonly able: readonly SupportedVersions[];
 }
 
 /**
@@ -137,7 +137,7 @@ export interface Located {
   readonly base: Viewstamp;
   readonly runs: readonly Run[];
   readonly snapshot: { readonly at: Viewstamp; readonly next: number } | undefined;
-  readonly able: readonly MachineAbility[];
+  readonly able: readonly SupportedVersions[];
 }
 
 /**

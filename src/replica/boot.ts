@@ -5,8 +5,8 @@
 import type { Entry } from "../protocol/entry.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { MachineAbility, Restoration } from "../protocol/machine.ts";
-import { abilitiesText } from "../protocol/machine-versions.ts";
+import type { Restoration, SupportedVersions } from "../protocol/machine.ts";
+import { supportedVersionsText } from "../protocol/machine-versions.ts";
 import type { DurableState, Storage } from "../protocol/storage.ts";
 import type { Incarnation, NodeId, Viewstamp } from "../protocol/view.ts";
 import { refuseForeign } from "./data-owner.ts";
@@ -31,7 +31,7 @@ export interface BootOptions {
   readonly id: NodeId;
   readonly storage: Storage;
   readonly environment: Environment;
-  readonly able: readonly MachineAbility[];
+  readonly supported: readonly SupportedVersions[];
   readonly restore: (at: Viewstamp) => Restoration;
   /** A state is restored in slices of about this long. */
   readonly sliceMs: number;
@@ -54,7 +54,7 @@ export function boot(options: BootOptions, done: BootDone): void {
     const foreign = refuseForeign(options.id, durable);
     if (foreign !== undefined) return done(foreign, undefined);
     findUpgrades(options, durable, (upgrades) => {
-      const refusal = refuseData(options.able, durable, upgrades);
+      const refusal = refuseData(options.supported, durable, upgrades);
       if (refusal !== undefined) return done(refusal, undefined);
       identify(options, durable, upgrades, (identifyError, booted) => {
         if (booted === undefined) return fail(identifyError);
@@ -112,7 +112,7 @@ function identify(
 }
 
 function restore(
-  { storage, environment, able, restore: begin, sliceMs }: BootOptions,
+  { storage, environment, supported, restore: begin, sliceMs }: BootOptions,
   booted: Booted,
   done: BootDone,
 ): void {
@@ -131,7 +131,7 @@ function restore(
       restorePauseMs = Math.max(restorePauseMs, environment.now() - began);
       return true;
     } catch (error) {
-      done(unrestored(at, able, error), undefined);
+      done(unrestored(at, supported, error), undefined);
       return false;
     }
   };
@@ -187,12 +187,12 @@ function readAhead(storage: Storage, at: Viewstamp, chunks: number): (take: (...
   };
 }
 
-function unrestored({ seqno }: Viewstamp, able: readonly MachineAbility[], cause: unknown): ViewstampError {
+function unrestored({ seqno }: Viewstamp, supported: readonly SupportedVersions[], cause: unknown): ViewstampError {
   if (cause instanceof ViewstampError && cause.code === "MachineFailed") return cause;
   const why = cause instanceof ViewstampError && cause.code === "WrongMachine" ? ` (${cause.message})` : "";
   return new ViewstampError(
     "WrongMachine",
-    `the snapshot at ${seqno} in the data directory was not written by ${abilitiesText(able)}${why}: start the node with the machines ` +
+    `the snapshot at ${seqno} in the data directory was not written by ${supportedVersionsText(supported)}${why}: start the node with the machines ` +
       "that wrote it",
     { cause },
   );

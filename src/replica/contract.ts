@@ -4,7 +4,7 @@
  */
 import type { Security } from "../auth/security.ts";
 import type { AnyMachine } from "../machine/definition.ts";
-import type { News } from "../protocol/client-messages.ts";
+import type { ClusterInfo } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { ErrorCode } from "../protocol/errors.ts";
 import type { ReplicatedMachine, Restoration } from "../protocol/machine.ts";
@@ -39,7 +39,7 @@ export interface CoreLike extends CoreProgress {
    * clusters as soon as it is known.
    */
   clusterId(mustBeDurable: boolean): ClusterId | undefined;
-  news(): News;
+  news(): ClusterInfo;
   readonly state?: Pick<ReplicatedState, "sessions" | "applied" | "versions">;
 }
 

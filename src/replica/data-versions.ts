@@ -6,7 +6,7 @@
 import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
-import type { MachineAbility, MachineVersion } from "../protocol/machine.ts";
+import type { MachineVersion, SupportedVersions } from "../protocol/machine.ts";
 import { cannotRun, canRun, oldestOf, versionOf } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 
@@ -15,24 +15,24 @@ import type { DurableState } from "../protocol/storage.ts";
  * The snapshot's versions are checked when it is restored.
  */
 export function refuseData(
-  able: readonly MachineAbility[],
+  supported: readonly SupportedVersions[],
   durable: DurableState,
   upgrades: readonly Entry[],
 ): ViewstampError | undefined {
   const { identity, machines, snapshot, view, entries } = durable;
   const restored = snapshot?.at.seqno ?? 0;
   const { origin = [], promised = [] } = machines ?? {};
-  if (promised.length > 0 && !canRun(able, stillBinding(promised, able))) {
-    return cannotRun(able, promised, "this node has promised its cluster that it can run");
+  if (promised.length > 0 && !canRun(supported, stillBinding(promised, supported))) {
+    return cannotRun(supported, promised, "this node has promised its cluster that it can run");
   }
   // A member counts as a replica of all future entries, so it must support the origin even while its log is empty.
   const isMember = view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
   const isReplayed = snapshot === undefined && machines !== undefined && (isMember || entries.length > 0);
-  if (isReplayed && !canRun(able, origin)) return cannotRun(able, origin, "the stored log begins with");
+  if (isReplayed && !canRun(supported, origin)) return cannotRun(supported, origin, "the stored log begins with");
   for (const { seqno, body } of upgrades) {
     if (seqno <= restored) continue;
     const { to } = decodeUpgrade(body);
-    if (!canRun(able, to)) return cannotRun(able, to, "the stored log upgrades to");
+    if (!canRun(supported, to)) return cannotRun(supported, to, "the stored log upgrades to");
   }
   return undefined;
 }
@@ -41,7 +41,7 @@ export function refuseData(
  * Raises each promised version to the oldest that this build has. A node that missed an upgrade runs newer versions
  * than it promised. This is safe because the log's origin or the snapshot is still checked against the build.
  */
-function stillBinding(promised: readonly MachineVersion[], able: readonly MachineAbility[]): MachineVersion[] {
-  const oldest = oldestOf(able);
+function stillBinding(promised: readonly MachineVersion[], supported: readonly SupportedVersions[]): MachineVersion[] {
+  const oldest = oldestOf(supported);
   return promised.map(({ name, version }) => ({ name, version: Math.max(version, versionOf(oldest, name)) }));
 }

@@ -125,9 +125,9 @@ export class NodeRun {
       this.#storage = isOpen ? "open" : "refused";
       this.#whenOpened?.();
     };
-    const { able } = this.#machine;
+    const { supported } = this.#machine;
     const failed = (error: Error): void => this.#fail(storageFailure(error));
-    boot({ id, storage, environment, able, restore, sliceMs, opened, failed }, (error, booted) => {
+    boot({ id, storage, environment, supported, restore, sliceMs, opened, failed }, (error, booted) => {
       if (this.#over) return;
       if (booted === undefined) this.#fail(storageFailure(error));
       else this.#listen(booted);

@@ -4,7 +4,7 @@
  * client and checks that client's own credential; the relay lends it no authority.
  * @module
  */
-import type { News } from "../protocol/client-messages.ts";
+import type { ClusterInfo } from "../protocol/client-messages.ts";
 import { decodeHelloReply, encodeHello, encodeHelloReply } from "../protocol/codec/hello-codec.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
@@ -25,7 +25,7 @@ export interface RelayOptions {
   readonly maxQueuedBytes: number;
   readonly unread: UnreadBudget;
   /** What the node knows of the cluster now. */
-  readonly news: () => News;
+  readonly news: () => ClusterInfo;
 }
 
 /** The time that the primary has to answer the hello. A client waits 4 s, which leaves time to serve it here instead. */

@@ -165,7 +165,7 @@ function localNodeOf(
   const clusterId = (mustBeDurable: boolean): ClusterId | undefined => core.clusterId(mustBeDurable);
   return {
     self,
-    machines: machine.able,
+    machines: machine.supported,
     running: () => machine.versions,
     options: { minCopies, maxBodyBytes, driftPercent },
     maxStateBytes,

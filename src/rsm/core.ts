@@ -17,7 +17,7 @@
  * @module
  */
 import { Config } from "../config/config.ts";
-import type { ClientMessage, News, NodeStatus } from "../protocol/client-messages.ts";
+import type { ClientMessage, ClusterInfo, NodeStatus } from "../protocol/client-messages.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { assert, ViewstampError } from "../protocol/errors.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
@@ -98,7 +98,7 @@ export class Core {
   constructor(setup: CoreSetup) {
     const { options, durable, now, state, seed } = setup;
     const { output } = this;
-    const config = new Config({ ...setup, able: state.machine.able, random: new SeededRandom(seed) }, output);
+    const config = new Config({ ...setup, able: state.machine.supported, random: new SeededRandom(seed) }, output);
     this.#setup = setup;
     this.options = options;
     this.config = config;
@@ -197,7 +197,7 @@ export class Core {
     return mustBeDurable && this.durability.write < this.config.clusterIdWrite ? undefined : this.config.clusterId;
   }
 
-  news(): News {
+  news(): ClusterInfo {
     return newsOf(this.config, this.#isViewServing);
   }
 

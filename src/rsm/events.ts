@@ -4,7 +4,7 @@
  * @module
  */
 import type { ConfigMessage } from "../config/config.ts";
-import type { ClientMessage, News, ServerMessage } from "../protocol/client-messages.ts";
+import type { ClientMessage, ClusterInfo, ServerMessage } from "../protocol/client-messages.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 import type { PeerMessage } from "../protocol/messages.ts";
@@ -73,7 +73,7 @@ export type Effect =
   /** Send to a client once all writes through `after` are durable; dropped if its connection is gone. */
   | { readonly type: "answer"; readonly client: number; readonly message: ServerMessage; readonly after: number }
   /** Once write `after` is durable, send this to every connected client and to each client that connects later. */
-  | { readonly type: "announce"; readonly news: News; readonly after: number }
+  | { readonly type: "announce"; readonly news: ClusterInfo; readonly after: number }
   /** Give this to the storage's `recordResult`. Nothing waits for it. */
   | { readonly type: "recordResult"; readonly record: RecordedResult; readonly sync: boolean }
   /** Keep outgoing connections to exactly these peers. */

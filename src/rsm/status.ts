@@ -3,7 +3,7 @@
  * @module
  */
 import type { Config } from "../config/config.ts";
-import type { News, NodeStatus } from "../protocol/client-messages.ts";
+import type { ClusterInfo, NodeStatus } from "../protocol/client-messages.ts";
 import type { Gauge } from "../protocol/machine.ts";
 import { versionOf, versionsOf, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
@@ -13,7 +13,7 @@ import type { Components } from "./components.ts";
 import { divergedText } from "./results/texts.ts";
 
 /** Send this only once the view is durable. The cluster id is then durable too, because it was written first. */
-export function newsOf({ view, clusterId = "" }: Pick<Config, "view" | "clusterId">, active: boolean): News {
+export function newsOf({ view, clusterId = "" }: Pick<Config, "view" | "clusterId">, active: boolean): ClusterInfo {
   if (view === undefined)
     return { type: "news", vid: 0, clusterId: "", primary: "", primaryUrl: "", active: false, urls: [] };
   const { vid, primary, acceptors } = view;
@@ -31,7 +31,9 @@ export function statusOf(
 ): NodeStatus {
   const { config, log, state } = node;
   const { view, self } = config;
-  const pending = withoutSystem(node.state.machine.able).filter(({ name }) => versionOf(state.versions, name) === 0);
+  const pending = withoutSystem(node.state.machine.supported).filter(
+    ({ name }) => versionOf(state.versions, name) === 0,
+  );
   return {
     id: self.id,
     incarnation: self.incarnation,
@@ -56,7 +58,7 @@ export function statusOf(
       stateProblem(node, receiver) || hangText(writingMs, node.options.suspectMs) || quarantineText(node, durable),
     machines: withoutSystem(state.versions).map((running) => ({
       ...running,
-      able: versionsOf(node.state.machine.able, running.name),
+      able: versionsOf(node.state.machine.supported, running.name),
     })),
     ...(pending.length > 0 && { pendingMachines: pending.map(({ name }) => name) }),
     gauges: gaugesOf(node),

@@ -3,7 +3,13 @@
 import { type AdminCore, startCore } from "../../src/client/core.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
 import { decodeCall, encodeReply } from "../../src/protocol/calls.ts";
-import type { ClientMessage, News, RefusalCode, Request, ServerMessage } from "../../src/protocol/client-messages.ts";
+import type {
+  ClientMessage,
+  ClusterInfo,
+  RefusalCode,
+  Request,
+  ServerMessage,
+} from "../../src/protocol/client-messages.ts";
 import { decodeHello, encodeHelloReply } from "../../src/protocol/codec/hello-codec.ts";
 import { decodeClientFrame, encodeServerFrame } from "../../src/protocol/codec/wire.ts";
 import type { Environment, Timer } from "../../src/protocol/environment.ts";
@@ -144,7 +150,7 @@ export class Node {
   greet: ((hello: Hello) => HelloReply | undefined) | undefined;
   /** How long it says that a credential is valid. */
   expiresInMs: number | undefined;
-  news: News;
+  news: ClusterInfo;
   answer: Answer = obey;
   readonly dials: number[] = [];
   readonly ends: NodeEnd[] = [];
@@ -172,7 +178,7 @@ export class Node {
     this.tell({ ...this.news, vid, primary: primary.id, primaryUrl: primary.url, active });
   }
 
-  tell(news: News): void {
+  tell(news: ClusterInfo): void {
     this.news = news;
     for (const end of this.open) end.send(news);
   }

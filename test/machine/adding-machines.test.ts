@@ -52,7 +52,7 @@ function restore(into: ReplicatedMachine, from: ReplicatedMachine) {
 }
 
 function dryRun(machine: ReplicatedMachine) {
-  const steps = machine.rehearse();
+  const steps = machine.dryRunMigration();
   for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
 }
 
@@ -134,20 +134,20 @@ test("programs have in common what all of them have, and losing a machine is goi
 test("the system machine is added like any other, and is not enough in common for a cluster", () => {
   const machine = begun([...withSystem(old)]);
   assert.is(featureLevel(machine.versions), 0);
-  assert.ok(machine.upgrade(newestCommon([machine.able])!));
+  assert.ok(machine.upgrade(newestCommon([machine.supported])!));
   assert.is(featureLevel(machine.versions), NEWEST_FEATURE_LEVEL);
   assert.is(versionsText(machine.versions), '"old" version 1');
-  assert.is(newestCommon([machine.able, replicated(withSystem(added)).able]), undefined);
+  assert.is(newestCommon([machine.supported, replicated(withSystem(added)).supported]), undefined);
   throwsCode(() => restore(begun([old]), machine), "WrongMachine", /feature level/);
   throwsCode(() => counter("~system"), "InvalidOptions");
 });
 
 test("a feature waits for the level that introduces it", () => {
   const machine = replicated(withSystem(old));
-  machine.begin(newestCommon([machine.able, replicated(withSystem(old, 1)).able])!);
+  machine.begin(newestCommon([machine.supported, replicated(withSystem(old, 1)).supported])!);
   assert.ok(hasFeature(machine.versions, "httpGateway"));
   assert.not.ok(hasFeature(machine.versions, "plainLeases"));
-  assert.ok(machine.upgrade(newestCommon([machine.able])!));
+  assert.ok(machine.upgrade(newestCommon([machine.supported])!));
   assert.ok(hasFeature(machine.versions, "plainLeases"));
 });
 

@@ -61,8 +61,8 @@ function restore(machine: ReplicatedMachine, chunks: readonly Uint8Array[]): voi
   restoration.finish();
 }
 
-function rehearse({ machine }: Host): boolean {
-  const steps = machine.rehearse();
+function dryRunMigration({ machine }: Host): boolean {
+  const steps = machine.dryRunMigration();
   for (;;) {
     const { done, value } = steps.next();
     if (done === true) return value;
@@ -71,7 +71,7 @@ function rehearse({ machine }: Host): boolean {
 
 test("a machine is able to run all versions of its chain, and runs the newest until it is told otherwise", () => {
   const machine = replicated(sound);
-  assert.equal(machine.able, [{ name: "counter", versions: [1, 2, 5] }]);
+  assert.equal(machine.supported, [{ name: "counter", versions: [1, 2, 5] }]);
   assert.equal(machine.versions, at(5));
   machine.begin(at(1));
   assert.equal(machine.versions, at(1));
@@ -94,9 +94,9 @@ test("a dry run changes nothing, and finds a migration that fails on this state"
   const host = new Host(greedy);
   host.machine.begin(at(1));
   host.value("counter", "bump", 3);
-  assert.is(rehearse(host), true);
+  assert.is(dryRunMigration(host), true);
   assert.equal(host.value("counter", "bump", 3), { v: 1, count: 6 });
-  assert.is(rehearse(host), false);
+  assert.is(dryRunMigration(host), false);
   assert.equal(
     host.faults.map(({ where, error }) => [where, (error as Error).message]),
     [["migrate", "too many"]],
@@ -106,7 +106,7 @@ test("a dry run changes nothing, and finds a migration that fails on this state"
   class Totals extends Map<string, number> {}
   const unsavable = new Host(three(() => ({ totals: new Totals() })));
   unsavable.machine.begin(at(1));
-  assert.is(rehearse(unsavable), false);
+  assert.is(dryRunMigration(unsavable), false);
   assert.match(String(unsavable.faults[0]?.error), /value.totals cannot be encoded/);
 });
 
@@ -145,7 +145,7 @@ test("a dry run finds a migration that modifies values which a snapshot has yet 
     );
     host.machine.begin(at(1, "prices"));
     for (const name of ["tea", "rum", "gin"]) host.value("prices", "set", name);
-    assert.is(rehearse(host), isSound);
+    assert.is(dryRunMigration(host), isSound);
     if (!isSound) assert.match(String(host.faults[0]?.error), /changed in place/);
   }
 });
@@ -171,7 +171,7 @@ test("the dry run of a large state takes several steps, and commands go on meanw
   const host = new Host(defineMachine({ name: "names", version: 2, previous, migrate, init, commands, ...slices }));
   host.machine.begin(at(1, "names"));
   for (let n = 0; n < 100; n++) host.value("names", "set", `${n}`);
-  const steps = host.machine.rehearse();
+  const steps = host.machine.dryRunMigration();
   let count = 0;
   for (let step = steps.next(); step.done !== true; step = steps.next()) {
     assert.ok(step.value < 20, "one value at a time");

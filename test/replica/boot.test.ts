@@ -44,7 +44,7 @@ test("a long log is looked through for changes of machine versions in slices, an
       id: "a",
       storage: storage as unknown as Storage,
       environment: environment as unknown as Environment,
-      able: [{ name: "m", versions: [1] }],
+      supported: [{ name: "m", versions: [1] }],
       restore: () => {
         throw new Error("there is no snapshot");
       },

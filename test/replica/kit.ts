@@ -1,8 +1,8 @@
 // A world for the hands: virtual time, a network that can be cut, a disk that is slow on purpose, a scripted core.
-import type { News } from "../../src/protocol/client-messages.ts";
+import type { ClusterInfo } from "../../src/protocol/client-messages.ts";
 import type { Environment, Timer } from "../../src/protocol/environment.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import type { MachineAbility, ReplicatedMachine } from "../../src/protocol/machine.ts";
+import type { ReplicatedMachine, SupportedVersions } from "../../src/protocol/machine.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../../src/protocol/options.ts";
 import type { Done, DurableState, SnapshotWriter, Storage, StorageRecord } from "../../src/protocol/storage.ts";
 import type { Connection, ConnectionHandler, Listener, Transport } from "../../src/protocol/transport.ts";
@@ -296,7 +296,15 @@ export class Disk implements Storage {
   }
 }
 
-export const NEWS: News = { type: "news", vid: 0, clusterId: "", primary: "", primaryUrl: "", active: false, urls: [] };
+export const NEWS: ClusterInfo = {
+  type: "news",
+  vid: 0,
+  clusterId: "",
+  primary: "",
+  primaryUrl: "",
+  active: false,
+  urls: [],
+};
 
 /** Does what the test says. */
 export class Script implements CoreLike {
@@ -318,7 +326,7 @@ export class Script implements CoreLike {
     return mustBeDurable ? this.id : (this.newId ?? this.id);
   }
 
-  news(): News {
+  news(): ClusterInfo {
     return NEWS;
   }
 
@@ -328,14 +336,14 @@ export class Script implements CoreLike {
   }
 }
 
-export const ABLE: readonly MachineAbility[] = [{ name: "kv", versions: [1] }];
+export const ABLE: readonly SupportedVersions[] = [{ name: "kv", versions: [1] }];
 
 const machine: ReplicatedMachine = {
   versions: [{ name: "kv", version: 1 }],
-  able: ABLE,
+  supported: ABLE,
   begin: () => {},
   upgrade: () => true,
-  rehearse: () => ({ next: () => ({ done: true, value: true }) }),
+  dryRunMigration: () => ({ next: () => ({ done: true, value: true }) }),
   apply: () => ({ reply: new Uint8Array(0), notices: [] }),
   query: () => new Uint8Array(0),
   endSession: () => [],

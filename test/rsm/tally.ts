@@ -35,7 +35,7 @@ export function tally(
     get versions() {
       return [{ name: "tally", version }];
     },
-    able: [{ name: "tally", versions: able }],
+    supported: [{ name: "tally", versions: able }],
     begin: ([origin]) => {
       version = origin?.version ?? version;
     },
@@ -45,7 +45,7 @@ export function tally(
       commands = [...commands, `v${version}`];
       return true;
     },
-    rehearse: () => {
+    dryRunMigration: () => {
       const value = deceives || version === able.at(-1) || ((able.at(-1) as number) <= broken && !isBad());
       let left = rehearsalSlices;
       const next = (): IteratorResult<number, boolean> =>

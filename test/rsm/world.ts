@@ -197,7 +197,7 @@ export class World {
     const machine = tally(this.programs.get(member.id), this.broken, this.deceives, this.rehearsalSlices);
     const running = this.#machine?.() ?? machine;
     const refusal = refuseData(
-      running.able,
+      running.supported,
       disk.state(),
       disk.state().entries.filter(({ kind }) => kind === "upgrade"),
     );

@@ -93,11 +93,11 @@ export function realParts(plan: CampaignPlan): Parts {
 /** Adds slices to the migration dry run, as if the state were larger. */
 function withLongDryRun(slices: number, machine: ReplicatedMachine): ReplicatedMachine {
   if (slices === 0) return machine;
-  const rehearse = machine.rehearse.bind(machine);
+  const dryRunMigration = machine.dryRunMigration.bind(machine);
   return Object.assign(machine, {
-    *rehearse(): Generator<number, boolean> {
+    *dryRunMigration(): Generator<number, boolean> {
       for (let slice = 0; slice < slices; slice++) yield Number.POSITIVE_INFINITY;
-      const trial = rehearse();
+      const trial = dryRunMigration();
       for (;;) {
         const step = trial.next();
         if (step.done === true) return step.value;

@@ -2,7 +2,7 @@
  * The addresses that a client knows, and the outcome of the last dial to each.
  * @module
  */
-import type { News } from "../../protocol/client-messages.ts";
+import type { ClusterInfo } from "../../protocol/client-messages.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { canonicalUrl, type GivenAddress, leavesTls } from "./cluster-list.ts";
@@ -56,7 +56,7 @@ export class Addresses {
    * The addresses at which the primary may be reachable: where it answered or was given, and the one that it
    * advertises.
    */
-  routesTo(info: News): string[] {
+  routesTo(info: ClusterInfo): string[] {
     const names = new Set([this.#byId.get(info.primary), canonicalUrl(info.primaryUrl)]);
     return [...names].flatMap((name) => this.#known.get(name ?? "")?.url ?? []);
   }
@@ -71,7 +71,7 @@ export class Addresses {
   }
 
   /** The best address of the primary that `info` names, or `undefined` if there is no usable one. */
-  ofPrimary(info: News): string | undefined {
+  ofPrimary(info: ClusterInfo): string | undefined {
     const seen = this.#known.get(this.#byId.get(info.primary) ?? "");
     const advertised = this.#known.get(canonicalUrl(info.primaryUrl) ?? "");
     // Behind a proxy the advertised address is useless, so it is used only after the known one has failed, as when a
@@ -82,7 +82,7 @@ export class Addresses {
   }
 
   /** Replaces the advertised addresses with those of newer cluster info. The given addresses stay. */
-  learn(info: News): void {
+  learn(info: ClusterInfo): void {
     const advertised = new Map<string, string>();
     for (const url of [info.primaryUrl, ...info.urls]) {
       const name = canonicalUrl(url);

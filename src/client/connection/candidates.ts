@@ -2,7 +2,7 @@
  * The connections that a client has besides its current one. Each has a purpose, and each may become the current one.
  * @module
  */
-import type { News } from "../../protocol/client-messages.ts";
+import type { ClusterInfo } from "../../protocol/client-messages.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import type { ClientLink } from "./link.ts";
 
@@ -12,7 +12,7 @@ export type Candidate = { readonly link: ClientLink } & (
   /** A probe that stays open while other addresses are dialed. The first to answer counts. */
   | { readonly purpose: "slow"; readonly since: number }
   /** Listens at another node for a view that replaces the primary of `info`. If the link ends, the next of `urls` is dialed. */
-  | { readonly purpose: "failover"; readonly info: News; readonly urls: string[] }
+  | { readonly purpose: "failover"; readonly info: ClusterInfo; readonly urls: string[] }
   /** Tries the primary's own address while the current connection is relayed. It is `ready` once the primary accepts it. */
   | { readonly purpose: "direct" }
   | { readonly purpose: "ready" }

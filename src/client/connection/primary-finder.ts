@@ -4,7 +4,7 @@
  * `Candidates` holds the other connections, `nextDial` chooses the addresses, and `DialTimer` paces the dials.
  * @module
  */
-import type { News, ServerMessage } from "../../protocol/client-messages.ts";
+import type { ClusterInfo, ServerMessage } from "../../protocol/client-messages.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Welcome } from "../../protocol/hello.ts";
@@ -67,7 +67,7 @@ interface Current {
   readonly link: ClientLink;
   readonly welcome: Welcome;
   /** The newest cluster info that this node has sent, and when. */
-  info: News;
+  info: ClusterInfo;
   infoAt: number;
   /** `busy` and `deposed`: the newest view names this node as the primary, but it has answered BUSY or NOTPRIMARY. */
   standing: "good" | "busy" | "deposed";
@@ -85,7 +85,7 @@ export class PrimaryFinder implements LinkOwner {
   #phase: "starting" | "running" | "closed" = "starting";
   #current: Current | undefined;
   /** The newest cluster info from any node. */
-  #info: News | undefined;
+  #info: ClusterInfo | undefined;
   /** The primary's address, if it has failed since that info arrived. */
   #failedPrimary: string | undefined;
   /**
@@ -412,7 +412,7 @@ export class PrimaryFinder implements LinkOwner {
   }
 
   /** Handles cluster info from a probe or from the current connection. */
-  #onInfo(link: ClientLink, info: News): void {
+  #onInfo(link: ClientLink, info: ClusterInfo): void {
     // The cluster may not have existed yet at the time of the handshake.
     if (this.#dropIfForeign(link, info.clusterId || undefined)) return;
     const current = this.#current;
@@ -441,7 +441,7 @@ export class PrimaryFinder implements LinkOwner {
   }
 
   /** Moves to the probed node if it is the primary, or knows a newer view than the current node. */
-  #onProbeAnswer(link: ClientLink, info: News, isPrimary: boolean): void {
+  #onProbeAnswer(link: ClientLink, info: ClusterInfo, isPrimary: boolean): void {
     const current = this.#current;
     if (isPrimary) this.#timer.fullRefusals = 0;
     if (isPrimary || current === undefined || current.link.url === link.url || info.vid > current.info.vid)
@@ -461,7 +461,7 @@ export class PrimaryFinder implements LinkOwner {
     this.#owner.primaryConfirmed();
   }
 
-  #moveTo(link: ClientLink, info: News): void {
+  #moveTo(link: ClientLink, info: ClusterInfo): void {
     const { addresses, environment } = this.#options;
     const former = this.link;
     const current: Current = {
@@ -497,14 +497,14 @@ export class PrimaryFinder implements LinkOwner {
     this.#options.authentication.attach(current?.link);
   }
 
-  #dialFailover(info: News, urls: string[]): void {
+  #dialFailover(info: ClusterInfo, urls: string[]): void {
     const url = urls.shift();
     if (url === undefined || !this.#options.authentication.prepareDial()) return;
     this.#candidates.set({ link: this.#connect(url), purpose: "failover", info, urls });
   }
 
   /** If the new view replaces the primary, the link becomes a probe that has just answered. */
-  #onFailoverInfo(link: ClientLink, known: News, info: News): void {
+  #onFailoverInfo(link: ClientLink, known: ClusterInfo, info: ClusterInfo): void {
     link.settled();
     if (info.clusterId !== known.clusterId || info.vid <= known.vid || info.primary === known.primary) return;
     this.#candidates.drop("probe", "the primary is elsewhere");

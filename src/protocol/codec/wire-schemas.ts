@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import type { AcceptedValue, Ballot } from "../ballot.ts";
-import type { MachineAbility, MachineVersion } from "../machine.ts";
+import type { MachineVersion, SupportedVersions } from "../machine.ts";
 import type { ClusterId, Incarnation, Invitation, Member, NodeId, View, Viewstamp } from "../view.ts";
 import { badMessage } from "./bytes.ts";
 
@@ -65,12 +65,12 @@ function sortedByName<T extends { readonly name: string }>(item: Schema<T>): Sch
 }
 
 const version: Schema<MachineVersion> = v.strictObject({ name, version: positive });
-const supported: Schema<MachineAbility> = v.strictObject({
+const supported: Schema<SupportedVersions> = v.strictObject({
   name,
   versions: v.pipe(v.array(positive), v.minLength(1)),
 });
 export const versions: Schema<MachineVersion[]> = sortedByName(version);
-export const able: Schema<MachineAbility[]> = sortedByName(supported);
+export const able: Schema<SupportedVersions[]> = sortedByName(supported);
 
 export const view: Schema<View> = v.pipe(
   v.strictObject({

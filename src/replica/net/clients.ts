@@ -6,8 +6,8 @@ import type { Principal } from "../../auth/credentials.ts";
 import type {
   Answer,
   ClientMessage,
+  ClusterInfo,
   ConnectionMessage,
-  News,
   NodeStatus,
   Published,
   RefusalCode,
@@ -40,7 +40,7 @@ export interface ClientsOptions {
   readonly maxFrameMessages: number;
   readonly maxQueuedBytes: number;
   /** The cluster info at the start. */
-  readonly news: News;
+  readonly news: ClusterInfo;
   readonly accept: (event: CoreEvent) => void;
   /** `undefined` on a node without a secret, where every client may do everything. */
   readonly guard?: GuardOptions | undefined;
@@ -81,7 +81,7 @@ export class Clients {
   readonly #sinks: Map<number, Sink<ServerMessage>> = new Map();
   readonly #connected: Set<Client> = new Set();
   #numbered = OWN_CLIENT;
-  #news: News;
+  #news: ClusterInfo;
 
   constructor(options: ClientsOptions, own: Sink<ServerMessage>) {
     this.#options = options;
@@ -90,7 +90,7 @@ export class Clients {
   }
 
   /** Sends cluster info to every connected client. */
-  readonly everyone: Sink<News> = {
+  readonly everyone: Sink<ClusterInfo> = {
     push: (news) => {
       this.#news = news;
       for (const client of this.#connected) client.send(news);

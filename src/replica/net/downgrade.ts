@@ -6,7 +6,7 @@
 import type { NodeStatus, RefusalCode, ServerMessage } from "../../protocol/client-messages.ts";
 import type { ErrorCode } from "../../protocol/errors.ts";
 import type { Hello, Rejection } from "../../protocol/hello.ts";
-import type { MachineAbility } from "../../protocol/machine.ts";
+import type { SupportedVersions } from "../../protocol/machine.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
 
 const MESSAGES: ReadonlySet<ServerMessage["type"]> = new Set([
@@ -84,7 +84,7 @@ export function messageFor(protocol: number, message: ServerMessage): ServerMess
 }
 
 /** A peer of protocol 1 refuses a node that has more machines than it has, so it is sent only the `known` ones. */
-export function forOldPeer(known: readonly MachineAbility[], message: PeerMessage): PeerMessage {
+export function forOldPeer(known: readonly SupportedVersions[], message: PeerMessage): PeerMessage {
   if (message.type !== "located" && message.type !== "fresh") return message;
   return { ...message, able: message.able.filter(({ name }) => known.some((one) => one.name === name)) };
 }

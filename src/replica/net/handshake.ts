@@ -13,15 +13,15 @@ import {
   type Rejection,
   type Welcome,
 } from "../../protocol/hello.ts";
-import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
-import { abilitiesText, newestCommon, versionsOf, withoutSystem } from "../../protocol/machine-versions.ts";
+import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
+import { newestCommon, supportedVersionsText, versionsOf, withoutSystem } from "../../protocol/machine-versions.ts";
 import { type ClusterId, compareIds, type Member, type NodeId } from "../../protocol/view.ts";
 
 /** This node, as it presents itself in a handshake. */
 export interface LocalNode {
   readonly self: Member;
   /** The machine versions that its build supports. */
-  readonly machines: readonly MachineAbility[];
+  readonly machines: readonly SupportedVersions[];
   /** The machines that run here now; all of `machines` until the node knows its cluster. */
   running?(): readonly MachineVersion[];
   readonly options: AgreedOptions;
@@ -39,13 +39,13 @@ export interface LocalNode {
  */
 export function machinesToList(
   own: LocalNode,
-  theirs: readonly MachineAbility[] | undefined,
-): readonly MachineAbility[] {
+  theirs: readonly SupportedVersions[] | undefined,
+): readonly SupportedVersions[] {
   const wanted = theirs ?? own.running?.() ?? own.machines;
   return withoutSystem(own.machines).filter(({ name }) => wanted.some((one) => one.name === name));
 }
 
-export function peerHello(own: LocalNode, machines: readonly MachineAbility[]): Hello {
+export function peerHello(own: LocalNode, machines: readonly SupportedVersions[]): Hello {
   return {
     protocol: { least: PROTOCOL_OLDEST, newest: PROTOCOL_NEWEST },
     role: "peer",
@@ -153,7 +153,7 @@ function refusePeerMachines(own: LocalNode, { machines, protocol }: Hello): Reje
   );
 }
 
-function noCommonMachines(own: LocalNode, machines: readonly MachineAbility[]): Rejection {
+function noCommonMachines(own: LocalNode, machines: readonly SupportedVersions[]): Rejection {
   return rejection(
     "WrongMachine",
     `the other side can run ${listed(machines)}, but node "${own.self.id}" can run ${listed(own.machines)}: ` +
@@ -172,8 +172,8 @@ function refuseClientMachines(own: LocalNode, { machines }: Hello): Rejection | 
   );
 }
 
-function listed(machines: readonly MachineAbility[]): string {
-  return abilitiesText([...machines].sort((a, b) => compareIds(a.name, b.name)));
+function listed(machines: readonly SupportedVersions[]): string {
+  return supportedVersionsText([...machines].sort((a, b) => compareIds(a.name, b.name)));
 }
 
 function refuseOptions(own: LocalNode, theirs: AgreedOptions): Rejection | undefined {

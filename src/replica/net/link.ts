@@ -7,7 +7,7 @@
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Rejection, Welcome } from "../../protocol/hello.ts";
-import type { MachineAbility } from "../../protocol/machine.ts";
+import type { SupportedVersions } from "../../protocol/machine.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
 import type { Closed, Connection, ConnectionHandler, Transport } from "../../protocol/transport.ts";
 import type { ClusterId, Identity, NodeId } from "../../protocol/view.ts";
@@ -21,7 +21,7 @@ import { DialerHandshake, type DialerStep } from "./peer-proof.ts";
 /** Receives the events of a link. */
 export interface LinkOwner {
   /** The machines of a peer of protocol 1, while it is connected to this node. */
-  machinesOfOldPeer(id: NodeId): readonly MachineAbility[] | undefined;
+  machinesOfOldPeer(id: NodeId): readonly SupportedVersions[] | undefined;
   linkUp(peer: Identity): void;
   linkDown(id: NodeId, refused: boolean): void;
   linkRejected(link: Link, by: "us" | "them", rejection: Rejection): void;
@@ -72,7 +72,7 @@ export class Link implements Address {
   /** The cluster id in the peer's welcome. */
   #clusterId: ClusterId | undefined;
   /** The machines that the latest hello listed. */
-  #listedMachines: readonly MachineAbility[] = [];
+  #listedMachines: readonly SupportedVersions[] = [];
   /** Exists from a successful handshake until the connection ends. */
   #outbox: Outbox<PeerMessage> | undefined;
   /** The next dial, the deadline of the one under way, or the next probe. */

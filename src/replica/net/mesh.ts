@@ -7,7 +7,7 @@
 import { quoted } from "../../auth/rights.ts";
 import { decodePeerFrame } from "../../protocol/codec/wire.ts";
 import type { Hello, Rejection } from "../../protocol/hello.ts";
-import type { MachineAbility } from "../../protocol/machine.ts";
+import type { SupportedVersions } from "../../protocol/machine.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import { findById, type Identity, type Member, type NodeId } from "../../protocol/view.ts";
@@ -91,7 +91,7 @@ export class Mesh implements LinkOwner {
     this.#links.clear();
   }
 
-  machinesOfOldPeer(id: NodeId): readonly MachineAbility[] | undefined {
+  machinesOfOldPeer(id: NodeId): readonly SupportedVersions[] | undefined {
     const hello = this.#inbound.get(id)?.hello;
     return hello?.protocol.newest === 1 ? hello.machines : undefined;
   }

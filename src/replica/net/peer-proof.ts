@@ -18,7 +18,7 @@ import type { Security } from "../../auth/security.ts";
 import { decodeChallenge, decodeHelloReply, encodeHello, encodeProof } from "../../protocol/codec/hello-codec.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Rejection, Welcome } from "../../protocol/hello.ts";
-import type { MachineAbility } from "../../protocol/machine.ts";
+import type { SupportedVersions } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { type LocalNode, peerHello, refuseWelcome, rejection } from "./handshake.ts";
 
@@ -79,7 +79,7 @@ export class DialerHandshake {
     this.#listener = listener;
   }
 
-  hello(machines: readonly MachineAbility[]): Uint8Array {
+  hello(machines: readonly SupportedVersions[]): Uint8Array {
     this.#hello = encodeHello(peerHello(this.#own, machines));
     return this.#hello;
   }

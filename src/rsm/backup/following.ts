@@ -263,11 +263,11 @@ export class Following {
    * execute. The primary never sends one; this check is a second safeguard.
    */
   #refuseUnknownVersions(entries: readonly Entry[]): void {
-    const { able } = this.#node.state.machine;
+    const { supported } = this.#node.state.machine;
     for (const { kind, body } of entries) {
       if (kind !== "upgrade") continue;
       const { to } = decodeUpgrade(body);
-      if (!canRun(able, to)) throw cannotRun(able, to, "the cluster's log upgrades to");
+      if (!canRun(supported, to)) throw cannotRun(supported, to, "the cluster's log upgrades to");
     }
   }
 

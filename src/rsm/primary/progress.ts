@@ -9,7 +9,7 @@
  * @module
  */
 import { assert } from "../../protocol/errors.ts";
-import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
+import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
 import type { Identity, Viewstamp } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { InFlight } from "./in-flight.ts";
@@ -48,7 +48,7 @@ class FollowerConnection {
   /** Defined while `snapshotting`. A late `snapshotWant` can also define it while `replicating`, where no chunk is sent. */
   transfer: Transfer | undefined;
   /** The machine versions that the follower's build supports. */
-  supported: readonly MachineAbility[] | undefined;
+  supported: readonly SupportedVersions[] | undefined;
   /** The machine versions that the follower has promised to run. A restarted process must repeat its dry run first. */
   promised: readonly MachineVersion[] | undefined;
   hasSentResults = false;

@@ -92,7 +92,7 @@ export class ReplicatedState {
   /** Creates the empty state in the machine versions of the bootstrap. */
   begin(origin: readonly MachineVersion[]): void {
     assert(this.#applied.seqno === 0, "a state begins before its first entry");
-    if (canRun(this.machine.able, origin)) this.machine.begin(origin);
+    if (canRun(this.machine.supported, origin)) this.machine.begin(origin);
     else this.#unsupportedOrigin = origin;
   }
 
@@ -102,7 +102,7 @@ export class ReplicatedState {
    */
   apply(entry: Entry, outcomes: Outcomes = NONE): AppliedEntry {
     if (this.#unsupportedOrigin !== undefined)
-      throw cannotRun(this.machine.able, this.#unsupportedOrigin, "the cluster's log begins with");
+      throw cannotRun(this.machine.supported, this.#unsupportedOrigin, "the cluster's log begins with");
     assert(entry.seqno === this.#applied.seqno + 1, "entries are executed in order, each once");
     this.#applied = { vid: entry.vid, seqno: entry.seqno };
     this.#time = Math.max(this.#time, entry.time);
@@ -189,7 +189,7 @@ export class ReplicatedState {
     const { from, to } = decodeUpgrade(entry.body);
     assert(sameVersions(from, this.machine.versions), "an upgrade begins with the versions that run");
     assert(!isOlder(to, from), "versions never fall: no machine has a way back");
-    if (!canRun(this.machine.able, to)) throw cannotRun(this.machine.able, to, "the log upgrades to");
+    if (!canRun(this.machine.supported, to)) throw cannotRun(this.machine.supported, to, "the log upgrades to");
     const isMigrated = wasMigrated !== false && this.machine.upgrade(to);
     if (wasMigrated === true && !isMigrated) {
       const text = `the log upgrades to ${versionsText(to)} at seqno ${entry.seqno}, but this build's migrate fails there; start the node with a build whose migrate behaves as it did at the upgrade`;

@@ -3,7 +3,7 @@
  * can, so each node first runs the migration on a copy of its state (a dry run).
  * @module
  */
-import type { MachineAbility, MachineVersion, ReplicatedMachine } from "../../protocol/machine.ts";
+import type { MachineVersion, ReplicatedMachine, SupportedVersions } from "../../protocol/machine.ts";
 import { canRun, versionsOf } from "../../protocol/machine-versions.ts";
 import type { Output } from "../output.ts";
 import type { Scheduler } from "../scheduler.ts";
@@ -21,7 +21,7 @@ export class UpgradeReadiness {
   readonly #setup: ReadinessSetup;
   #hasFailed = false;
   #hasBegun = false;
-  #dryRun: ReturnType<ReplicatedMachine["rehearse"]> | undefined;
+  #dryRun: ReturnType<ReplicatedMachine["dryRunMigration"]> | undefined;
   /** A dry run begins once the log is executed through this seqno. */
   #dueAt: number | undefined;
 
@@ -46,12 +46,12 @@ export class UpgradeReadiness {
    * The versions that this node offers to run. It offers nothing newer during a dry run or after a failure: the
    * migration would fail again here, while nodes with a fixed build succeed.
    */
-  get offered(): readonly MachineAbility[] {
+  get offered(): readonly SupportedVersions[] {
     const { versions: running, machine } = this.#setup.state;
-    if (!this.withholdsVersions) return machine.able;
+    if (!this.withholdsVersions) return machine.supported;
     return running.map(({ name, version: newest }) => ({
       name,
-      versions: versionsOf(machine.able, name).filter((version) => version <= newest),
+      versions: versionsOf(machine.supported, name).filter((version) => version <= newest),
     }));
   }
 
@@ -101,7 +101,7 @@ export class UpgradeReadiness {
     this.#end();
     this.#hasBegun = true;
     this.#dueAt = undefined;
-    this.#dryRun = this.#setup.state.machine.rehearse();
+    this.#dryRun = this.#setup.state.machine.dryRunMigration();
   }
 
   #advance(): void {

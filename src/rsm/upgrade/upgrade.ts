@@ -3,7 +3,7 @@
  * each for a durable promise; with all promises it appends the `upgrade` entry (docs/internals/machine-upgrades.md).
  * @module
  */
-import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
+import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
 import { isOlder, newestCommon, sameVersions } from "../../protocol/machine-versions.ts";
 
 import type { NodeId } from "../../protocol/view.ts";
@@ -78,10 +78,10 @@ export class Upgrade {
     if (log.upgrades.firstAfter(state.appliedSeqno) !== undefined) return undefined;
     const builds = this.#members().map((member) => (member.isReplicating ? member.connection.supported : undefined));
     if (builds.includes(undefined)) return undefined;
-    const to = newestCommon([offered, ...(builds as (readonly MachineAbility[])[])]);
+    const to = newestCommon([offered, ...(builds as (readonly SupportedVersions[])[])]);
     if (to === undefined) return undefined;
     if (sameVersions(to, state.versions)) {
-      this.#runsNewest = sameVersions(to, newestCommon([state.machine.able]) ?? []);
+      this.#runsNewest = sameVersions(to, newestCommon([state.machine.supported]) ?? []);
       return undefined;
     }
     // A restarted member that is still replaying an upgrade may report older versions than the cluster runs.

@@ -4,7 +4,7 @@
  */
 import type { Ballot } from "../../protocol/ballot.ts";
 import type { Entry } from "../../protocol/entry.ts";
-import type { MachineAbility, MachineVersion } from "../../protocol/machine.ts";
+import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
 import type { View, Viewstamp } from "../../protocol/view.ts";
 
 export interface ObservedSession {
@@ -24,7 +24,7 @@ export interface ObservedState {
   query(body: Uint8Array): Uint8Array;
   readonly machine: {
     readonly versions: readonly MachineVersion[];
-    readonly able: readonly MachineAbility[];
+    readonly supported: readonly SupportedVersions[];
     outstanding(session: string): readonly Uint8Array[];
     nextDeadline(): number | undefined;
   };

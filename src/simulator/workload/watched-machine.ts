@@ -26,7 +26,7 @@ import { areEqual, type UserMachines } from "./user-machine.ts";
 const MAX_STALLED_TICKS = 300;
 
 export class WatchedMachine implements ReplicatedMachine {
-  readonly able: ReplicatedMachine["able"];
+  readonly supported: ReplicatedMachine["supported"];
   readonly #node: NodeId;
   readonly #instance: Instance;
   readonly #machine: ReplicatedMachine;
@@ -37,7 +37,7 @@ export class WatchedMachine implements ReplicatedMachine {
     this.#node = node;
     this.#instance = instance;
     this.#machine = instance.machine;
-    this.able = instance.machine.able;
+    this.supported = instance.machine.supported;
     this.#all = all;
   }
 
@@ -53,8 +53,8 @@ export class WatchedMachine implements ReplicatedMachine {
     );
   }
 
-  rehearse(): ReturnType<ReplicatedMachine["rehearse"]> {
-    return this.#machine.rehearse();
+  dryRunMigration(): ReturnType<ReplicatedMachine["dryRunMigration"]> {
+    return this.#machine.dryRunMigration();
   }
 
   upgrade(to: ReplicatedMachine["versions"]): boolean {

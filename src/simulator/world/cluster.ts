@@ -233,7 +233,7 @@ export class SimCluster {
         core.view.members.length !== this.nodes.length
       )
         return false;
-      const isUpgraded = core.state.machine.able.every(
+      const isUpgraded = core.state.machine.supported.every(
         ({ versions }, at) => core.state.machine.versions[at]?.version === versions.at(-1),
       );
       return isUpgraded && core.applied === committedThrough && core.commit === core.applied;

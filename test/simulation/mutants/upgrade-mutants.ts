@@ -72,7 +72,7 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/upgrade/upgrade.ts",
-        find: "newestCommon([offered, ...(builds as (readonly MachineAbility[])[])])",
+        find: "newestCommon([offered, ...(builds as (readonly SupportedVersions[])[])])",
         replace: "newestCommon([offered])",
       },
       {
