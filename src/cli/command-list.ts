@@ -15,6 +15,7 @@ import { lock } from "./commands/lock.ts";
 import { locks } from "./commands/locks.ts";
 import { log } from "./commands/log.ts";
 import { members } from "./commands/members.ts";
+import { primary } from "./commands/primary.ts";
 import { recover } from "./commands/recover.ts";
 import { serve } from "./commands/serve.ts";
 import { snapshot } from "./commands/snapshot.ts";
@@ -28,6 +29,7 @@ const main: readonly Command[] = [
   status,
   health,
   members,
+  primary,
   put,
   get,
   remove,

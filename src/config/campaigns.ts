@@ -14,7 +14,7 @@ import type { SeededRandom } from "../util/random.ts";
 import type { AddressBook } from "./address-book.ts";
 import type { Campaign } from "./campaign.ts";
 import type { NewestView } from "./newest-view.ts";
-import { type Intent, type MembershipChange, nextView, type Situation } from "./next-view.ts";
+import { type Intent, nextView, type OperatorChange, type Situation } from "./next-view.ts";
 import type { ConfigOutput } from "./output.ts";
 import { Renewals } from "./renewals.ts";
 import type { Suspicions } from "./suspicions.ts";
@@ -58,10 +58,12 @@ export class Campaigns {
   /** Some acceptor may hold an accepted value, so the primary must run the instance until a view is decided. */
   #mustFinish = false;
   #learner: Member | undefined;
-  #change: MembershipChange | undefined;
+  #change: OperatorChange | undefined;
   #isHandingOver = false;
-  /** The member that should lead instead of this primary, which has diverged. */
+  /** The member that should lead instead of this primary, which has diverged or is slow. */
   #successor: NodeId | undefined;
+  /** The slow members that should leave the view. */
+  #demoted: readonly NodeId[] = [];
 
   constructor(setup: CampaignsSetup) {
     this.#newest = setup.newest;
@@ -92,6 +94,7 @@ export class Campaigns {
     this.#learner = undefined;
     this.#change = undefined;
     this.#successor = undefined;
+    this.#demoted = [];
     this.#seenRound = 0;
     this.#failures = 0;
     this.#nextAttemptAt = now;
@@ -129,7 +132,15 @@ export class Campaigns {
     this.#successor = successor;
   }
 
-  change(change: MembershipChange, now: number): void {
+  demote(ids: readonly NodeId[]): void {
+    assert(
+      this.#newest.leads && !ids.includes(this.#newest.self.id),
+      "only the leading primary demotes, and only backups",
+    );
+    this.#demoted = ids;
+  }
+
+  change(change: OperatorChange, now: number): void {
     assert(this.#newest.leads, "only the leading primary changes the membership");
     this.#change = change;
     this.#restart(now);
@@ -138,7 +149,7 @@ export class Campaigns {
   cancelChange(now: number): void {
     this.#change = undefined;
     const intent = this.#campaign?.intent;
-    if (intent?.kind === "shrink" && intent.change !== undefined) this.abandon(now);
+    if (intent?.kind === "passOn" || (intent?.kind === "shrink" && intent.change !== undefined)) this.abandon(now);
   }
 
   runInstance(): void {
@@ -248,8 +259,10 @@ export class Campaigns {
     if (this.#learner !== undefined) return { kind: "admit", learner: this.#learner };
     // Failed members go before an operator's change, because that change may be impossible while they are in the view.
     if (suspicions.isAny && suspicions.canShrink(now)) return { kind: "shrink" };
+    if (this.#change?.action === "primary") return { kind: "passOn", to: this.#change.id };
     if (this.#change !== undefined) return { kind: "shrink", change: this.#change };
     if (this.#successor !== undefined) return { kind: "passOn", to: this.#successor };
+    if (this.#demoted.length > 0) return { kind: "demote", ids: this.#demoted };
     if (this.#mustFinish) return { kind: "finish" };
     if (suspicions.canForget(now)) return { kind: "shrink" };
     return this.#renewals.areDue(now) ? { kind: "renew" } : undefined;
@@ -283,6 +296,7 @@ export class Campaigns {
     if (proposer.adopted !== undefined) this.#output.path("acceptedValueAdopted");
     if (!this.#newest.isMember()) this.#output.path("orphanFinished");
     if (campaign.intent.kind === "passOn") this.#output.path("leadPassedOn");
+    if (campaign.intent.kind === "demote") this.#output.path("slowNodeDemoted");
     if (campaign.intent.kind === "renew") {
       this.#renewals.proposed();
       this.#output.path("acceptorRenewed");
@@ -303,6 +317,7 @@ export class Campaigns {
     return (isRemoval ? base.acceptors : base.members).every(
       (member) =>
         campaign.proposer.promised.has(member.id) ||
+        this.#demoted.includes(member.id) ||
         this.#suspicions.isSuspected(member.id) ||
         this.#suspicions.liveness.isGone(member),
     );

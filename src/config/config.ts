@@ -36,8 +36,9 @@ import { Campaigns } from "./campaigns.ts";
 import { Bootstrap } from "./genesis.ts";
 import type { Liveness } from "./liveness.ts";
 import { NewestView } from "./newest-view.ts";
-import type { MembershipChange } from "./next-view.ts";
+import type { OperatorChange } from "./next-view.ts";
 import type { ConfigOutput } from "./output.ts";
+import { Paces } from "./pace.ts";
 import { Suspicions } from "./suspicions.ts";
 import { Voting } from "./voting.ts";
 
@@ -65,6 +66,7 @@ export class Config {
   readonly self: Member;
   readonly addresses: AddressBook;
   readonly suspicions: Suspicions;
+  readonly paces: Paces;
   readonly #options: CoreOptions;
   readonly #output: ConfigOutput;
   readonly #newest: NewestView;
@@ -90,6 +92,7 @@ export class Config {
     this.#output = output;
     this.#newest = newest;
     this.suspicions = suspicions;
+    this.paces = new Paces(options);
     this.addresses = addresses;
     this.#voting = new Voting(newest, suspicions, options, output);
     this.#campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });
@@ -246,12 +249,17 @@ export class Config {
     this.#campaigns.handOver(now);
   }
 
-  /** Only a primary that has diverged: propose this member as primary. `undefined` withdraws that. */
+  /** A primary that has diverged or is slow proposes this member as its successor. `undefined` withdraws that. */
   passOn(successor: NodeId | undefined): void {
     this.#campaigns.passOn(successor);
   }
 
-  change(change: MembershipChange, now: number): void {
+  /** The primary proposes a view without these slow members. An empty list withdraws that. */
+  demote(ids: readonly NodeId[]): void {
+    this.#campaigns.demote(ids);
+  }
+
+  change(change: OperatorChange, now: number): void {
     this.#campaigns.change(change, now);
   }
 
@@ -334,6 +342,7 @@ export class Config {
     const previous = this.view;
     this.#newest.adopt(view, this.#output.persist({ kind: "view", view }));
     this.#campaigns.onView(now);
+    if (!this.leads) this.paces.stopLeading();
     this.suspicions.onView(previous, view, now);
     const bootstrapper = this.#bootstrap?.bootstrapper;
     // The bootstrapper may still count this node as fresh because of an earlier `fresh` message.

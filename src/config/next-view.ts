@@ -23,6 +23,8 @@ export type MembershipChange =
   | { readonly action: "remove"; readonly id: NodeId }
   | { readonly action: "lift"; readonly id: NodeId };
 
+export type OperatorChange = MembershipChange | { readonly action: "primary"; readonly id: NodeId };
+
 export type Intent =
   /** Keep the members that answer phase 1, which may be all of them. */
   | { readonly kind: "shrink"; readonly change?: MembershipChange }
@@ -32,8 +34,10 @@ export type Intent =
   | { readonly kind: "renew" }
   /** A graceful stop: the members without this node. */
   | { readonly kind: "handOver" }
-  /** Only a primary that has diverged: the same members, led by another of them. */
+  /** Primary only: keep the members, and make another of them the primary. */
   | { readonly kind: "passOn"; readonly to: NodeId }
+  /** Primary only: leave out these slow members. */
+  | { readonly kind: "demote"; readonly ids: readonly NodeId[] }
   /** Primary only: make one learner a member. */
   | { readonly kind: "admit"; readonly learner: Member };
 
@@ -108,6 +112,7 @@ function shrunkMembers(situation: Situation): readonly Member[] | undefined {
     responders.has(member.id) &&
     !returned.has(member.id) &&
     member.id !== removed &&
+    !(intent.kind === "demote" && intent.ids.includes(member.id)) &&
     !(intent.kind === "handOver" && member.id === self.id);
   const kept = view.members.filter((member) => isCandidate(member) && !unfit.has(member.id));
   const acceptors = view.acceptors.filter(({ id }) => id !== removed);

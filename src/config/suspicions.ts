@@ -15,7 +15,6 @@ import {
   type View,
 } from "../protocol/view.ts";
 import type { SeededRandom } from "../util/random.ts";
-import { AckPace } from "./ack-pace.ts";
 import { Liveness } from "./liveness.ts";
 import type { NewestView } from "./newest-view.ts";
 import { forget, minMembers } from "./next-view.ts";
@@ -41,7 +40,6 @@ export class Suspicions {
   /** Members that answer but do not log, or that are leaving. */
   readonly #unfit: Map<NodeId, Unfit> = new Map();
   readonly #suspected: Set<NodeId> = new Set();
-  readonly #paces: Map<NodeId, AckPace> = new Map();
   #primarySuspectedSince: number | undefined;
   #takeoverJitter = 0;
 
@@ -64,16 +62,6 @@ export class Suspicions {
 
   isSuspected(id: NodeId): boolean {
     return this.#suspected.has(id) || this.#unfit.has(id);
-  }
-
-  /** The pace outlives views, so that a backup that was removed for a pause is known to be slow when it returns. */
-  paceOf(id: NodeId): AckPace {
-    let pace = this.#paces.get(id);
-    if (pace === undefined) {
-      pace = new AckPace();
-      this.#paces.set(id, pace);
-    }
-    return pace;
   }
 
   markUnfit(id: NodeId, why: WhyUnfit, reason: string): void {

@@ -90,7 +90,8 @@ export interface AskStatus {
 export interface Change {
   readonly type: "change";
   readonly xid: number;
-  readonly action: "add" | "remove" | "lift";
+  /** `primary`, from protocol 3, makes the member `id` the primary. */
+  readonly action: "add" | "remove" | "lift" | "primary";
   readonly id: NodeId;
   /** The address of a node to add; empty otherwise. */
   readonly url: string;

@@ -113,6 +113,14 @@ export interface Leaving {
   readonly vid: number;
 }
 
+/** Slow primary -> its successor, from feature level 2: how long its own writes take, and those of the fastest majority. */
+export interface Slow {
+  readonly type: "slow";
+  readonly vid: number;
+  readonly ackMs: number;
+  readonly majorityMs: number;
+}
+
 /** Primary of `vid` -> member or learner: asks for a `located`. Sent when a view starts and on each new connection. */
 export interface Locate {
   readonly type: "locate";
@@ -305,6 +313,7 @@ export type PeerMessage =
   | Join
   | JoinRefused
   | Leaving
+  | Slow
   | Locate
   | Located
   | Invoke

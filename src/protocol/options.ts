@@ -24,6 +24,12 @@ export interface TuningOptions {
    */
   readonly minSuspectMs?: number | undefined;
   /**
+   * A member is slow if, for seconds on end, it takes four times as long as a majority to make a write durable, and at least this
+   * much longer. A slow member becomes a learner until it keeps pace again, and a slow primary hands over. 0 turns that off.
+   * @default 20
+   */
+  readonly slowNodeMs?: number | undefined;
+  /**
    * A write needs at least this many replicas. Must agree within a cluster. Unless it is set, a view also keeps a majority of
    * the nodes as members, so that five nodes survive the loss of any two. With 1, a single lost disk can end a cluster.
    * @default 2, or 1 in a one-node cluster
@@ -169,6 +175,11 @@ function optionTable(): typeof CORE_OPTIONS {
       range: [200, 600_000],
       help: "suspect a silent backup that holds up writes after N ms at the earliest",
       defaultText: "200, or --suspect-ms if that is set",
+    },
+    slowNodeMs: {
+      default: 20,
+      range: [0, 600_000],
+      help: "stop waiting for a node that stays 4 times and N ms slower than a majority; 0: never",
     },
     minCopies: {
       default: 2,

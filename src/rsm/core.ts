@@ -207,11 +207,13 @@ export class Core {
     const status = statusOf(this.#node, this.#setup, this.role, active, writingMs, this.#receiver);
     if (this.#role.kind !== "primary") return status;
     const { leadership, serving } = this.#role;
+    const { slow } = this.config.paces;
     return {
       ...status,
       trouble: leadership.deadlock || status.trouble,
       gauges: [...(status.gauges ?? []), serving.subscriptionGauge],
       lag: leadership.lag,
+      ...(slow.length > 0 && { slow }),
     };
   }
 
@@ -287,6 +289,7 @@ export class Core {
         for (const worker of this.#workers) worker.continued?.(now);
         return;
       case "durable":
+        if (this.#role.kind === "primary") config.paces.of(config.self).record(this.durability.waitedMs(now), now);
         this.durability.durable(event.write);
         return this.#enterView(config.onDurable(event.write, now), now);
       case "chunkRead":
@@ -399,6 +402,7 @@ export class Core {
     if (this.#role.kind !== "idle") this.#role.tick(now);
     this.#changes.tick(now);
     this.#digests.tick();
+    this.#exports.tick(now);
     this.#recordResult(now, this.#joinAndLeave.isStopping);
     this.#joinAndLeave.tick(now);
   }

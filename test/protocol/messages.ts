@@ -146,6 +146,7 @@ const peerMessages: OneOfEach<PeerMessage> = {
     running: versions,
   }),
   leaving: vidOnly,
+  slow: record({ vid: count, ackMs: count, majorityMs: count }),
   ready: record({ vid: count, versions }),
   readied: record({ vid: count, versions }),
   results: record({
@@ -203,7 +204,7 @@ const clientMessages: OneOfEach<ClientMessage | ConnectionMessage> = {
   copy: record({ xid: count, next: count }),
   change: record({
     xid: count,
-    action: fc.constantFrom("add" as const, "remove" as const, "lift" as const),
+    action: fc.constantFrom("add" as const, "remove" as const, "lift" as const, "primary" as const),
     id,
     url,
   }),

@@ -1,7 +1,7 @@
 // A backup that falls silent while writes wait for it is suspected by its pace, before suspectMs (500).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { AckPace } from "../../src/config/ack-pace.ts";
+import { Pace } from "../../src/config/pace.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
 import type { CoreEvent } from "../../src/rsm/events.ts";
 import { open, pathCount, replies, request, start } from "./kit.ts";
@@ -187,7 +187,7 @@ test("a backup that was removed for a pause has suspectMs when it is back", () =
 });
 
 test("a slow acknowledgement is remembered for two to four minutes", () => {
-  const pace = new AckPace();
+  const pace = new Pace("c1");
   pace.record(150, 0);
   for (let now = 1000; now < 240_000; now += 1000) pace.record(2, now);
   assert.is(pace.slowestMs, 150);

@@ -87,7 +87,14 @@ const REQUIRED: readonly string[] = [
 
 /** These occur in about two of a thousand seeds. */
 const RARER: readonly string[] = [
-  ...["far apart", "long transfer", "several missing from a shrunken view"],
+  ...[
+    "far apart",
+    "long transfer",
+    "primary moved",
+    "path slowNodeDemoted",
+    "path slowPrimaryHandedOver",
+    "several missing from a shrunken view",
+  ],
   ...["path acceptedValueMet", "path transferResumed", "path oldNodeRefused", "path noMemberHasResults"],
   ...RARER_FAULTS,
 ];

@@ -16,7 +16,9 @@ import { realCoreFactory } from "../../src/replica/core-factory.ts";
 import { RESTARTED_IN_UPGRADE } from "../../src/simulator/plan.ts";
 import type { Parts } from "../../src/simulator/simulation.ts";
 import { BackupOperator } from "./operators/backup-operator.ts";
+import { moveOperator } from "./operators/move-operator.ts";
 import { RestoreCheck } from "./operators/restore-check.ts";
+import { slowNodeCheck } from "./operators/slow-node-check.ts";
 import type { CampaignPlan } from "./plan.ts";
 import { allRules } from "./rules/all.ts";
 import { clientBeliefs } from "./rules/client-beliefs.ts";
@@ -82,10 +84,13 @@ export function realParts(plan: CampaignPlan): Parts {
         clientBeliefs(cluster, (name, inside) => workload.believed(name, inside)),
         jobModel,
       ),
-    operators: (cluster) =>
-      plan.copies > 0
+    operators: (cluster) => [
+      moveOperator(cluster, plan),
+      slowNodeCheck(cluster, plan),
+      ...(plan.copies > 0
         ? [new BackupOperator(cluster, plan, new RestoreCheck(cluster, plan, parts, workload.questions))]
-        : [],
+        : []),
+    ],
   };
   return parts;
 }

@@ -30,7 +30,7 @@ export const members: Command = {
   run: (args, terminal) => (args.positionals[0] === "list" ? list(args, terminal) : change(args, terminal)),
 };
 
-type Action = MembershipChange["action"];
+type Action = Exclude<MembershipChange["action"], "primary">;
 
 /** One node that hangs must not hold up the command for long. */
 const STATUS_MS = 2000;

@@ -4,12 +4,13 @@
  */
 import type { Change, NodeStatus } from "../../protocol/client-messages.ts";
 import type { Environment } from "../../protocol/environment.ts";
-import type { ViewstampError } from "../../protocol/errors.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import { addressesOf, type ClusterAddresses } from "../connection/cluster-list.ts";
 import { credentialOnce } from "../connection/credential.ts";
 import { startCore } from "../core.ts";
 import { type ClientCredential, checkCredential } from "../options.ts";
+import { newestStatus } from "./newest-status.ts";
 import { NodeRequester } from "./node-requester.ts";
 
 /** What one address answered: a status, or why there is none. */
@@ -52,7 +53,7 @@ export interface MembershipChange {
   readonly environment: Environment;
   readonly transport: Transport;
   readonly credential?: ClientCredential | undefined;
-  /** `add` lets a node join. `remove` takes a node out and bans it. `lift` ends the ban. */
+  /** `add` lets a node join. `remove` takes a node out and bans it. `lift` ends the ban. `primary` hands over. */
   readonly action: Change["action"];
   readonly id: string;
   /** The address of a node to add. */
@@ -73,6 +74,34 @@ export async function changeMembership(change: MembershipChange): Promise<number
   } finally {
     await core.close();
   }
+}
+
+/**
+ * Makes the member `id` the primary. Without an id it first chooses the backup that is least behind, so that a retry cannot
+ * move the primary twice.
+ * @throws {ViewstampError} `ChangeRefused`, `Timeout`, or the reason why no node answers
+ */
+export async function movePrimary(
+  move: Omit<MembershipChange, "action" | "id" | "url"> & { readonly id?: string | undefined },
+): Promise<{ readonly vid: number; readonly primary: string }> {
+  const { cluster, environment, transport, credential } = move;
+  const primary = move.id ?? bestBackup(await clusterStatus(cluster, environment, transport, undefined, credential));
+  return { vid: await changeMembership({ ...move, action: "primary", id: primary }), primary };
+}
+
+function bestBackup(answers: readonly StatusAnswer[]): string {
+  const statuses = answers.flatMap(({ status }) => status ?? []);
+  const view = newestStatus(statuses);
+  if (view === undefined)
+    throw answers.find(({ error }) => error)?.error ?? new ViewstampError("Busy", "the cluster has not formed yet");
+  const { lag = [], slow = [] } = statuses.find(({ id }) => id === view.primary) ?? {};
+  const behind = (id: string): number => lag.find((one) => one.id === id)?.entries ?? 0;
+  const [best] = view.members
+    .filter(({ id }) => id !== view.primary && !slow.some((one) => one.id === id))
+    .sort((a, b) => behind(a.id) - behind(b.id));
+  if (best === undefined)
+    throw new ViewstampError("ChangeRefused", `view ${view.vid} has no backup that could take over`);
+  return best.id;
 }
 
 /** The primary answers a change only after a view is decided, which may take several attempts. */

@@ -48,7 +48,7 @@ const REFUSAL_CODES: readonly RefusalCode[] = [
   "QUOTA_EXCEEDED",
 ];
 const CONSISTENCIES: readonly Query["consistency"][] = ["linearizable", "local"];
-const ACTIONS: readonly Change["action"][] = ["add", "remove", "lift"];
+const ACTIONS: readonly Change["action"][] = ["add", "remove", "lift", "primary"];
 
 function readOneOf<T>(reader: Reader, list: readonly T[], what: string): T {
   const index = reader.u8();

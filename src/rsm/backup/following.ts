@@ -73,6 +73,8 @@ export class Following {
         return this.#onHeartbeat(message, now);
       case "results":
         return this.#onResults(message);
+      case "slow":
+        return this.#node.config.paces.adopt(from, message, now);
       case "level":
         this.#promiseRequest = message.through;
         return this.#promiseIfCaughtUp();

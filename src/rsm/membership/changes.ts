@@ -1,8 +1,8 @@
 /**
- * Handles an operator's membership changes, one at a time. Each is answered once a view with the change is decided.
+ * Handles an operator's membership changes and moves of the primary, one at a time. Each is answered once a view with the change is decided.
  * @module
  */
-import type { MembershipChange } from "../../config/next-view.ts";
+import { minMembers, type OperatorChange, type SizeOptions } from "../../config/next-view.ts";
 import type { ClientMessage } from "../../protocol/client-messages.ts";
 import { findById, type NodeId, type View } from "../../protocol/view.ts";
 import type { Context } from "../context.ts";
@@ -23,7 +23,7 @@ const ALONE =
 interface Pending {
   readonly client: number;
   readonly xid: number;
-  readonly change: MembershipChange;
+  readonly change: OperatorChange;
   readonly since: number;
 }
 
@@ -47,7 +47,8 @@ export class MembershipChanges {
       return;
     }
     const problem =
-      (change.action === "add" && config.addresses.isAlone ? ALONE : changeProblem(view, change, options.minCopies)) ??
+      (change.action === "add" && config.addresses.isAlone ? ALONE : changeProblem(view, change, options)) ??
+      this.#successorProblem(view, change, now) ??
       this.#majorityProblem(view, change, now);
     if (problem !== undefined) return this.#node.output.decline(client, message.xid, "INVALID", problem);
     this.#pending = { client, xid: message.xid, change, since: now };
@@ -99,11 +100,20 @@ export class MembershipChanges {
     return config.suspicions.hearsMajority(now) ? undefined : "the primary cannot reach a majority of the nodes";
   }
 
+  #successorProblem({ members }: View, { action, id }: OperatorChange, now: number): string | undefined {
+    if (action !== "primary") return undefined;
+    const member = findById(members, id);
+    if (member === undefined) return `${id} is not a member; choose one of ${members.map((one) => one.id).join(" ")}`;
+    const { suspicions, paces } = this.#node.config;
+    const reason = suspicions.reason(member, now) ?? (paces.of(member).slow && "it is slow");
+    return reason && `${id} cannot take over: ${reason}`;
+  }
+
   /**
    * Refuses a removal that leaves no live majority. The removed node's own vote could decide that view, and no later
    * view could follow.
    */
-  #majorityProblem({ acceptors }: View, { action, id }: MembershipChange, now: number): string | undefined {
+  #majorityProblem({ acceptors }: View, { action, id }: OperatorChange, now: number): string | undefined {
     const { suspicions } = this.#node.config;
     const rest = acceptors.filter((acceptor) => acceptor.id !== id);
     if (action !== "remove" || suspicions.hearsMajorityOf(rest, now)) return undefined;
@@ -112,11 +122,11 @@ export class MembershipChanges {
   }
 }
 
-function changeOf({ action, id, url }: Change): MembershipChange {
+function changeOf({ action, id, url }: Change): OperatorChange {
   return action === "add" ? { action, id, url } : { action, id };
 }
 
-function isDone(view: View, change: MembershipChange): boolean {
+function isDone(view: View, change: OperatorChange): boolean {
   const part = findById(view.acceptors, change.id);
   switch (change.action) {
     case "add":
@@ -125,10 +135,12 @@ function isDone(view: View, change: MembershipChange): boolean {
       return part === undefined && view.barred.includes(change.id);
     case "lift":
       return !view.barred.includes(change.id);
+    case "primary":
+      return view.primary === change.id;
   }
 }
 
-function changeProblem(view: View, change: MembershipChange, minCopies: number): string | undefined {
+function changeProblem(view: View, change: OperatorChange, options: SizeOptions): string | undefined {
   const { invited, barred } = view;
   if (change.action === "add" && invited.length >= MAX_INVITED && findById(invited, change.id) === undefined)
     return `${MAX_INVITED} nodes were added and have not joined; remove the ones that never will`;
@@ -139,8 +151,11 @@ function changeProblem(view: View, change: MembershipChange, minCopies: number):
   if (change.action === "add") return addressProblem(view, change);
   if (change.action !== "remove") return undefined;
   const left = view.members.filter((member) => member.id !== change.id).length;
-  return left < minCopies
-    ? `without ${change.id} there would be fewer than ${minCopies} replicas (minCopies)`
+  if (left < options.minCopies)
+    return `without ${change.id} there would be fewer than ${options.minCopies} replicas (minCopies)`;
+  const acceptors = view.acceptors.filter((acceptor) => acceptor.id !== change.id).length;
+  return left < Math.min(minMembers(options, acceptors), view.members.length)
+    ? `without ${change.id} only ${left} of ${acceptors} nodes would be members; first let the others rejoin, or remove them`
     : undefined;
 }
 

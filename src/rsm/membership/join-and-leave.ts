@@ -12,6 +12,8 @@ import type { Uses } from "../components.ts";
 
 type Dependencies = Uses<"durability" | "state" | "readiness">;
 
+const MAX_LOGGED_JOINS = 4;
+
 export class JoinAndLeave {
   readonly #node: Dependencies;
   #joinAt = 0;
@@ -81,7 +83,8 @@ export class JoinAndLeave {
     if (!config.liveness.isLinked(view.primary)) return;
     this.#joinAt = now + backoffMs(options.suspectMs, this.#joinAttempts, { maxDoublings: 3 });
     this.#joinAttempts++;
-    output.happened({ event: "joining", vid: view.vid });
+    // A slow node may stay a learner for hours, which must not fill its log.
+    if (this.#joinAttempts <= MAX_LOGGED_JOINS) output.happened({ event: "joining", vid: view.vid });
     output.send(view.primary, { type: "join", vid: view.vid, url: config.self.url }, config.viewWrite);
   }
 

@@ -37,6 +37,7 @@ import { canResumeTransfer, RESUMABLE_SUSPECT_PERIODS, retainsLog } from "./log-
 import { PausedBackups } from "./paused-backups.ts";
 import { Progress } from "./progress.ts";
 import { Repairs } from "./repairs.ts";
+import { SlowNodes } from "./slow-nodes.ts";
 import { continueTransfer, resumeTransfer, startTransfer } from "./transfer.ts";
 
 /**
@@ -69,6 +70,7 @@ export class Leadership {
   readonly #progress: Map<NodeId, Progress> = new Map();
   readonly #repairs: Repairs;
   readonly #pausedBackups: PausedBackups;
+  readonly #slowNodes: SlowNodes;
   readonly #acceptorHeartbeatAt: Map<NodeId, number> = new Map();
   #phase: Phase = "syncing";
   /** Since when uncommitted entries have waited without the commit index advancing. */
@@ -85,6 +87,7 @@ export class Leadership {
     this.#waitingSince = now;
     this.#repairs = new Repairs(node, view);
     this.#pausedBackups = new PausedBackups(node, view, this.#progress);
+    this.#slowNodes = new SlowNodes(node, view, this.#progress);
     this.admission = new Admission(node, view.vid);
     this.upgrade = new Upgrade(node, view.vid, this.#progress);
     for (const member of view.members) {
@@ -243,9 +246,8 @@ export class Leadership {
   onInvoked(from: Identity, message: Invoked, now: number): void {
     const progress = this.progressOf(from);
     if (progress === undefined || message.seqno > this.#node.log.end) return;
-    const { suspicions } = this.#node.config;
-    // A learner acknowledges slowly while it catches up, which says nothing about its pace as a backup.
-    if (!progress.isLearner) suspicions.paceOf(from.id).record(progress.inFlight.lagMs(now), now);
+    const { suspicions, paces } = this.#node.config;
+    paces.of(from).record(progress.inFlight.lagMs(now), now, progress.isLearner);
     progress.acknowledged(message.seqno, now);
     if (progress.connection.waitingSince === undefined) suspicions.markFit(from.id);
   }
@@ -344,6 +346,7 @@ export class Leadership {
       if (isDue) this.#reprobeIfStalled(progress, now);
     }
     this.#heartbeatIdleAcceptors(now, impaired);
+    if (this.isActive) this.#slowNodes.tick(now);
     this.admission.tick(now);
     this.#maybeAdmit(now);
     if (this.isActive) this.upgrade.tick(now);
@@ -526,8 +529,8 @@ export class Leadership {
     if (this.isActive && suspected && config.suspicions.canShrink(now)) return;
     const isNeeded = !this.isActive || suspected;
     for (const progress of this.#progress.values()) {
-      if (progress.isLearner && this.admission.isReady(progress, now, isNeeded))
-        return this.admission.start(progress, now);
+      if (!progress.isLearner || (!isNeeded && this.#slowNodes.excludes(progress))) continue;
+      if (this.admission.isReady(progress, now, isNeeded)) return this.admission.start(progress, now);
     }
   }
 

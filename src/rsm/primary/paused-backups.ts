@@ -52,7 +52,7 @@ export class PausedBackups {
         this.#excusedAt.set(peer.id, now);
       const owedMs = now - Math.max(waitingSince, this.#excusedAt.get(peer.id) ?? waitingSince);
       const silentMs = Math.min(owedMs, config.liveness.silence(peer, now));
-      const pace = config.suspicions.paceOf(peer.id);
+      const pace = config.paces.of(peer);
       // A backup has the same state as the primary, so a snapshot blocks it about as long, however rare that is.
       const slowestMs = Math.max(pace.slowestMs, snapshots.longestPauseMs.copy);
       const limitMs = Math.max(this.#floorMs, PACE_FACTOR * slowestMs + backup.inFlight.bytes / BYTES_PER_MS);

@@ -12,11 +12,16 @@ type Dependencies = Uses<"state">;
 /** Bounded, because each export retains the old values of whatever changes meanwhile. */
 const MAX_EXPORTS = 4;
 
+/** An export is dropped when its client has asked for no chunk for this long. */
+const MAX_IDLE_MS = 300_000;
+
 interface Export {
   readonly at: Viewstamp;
   readonly chunks: Iterator<Uint8Array>;
   /** The index of the next chunk to send. */
   next: number;
+  /** The first tick after the latest chunk. */
+  idleSince?: number | undefined;
 }
 
 export class StateExports {
@@ -72,6 +77,13 @@ export class StateExports {
     );
   }
 
+  tick(now: number): void {
+    for (const [client, begun] of this.#byClient) {
+      begun.idleSince ??= now;
+      if (now - begun.idleSince > MAX_IDLE_MS) this.#forget(client);
+    }
+  }
+
   #forget(client: number): void {
     const begun = this.#byClient.get(client);
     this.#byClient.delete(client);
@@ -86,6 +98,7 @@ export class StateExports {
     const isEnd = chunk.done === true;
     const body = isEnd ? new Uint8Array(0) : (chunk.value as Uint8Array);
     begun.next++;
+    begun.idleSince = undefined;
     if (isEnd) this.#forget(client);
     return this.#node.output.answer(client, { type: "copied", xid, at, index, isEnd, body });
   }

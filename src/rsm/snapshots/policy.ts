@@ -45,6 +45,10 @@ export class SnapshotPolicy {
     return this.#grownWhileSaved;
   }
 
+  get isSaving(): boolean {
+    return this.#isSaving;
+  }
+
   /** Why the last attempt failed; empty if it did not. */
   get failure(): string {
     return this.#failure;

@@ -96,7 +96,7 @@ export class Facts {
   newestChosen = 0;
   /** The lowest ballot known to have chosen an instance's value. */
   readonly chosenBallot: Map<number, Ballot> = new Map();
-  /** The membership changes that operators have requested, as `action id`. */
+  /** The changes that an operator or a slow primary has asked for, as `action id`. */
   readonly changesAsked: Set<string> = new Set();
   /** For each view, the process that activated it and its commit index then. */
   readonly activations: Map<number, { readonly id: NodeId; readonly run: number; readonly through: number }> =

@@ -160,6 +160,8 @@ export class Oracle {
     node.core = core;
     if (event.type === "client" && event.message.type === "change")
       this.facts.changesAsked.add(`${event.message.action} ${event.message.id}`);
+    for (const effect of effects)
+      if (effect.type === "send" && effect.message.type === "slow") this.facts.changesAsked.add(`primary ${effect.to}`);
     if (event.type === "client") for (const hook of this.#hooks.asked) hook(node, core, event.client, event.message);
     else if (event.type === "clientGone") for (const hook of this.#hooks.gone) hook(node, event.client);
     this.#commits(node, core);

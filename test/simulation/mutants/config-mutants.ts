@@ -162,6 +162,22 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     why: "five nodes can end up with two members, and stop when those two fail",
   },
   {
+    name: "a slow learner is admitted again",
+    rules: [30],
+    patches: [
+      {
+        file: "src/rsm/primary/leadership.ts",
+        find: "!isNeeded && this.#slowNodes.excludes(progress)",
+        replace: "false",
+      },
+    ],
+  },
+  {
+    name: "a slow primary keeps leading",
+    rules: [30],
+    patches: [{ file: "src/rsm/primary/slow-nodes.ts", find: "config.passOn(fastest?.id);", replace: "" }],
+  },
+  {
     name: "acceptors always equal to members",
     rules: [15],
     patches: [

@@ -5,6 +5,7 @@
 
 import type { Rule } from "../../../src/simulator/oracle/rule.ts";
 import { RULES } from "../../../src/simulator/oracle/rules.ts";
+import { slowNodes } from "../operators/slow-node-check.ts";
 import type { ObservedClients } from "./client-beliefs.ts";
 import { exclusion } from "./exclusion.ts";
 import { expiry } from "./expiry.ts";
@@ -32,6 +33,7 @@ export function allRules(
     ...subscriptionRules,
     ...jobs.rules(),
     freshMirrors,
+    slowNodes,
   ];
   const general = RULES.filter(({ number }) => !own.some((rule) => rule.number === number));
   return [...general, ...own].sort((a, b) => a.number - b.number);

@@ -86,6 +86,7 @@ function missingOnDisk(facts: Facts, node: NodeFacts, message: PeerMessage): str
     case "join":
     case "joinRefused":
     case "leaving":
+    case "slow":
     case "invoke":
     case "heartbeat":
     case "alive":

@@ -61,7 +61,8 @@ function faultOfShrink(
   removed: readonly Member[],
 ): string | undefined {
   const isTakeover = removed.length === 0 && value.primary === proposer.id;
-  const isPassedOn = removed.length === 0 && base.primary === proposer.id && proposer.hasMiscomputed;
+  const mayPassOn = proposer.hasMiscomputed || facts.changesAsked.has(`primary ${value.primary}`);
+  const isPassedOn = removed.length === 0 && base.primary === proposer.id && mayPassOn;
   if (isTakeover || (isPassedOn && findById(value.members, value.primary) !== undefined)) return undefined;
   const heir =
     findById(value.members, base.primary)?.id ?? [...value.members].sort((a, b) => compareIds(a.id, b.id))[0]?.id;

@@ -1,0 +1,199 @@
+/**
+ * How long each node takes to make a write durable, as the primary sees it (docs/internals/view-change.md). The slowest recent
+ * sample sets the limit for a paused backup, and the mean shows which nodes are slow. Paces outlive views.
+ * @module
+ */
+import type { SlowNode } from "../protocol/client-messages.ts";
+import type { CoreOptions } from "../protocol/options.ts";
+import type { Identity, Incarnation, NodeId } from "../protocol/view.ts";
+import { backoffMs } from "../util/backoff.ts";
+
+/** The slowest sample is remembered for one to two such windows, which spans snapshots and full garbage collections. */
+const SLOWEST_WINDOW_MS = 120_000;
+
+/** The nodes are compared once per interval, which lasts this many times `suspectMs`. */
+const INTERVAL_TIMEOUTS = 2;
+
+/** An interval is extended until the primary has made this many writes durable. */
+const MIN_WRITES = 4;
+
+/** A node lags in an interval if its mean is this many times the majority's, and longer by `slowNodeMs`. */
+const SLOW_FACTOR = 4;
+
+/** A member is slow once it has lagged in this many more intervals than it has kept pace in. */
+const MIN_STRIKES = 4;
+
+/** A node stops being slow when it has not lagged for this many intervals. The wait doubles with each relapse. */
+const QUIET_INTERVALS = 10;
+const MAX_DOUBLINGS = 5;
+
+/** A node that becomes slow again within this many intervals of its recovery has relapsed. */
+const RELAPSE_INTERVALS = 600;
+
+export class Pace {
+  readonly incarnation: Incarnation;
+  /** Set while the node counts as slow, with the figures of the last interval in which it lagged. */
+  slow: SlowNode | undefined;
+  /** Whether the node lagged in the last interval that had samples of it. */
+  isLagging = false;
+  /** `meanMs` of the last interval that had samples of the node. */
+  lastMeanMs = 0;
+  /** Rises with each interval in which the node lags, and falls with each in which it keeps pace. */
+  strikes = 0;
+  /** How often in a row the node has become slow again soon after it had recovered. */
+  relapses = 0;
+  laggedAt: number = Number.NEGATIVE_INFINITY;
+  recoveredAt: number = Number.NEGATIVE_INFINITY;
+  #interval = { samples: 0, sum: 0, squares: 0 };
+  #slowest = { current: 0, previous: 0, windowEndsAt: Number.NEGATIVE_INFINITY };
+
+  constructor(incarnation: Incarnation) {
+    this.incarnation = incarnation;
+  }
+
+  /** The slowest recent sample as a member. */
+  get slowestMs(): number {
+    return Math.max(this.#slowest.current, this.#slowest.previous);
+  }
+
+  get samples(): number {
+    return this.#interval.samples;
+  }
+
+  /**
+   * The mean of this interval's samples, each weighted by its length. A long stall holds up every write that arrives during it,
+   * so a plain mean would hide a lossy link behind its many fast acknowledgements.
+   */
+  get meanMs(): number {
+    const { sum, squares } = this.#interval;
+    return sum === 0 ? 0 : squares / sum;
+  }
+
+  /** A learner's samples do not count for `slowestMs`, because a learner is slow while it catches up. */
+  record(ms: number, now: number, isLearner = false): void {
+    this.#interval.samples++;
+    this.#interval.sum += ms;
+    this.#interval.squares += ms * ms;
+    if (isLearner) return;
+    if (now >= this.#slowest.windowEndsAt)
+      this.#slowest = { current: 0, previous: this.#slowest.current, windowEndsAt: now + SLOWEST_WINDOW_MS };
+    if (ms > this.#slowest.current) this.#slowest.current = ms;
+  }
+
+  startInterval(): void {
+    if (this.samples > 0) this.lastMeanMs = this.meanMs;
+    this.#interval = { samples: 0, sum: 0, squares: 0 };
+  }
+}
+
+/** What the primary knows at a tick, besides the samples. */
+export interface Load {
+  readonly self: Identity;
+  readonly members: readonly Identity[];
+  /** How many members make up the majority that the others are compared with. */
+  readonly minMembers: number;
+  /** How long the uncommitted entries could keep even a healthy member busy. */
+  readonly backlogMs: number;
+  readonly isSavingSnapshot: boolean;
+}
+
+export class Paces {
+  readonly #byId: Map<NodeId, Pace> = new Map();
+  readonly #intervalMs: number;
+  readonly #slowNodeMs: number;
+  #intervalEndsAt = Number.NEGATIVE_INFINITY;
+  #peakBacklogMs = 0;
+  #savingSince: number | undefined;
+  /** How long this node's latest snapshot took, or has taken so far. */
+  #snapshotMs = 0;
+
+  constructor({ suspectMs, slowNodeMs = 0 }: Pick<CoreOptions, "suspectMs" | "slowNodeMs">) {
+    this.#intervalMs = INTERVAL_TIMEOUTS * suspectMs;
+    this.#slowNodeMs = slowNodeMs;
+  }
+
+  /** A new incarnation has a new disk, and starts with a clean record. */
+  of({ id, incarnation }: Identity): Pace {
+    let pace = this.#byId.get(id);
+    if (pace?.incarnation !== incarnation) {
+      pace = new Pace(incarnation);
+      this.#byId.set(id, pace);
+    }
+    return pace;
+  }
+
+  get slow(): SlowNode[] {
+    return [...this.#byId.values()].flatMap(({ slow }) => slow ?? []);
+  }
+
+  /** Call on every tick of the primary. Returns the nodes that have just become slow. */
+  tick(load: Load, now: number): readonly SlowNode[] {
+    if (this.#slowNodeMs === 0) return [];
+    this.#peakBacklogMs = Math.max(this.#peakBacklogMs, load.backlogMs);
+    this.#savingSince = load.isSavingSnapshot ? (this.#savingSince ?? now) : undefined;
+    if (this.#savingSince !== undefined) this.#snapshotMs = now - this.#savingSince;
+    for (const pace of this.#byId.values()) this.#expire(pace, now);
+    if (now < this.#intervalEndsAt || this.of(load.self).samples < MIN_WRITES) return [];
+    const found = this.#compare(load, now);
+    for (const pace of this.#byId.values()) pace.startInterval();
+    this.#intervalEndsAt = now + this.#intervalMs;
+    this.#peakBacklogMs = 0;
+    return found;
+  }
+
+  /** Call when this node stops leading, so that the time until it leads again does not count as a snapshot's. */
+  stopLeading(): void {
+    this.#savingSince = undefined;
+  }
+
+  /** Adopts the verdict of a primary that has found itself slow. */
+  adopt(node: Identity, { ackMs, majorityMs }: Omit<SlowNode, "id">, now: number): void {
+    if (this.#slowNodeMs !== 0) this.#markSlow(this.of(node), { id: node.id, ackMs, majorityMs }, now);
+  }
+
+  #compare({ members, minMembers }: Load, now: number): SlowNode[] {
+    const paces = members.map((member) => this.of(member));
+    const means = paces.filter(({ samples }) => samples > 0).map(({ meanMs }) => meanMs);
+    const majorityMs = means.sort((a, b) => a - b)[minMembers - 1];
+    if (majorityMs === undefined) return [];
+    const limitMs = Math.max(SLOW_FACTOR * majorityMs, majorityMs + this.#slowNodeMs);
+    // Each node saves its snapshots at its own times, and may lag for about as long as the primary's take.
+    const minStrikes = Math.max(MIN_STRIKES, (2 * this.#snapshotMs) / this.#intervalMs);
+    const found: SlowNode[] = [];
+    for (const [id, pace] of this.#byId) {
+      const isMember = paces.includes(pace);
+      if (pace.samples === 0 || (!isMember && pace.slow === undefined)) continue;
+      // Under full load the whole backlog queues at the slowest member, even if that member is only slightly slower.
+      pace.isLagging = pace.meanMs > limitMs + (isMember ? this.#peakBacklogMs : 0);
+      pace.strikes = Math.max(0, pace.strikes + (pace.isLagging ? 1 : -1));
+      if (!pace.isLagging) continue;
+      pace.laggedAt = now;
+      if (pace.slow === undefined && pace.strikes < minStrikes) continue;
+      const verdict = { id, ackMs: tenths(pace.meanMs), majorityMs: tenths(majorityMs) };
+      if (pace.slow === undefined) found.push(verdict);
+      this.#markSlow(pace, verdict, now);
+    }
+    return found;
+  }
+
+  #markSlow(pace: Pace, verdict: SlowNode, now: number): void {
+    if (pace.slow === undefined)
+      pace.relapses = now - pace.recoveredAt < RELAPSE_INTERVALS * this.#intervalMs ? pace.relapses + 1 : 0;
+    pace.slow = verdict;
+    pace.isLagging = true;
+    pace.laggedAt = now;
+  }
+
+  #expire(pace: Pace, now: number): void {
+    const relapses = pace.slow === undefined ? 0 : pace.relapses;
+    const quietMs = backoffMs(QUIET_INTERVALS * this.#intervalMs, relapses, { maxDoublings: MAX_DOUBLINGS });
+    if (now - pace.laggedAt < quietMs) return;
+    if (pace.slow !== undefined) pace.recoveredAt = now;
+    pace.slow = undefined;
+    pace.strikes = 0;
+  }
+}
+
+function tenths(ms: number): number {
+  return Math.round(10 * ms) / 10;
+}

@@ -1,0 +1,28 @@
+// `viewstamp primary move`.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { startReplica } from "../../src/entry/replica.ts";
+import { kv } from "../../src/kv/machine.ts";
+import { memoryStorage } from "../../src/storage/memory.ts";
+import { freeUrl, viewstamp } from "./support.ts";
+
+test("it moves the primary to the given member or to any backup, and refuses an unknown node", async () => {
+  const cluster = `a=${await freeUrl()},b=${await freeUrl()},c=${await freeUrl()}`;
+  const start = (id: string) => startReplica({ id, cluster, machine: kv, storage: memoryStorage(), suspectMs: 5000 });
+  const nodes = await Promise.all(["a", "b", "c"].map(start));
+  const run = (...args: string[]) => viewstamp(...args, "--cluster", cluster);
+  try {
+    assert.is((await run("put", "key", "before")).code, 0);
+    assert.is((await run("primary", "move", "c")).out.trim(), "view 2: primary c");
+    const { vid, primary } = JSON.parse((await run("primary", "move", "--json")).out);
+    assert.equal([vid, primary === "c"], [3, false]);
+    const refused = await run("primary", "move", "z");
+    assert.ok(refused.code !== 0);
+    assert.match(refused.err, "z is not a member");
+    assert.is((await run("get", "key")).out.trim(), "before");
+  } finally {
+    await Promise.all(nodes.map((node) => node.stop()));
+  }
+});
+
+test.run();
