@@ -3,6 +3,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
 import { nodeCredential } from "../../src/auth/node-credential.ts";
+import { builtInMachines } from "../../src/cli/built-in.ts";
 import { loadSecurity } from "../../src/entry/host.ts";
 import { openApi } from "../../src/http/api/openapi.ts";
 import { acquisition, bodyOf, outcome, TestNode } from "../auth/kit.ts";
@@ -37,6 +38,7 @@ const rows: readonly Row[] = [
   ["putKey", "PUT /v1/kv/shipping/key?lease=LEASE", {}, "another subject"],
   ["renewLease", "PUT /v1/leases/LEASE", {}, "another subject"],
   ["releaseLease", "DELETE /v1/leases/LEASE", {}, "another subject"],
+  ["addJob", "POST /v1/jobs/billing/mail", {}, "viewstampJobs:write:billing/mail"],
   ["callMachine", "POST /v1/machines/kv/deletePrefix", { body: '""' }, "kv:write:*"],
   ["callMachine", "POST /v1/machines/kv/getMany", { body: ["shipping/a", "billing/key"] }, "kv:read:billing/key"],
   ["callMachine", "POST /v1/machines/kv/list?version=2", { body: {} }],
@@ -59,8 +61,9 @@ test.before(async () => {
   // The nodes are in the middle of a rotation: the backup's first secret is one that the primary does not have.
   const plan = await Cluster.plan(["a", "b"]);
   const secrets = { a: [secret], b: [generateSecret(), secret] };
+  const machines = builtInMachines;
   for (const id of ["a", "b"] as const)
-    await new Cluster(plan.addresses, { secret: secrets[id], suspectMs: 5000 }).start(id);
+    await new Cluster(plan.addresses, { secret: secrets[id], suspectMs: 5000, machines }).start(id);
   url = plan.addresses["b"]!;
   owner = new Api(url, await credential("billing"));
   await owner.ok("PUT /v1/kv/billing/key", keyed("stored", "confidential"));
