@@ -79,13 +79,18 @@ export function queryContext(
   now: number,
   readable: readonly NamePattern[] = UNRESTRICTED,
   onTimeRead?: () => void,
+  date?: number,
 ): QueryContext {
   const mayRead = (name: string): boolean => readable.some((granted) => covers(granted, { name, isPrefix: false }));
-  if (onTimeRead === undefined) return { now, readable, mayRead };
+  if (onTimeRead === undefined) return { now, date, readable, mayRead };
   return {
     get now() {
       onTimeRead();
       return now;
+    },
+    get date() {
+      if (date !== undefined) onTimeRead();
+      return date;
     },
     readable,
     mayRead,

@@ -133,6 +133,7 @@ const optionalFunctions = [
   "notices",
   "sessionEnded",
   "deadline",
+  "calendarDeadline",
   "tick",
   "gauges",
   "changedNames",
@@ -149,13 +150,14 @@ const fields: ReadonlySet<PropertyKey> = new Set([
   "queries",
   "previous",
   "client",
+  "calendar",
   ...optionalFunctions,
 ]);
 
 /** Each part of a pair requires the other. */
 const pairs = [
   ["snapshot", "restore"],
-  ["deadline", "tick"],
+
   ["previous", "migrate"],
 ] as const;
 
@@ -207,9 +209,18 @@ function checkDefinition(definition: Unchecked): void {
     const both = (definition[one] === undefined) === (definition[other] === undefined);
     demand(both, `${of} has only one of ${one} and ${other}; they need each other`);
   }
+  checkTimeParts(of, definition);
   checkCalls(of, definition["commands"], definition["queries"] ?? {});
   checkPrevious(of, definition);
   checkClientParts(of, definition["client"] ?? {});
+}
+
+function checkTimeParts(of: string, { calendar = false, deadline, calendarDeadline, tick }: Unchecked): void {
+  demand(typeof calendar === "boolean", `calendar of ${of} must be true or false`);
+  demand(calendar || calendarDeadline === undefined, `${of} has calendarDeadline, which needs calendar: true`);
+  const both = ((deadline ?? calendarDeadline) === undefined) === (tick === undefined);
+  const name = calendarDeadline === undefined ? "deadline" : "calendarDeadline";
+  demand(both, `${of} has only one of ${name} and tick; they need each other`);
 }
 
 function checkClientParts(of: string, parts: unknown): void {

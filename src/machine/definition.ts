@@ -44,6 +44,11 @@ export interface StepContext {
    * counted either. While a machine has a `deadline`, that is at most ten minutes.
    */
   readonly now: number;
+  /**
+   * Milliseconds since the epoch, the same on every replica. It follows the majority of the nodes' wall clocks, so it can jump
+   * forward or step back. Only a machine with `calendar: true` has it; `dateOf(ctx)` returns it as a plain number.
+   */
+  readonly date?: number | undefined;
   /** The position of this entry in the log. It is unique, increasing and the same on every replica. */
   readonly viewstamp: Viewstamp;
   /**
@@ -77,6 +82,8 @@ export interface QueryContext {
    * lower than in an earlier query, so do not rely on it to increase.
    */
   readonly now: number;
+  /** Milliseconds since the epoch, in a machine with `calendar: true`. Like `now`, it can be lower than in an earlier query. */
+  readonly date?: number | undefined;
   /**
    * Whether the caller may read this name. A listing declares `names: () => []` and leaves out the other names.
    * Nodes always provide it; it is optional so that a test can call a query with `{ now }` alone.
@@ -213,6 +220,14 @@ export interface MachineParts<State, Notice, Previous> {
    */
   readonly deadline?: (state: State) => number | undefined;
   /**
+   * Gives the handlers `ctx.date`. Until the nodes have first agreed on the date, calls reject with `CalendarNotReady`.
+   * Changing this needs a new machine version.
+   * @default false
+   */
+  readonly calendar?: boolean;
+  /** Like `deadline`, but returns a date. A machine may have both, and `tick` runs when either is reached. Needs `calendar`. */
+  readonly calendarDeadline?: (state: State) => number | undefined;
+  /**
    * Called when the deadline is reached. It must advance or clear the deadline, or it is called again at once. If it
    * throws, it is retried with a back-off of up to 30 s, and `status` reports a problem.
    */
@@ -313,6 +328,10 @@ export interface AnyMachine {
   readonly sessionEnded?: (state: never, session: SessionId, ctx: SessionEndContext) => void;
   /** Returns when `tick` is due. */
   readonly deadline?: (state: never) => number | undefined;
+  /** Whether the handlers get `ctx.date`. */
+  readonly calendar?: boolean;
+  /** Returns the date at which `tick` is due. */
+  readonly calendarDeadline?: (state: never) => number | undefined;
   /** Called when the deadline is reached. */
   readonly tick?: (state: never, ctx: StepContext) => void;
   /** Figures for monitoring. */

@@ -10,6 +10,7 @@ import { exceptionOf } from "./exception.ts";
 const CONSEQUENCES = {
   tick: "what is due does not happen",
   deadline: "tick is not called",
+  calendarDeadline: "tick is not called",
   sessionEnded: "what ended sessions held may never be released",
   notices: "clients may miss notices after a reconnect",
 } as const;

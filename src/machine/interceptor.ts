@@ -12,6 +12,7 @@ import type { AnyMachine } from "./definition.ts";
 /** The arguments of `ReplicatedMachine.query`, apart from the call. */
 export interface QueryRequest {
   readonly now: number;
+  readonly calendarOffset: number | undefined;
   readonly scope: ReadScope | undefined;
   readonly onThrown: ((thrown: Exception) => void) | undefined;
   readonly onTimeRead: (() => void) | undefined;

@@ -52,6 +52,7 @@ type Typed =
   | "notices"
   | "sessionEnded"
   | "deadline"
+  | "calendarDeadline"
   | "tick"
   | "gauges"
   | "changedNames"
@@ -64,6 +65,7 @@ export interface Parts extends Omit<AnyMachine, Typed> {
   readonly notices?: (state: object, session: SessionId) => readonly unknown[];
   readonly sessionEnded?: (state: object, session: SessionId, ctx: SessionEndContext) => void;
   readonly deadline?: (state: object) => number | undefined;
+  readonly calendarDeadline?: (state: object) => number | undefined;
   readonly tick?: (state: object, ctx: StepContext) => void;
   readonly gauges?: (state: object) => readonly Gauge[];
   readonly changedNames?: (state: object, after: number) => readonly string[] | undefined;

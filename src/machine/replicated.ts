@@ -67,6 +67,7 @@ export function checkMachines(machines: AnyMachine | readonly AnyMachine[]): rea
 
 class Combination implements ReplicatedMachine {
   readonly supported: readonly SupportedVersions[];
+  readonly calendarVersions: readonly MachineVersion[];
   readonly #router: Router;
   /** The interceptor if there is one, and otherwise the router. */
   readonly #front: Executor;
@@ -78,6 +79,9 @@ class Combination implements ReplicatedMachine {
     const router = new Router(machines.map((machine) => new MachineRunner(machine, hooks)));
     const intercepting = machines.find(isIntercepting);
     this.supported = router.running.map(({ name, versions }) => ({ name, versions }));
+    this.calendarVersions = router.running.flatMap(({ chain }) =>
+      chain.filter(({ calendar }) => calendar).map(({ name, version }) => ({ name, version })),
+    );
     this.#router = router;
     this.#front = intercepting?.intercept(router, () => router.find(intercepting.name)) ?? router;
     this.#interceptorName = intercepting?.name;
@@ -131,8 +135,9 @@ class Combination implements ReplicatedMachine {
     scope?: ReadScope,
     onThrown?: (thrown: Exception) => void,
     onTimeRead?: () => void,
+    calendarOffset?: number,
   ): Uint8Array {
-    return this.#front.query(tryDecodeCall(query), { now, scope, onThrown, onTimeRead });
+    return this.#front.query(tryDecodeCall(query), { now, calendarOffset, scope, onThrown, onTimeRead });
   }
 
   changedNames(machine: string, after: number): readonly string[] | undefined {
@@ -200,10 +205,10 @@ class Combination implements ReplicatedMachine {
     return this.#front.tick(context);
   }
 
-  nextDeadline(): number | undefined {
+  nextDeadline(calendarOffset?: number): number | undefined {
     let next: number | undefined;
     for (const runner of this.#router.running) {
-      const due = runner.nextDeadline();
+      const due = runner.nextDeadline(calendarOffset);
       if (due !== undefined && (next === undefined || due < next)) next = due;
     }
     return next;

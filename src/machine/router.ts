@@ -48,11 +48,11 @@ export class Router implements Executor {
     return runner.execute(call, session, context);
   }
 
-  query(call: Call | undefined, { now, scope, onThrown, onTimeRead }: QueryRequest): Uint8Array {
+  query(call: Call | undefined, request: QueryRequest): Uint8Array {
     if (call === undefined) return NO_CALL;
     const runner = this.find(call.machine);
     if (runner === undefined) return unknownMachine(call.machine);
-    return runner.ask(call, now, scope?.(call.machine), onThrown, onTimeRead);
+    return runner.ask(call, request);
   }
 
   access(kind: CallKind, call: Call | undefined): CallAccess {

@@ -2,7 +2,7 @@
  * Runs one machine: holds its state, and makes every call into its code. No exception of a handler or hook escapes.
  * @module
  */
-import type { NamePattern } from "../protocol/access.ts";
+
 import { type Call, encodeAnswer, encodeNotice, encodeReply } from "../protocol/calls.ts";
 import { assert, MachineError, ViewstampError } from "../protocol/errors.ts";
 import type { Applied, EntryContext, Exception, Gauge, Notice } from "../protocol/machine.ts";
@@ -15,6 +15,7 @@ import type { AnyMachine, StateRestoration } from "./definition.ts";
 import { exceptionOf } from "./exception.ts";
 import { type Hook, HookFailures } from "./hook-failures.ts";
 import { issueText, parseInput, parseNewInput, replicatedIssueText } from "./input.ts";
+import type { QueryRequest } from "./interceptor.ts";
 import { type Handler, isThenable, type MachineFault, type MachineHooks, type Parts } from "./parts.ts";
 import { copying, emptyState, encodedState, isState, restorationOf, stateOf, watchSnapshot } from "./state.ts";
 import { ReusableContext } from "./step-context.ts";
@@ -27,6 +28,12 @@ const FAILED = encodeReply({
   type: "failed",
   code: "MachineFailed",
   text: "the machine threw something other than a MachineError: each replica's observer is told what",
+});
+
+const NO_DATE = encodeReply({
+  type: "failed",
+  code: "CalendarNotReady",
+  text: "the cluster has not agreed on the date yet; if this lasts, see the notes of viewstamp status",
 });
 
 export class MachineRunner {
@@ -78,24 +85,25 @@ export class MachineRunner {
     if (version > this.version) return { reply: this.#tooNew(version), notices: [] };
     const call = Object.hasOwn(commands, name) ? commands[name] : undefined;
     if (call === undefined) return { reply: unknownCall("command", this.#parts, name), notices: [] };
-    const step = this.#step.begin(context, session);
+    if (this.#lacksDate(context.calendarOffset)) return { reply: NO_DATE, notices: [] };
+    const step = this.#step.begin(context, this.#dateAt(context), session);
     const reply = this.#run(call, name, input, step, context.viewstamp);
     const notices = step.end();
     return this.#thrown === undefined ? { reply, notices } : { reply, notices, thrown: this.#thrown };
   }
 
-  ask(
-    { name, input, version }: Call,
-    now: number,
-    readable?: readonly NamePattern[],
-    onThrown?: (thrown: Exception) => void,
-    onTimeRead?: () => void,
-  ): Uint8Array {
+  ask({ name, input, version }: Call, request: QueryRequest): Uint8Array {
+    const { now, scope, onThrown, onTimeRead } = request;
     const { queries } = this.#parts;
     if (version > this.version) return this.#tooNew(version);
     const call = Object.hasOwn(queries, name) ? queries[name] : undefined;
     if (call === undefined) return unknownCall("query", this.#parts, name);
-    const reply = this.#run(call, name, input, queryContext(now, readable, onTimeRead), undefined);
+    if (this.#lacksDate(request.calendarOffset)) {
+      onTimeRead?.();
+      return NO_DATE;
+    }
+    const ctx = queryContext(now, scope?.(this.name), onTimeRead, this.#dateAt(request));
+    const reply = this.#run(call, name, input, ctx, undefined);
     if (this.#thrown !== undefined) onThrown?.(this.#thrown);
     return reply;
   }
@@ -227,37 +235,55 @@ export class MachineRunner {
   }
 
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
-    const step = this.#step.begin(context, session, isLost);
+    if (this.#lacksDate(context.calendarOffset)) return [];
+    const step = this.#step.begin(context, this.#dateAt(context), session, isLost);
     this.#callHook("sessionEnded", context.viewstamp, () => this.#parts.sessionEnded?.(this.#state, session, step));
     return step.end();
   }
 
   /** A tick entry reaches every machine, so this does nothing unless the deadline of this machine has passed. */
   tick(context: EntryContext): readonly Notice[] {
-    const due = this.#ownDeadline();
+    const due = this.#ownDeadline(context.calendarOffset);
     if (due === undefined || due > context.now) return [];
-    const step = this.#step.begin(context, "");
+    const step = this.#step.begin(context, this.#dateAt(context), "");
     this.#tickedAt = context.now;
     this.#callHook("tick", context.viewstamp, () => this.#parts.tick?.(this.#state, step));
     return step.end();
   }
 
   /** When the primary should append a tick. While `tick` throws that is later than the deadline, or the log would fill. */
-  nextDeadline(): number | undefined {
-    const due = this.#ownDeadline();
+  nextDeadline(calendarOffset: number | undefined): number | undefined {
+    const due = this.#ownDeadline(calendarOffset);
     const delayMs = this.#failures.tickDelayMs;
     // A command, or the failed tick itself, has cleared the deadline, so no tick would ever end the problem.
     if (due === undefined) this.#failures.succeeded("tick");
     return due !== undefined && delayMs !== undefined && due <= this.#tickedAt ? this.#tickedAt + delayMs : due;
   }
 
-  #ownDeadline(): number | undefined {
-    if (this.#parts.deadline === undefined) return undefined;
-    const due = this.#callHook("deadline", undefined, this.#deadline);
-    return typeof due === "number" && Number.isFinite(due) ? due : undefined;
+  /** The earlier of the machine's two deadlines, in replicated time. */
+  #ownDeadline(calendarOffset: number | undefined): number | undefined {
+    if (this.#parts.tick === undefined || this.#lacksDate(calendarOffset)) return undefined;
+    const due = finiteOrNever(this.#callHook("deadline", undefined, this.#deadline));
+    const date = this.#parts.calendarDeadline && this.#callHook("calendarDeadline", undefined, this.#calendarDeadline);
+    const first = Math.min(due, finiteOrNever(date) - (calendarOffset ?? 0));
+    return first === Number.POSITIVE_INFINITY ? undefined : first;
   }
 
   readonly #deadline = (): unknown => this.#parts.deadline?.(this.#state);
+
+  readonly #calendarDeadline = (): unknown => this.#parts.calendarDeadline?.(this.#state);
+
+  /**
+   * No handler runs without its date. That loses no session end: such a machine still has its first state, because the primary
+   * does not upgrade a running machine to a calendar version before the first offset.
+   */
+  #lacksDate(calendarOffset: number | undefined): boolean {
+    return this.#parts.calendar === true && calendarOffset === undefined;
+  }
+
+  #dateAt({ now, calendarOffset = 0 }: Omit<EntryContext, "viewstamp">): number | undefined {
+    return this.#parts.calendar === true ? now + calendarOffset : undefined;
+  }
 
   outstanding(session: SessionId): readonly Uint8Array[] {
     const encode = (value: unknown): Uint8Array => encodeNotice(this.name, value);
@@ -401,6 +427,10 @@ export class MachineRunner {
       // A listener that fails must not make this replica differ from the others.
     }
   }
+}
+
+function finiteOrNever(time: unknown): number {
+  return typeof time === "number" && Number.isFinite(time) ? time : Number.POSITIVE_INFINITY;
 }
 
 function synchronous<Result>(where: string, result: Result): Result {

@@ -13,6 +13,7 @@ const NO_NOTICES: readonly Notice[] = [];
 
 export class ReusableContext implements CommandContext, SessionEndContext {
   now = 0;
+  date: number | undefined;
   viewstamp: Viewstamp = ORIGIN;
   session: SessionId = "";
   isLost = false;
@@ -40,8 +41,9 @@ export class ReusableContext implements CommandContext, SessionEndContext {
     };
   }
 
-  begin(context: EntryContext, session: SessionId, isLost = false): this {
+  begin(context: EntryContext, date: number | undefined, session: SessionId, isLost = false): this {
     this.now = context.now;
+    this.date = date;
     this.viewstamp = context.viewstamp;
     this.session = session;
     this.isLost = isLost;

@@ -17,7 +17,7 @@ export interface Call {
 }
 
 /** Why a call failed, other than by the machine's own refusal. */
-export type CallFailure = "MachineFailed" | "UnknownCommand" | "InvalidInput" | "WrongMachine";
+export type CallFailure = "MachineFailed" | "UnknownCommand" | "InvalidInput" | "WrongMachine" | "CalendarNotReady";
 
 /** What a machine answers. */
 export type CallReply =
@@ -38,6 +38,9 @@ const REFUSED = 1;
 const FAILED = 2;
 
 const failures: readonly CallFailure[] = ["MachineFailed", "UnknownCommand", "InvalidInput", "WrongMachine"];
+
+/** Older clients do not know `CalendarNotReady`. So it travels as `WrongMachine`, with this prefix before its text. */
+const CALENDAR_PREFIX = "CalendarNotReady: ";
 
 /**
  * The version is left out where it is 1.
@@ -87,6 +90,8 @@ export function encodeReply(reply: CallReply): Uint8Array {
     case "refused":
       return encodeValue([REFUSED, reply.code, reply.data]);
     case "failed":
+      if (reply.code === "CalendarNotReady")
+        return encodeReply({ ...reply, code: "WrongMachine", text: CALENDAR_PREFIX + reply.text });
       return encodeValue([FAILED, failures.indexOf(reply.code), reply.text]);
   }
 }
@@ -110,6 +115,8 @@ export function decodeReply(bytes: Uint8Array): CallReply {
   const isFailed = type === FAILED && list.length === 3 && typeof first === "number";
   const code = isFailed ? failures[first] : undefined;
   if (code === undefined || typeof second !== "string") throw badMessage("no reply of a machine");
+  if (code === "WrongMachine" && second.startsWith(CALENDAR_PREFIX))
+    return { type: "failed", code: "CalendarNotReady", text: second.slice(CALENDAR_PREFIX.length) };
   return { type: "failed", code, text: second };
 }
 

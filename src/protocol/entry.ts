@@ -11,7 +11,7 @@ import type { Viewstamp } from "./view.ts";
  * - `command`: a machine command of a session; the body is the client's bytes, unchanged.
  * - `skip`: stands for a request that its client abandoned, so that later requests of the session can run.
  * - `end`: ends a session, because its client closed it or its TTL expired.
- * - `tick`: the machine's next deadline is due.
+ * - `tick`: a machine's deadline is due. A tick with a body first sets the calendar's offset to that value.
  * - `upgrade`: switches to newer machine versions; the body lists the old and the new versions.
  */
 export type EntryKind = "open" | "command" | "skip" | "end" | "tick" | "upgrade";
@@ -28,7 +28,7 @@ export interface Entry extends Viewstamp {
   readonly number: number;
   /** The client has received the replies to all requests up to this number. */
   readonly acknowledgedThrough: number;
-  /** The payload, which depends on `kind`. Empty for `skip` and `tick`, and for an `end` that its client asked for. */
+  /** The payload, which depends on `kind`. Empty for `skip`, for most ticks, and for an `end` that its client asked for. */
   readonly body: Uint8Array;
   /** The encoding of the whole entry. */
   readonly bytes: Uint8Array;

@@ -13,6 +13,8 @@ export interface EntryContext {
   /** Replicated time in milliseconds: the same on every replica, never going back, not a wall clock. */
   readonly now: number;
   readonly viewstamp: Viewstamp;
+  /** The date is `now` plus this. `undefined` until the log has a first offset. */
+  readonly calendarOffset?: number | undefined;
 }
 
 /** A message from the machine to a session. */
@@ -88,6 +90,8 @@ export interface MachineDigester {
 }
 
 export interface ReplicatedMachine {
+  /** The versions in this build that declare `calendar: true`, whether they run or not. */
+  readonly calendarVersions?: readonly MachineVersion[] | undefined;
   /** The machine versions that run now, sorted by name. */
   readonly versions: readonly MachineVersion[];
   /** The versions that this build supports, sorted by name. A snapshot, `begin` and `upgrade` choose among them. */
@@ -117,6 +121,7 @@ export interface ReplicatedMachine {
     scope?: ReadScope,
     onThrown?: (thrown: Exception) => void,
     onTimeRead?: () => void,
+    calendarOffset?: number,
   ): Uint8Array;
   /**
    * The names of a machine's data that commands, ticks and ended sessions have changed after a log index, or `undefined`
@@ -148,7 +153,7 @@ export interface ReplicatedMachine {
   /** Replicated time has reached the machine's next deadline. */
   tick(context: EntryContext): readonly Notice[];
   /** The replicated time at which the machine wants a tick, or `undefined`. */
-  nextDeadline(): number | undefined;
+  nextDeadline(calendarOffset?: number): number | undefined;
   /**
    * The session's outstanding notifications. They are derived from the state, so they can be sent again after a
    * failover.

@@ -300,7 +300,23 @@ export interface Results {
   readonly needs: number | undefined;
 }
 
+/** The primary asks for a node's wall clock. Needs the feature `calendarTime`. */
+export interface AskClock {
+  readonly type: "askClock";
+  readonly vid: number;
+  /** The primary's monotonic time. The answer repeats it, which gives the round trip. */
+  readonly askedAt: number;
+}
+
+export interface Clock extends Omit<AskClock, "type"> {
+  readonly type: "clock";
+  /** Milliseconds since the epoch. */
+  readonly wallNow: number;
+}
+
 export type PeerMessage =
+  | AskClock
+  | Clock
   | Prepare
   | Promised
   | Accept

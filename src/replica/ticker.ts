@@ -27,6 +27,8 @@ const ROUTINE: ReadonlySet<string> = new Set([
   "heartbeat",
   "alive",
   "results",
+  "askClock",
+  "clock",
   "confirm",
   "confirmed",
   "keepAlive",

@@ -108,8 +108,9 @@ export class Components {
       environment,
       options,
       tickMs: core.tickMs,
-      hasDeadline: () => machine.nextDeadline() !== undefined,
-      tick: () => accept({ type: "tick" }),
+      // Any calendar offset will do, because only the existence of a deadline matters.
+      hasDeadline: () => machine.nextDeadline(0) !== undefined,
+      tick: () => accept({ type: "tick", wallNow: environment.wallNow() }),
       late: (ms) => monitor.metrics.eventLoopDelay.observe(ms),
     });
     this.#stepper = new Stepper({

@@ -6,6 +6,7 @@ import type { Entry } from "../protocol/entry.ts";
 import type { ServedResult } from "../protocol/results.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import type { AwakeClock } from "./awake-clock.ts";
+import { WallClock } from "./calendar/wall-clock.ts";
 import type { Context } from "./context.ts";
 import type { LogDurability } from "./log/durability.ts";
 import { ReplicatedLog } from "./log/replicated-log.ts";
@@ -27,6 +28,7 @@ export interface Components extends Context {
   readonly state: ReplicatedState;
   readonly applier: Applier;
   readonly time: ReplicatedTime;
+  readonly wallClock: WallClock;
   readonly meter: StateMeter;
   readonly snapshots: Snapshots;
   readonly versions: VersionHistory;
@@ -77,6 +79,7 @@ export function createComponents(context: Context, stored: StoredNode, clock: Aw
     versions,
     durability: log.durability,
     time: new ReplicatedTime(clock),
+    wallClock: new WallClock(clock),
     resultExchange: new ResultExchange({ ...context, log, results, versions }),
     admissionBackoff: new AdmissionBackoff(options.suspectMs),
   };

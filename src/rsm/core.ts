@@ -206,13 +206,15 @@ export class Core {
     const writingMs = this.durability.waitedMs(this.#now);
     const status = statusOf(this.#node, this.#setup, this.role, active, writingMs, this.#receiver);
     if (this.#role.kind !== "primary") return status;
-    const { leadership, serving } = this.#role;
+    const { leadership, serving, clocks } = this.#role;
+    const notes = leadership.isActive ? clocks.notes(this.#now) : [];
     const { slow } = this.config.paces;
     return {
       ...status,
       trouble: leadership.deadlock || status.trouble,
       gauges: [...(status.gauges ?? []), serving.subscriptionGauge],
       lag: leadership.lag,
+      ...(notes.length > 0 && { notes }),
       ...(slow.length > 0 && { slow }),
     };
   }
@@ -309,6 +311,7 @@ export class Core {
       case "measured":
         return snapshots.measured(event.work, event.ms);
       case "tick":
+        if (event.wallNow !== undefined) this.#node.wallClock.ticked(event.wallNow, now);
         return this.#onTick(now);
       case "stop":
         this.#primary?.leadership.announceResults(now);
@@ -439,7 +442,7 @@ export class Core {
     output.happened({ event: "view", view });
     if (config.leads) {
       this.#receiver.giveUp();
-      this.#become(new Primary(this.#node, view, this.#exports, now)).leadership.begin(now);
+      this.#become(new Primary(this.#node, view, this.#exports, now)).begin(now);
     } else if (config.isMember()) {
       this.#follow(view, 0).sendLocated();
     } else {

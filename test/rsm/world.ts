@@ -69,8 +69,13 @@ export interface Trouble {
   batching: number;
 }
 
+/** The true date when `World.now` is 0. */
+export const EPOCH: number = 1_800_000_000_000;
+
 export class World {
   now = 1000;
+  /** By node: how far its wall clock is ahead of the true date. */
+  readonly wallSkews: Record<string, number> = {};
   readonly nodes: Map<string, SimNode> = new Map();
   /** Messages for which this says true are lost. */
   drop: Drop = () => false;
@@ -259,7 +264,7 @@ export class World {
   #tick(node: SimNode, life: number): void {
     this.#later(node.core.tickMs, () => {
       if (node.life !== life || !node.up) return;
-      this.#step(node, { type: "tick" });
+      this.#step(node, { type: "tick", wallNow: EPOCH + this.now + (this.wallSkews[node.member.id] ?? 0) });
       this.#tick(node, life);
     });
   }

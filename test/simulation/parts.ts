@@ -83,6 +83,7 @@ export function realParts(plan: CampaignPlan): Parts {
         model,
         clientBeliefs(cluster, (name, inside) => workload.believed(name, inside)),
         jobModel,
+        (id) => cluster.nodes.find((node) => node.id === id)?.host,
       ),
     operators: (cluster) => [
       moveOperator(cluster, plan),

@@ -35,6 +35,7 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
     ...anonymous(report).map((line) => style.yellow(line)),
     ...report.slow.map((node) => style.yellow(`${node.id}: ${slowText(node)}`)),
     ...repairs(report).map((line) => style.yellow(line)),
+    ...report.notes.map((note) => style.yellow(`note: ${note}`)),
     ...limitsReached(report).map((line) => style.red(line)),
     ...nodeProblems(report, style),
   ];

@@ -39,6 +39,7 @@ export const STATUSES: Readonly<Record<ErrorCode | HttpCode, number>> = {
   WrongProtocol: 501,
   Timeout: 503,
   Busy: 503,
+  CalendarNotReady: 503,
   NoQuorum: 503,
   Overloaded: 503,
   Closed: 503,

@@ -31,7 +31,7 @@ export class Overviews {
     return {
       ...report,
       problems: [...report.problems, ...(obstacle === undefined ? [] : [`${status.id} is not ready: ${obstacle}`])],
-      warnings: nodes.flatMap((row) => (row.status === undefined ? [] : warningsOf(row.status))),
+      warnings: [...nodes.flatMap((row) => (row.status === undefined ? [] : warningsOf(row.status))), ...report.notes],
       self: status.id,
       isCurrent: obstacle === undefined,
       nodes,

@@ -2,7 +2,8 @@
  * What the machine's functions need of a log entry.
  * @module
  */
-import type { StepContext } from "../../machine/definition.ts";
+import { dateOf } from "../../machine/calendar.ts";
+import type { QueryContext, StepContext } from "../../machine/definition.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { JobsNotice } from "./calls.ts";
 import type { Tables } from "./tables.ts";
@@ -19,6 +20,6 @@ export function stepOf(tables: Tables, ctx: StepContext): Step {
   return { tables, date: wholeDateOf(ctx), seqno: ctx.viewstamp.seqno, notify: ctx.notify };
 }
 
-export function wholeDateOf(ctx: { readonly now: number; readonly date?: number }): number {
-  return Math.floor(ctx.date ?? ctx.now);
+export function wholeDateOf(ctx: QueryContext): number {
+  return Math.floor(dateOf(ctx));
 }

@@ -205,6 +205,7 @@ const status: Schema<NodeStatus> = v.object({
   machines: v.array(v.strictObject({ name, version: positive, able: v.array(positive) })),
   gauges: v.optional(v.array(v.object({ name: text, value: quantity, limit: v.optional(quantity) }))),
   release: v.optional(text),
+  notes: v.optional(v.array(text)),
   recent: v.optional(v.object({ snapshotPauseMs: quantity, restorePauseMs: quantity, diverged: flag })),
   slow: v.optional(v.array(v.object({ id, ackMs: quantity, majorityMs: quantity }))),
   pendingMachines: v.optional(v.array(name)),

@@ -114,6 +114,7 @@ const genesis: Schema<Omit<Extract<PeerMessage, { type: "genesis" }>, "type">> =
   view,
 });
 
+const instant = v.pipe(v.number(), v.safeInteger());
 const vidOnly = v.strictObject({ vid: count });
 const versioned = v.strictObject({ vid: count, versions });
 const vidAndThrough = v.strictObject({ vid: count, through: viewstamp });
@@ -181,6 +182,8 @@ export const peerCodecs: CodecTable<PeerMessage> = {
   },
   snapshotChunk,
   located,
+  askClock: checked(60, "askClock", v.strictObject({ vid: count, askedAt: instant })),
+  clock: checked(61, "clock", v.strictObject({ vid: count, askedAt: instant, wallNow: instant })),
   prepare: checked(32, "prepare", v.strictObject({ view, ballot })),
   promise: checked(33, "promise", promise),
   accept: checked(34, "accept", accept),

@@ -13,7 +13,7 @@ import type { ViewMessage } from "../events.ts";
 import type { SnapshotReceiver } from "./snapshot-receiver.ts";
 
 type Dependencies = Uses<
-  "log" | "durability" | "state" | "time" | "readiness" | "machinesRecord" | "results" | "resultExchange"
+  "log" | "durability" | "state" | "time" | "wallClock" | "readiness" | "machinesRecord" | "results" | "resultExchange"
 >;
 
 export class Following {
@@ -75,6 +75,10 @@ export class Following {
         return this.#onResults(message);
       case "slow":
         return this.#node.config.paces.adopt(from, message, now);
+      case "askClock": {
+        const wallNow = this.#node.wallClock.read(now);
+        return wallNow === undefined ? undefined : this.#toPrimary({ ...message, type: "clock", wallNow });
+      }
       case "level":
         this.#promiseRequest = message.through;
         return this.#promiseIfCaughtUp();

@@ -3,6 +3,7 @@
  * @module
  */
 import type { Identity, View } from "../../protocol/view.ts";
+import { ClockPoll } from "../calendar/clock-poll.ts";
 import type { Components } from "../components.ts";
 import type { ViewMessage } from "../events.ts";
 import type { StateExports } from "../snapshots/exports.ts";
@@ -13,6 +14,7 @@ export class Primary {
   readonly kind = "primary";
   readonly leadership: Leadership;
   readonly serving: Serving;
+  readonly clocks: ClockPoll;
   readonly #node: Components;
   /** As of the last tick, this node has not heard from a majority, or its disk has hung, for `suspectMs`. */
   #isImpaired = false;
@@ -20,7 +22,13 @@ export class Primary {
   constructor(node: Components, view: View, exports: StateExports, now: number) {
     this.#node = node;
     this.leadership = new Leadership(node, view, now);
-    this.serving = new Serving(node, this.leadership, exports);
+    this.clocks = new ClockPoll(node, view, (peer) => this.leadership.progressOf(peer), now);
+    this.serving = new Serving(node, this.leadership, this.clocks, exports);
+  }
+
+  begin(now: number): void {
+    this.leadership.begin(now);
+    this.clocks.tick(now);
   }
 
   get needsFlush(): boolean {
@@ -46,6 +54,8 @@ export class Primary {
         return leadership.onSnapshotWant(from, message, now);
       case "results":
         return leadership.onResults(from, message, now);
+      case "clock":
+        return this.clocks.onClock(from, message, now);
       case "confirmed":
         return this.serving.onConfirmed(from, message);
     }
@@ -55,12 +65,13 @@ export class Primary {
     const { durability, options, config } = this.#node;
     this.#isImpaired = durability.waitedMs(now) > options.suspectMs || !config.suspicions.hearsMajority(now);
     this.leadership.tick(now, this.#isImpaired);
+    this.clocks.tick(now);
     this.serving.tick(now);
   }
 
   afterExecution(now: number, mayRunSlice: boolean): void {
     const { leadership, serving } = this;
-    if (leadership.tryActivate(now)) {
+    if (!leadership.isActive && !this.clocks.delaysActivation(now) && leadership.tryActivate(now)) {
       serving.activate(now);
       this.publishResult();
       this.#node.output.happened({ event: "active", vid: leadership.view.vid });

@@ -13,6 +13,7 @@ import type { Gauge, Notice } from "../../protocol/machine.ts";
 import type { Confirmed } from "../../protocol/messages.ts";
 import { parseSessionId } from "../../protocol/session.ts";
 import { type Identity, ORIGIN, type Viewstamp } from "../../protocol/view.ts";
+import type { ClockPoll } from "../calendar/clock-poll.ts";
 import type { Uses } from "../components.ts";
 import { Confirmation, type KeptAlive, type Read } from "../reads/confirmation.ts";
 import { answerQuery } from "../reads/queries.ts";
@@ -50,6 +51,7 @@ type ServedMessage = Exclude<ClientMessage, Message<"askStatus" | "askDigest" | 
 export class Serving {
   readonly #node: Dependencies;
   readonly #leadership: Leadership;
+  readonly #clocks: ClockPoll;
   readonly #confirmation: Confirmation;
   readonly #subscriptions: Subscriptions;
   readonly #exports: StateExports;
@@ -61,12 +63,15 @@ export class Serving {
   #pendingBytes = 0;
   #pendingOpens = 0;
   #lastTickSeqno = 0;
+  /** The last entry with which this view has set the calendar. */
+  #calendarSeqno = 0;
   /** As of the last `refresh`. */
   #wasTaking = false;
   /** Appended requests cannot commit for now, and their clients have been told so. */
   #isBlocked = false;
 
-  constructor(node: Dependencies, leadership: Leadership, exports: StateExports) {
+  constructor(node: Dependencies, leadership: Leadership, clocks: ClockPoll, exports: StateExports) {
+    this.#clocks = clocks;
     this.#node = node;
     this.#leadership = leadership;
     this.#exports = exports;
@@ -99,7 +104,10 @@ export class Serving {
   /** Decides again whether to accept requests. When the primary stops accepting, it refuses the messages that are waiting. */
   refresh(now: number, impaired: boolean): void {
     const isBlocked = impaired || this.#leadership.isStalled(now);
-    const isTaking = this.#leadership.isActive && !isBlocked && !this.#leadership.admission.blocksAppends;
+    const mayAppend = this.#leadership.isActive && !isBlocked && !this.#leadership.admission.blocksAppends;
+    if (mayAppend) this.#correctCalendar(now);
+    // A correction at the start of the view must be executed first, or a query could see the date from before an outage.
+    const isTaking = mayAppend && (this.#wasTaking || !this.#isCorrectionPending);
     if (this.#wasTaking && !isTaking) this.#cancelReads();
     if (isBlocked && !this.#isBlocked) this.#refuseUncommitted();
     this.#isBlocked = isBlocked;
@@ -454,7 +462,7 @@ export class Serving {
   /** The present time, but before the machines' next deadline. `#answer` explains why. */
   readonly #subscriptionTime = (now: number): number => {
     const { state, time } = this.#node;
-    return Math.max(state.time, Math.min(time.at(now), (state.machine.nextDeadline() ?? Infinity) - 1));
+    return Math.max(state.time, Math.min(time.at(now), (state.nextDeadline ?? Infinity) - 1));
   };
 
   /** Returns the bytes of query and answer. */
@@ -467,7 +475,7 @@ export class Serving {
     // so a query never runs past a machine's deadline before the log does. Otherwise an expired key could come back.
     const { state, time, log } = this.#node;
     const present = time.at(now);
-    const isPastDeadline = state.time < present && (state.machine.nextDeadline() ?? Infinity) <= present;
+    const isPastDeadline = state.time < present && (state.nextDeadline ?? Infinity) <= present;
     if (read.subscriber !== undefined && (!isPastDeadline || read.isDeferred === true)) {
       this.#subscriptions.confirmed(read.subscriber, now);
       return read.body.length;
@@ -509,9 +517,18 @@ export class Serving {
     this.#lastTickSeqno = this.#append("tick", EMPTY, now).seqno;
   }
 
+  get #isCorrectionPending(): boolean {
+    return this.#calendarSeqno > this.#node.state.appliedSeqno;
+  }
+
+  #correctCalendar(now: number): void {
+    const offset = this.#isCorrectionPending ? undefined : this.#clocks.takeCorrection(now);
+    if (offset !== undefined) this.#calendarSeqno = this.#append("tick", encodeValue(offset), now).seqno;
+  }
+
   #appendTickIfDue(now: number): void {
     const { state, time } = this.#node;
-    const deadline = state.machine.nextDeadline();
+    const deadline = state.nextDeadline;
     if (deadline === undefined || this.#lastTickSeqno > state.appliedSeqno) return;
     const present = time.at(now);
     if (deadline <= present || present - state.time >= TIME_CHECKPOINT_MS) this.#appendTick(now);

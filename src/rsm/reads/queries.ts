@@ -23,7 +23,7 @@ export interface PendingQuery {
 export function answerQuery({ state, output }: Dependencies, query: PendingQuery, time: number): number {
   const { client, xid, scope } = query;
   const onThrown = (thrown: Exception): void => output.answer(client, { type: "thrown", ...thrown });
-  const body = state.machine.query(query.body, time, scope, onThrown);
+  const body = state.query(query.body, time, scope, onThrown);
   output.answer(client, { type: "answer", xid, body });
   return query.body.length + body.length;
 }

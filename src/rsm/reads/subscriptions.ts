@@ -246,7 +246,7 @@ export class Subscriptions {
     let hasReadTime = false;
     const onThrown = (exception: Exception): void => void (thrown = exception);
     const onTimeRead = (): void => void (hasReadTime = true);
-    const body = this.#node.state.machine.query(group.body, time, group.scope, onThrown, onTimeRead);
+    const body = this.#node.state.query(group.body, time, group.scope, onThrown, onTimeRead);
     const result: Result = { body, thrown };
     const fingerprint = fingerprintOf(body);
     if (fingerprint === group.fingerprint) this.#staleness.wasted(group, body.length, now);

@@ -18,6 +18,8 @@ export interface StateHeader {
   readonly at: Viewstamp;
   readonly time: number;
   readonly hash: number;
+  /** Absent until the calendar is set, so that the header stays as older releases write it. */
+  readonly calendarOffset?: number;
 }
 
 const HEADER = 0;
@@ -235,12 +237,17 @@ function headerOf(value: unknown): StateHeader & { readonly sessions: number } {
     at?: { vid?: unknown; seqno?: unknown };
     time?: unknown;
     hash?: unknown;
+    calendarOffset?: unknown;
     sessions?: unknown;
   };
+  const calendarOffset = header?.calendarOffset as number | undefined;
+  if (calendarOffset !== undefined && !Number.isFinite(calendarOffset))
+    throw badSnapshot("the calendar's offset is not a number");
   return {
     at: { vid: numberOf(header?.at?.vid), seqno: numberOf(header?.at?.seqno) },
     time: numberOf(header?.time),
     hash: numberOf(header?.hash),
+    ...(calendarOffset !== undefined && { calendarOffset }),
     sessions: numberOf(header?.sessions),
   };
 }

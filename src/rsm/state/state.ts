@@ -3,6 +3,7 @@
  * @module
  */
 
+import type { ReadScope } from "../../protocol/access.ts";
 import { decodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import { decodeValue } from "../../protocol/codec/values.ts";
 import type { Entry } from "../../protocol/entry.ts";
@@ -51,6 +52,7 @@ export class ReplicatedState {
   #sessions: SessionTable = new SessionTable();
   #applied: Viewstamp = ORIGIN;
   #time = 0;
+  #calendarOffset: number | undefined;
   #hash = 0;
   /**
    * The versions that the log begins with, if this build cannot run them. Only a snapshot can then give this node a
@@ -74,6 +76,16 @@ export class ReplicatedState {
   /** The replicated time of the last executed entry, in milliseconds. */
   get time(): number {
     return this.#time;
+  }
+
+  /** The date minus the replicated time; `undefined` until a tick has set it. */
+  get calendarOffset(): number | undefined {
+    return this.#calendarOffset;
+  }
+
+  /** The replicated time at which a machine next wants a tick. */
+  get nextDeadline(): number | undefined {
+    return this.machine.nextDeadline(this.#calendarOffset);
   }
 
   get hash(): number {
@@ -106,19 +118,33 @@ export class ReplicatedState {
     assert(entry.seqno === this.#applied.seqno + 1, "entries are executed in order, each once");
     this.#applied = { vid: entry.vid, seqno: entry.seqno };
     this.#time = Math.max(this.#time, entry.time);
-    const result = this.#execute(entry, { now: this.#time, viewstamp: this.#applied }, outcomes);
+    if (entry.kind === "tick" && entry.body.length > 0) this.#calendarOffset = offsetOf(entry);
+    const context = { now: this.#time, viewstamp: this.#applied, calendarOffset: this.#calendarOffset };
+    const result = this.#execute(entry, context, outcomes);
     this.#hash = extendHash(this.#hash, entry, result.reply ?? EMPTY);
     return result;
   }
 
   /** Runs a query at the time of the last entry, unless `time` is given. */
-  query(body: Uint8Array, time: number = this.#time): Uint8Array {
-    return this.machine.query(body, time);
+  query(
+    body: Uint8Array,
+    time: number = this.#time,
+    scope?: ReadScope,
+    onThrown?: (thrown: Exception) => void,
+    onTimeRead?: () => void,
+  ): Uint8Array {
+    return this.machine.query(body, time, scope, onThrown, onTimeRead, this.#calendarOffset);
   }
 
   /** The current state as chunks. Later changes do not affect them. */
   snapshot(): Iterator<Uint8Array> {
-    const header: StateHeader = { at: this.#applied, time: this.#time, hash: this.#hash };
+    const calendarOffset = this.#calendarOffset;
+    const header: StateHeader = {
+      at: this.#applied,
+      time: this.#time,
+      hash: this.#hash,
+      ...(calendarOffset !== undefined && { calendarOffset }),
+    };
     return chunksOfState(header, this.#sessions, this.machine.snapshot());
   }
 
@@ -144,6 +170,7 @@ export class ReplicatedState {
         this.#applied = header.at;
         this.#time = header.time;
         this.#hash = header.hash;
+        this.#calendarOffset = header.calendarOffset;
       },
     };
   }
@@ -201,6 +228,12 @@ export class ReplicatedState {
   #run(entry: Entry, session: SessionId, context: EntryContext): Applied {
     return entry.kind === "skip" ? { reply: EMPTY, notices: [] } : this.machine.apply(entry.body, session, context);
   }
+}
+
+function offsetOf(tick: Entry): number {
+  const offset = decodeValue(tick.body);
+  assert(typeof offset === "number" && Number.isFinite(offset), "the body of a tick is the calendar's offset");
+  return offset;
 }
 
 function ttlOf(entry: Entry): number {

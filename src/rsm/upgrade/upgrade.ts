@@ -78,7 +78,9 @@ export class Upgrade {
     if (log.upgrades.firstAfter(state.appliedSeqno) !== undefined) return undefined;
     const builds = this.#members().map((member) => (member.isReplicating ? member.connection.supported : undefined));
     if (builds.includes(undefined)) return undefined;
-    const to = newestCommon([offered, ...(builds as (readonly SupportedVersions[])[])]);
+    const to = newestCommon([offered, ...(builds as (readonly SupportedVersions[])[])])?.map((one) =>
+      this.#withoutEarlyCalendar(one),
+    );
     if (to === undefined) return undefined;
     if (sameVersions(to, state.versions)) {
       this.#runsNewest = sameVersions(to, newestCommon([state.machine.supported]) ?? []);
@@ -86,6 +88,14 @@ export class Upgrade {
     }
     // A restarted member that is still replaying an upgrade may report older versions than the cluster runs.
     return isOlder(to, state.versions) ? undefined : to;
+  }
+
+  /** A running machine keeps its version until the date that the newer one needs is known. Otherwise it would miss session ends. */
+  #withoutEarlyCalendar(wanted: MachineVersion): MachineVersion {
+    const { calendarOffset, machine, versions } = this.#node.state;
+    const needsDate = machine.calendarVersions?.some((one) => sameVersions([one], [wanted])) === true;
+    if (!needsDate || calendarOffset !== undefined) return wanted;
+    return versions.find(({ name }) => name === wanted.name) ?? wanted;
   }
 
   #members(): Progress[] {

@@ -470,6 +470,8 @@ export function heal(ctx: FaultContext): void {
     node.disk.trigger(undefined);
     node.disk.unhang();
     node.host.resume();
+    // Machines with a calendar do not start until a majority of the clocks agrees.
+    node.host.synchronizeWall();
     node.host.proc?.cancelCrash();
     if (node.build < ctx.newestBuild || node.hasCorruptSnapshot) node.die("kill");
     node.build = ctx.newestBuild;

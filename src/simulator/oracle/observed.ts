@@ -26,7 +26,7 @@ export interface ObservedState {
     readonly versions: readonly MachineVersion[];
     readonly supported: readonly SupportedVersions[];
     outstanding(session: string): readonly Uint8Array[];
-    nextDeadline(): number | undefined;
+    nextDeadline(calendarOffset?: number): number | undefined;
   };
   /** The current state, unaffected by later changes. The caller must drain the iterator. */
   snapshot(): Iterator<Uint8Array>;

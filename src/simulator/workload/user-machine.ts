@@ -179,7 +179,7 @@ export class UserMachines {
     const result = this.run(what, () => {
       const { machine } = new Instance(this.#newest, () => {});
       machine.begin(versions);
-      return machine.query(query, 0);
+      return machine.query(query, 0, undefined, undefined, undefined, 0);
     });
     const key = `${versionsText(versions)} ${query.join()}`;
     const before = this.#emptyStateResults.get(key) ?? result;
@@ -193,10 +193,8 @@ export class UserMachines {
    * Comparing snapshots cannot show what a machine's own `snapshot` omits. If no command depends on that data, a query
    * may.
    */
-  compareQuery(what: () => string, query: Uint8Array, now: number): void {
-    const [expected, result] = [this.#replay, this.#restored].map(({ machine }) =>
-      this.run(what, () => machine.query(query, now)),
-    );
+  compareQuery(what: () => string, ask: (machine: ReplicatedMachine) => Uint8Array): void {
+    const [expected, result] = [this.#replay, this.#restored].map(({ machine }) => this.run(what, () => ask(machine)));
     if (isEqual(result!, expected!)) return;
     const differ = `returned ${replyText(result!)} on ${RESTORED}, but ${replyText(expected!)} in ${REPLAY}`;
     this.#found(10, `${what()} ${differ}: ${this.#hintFor(RESTORED)}`);

@@ -41,6 +41,10 @@ export class WatchedMachine implements ReplicatedMachine {
     this.#all = all;
   }
 
+  get calendarVersions(): ReplicatedMachine["calendarVersions"] {
+    return this.#machine.calendarVersions;
+  }
+
   get versions(): ReplicatedMachine["versions"] {
     return this.#machine.versions;
   }
@@ -75,14 +79,16 @@ export class WatchedMachine implements ReplicatedMachine {
     return this.#step("apply", session, context, what, (machine) => machine.apply(command, session, context));
   }
 
-  query(query: Uint8Array, now: number): Uint8Array {
+  query(...[query, now, , , , calendarOffset]: Parameters<ReplicatedMachine["query"]>): Uint8Array {
+    const ask = (machine: ReplicatedMachine): Uint8Array =>
+      machine.query(query, now, undefined, undefined, undefined, calendarOffset);
     const what = (): string => nameOf("query", query);
     const before = this.#all.mayEncode ? this.#all.encoded(this.#instance) : undefined;
-    const reply = this.#all.run(what, () => this.#machine.query(query, now));
+    const reply = this.#all.run(what, () => ask(this.#machine));
     if (before !== undefined && !areEqual(before, this.#all.encoded(this.#instance)))
       this.#all.changedByQuery(what(), this.#node);
     this.#all.askEmptyState(what, query, this.versions);
-    this.#all.compareQuery(what, query, now);
+    this.#all.compareQuery(what, ask);
     return reply;
   }
 
@@ -93,9 +99,9 @@ export class WatchedMachine implements ReplicatedMachine {
 
   tick(context: EntryContext): readonly Notice[] {
     const take = (machine: ReplicatedMachine): Applied => silent(machine.tick(context));
-    const due = this.nextDeadline();
+    const due = this.nextDeadline(context.calendarOffset);
     const { notices } = this.#step("tick", "", context, () => "tick", take);
-    const isStalled = due !== undefined && due <= context.now && this.nextDeadline() === due;
+    const isStalled = due !== undefined && due <= context.now && this.nextDeadline(context.calendarOffset) === due;
     this.#stalledTicks = isStalled ? this.#stalledTicks + 1 : 0;
     if (isStalled && this.#stalledTicks === MAX_STALLED_TICKS) this.#all.tickStalled(due, MAX_STALLED_TICKS);
     return notices;
@@ -117,10 +123,10 @@ export class WatchedMachine implements ReplicatedMachine {
     return this.#machine.gauges();
   }
 
-  nextDeadline(): number | undefined {
+  nextDeadline(calendarOffset?: number): number | undefined {
     return this.#all.run(
       () => "deadline",
-      () => this.#machine.nextDeadline(),
+      () => this.#machine.nextDeadline(calendarOffset),
     );
   }
 

@@ -254,7 +254,7 @@ export class SimCluster {
 
   /** No machine has a pending deadline. */
   get hasNoDeadlines(): boolean {
-    return this.nodes.every(({ core }) => core?.state.machine.nextDeadline() === undefined);
+    return this.nodes.every(({ core }) => core?.state.machine.nextDeadline(0) === undefined);
   }
 
   /** Describes each node's view and progress, for a failure's text. */

@@ -20,12 +20,17 @@ export interface HostOptions {
   readonly iterationMs?: number;
 }
 
+/** The true date when a run begins. */
+const TRUE_WALL_OFFSET = 1_750_000_000_000;
+
 /** A computer with clocks, which runs one process at a time. */
 export class Host {
   readonly name: string;
   readonly world: World;
   readonly promises: boolean;
   readonly iterationMs: number;
+  /** Every difference between the wall clock and true time that this host has had. */
+  readonly wallOffsets: number[] = [];
   readonly #random: Random;
   #clockRate: number;
   #localBase: number;
@@ -47,7 +52,8 @@ export class Host {
     this.#clockRate = options.clockRate ?? 1;
     this.#random = world.random.fork(`host ${name}`);
     this.#localBase = this.#random.integer(0, 1_000_000);
-    this.#wallOffset = 1_750_000_000_000 + this.#random.integer(-1000, 1000);
+    this.#wallOffset = TRUE_WALL_OFFSET + this.#random.integer(-1000, 1000);
+    this.wallOffsets.push(this.#wallOffset);
   }
 
   get proc(): SimProcess | undefined {
@@ -92,8 +98,15 @@ export class Host {
   jumpWall(ms: number): void {
     if (ms < 0 && this.#slept) return;
     this.#wallOffset += ms;
+    this.wallOffsets.push(this.#wallOffset);
     this.world.trace.log(this.name, `has its wall clock set by ${ms.toFixed()} ms`);
     if (ms < 0) this.#setBack = true;
+  }
+
+  /** Sets the wall clock to the true date. */
+  synchronizeWall(): void {
+    this.#wallOffset = TRUE_WALL_OFFSET;
+    this.wallOffsets.push(TRUE_WALL_OFFSET);
   }
 
   start(main: (proc: SimProcess) => void): SimProcess {

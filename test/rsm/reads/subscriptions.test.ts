@@ -25,6 +25,7 @@ function primary(options = {}) {
   };
   const state = {
     machine,
+    query: machine.query,
     applied: { seqno: 1 },
     get appliedSeqno() {
       return this.applied.seqno;

@@ -4,6 +4,7 @@
  */
 
 import { BACKUP_MUTANTS } from "./backup-mutants.ts";
+import { CALENDAR_MUTANTS } from "./calendar-mutants.ts";
 import { CLIENT_MUTANTS } from "./client-mutants.ts";
 import { CONFIG_MUTANTS } from "./config-mutants.ts";
 import { DIVERGENCE_MUTANTS } from "./divergence-mutants.ts";
@@ -46,6 +47,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MACHINE_MUTANTS,
   ...KV_MUTANTS,
   ...JOB_MUTANTS,
+  ...CALENDAR_MUTANTS,
   ...DIVERGENCE_MUTANTS,
   ...SUBSCRIPTION_MUTANTS,
 ];

@@ -5,7 +5,9 @@
 
 import type { Rule } from "../../../src/simulator/oracle/rule.ts";
 import { RULES } from "../../../src/simulator/oracle/rules.ts";
+import type { Host } from "../../../src/simulator/world/process.ts";
 import { slowNodes } from "../operators/slow-node-check.ts";
+import { majorityDate } from "./calendar.ts";
 import type { ObservedClients } from "./client-beliefs.ts";
 import { exclusion } from "./exclusion.ts";
 import { expiry } from "./expiry.ts";
@@ -22,6 +24,7 @@ export function allRules(
   model: LockModel = new LockModel(),
   clients?: ObservedClients,
   jobs: JobModel = new JobModel(),
+  hostOf: (id: string) => Host | undefined = () => undefined,
 ): readonly Rule[] {
   const own: readonly Rule[] = [
     exclusion(model),
@@ -31,6 +34,7 @@ export function allRules(
     oneResult,
     servedResults,
     ...subscriptionRules,
+    majorityDate(hostOf),
     ...jobs.rules(),
     freshMirrors,
     slowNodes,

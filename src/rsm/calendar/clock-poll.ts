@@ -1,0 +1,144 @@
+/**
+ * The primary polls the wall clocks of its view's acceptors, and derives corrections of the calendar from them
+ * (docs/internals/calendar.md). It does nothing unless this build has a machine with `calendar: true`.
+ * @module
+ */
+import { FEATURE_LEVELS, hasFeature, SYSTEM_MACHINE, versionsOf } from "../../protocol/machine-versions.ts";
+import type { Clock } from "../../protocol/messages.ts";
+import { type Identity, includesIdentity, type NodeId, quorumOf, type View } from "../../protocol/view.ts";
+import type { Uses } from "../components.ts";
+import type { Progress } from "../primary/progress.ts";
+import { AGREEMENT_MS, agreeingGroups, correctionOf, type Reading, TOLERANCE_MS } from "./agreement.ts";
+
+type Dependencies = Uses<"log" | "state" | "time" | "versions" | "wallClock">;
+
+/** Each clock is read again after this many times `heartbeatMs`. */
+const POLL_HEARTBEAT_PERIODS = 10;
+
+/** A reading is dropped after this many poll intervals, because the clock may have been set since. */
+const MAX_AGE_POLLS = 3;
+
+/** `ms` is the node's wall time minus this primary's monotonic time. */
+interface Sample extends Reading {
+  readonly takenAt: number;
+}
+
+export class ClockPoll {
+  readonly #node: Dependencies;
+  readonly #view: View;
+  readonly #progressOf: (peer: Identity) => Progress | undefined;
+  readonly #beganAt: number;
+  readonly #samples: Map<NodeId, Sample> = new Map();
+  #askedAt = Number.NEGATIVE_INFINITY;
+  #hasNewSamples = false;
+
+  constructor(node: Dependencies, view: View, progressOf: (peer: Identity) => Progress | undefined, now: number) {
+    this.#node = node;
+    this.#view = view;
+    this.#progressOf = progressOf;
+    this.#beganAt = now;
+  }
+
+  /** Asks the nodes whose readings are missing or old. A missing answer is asked for again after `heartbeatMs`. */
+  tick(now: number): void {
+    const { config, options, output, wallClock } = this.#node;
+    const { skewMs } = wallClock;
+    if (skewMs === undefined || !this.#isEnabled) return;
+    const monotonic = wallClock.monotonic(now);
+    const pollMs = POLL_HEARTBEAT_PERIODS * options.heartbeatMs;
+    // If the own clock has jumped, this host may have been suspended, and the calendar with it. All readings are then void.
+    const hasJumped = Math.abs(skewMs - (this.#samples.get(config.self.id)?.ms ?? skewMs)) > TOLERANCE_MS;
+    if (!hasJumped && now - this.#askedAt < options.heartbeatMs) return;
+    if (hasJumped) this.#samples.clear();
+    this.#askedAt = now;
+    for (const [id, { takenAt }] of this.#samples)
+      if (monotonic - takenAt > MAX_AGE_POLLS * pollMs) this.#samples.delete(id);
+    for (const acceptor of this.#view.acceptors) {
+      if (monotonic - (this.#samples.get(acceptor.id)?.takenAt ?? Number.NEGATIVE_INFINITY) < pollMs) continue;
+      if (acceptor.id === config.self.id) this.#record(acceptor.id, { ms: skewMs, errorMs: 0, takenAt: monotonic });
+      else if (this.#understands(acceptor))
+        output.send(acceptor.id, { type: "askClock", vid: this.#view.vid, askedAt: monotonic }, config.viewWrite);
+    }
+  }
+
+  /** The node read its clock at some moment of the round trip, so the reading is uncertain by half of that. */
+  onClock(from: Identity, { askedAt, wallNow }: Clock, now: number): void {
+    const roundTripMs = this.#node.wallClock.monotonic(now) - askedAt;
+    if (!includesIdentity(this.#view.acceptors, from) || roundTripMs < 0 || roundTripMs > AGREEMENT_MS) return;
+    const errorMs = roundTripMs / 2;
+    this.#record(from.id, { ms: wallNow - (askedAt + errorMs), errorMs, takenAt: askedAt });
+  }
+
+  /** Whether the view's activation should wait, because clocks that may form a majority have yet to answer. */
+  delaysActivation(now: number): boolean {
+    const { config, options } = this.#node;
+    if (now - this.#beganAt >= options.suspectMs || !this.#isEnabled || this.#hasAgreement) return false;
+    return this.#view.acceptors.some(
+      ({ id }) => !this.#samples.has(id) && (id === config.self.id || config.liveness.isLinked(id)),
+    );
+  }
+
+  /** The offset to append now, if new readings call for one. The view must be active, with no other offset waiting in the log. */
+  takeCorrection(now: number): number | undefined {
+    const { state } = this.#node;
+    if (!this.#hasNewSamples || !hasFeature(state.versions, "calendarTime")) return undefined;
+    this.#hasNewSamples = false;
+    const shift = this.#shift(now);
+    const offsets = [...this.#samples.values()].map(({ ms, errorMs }) => ({ ms: ms + shift, errorMs }));
+    const offset = correctionOf(offsets, quorumOf(this.#view), state.calendarOffset);
+    return offset === undefined ? undefined : Math.round(offset);
+  }
+
+  /** What an operator should know about the clocks. The view must be active. */
+  notes(now: number): string[] {
+    const { state, options } = this.#node;
+    if (!this.#hasCalendarMachine) return [];
+    if (!this.#isEnabled)
+      return ["machines with calendar: true must wait until every member runs viewstamp 0.3.0 or later"];
+    const { calendarOffset: offset } = state;
+    const notes: string[] = [];
+    if (!this.#hasAgreement && now - this.#beganAt >= options.suspectMs) {
+      const effect = offset === undefined ? "machines with calendar: true must wait" : "the calendar is not corrected";
+      notes.push(
+        `no majority of the nodes' wall clocks agrees to within ${AGREEMENT_MS / 1000} s, so ${effect}; synchronize the clocks`,
+      );
+    }
+    for (const [id, { ms, errorMs }] of this.#samples) {
+      const aheadMs = offset === undefined ? 0 : ms + this.#shift(now) - offset;
+      if (Math.abs(aheadMs) - errorMs <= AGREEMENT_MS) continue;
+      const distance = `${Math.round(Math.abs(aheadMs) / 1000)} s ${aheadMs > 0 ? "ahead of" : "behind"}`;
+      notes.push(`the wall clock of ${id} is ${distance} the cluster's calendar`);
+    }
+    return notes;
+  }
+
+  get #hasCalendarMachine(): boolean {
+    return (this.#node.state.machine.calendarVersions?.length ?? 0) > 0;
+  }
+
+  /** Every member has promised to support the feature before its upgrade entry is appended, so that entry need not be executed. */
+  get #isEnabled(): boolean {
+    return this.#hasCalendarMachine && this.#node.versions.hasFeatureAt(this.#node.log.end, "calendarTime");
+  }
+
+  get #hasAgreement(): boolean {
+    return agreeingGroups([...this.#samples.values()], quorumOf(this.#view)).length > 0;
+  }
+
+  /** An acceptor that is not a member may run an older release, unless it has reported its versions as a learner. */
+  #understands(acceptor: Identity): boolean {
+    if (includesIdentity(this.#view.members, acceptor)) return true;
+    const supported = this.#progressOf(acceptor)?.connection.supported ?? [];
+    return versionsOf(supported, SYSTEM_MACHINE).includes(FEATURE_LEVELS.calendarTime);
+  }
+
+  /** Converts a sample, which is relative to the monotonic time, into an offset from the replicated time. */
+  #shift(now: number): number {
+    return this.#node.wallClock.monotonic(now) - this.#node.time.at(now);
+  }
+
+  #record(id: NodeId, sample: Sample): void {
+    this.#samples.set(id, sample);
+    this.#hasNewSamples = true;
+  }
+}

@@ -1,0 +1,33 @@
+/**
+ * This node's wall clock. The core reads no clock, so the driver passes the wall time with each tick, and the monotonic
+ * clock fills the gaps.
+ * @module
+ */
+import type { AwakeClock } from "../awake-clock.ts";
+
+export class WallClock {
+  readonly #clock: AwakeClock;
+  #skewMs: number | undefined;
+
+  constructor(clock: AwakeClock) {
+    this.#clock = clock;
+  }
+
+  /** The wall time minus the monotonic time; `undefined` before the first tick. It changes when the wall clock is set. */
+  get skewMs(): number | undefined {
+    return this.#skewMs;
+  }
+
+  ticked(wallNow: number, now: number): void {
+    this.#skewMs = wallNow - this.monotonic(now);
+  }
+
+  /** The monotonic time in whole milliseconds. Unlike `now`, it includes this process's pauses, as the wall time does. */
+  monotonic(now: number): number {
+    return Math.floor(this.#clock.monotonic(now));
+  }
+
+  read(now: number): number | undefined {
+    return this.#skewMs === undefined ? undefined : Math.floor(this.#skewMs + this.monotonic(now));
+  }
+}
