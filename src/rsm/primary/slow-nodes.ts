@@ -80,7 +80,7 @@ export class SlowNodes {
 
   /** Whether a backup supports other machine versions than this node, as during a rolling upgrade. */
   #hasOtherBuild(): boolean {
-    const own = JSON.stringify(this.#node.state.machine.able);
+    const own = JSON.stringify(this.#node.state.machine.supported);
     return this.#backups().some(
       ({ connection: { supported } }) => supported !== undefined && JSON.stringify(supported) !== own,
     );
