@@ -9,8 +9,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { format } from "node:util";
 import * as assert from "uvu/assert";
-import { startReplica } from "../../mod.ts";
+import { connect, startReplica } from "../../mod.ts";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
+import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { freePorts } from "../harness/ports.ts";
@@ -19,11 +20,25 @@ import { samplesIn } from "./samples.ts";
 import { readFile } from "./source.ts";
 
 const OUTAGE_MS = 95_000;
-const PAGES = ["locks", "lock-cache", "elections", "run-once", "single-flight", "migrating", "jobs", "state-machines"];
+const PAGES = [
+  "locks",
+  "lock-cache",
+  "elections",
+  "run-once",
+  "single-flight",
+  "migrating",
+  "jobs",
+  "state-machines",
+  "kv",
+  "watch",
+  "adapters",
+];
 /** What each long-lived recipe must print once the cluster is back. The others must run to their end. */
 const AFTER_OUTAGE = {
   'elect("scheduler")': /leading[\s\S]*scheduler on host 5|scheduler on host 5[\s\S]*leading/,
   runOnce: /sent/,
+  "client.watch(": /the configuration is/,
+  "client.count.live(": /\d/,
   "client.borrow": /the ticket is yours/,
 };
 
@@ -82,8 +97,15 @@ async function until(what, isDone) {
 const stock = recipes.find(({ code }) => code.includes("startReplica"));
 const deskCode = recipes.find(({ code }) => code.includes("const desk")).code;
 const { desk } = await load(`${deskCode.slice(0, deskCode.indexOf("const client"))}export { desk };`);
+const liveCode = recipes.find(({ code }) => code.includes("client.count.live(")).code;
+const { stock: liveStock } = await load(`${liveCode.slice(0, liveCode.indexOf("await using"))}export { stock };`);
 const startNode = (url, data) =>
-  startReplica({ id: "a", cluster: { a: url }, machines: [locks, viewstampJobs, desk], storage: fileStorage(data) });
+  startReplica({
+    id: "a",
+    cluster: { a: url },
+    machines: [locks, kv, liveStock, viewstampJobs, desk],
+    storage: fileStorage(data),
+  });
 const startClients = (url, label) =>
   recipes.filter((recipe) => recipe !== stock).map((recipe) => start(recipe, label, () => `"${url}"`));
 const startStock = (id) => start(stock, `node ${id}`, (address) => `"${urls[Number(address.at(-2)) + 1]}"`, id);
@@ -98,6 +120,12 @@ try {
     () => "the first grants",
     () => ["leading", "the ticket is", "holding the lock"].every(isHolding),
   );
+  // These are single calls. One that an outage interrupts rejects with an unknown outcome, as their pages say.
+  const calls = interrupted.filter(({ name }) => /\/(kv|adapters)\.md/.test(name));
+  await until(
+    () => "the single calls",
+    () => calls.every(({ hasEnded }) => hasEnded),
+  );
   await node.stop();
   startClients(urls[0], "started early");
   startStock("a");
@@ -106,6 +134,9 @@ try {
   assert.equal(crashes, []);
   for (const run of runs) run.lines.length = 0;
   await Promise.all([startNode(urls[0], "late"), startNode(urls[1], "interrupted")]);
+  // The watch and the live query that were interrupted yield only when something changes.
+  const writer = await connect({ cluster: urls[1], machines: [kv, liveStock] });
+  await Promise.all([writer.kv.put({ key: "config/size", value: "2" }), writer.stock.add("bolt")]);
   startStock("b");
   startStock("c");
   const unfinished = () => runs.filter((run) => !(expectedOf(run)?.test(run.lines.join("\n")) ?? run.hasEnded));
