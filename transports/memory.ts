@@ -97,11 +97,11 @@ class TaskQueue {
   }
 }
 
-class End implements Connection {
+class MemoryEnd implements Connection {
   readonly #queue: TaskQueue;
   readonly #handler: ConnectionHandler;
   readonly #ended: () => void;
-  #peer: End | undefined;
+  #peer: MemoryEnd | undefined;
   /** While `closing`, queued frames are still delivered, but nothing more is received. */
   #phase: "opening" | "open" | "closing" | "ended" = "opening";
   #queuedBytes = 0;
@@ -120,7 +120,7 @@ class End implements Connection {
     return this.#phase === "ended" ? 0 : this.#queuedBytes;
   }
 
-  join(peer: End): void {
+  join(peer: MemoryEnd): void {
     this.#peer = peer;
     peer.#peer = this;
   }
@@ -187,7 +187,7 @@ class MemoryListener implements Listener {
   readonly #queue: TaskQueue;
   readonly #listeners: Map<string, MemoryListener>;
   readonly #accept: (connection: Connection) => ConnectionHandler;
-  readonly #ends = new Set<End>();
+  readonly #ends = new Set<MemoryEnd>();
 
   constructor(
     url: string,
@@ -202,8 +202,8 @@ class MemoryListener implements Listener {
     listeners.set(url, this);
   }
 
-  take(client: End): void {
-    const server = new End(this.#queue, this.#accept, () => this.#ends.delete(server));
+  take(client: MemoryEnd): void {
+    const server = new MemoryEnd(this.#queue, this.#accept, () => this.#ends.delete(server));
     this.#ends.add(server);
     server.join(client);
     server.open();
@@ -227,7 +227,7 @@ class MemoryTransport implements Transport {
   }
 
   dial(url: string, handler: ConnectionHandler): Connection {
-    const end = new End(this.#queue, () => handler);
+    const end = new MemoryEnd(this.#queue, () => handler);
     this.#queue.next(() => {
       const listener = this.#listeners.get(url);
       if (listener !== undefined) listener.take(end);

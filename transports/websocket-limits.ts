@@ -17,9 +17,9 @@ export class SocketLimits {
   /** Applies to each of the two groups below. */
   readonly #maxSockets: number;
   /** Sockets that have neither sent an HTTP request nor finished a WebSocket handshake. */
-  readonly #pending = new Deadlines();
+  readonly #pending = new SocketDeadlines();
   /** HTTP connections that wait for a further request, for more of a body, or for room to write. */
-  readonly #idle = new Deadlines();
+  readonly #idle = new SocketDeadlines();
 
   constructor(options: ListenOptions, idleTimeoutMs: number) {
     const { handshake, spareClients = () => 0, maxBufferedBytes = Number.POSITIVE_INFINITY, warn } = options;
@@ -66,7 +66,7 @@ export class SocketLimits {
   }
 }
 
-class Deadlines {
+class SocketDeadlines {
   /** Oldest first. */
   readonly #timers = new Map<Duplex, ReturnType<typeof setTimeout>>();
 

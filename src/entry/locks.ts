@@ -136,7 +136,7 @@ export type {
   Use,
 } from "../locks/machine/messages.ts";
 export type { OnceRow, OnceTable } from "../locks/machine/once.ts";
-export type { Queue as LockQueue } from "../locks/machine/queue.ts";
+export type { WaitQueue as LockQueue } from "../locks/machine/queue.ts";
 export type {
   Grant as Tenure,
   Grant,

@@ -12,7 +12,7 @@ import { examine, type Finding, findSnapshot, hasBegun, whatLacks } from "../sto
 import { type Inventory, quarantinedName, quarantineNumberOf, segmentName, takeInventory } from "../storage/names.ts";
 import { namesBelow } from "../storage/quarantine.ts";
 import type { Metadata } from "../storage/records.ts";
-import { Replay } from "../storage/replay.ts";
+import { LogReplay } from "../storage/replay.ts";
 import type { StoredSnapshot } from "../storage/snapshot-reader.ts";
 import { inSequence, then } from "../storage/steps.ts";
 import { isOfMember, type StoredState } from "../storage/stored-state.ts";
@@ -253,7 +253,7 @@ function readNewest(
   const { disk, quarantine } = source;
   const common = { disk, quarantine, warnings: [] };
   const inventory = takeInventory(files);
-  const replay = new Replay(disk, inventory, true);
+  const replay = new LogReplay(disk, inventory, true);
   const without = (useless: readonly number[], why: string, rest: Candidate | undefined): void => {
     const names = useless.map(segmentName);
     const others = files.filter(({ name }) => !names.includes(name));

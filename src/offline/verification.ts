@@ -175,7 +175,7 @@ function inspect(
     );
   }
   if (use.kind === undefined) return done(undefined, plain);
-  const tally = new Tally();
+  const tally = new VerificationTally();
   const see = (piece: Piece): void => {
     tally.add(piece);
     visit(name, piece);
@@ -219,7 +219,7 @@ function useOf(name: string, { inventory, files, note, verdict }: Finding): Use 
 }
 
 /** Counts a file's contents and collects its faults. */
-class Tally {
+class VerificationTally {
   #blocks = 0;
   #records = 0;
   #entries = 0;

@@ -13,7 +13,7 @@ import { ReplicatedLog } from "./log/replicated-log.ts";
 import { AdmissionBackoff } from "./primary/admission-backoff.ts";
 import { ResultCheck } from "./results/result-check.ts";
 import { ResultExchange } from "./results/result-exchange.ts";
-import { Snapshots } from "./snapshots/snapshots.ts";
+import { SnapshotManager } from "./snapshots/manager.ts";
 import { Applier } from "./state/applier.ts";
 import { ReplicatedTime } from "./state/replicated-time.ts";
 import type { ReplicatedState } from "./state/state.ts";
@@ -30,7 +30,7 @@ export interface Components extends Context {
   readonly time: ReplicatedTime;
   readonly wallClock: WallClock;
   readonly meter: StateMeter;
-  readonly snapshots: Snapshots;
+  readonly snapshots: SnapshotManager;
   readonly versions: VersionHistory;
   readonly readiness: UpgradeReadiness;
   readonly machinesRecord: MachinesRecord;
@@ -65,7 +65,7 @@ export function createComponents(context: Context, stored: StoredNode, clock: Aw
   log.commitThrough(Math.max(state.appliedSeqno, machinesRecord.lastExecuted(log.end), recorded?.seqno ?? 0));
   const results = new ResultCheck({ state, options, output, runtime, recorded });
   const versions = new VersionHistory(log, state, machinesRecord);
-  const snapshots = new Snapshots({ ...context, log, state }, durable.snapshot, stored.restorePauseMs ?? 0);
+  const snapshots = new SnapshotManager({ ...context, log, state }, durable.snapshot, stored.restorePauseMs ?? 0);
   const meter = new StateMeter(state, options);
   const readiness = new UpgradeReadiness({ state, output, scheduler, endAtStart: log.end });
   const applied = { ...context, log, state, snapshots, meter, results, readiness, machinesRecord };

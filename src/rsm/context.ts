@@ -1,7 +1,7 @@
 import type { Config } from "../config/config.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { Output } from "./output.ts";
-import type { Scheduler } from "./scheduler.ts";
+import type { SliceScheduler } from "./scheduler.ts";
 
 /** What every part of the core may use. */
 export interface Context {
@@ -9,5 +9,5 @@ export interface Context {
   /** The newest view, this node's identity, and failure detection. */
   readonly config: Config;
   readonly output: Output;
-  readonly scheduler: Scheduler;
+  readonly scheduler: SliceScheduler;
 }

@@ -48,7 +48,7 @@ import { Primary } from "./primary/primary.ts";
 import { LocalReads } from "./reads/local-reads.ts";
 import { Digests } from "./results/digests.ts";
 import { ResultRecord } from "./results/result-record.ts";
-import { Scheduler, type SliceLimits } from "./scheduler.ts";
+import { type SliceLimits, SliceScheduler } from "./scheduler.ts";
 import { StateExports } from "./snapshots/exports.ts";
 import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
 import { newsOf, statusOf } from "./status.ts";
@@ -104,7 +104,7 @@ export class Core {
     this.config = config;
     this.#clock = new AwakeClock(now, this.tickMs, 2 * options.heartbeatMs);
     const node = createComponents(
-      { options, config, output, scheduler: new Scheduler(setup, output) },
+      { options, config, output, scheduler: new SliceScheduler(setup, output) },
       setup,
       this.#clock,
     );

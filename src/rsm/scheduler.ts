@@ -35,7 +35,7 @@ export class Slice {
   }
 }
 
-export class Scheduler {
+export class SliceScheduler {
   readonly limits: SliceLimits;
   readonly #output: Output;
   #isContinuePending = false;

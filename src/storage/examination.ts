@@ -9,7 +9,7 @@ import type { Callback, DiskReader } from "./disk.ts";
 import { Corruption } from "./errors.ts";
 import { type Inventory, snapshotName, takeInventory } from "./names.ts";
 import { type QuarantineNote, readNote } from "./quarantine.ts";
-import { Replay, type Replayed } from "./replay.ts";
+import { LogReplay, type Replayed } from "./replay.ts";
 import { type StoredSnapshot, verifySnapshot } from "./snapshot-reader.ts";
 import { then } from "./steps.ts";
 import type { StoredState } from "./stored-state.ts";
@@ -93,7 +93,7 @@ export function hasBegun(verdict: Verdict): boolean {
 
 /** Reads the cluster id from the log, for when the quarantine note is unreadable. */
 function findCluster(disk: DiskReader, files: Inventory, done: Callback<ClusterId | undefined>): void {
-  const replay = new Replay(disk, files, false);
+  const replay = new LogReplay(disk, files, false);
   replay.run((error) => {
     if (error === undefined || error instanceof Corruption) done(undefined, replay.clusterId);
     else done(error, undefined);
@@ -114,7 +114,7 @@ function withoutQuarantined(files: Inventory, { from }: QuarantineNote): Invento
 function judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean, done: Callback<Verdict>): void {
   const { segments, snapshots, watermarks } = inventory;
   if (segments.length + snapshots.length + watermarks.length === 0) return done(undefined, { type: "empty" });
-  const replay = new Replay(disk, inventory, keepsEntries);
+  const replay = new LogReplay(disk, inventory, keepsEntries);
   const failed: Done = (error) => {
     if (error instanceof Corruption) {
       done(undefined, { type: "damaged", reason: error.message, clusterId: replay.clusterId });

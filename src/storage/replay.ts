@@ -29,7 +29,7 @@ export interface Replayed {
   readonly aboveWatermark: readonly Block[];
 }
 
-export class Replay {
+export class LogReplay {
   readonly #disk: DiskReader;
   readonly #inventory: Inventory;
   readonly #keepsEntries: boolean;

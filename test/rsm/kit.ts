@@ -1,5 +1,5 @@
 /**
- * What the stories share: a founded cluster, and what a client says and hears.
+ * Helpers for tests of the core: a bootstrapped cluster, and a client's messages.
  * @module
  */
 import type { Reply, ServerMessage } from "../../src/protocol/client-messages.ts";
@@ -10,7 +10,7 @@ import { type Programs, World } from "./world.ts";
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 export const text = (body: Uint8Array): string => new TextDecoder().decode(body);
 
-/** A world whose nodes have founded their cluster: the first of them is primary. */
+/** A bootstrapped cluster whose first node is the primary. */
 export function start(ids: readonly string[], options: Partial<CoreOptions> = {}, programs: Programs = {}): World {
   const world = new World(ids, options, undefined, programs);
   world.until("the founder is active", () => world.node(ids[0] as string).core.isTaking);

@@ -1,7 +1,6 @@
 /**
- * A small deterministic world for the core alone: nodes, a network that keeps order unless it is told to make trouble,
- * disks that complete after a moment, and a virtual clock. The published simulator is the adversarial one; this one is
- * for stories.
+ * A small deterministic world for scripted tests of the core alone: nodes, a network that keeps order unless faults are
+ * enabled, disks with a short latency, and a virtual clock. Random faults are the job of `src/simulator`.
  * @module
  */
 import type { ClientMessage, ServerMessage } from "../../src/protocol/client-messages.ts";

@@ -8,8 +8,8 @@ export function dialLoopback(
   accept: (connection: Connection) => ConnectionHandler,
   dialer: ConnectionHandler,
 ): Connection {
-  const near = new End();
-  const far = new End();
+  const near = new LoopbackEnd();
+  const far = new LoopbackEnd();
   near.other = far;
   far.other = near;
   near.handler = dialer;
@@ -22,10 +22,10 @@ export function dialLoopback(
   return near;
 }
 
-class End implements Connection {
+class LoopbackEnd implements Connection {
   /** Frames are delivered before any further I/O. */
   readonly queuedBytes: number = 0;
-  other: End = this;
+  other: LoopbackEnd = this;
   handler: ConnectionHandler | undefined;
   hasClosed = false;
 

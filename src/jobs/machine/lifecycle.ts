@@ -16,7 +16,7 @@ import {
 import { checkData, checkRoomForQueue, storedSize } from "./refusals.ts";
 import { type Holder, isFinished, type Job } from "./rows.ts";
 import type { Step } from "./step.ts";
-import type { Queue, Tables } from "./tables.ts";
+import type { JobQueue, Tables } from "./tables.ts";
 import { wake, wakeForJobs } from "./waking.ts";
 
 /** What differs between new jobs. */
@@ -150,7 +150,7 @@ function releaseCancelled(step: Step, job: Job): void {
 
 /** Unblocks the next job of a finished job's key, and deletes the finished jobs that exceed the queue's bounds. */
 function afterRelease({ tables, date }: Step, job: Job): void {
-  const queue = tables.queues.get(job.queue) as Queue;
+  const queue = tables.queues.get(job.queue) as JobQueue;
   const next = job.key === undefined ? undefined : queue.firstOfKey(job.key);
   if (next?.state === "blocked") tables.writeJob(next, { ...next, state: stateAt(next.at, date) });
   const finished = queue.jobs[job.state];

@@ -18,7 +18,7 @@ import type {
 import { MAX_NAME_LENGTH, MAX_QUEUES, MAX_REPLY_BYTES, MAX_SCHEDULES } from "./limits.ts";
 import { JOB_STATES, type Job, type Schedule, sizeOf } from "./rows.ts";
 import { wholeDateOf } from "./step.ts";
-import { byState, firstOf, type Queue, type Tables } from "./tables.ts";
+import { byState, firstOf, type JobQueue, type Tables } from "./tables.ts";
 
 const DEFAULT_PAGE_JOBS = 100;
 /** An upper bound on the encoded size of a queue, or of a schedule without its data. */
@@ -30,7 +30,7 @@ export function infoOf(job: Job): JobInfo {
   return { queue, id, state, data, key, attempt, attempts, addedAt, at, slot, result, error };
 }
 
-export function countsOf(queue: Queue | undefined): JobCounts {
+export function countsOf(queue: JobQueue | undefined): JobCounts {
   return byState((state) => queue?.jobs[state].size ?? 0);
 }
 
@@ -91,7 +91,7 @@ export function gaugesOf(tables: Tables, date: number | undefined): Gauge[] {
 }
 
 /** A slot counts too, because without a worker it never becomes a job. */
-function oldestDueAt({ jobs, dueSchedules }: Queue): number {
+function oldestDueAt({ jobs, dueSchedules }: JobQueue): number {
   return Math.min(firstOf(jobs.waiting)?.at ?? Infinity, firstOf(dueSchedules)?.nextAt ?? Infinity);
 }
 

@@ -11,7 +11,7 @@ import { MAX_SCHEDULES, MISSED_AFTER_MS } from "./limits.ts";
 import { checkData, checkRoomForQueue, refusal } from "./refusals.ts";
 import type { Schedule } from "./rows.ts";
 import type { Step } from "./step.ts";
-import type { Queue, Tables } from "./tables.ts";
+import type { JobQueue, Tables } from "./tables.ts";
 import { wakeAll, wakeForJobs } from "./waking.ts";
 
 /** So many fit into a reply beside a full batch of jobs. */
@@ -51,7 +51,7 @@ export function unschedule({ tables }: Step, { name, queue }: ScheduleRef): bool
 
 export function onSlotTimer(step: Step, row: Schedule): void {
   step.tables.writeSchedule(row, { ...row, isDue: true });
-  wakeAll(step, step.tables.queues.get(row.queue) as Queue, ["idle", "woken", "busy"]);
+  wakeAll(step, step.tables.queues.get(row.queue) as JobQueue, ["idle", "woken", "busy"]);
 }
 
 export function dueSchedules(tables: Tables, queue: string): DueSchedule[] {

@@ -31,7 +31,7 @@ interface KeyPosition {
 }
 
 /** The indexes of one queue. A queue exists while it has a job, a worker or a schedule. */
-export class Queue {
+export class JobQueue {
   readonly jobs: Readonly<Record<JobState, Index<Job>>> = byState(newIndex<Job>);
   /** The `sizeOf` of the finished jobs in each state. */
   readonly bytes: Record<JobState, number> = byState(() => 0);
@@ -68,7 +68,7 @@ export class Tables {
   readonly sessions: VersionedMap<SessionId, SessionIndex> = new VersionedMap();
   lastOrder = 0;
 
-  readonly queues: VersionedMap<string, Queue> = new VersionedMap();
+  readonly queues: VersionedMap<string, JobQueue> = new VersionedMap();
   readonly counts: Record<JobState, number> = byState(() => 0);
   /** The number of pairs of a job and a follower. */
   follows = 0;
@@ -155,15 +155,15 @@ export class Tables {
   }
 
   /** The queue of a row that is being written. Creates the queue for its first row, and drops it with its last. */
-  #queue(name: string, old: object | undefined, row: object | undefined): Queue {
+  #queue(name: string, old: object | undefined, row: object | undefined): JobQueue {
     let queue = this.queues.get(name);
-    if (queue === undefined) this.queues.set(name, (queue = new Queue()));
+    if (queue === undefined) this.queues.set(name, (queue = new JobQueue()));
     if (old === undefined) queue.rows++;
     if (row === undefined && --queue.rows === 0) this.queues.delete(name);
     return queue;
   }
 
-  #indexJob(queue: Queue, key: string, job: Job): void {
+  #indexJob(queue: JobQueue, key: string, job: Job): void {
     const { state, at, order, holder } = job;
     queue.jobs[state].set({ at, order }, job);
     this.counts[state]++;
@@ -179,7 +179,7 @@ export class Tables {
     this.follows += job.followers.length;
   }
 
-  #unindexJob(queue: Queue, key: string, job: Job): void {
+  #unindexJob(queue: JobQueue, key: string, job: Job): void {
     const { state, at, order, holder } = job;
     queue.jobs[state].delete({ at, order });
     this.counts[state]--;

@@ -6,7 +6,7 @@
 import { WAKE_TIMEOUT_MS } from "./limits.ts";
 import type { Worker } from "./rows.ts";
 import type { Step } from "./step.ts";
-import { firstOf, type Queue } from "./tables.ts";
+import { firstOf, type JobQueue } from "./tables.ts";
 
 /**
  * Wakes one idle worker for each waiting job, the longest idle first. Every step that may leave a job waiting calls this last.
@@ -19,7 +19,7 @@ export function wakeForJobs(step: Step, name: string): void {
   while (idle.size > 0 && woken.size < queue.jobs.waiting.size) wake(step, firstOf(idle) as Worker);
 }
 
-export function wakeAll(step: Step, { workers }: Queue, states: readonly Worker["state"][]): void {
+export function wakeAll(step: Step, { workers }: JobQueue, states: readonly Worker["state"][]): void {
   for (const [, worker] of states.flatMap((state) => [...workers[state]])) wake(step, worker);
 }
 
@@ -32,6 +32,6 @@ export function wake({ tables, date, notify }: Step, worker: Worker): void {
 /** A woken worker has not called. If it is only slow, it will still call, because it has the notice or gets a `resync`. */
 export function onWakeTimeout(step: Step, worker: Worker): void {
   step.tables.writeWorker(worker, { ...worker, state: "busy" });
-  const queue = step.tables.queues.get(worker.queue) as Queue;
+  const queue = step.tables.queues.get(worker.queue) as JobQueue;
   if (queue.jobs.waiting.size > 0) wakeAll(step, queue, ["idle"]);
 }

@@ -11,7 +11,7 @@ import { type Outcome, type RequestContext, releaseAll, ScheduledRequest } from 
 export class GroupRequest extends ScheduledRequest {
   readonly #spec: GroupSpec;
   readonly #outcome: Outcome<readonly Use[]>;
-  #attempt: Attempt | undefined;
+  #attempt: GroupAttempt | undefined;
 
   constructor(spec: GroupSpec, context: RequestContext, outcome: Outcome<readonly Use[]>) {
     super(spec, context, outcome.isCallback);
@@ -43,7 +43,7 @@ export class GroupRequest extends ScheduledRequest {
 
   claim(session: SessionId): void {
     if (this.isOver) return;
-    const attempt = new Attempt(this.names.length, this.position, {
+    const attempt = new GroupAttempt(this.names.length, this.position, {
       granted: (uses) => this.#granted(uses),
       unavailable: () => this.unavailable(),
       failed: (error) => this.#failed(attempt, error),
@@ -70,17 +70,17 @@ export class GroupRequest extends ScheduledRequest {
     this.grant(uses, () => this.#outcome.granted(uses));
   }
 
-  #failed(attempt: Attempt, error: unknown): void {
+  #failed(attempt: GroupAttempt, error: unknown): void {
     this.#letGoOf(attempt);
     this.failed(error);
   }
 
-  #again(attempt: Attempt): void {
+  #again(attempt: GroupAttempt): void {
     this.#letGoOf(attempt);
     this.context.scheduler.rejoin(this);
   }
 
-  #letGoOf(attempt: Attempt | undefined): void {
+  #letGoOf(attempt: GroupAttempt | undefined): void {
     if (attempt === undefined) return;
     this.#attempt = undefined;
     attempt.isOver = true;
@@ -98,7 +98,7 @@ interface AttemptOutcome {
 }
 
 /** The claims of a group in one session. The first failure of a claim ends the attempt. */
-class Attempt {
+class GroupAttempt {
   claims: readonly Claim[] = [];
   readonly uses: (Use | undefined)[];
   readonly waiters: readonly ClaimWaiter[];

@@ -6,7 +6,7 @@ import type { QueryContext } from "../../machine/definition.ts";
 import { covers, EVERY_NAME } from "../../protocol/access.ts";
 import type { ExclusiveHolder, ListCursor, Listed, ListPage } from "./messages.ts";
 import { semaphoreName, shownName } from "./names.ts";
-import type { Queue } from "./queue.ts";
+import type { WaitQueue } from "./queue.ts";
 import { type Grant, isSteal, type Lock, type LockDelay, type LockTable, type Waiter } from "./state.ts";
 
 /** A page holds requests worth about this many bytes on the wire. */
@@ -61,7 +61,7 @@ function* readableFrom(table: LockTable, from: string, ctx: QueryContext): Gener
  * Hides `ifAvailable` and `steal` requests, which are queued only briefly. A queue without them is not copied, because
  * a client may poll for the head of a queue of thousands.
  */
-function waitingIn(queue: Queue): Pick<Queue, "length" | "at"> {
+function waitingIn(queue: WaitQueue): Pick<WaitQueue, "length" | "at"> {
   if (queue.probes + queue.thieves === 0) return queue;
   return queue.slice().filter((waiter) => !waiter.probes && !isSteal(waiter));
 }

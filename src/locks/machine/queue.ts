@@ -50,9 +50,9 @@ const NO_COUNT: Count = { probes: 0, thieves: 0, inquiries: 0, groups: 0 };
 const MIN_SHARED_LENGTH = 32;
 
 /** An immutable wait queue. The items from `#from` to `#to` never change; the shared array only grows at its end. */
-export class Queue implements Iterable<Waiter> {
+export class WaitQueue implements Iterable<Waiter> {
   /** The empty queue. */
-  static readonly EMPTY: Queue = /* @__PURE__ */ new Queue([], 0, 0, NO_COUNT);
+  static readonly EMPTY: WaitQueue = /* @__PURE__ */ new WaitQueue([], 0, 0, NO_COUNT);
 
   readonly #count: Count;
   /** Shared with the earlier and later versions of this queue. */
@@ -68,9 +68,9 @@ export class Queue implements Iterable<Waiter> {
   }
 
   /** Creates a queue that takes ownership of the array. */
-  static of(waiters: Waiter[]): Queue {
-    if (waiters.length === 0) return Queue.EMPTY;
-    return new Queue(waiters, 0, waiters.length, countOf(waiters, 0, waiters.length));
+  static of(waiters: Waiter[]): WaitQueue {
+    if (waiters.length === 0) return WaitQueue.EMPTY;
+    return new WaitQueue(waiters, 0, waiters.length, countOf(waiters, 0, waiters.length));
   }
 
   /** The number of `ifAvailable` requests. */
@@ -148,47 +148,47 @@ export class Queue implements Iterable<Waiter> {
   }
 
   /** Returns a queue with the request appended. */
-  plus(waiter: Waiter): Queue {
+  plus(waiter: Waiter): WaitQueue {
     const isLast = this.#items.length === this.#to;
-    if (!isLast || this.length < MIN_SHARED_LENGTH) return Queue.of([...this.slice(), waiter]);
+    if (!isLast || this.length < MIN_SHARED_LENGTH) return WaitQueue.of([...this.slice(), waiter]);
     this.#items.push(waiter);
     const count = sum(this.#count, countOf(this.#items, this.#to, this.#to + 1), 1);
-    return new Queue(this.#items, this.#from, this.#to + 1, count);
+    return new WaitQueue(this.#items, this.#from, this.#to + 1, count);
   }
 
   /** Returns a queue with the request inserted at this index. */
-  plusAt(index: number, waiter: Waiter): Queue {
+  plusAt(index: number, waiter: Waiter): WaitQueue {
     if (index === this.length) return this.plus(waiter);
     const items = this.slice();
     items.splice(index, 0, waiter);
-    return new Queue(items, 0, items.length, sum(this.#count, countOf([waiter], 0, 1), 1));
+    return new WaitQueue(items, 0, items.length, sum(this.#count, countOf([waiter], 0, 1), 1));
   }
 
   /** Returns a queue without the first `count` requests. */
-  after(count: number): Queue {
+  after(count: number): WaitQueue {
     const from = this.#from + count;
     // Compacts the array once half of it is removed requests, so that they can be garbage-collected.
-    if (from >= this.#to - from) return Queue.of(this.slice(count));
-    return new Queue(this.#items, from, this.#to, sum(this.#count, countOf(this.#items, this.#from, from), -1));
+    if (from >= this.#to - from) return WaitQueue.of(this.slice(count));
+    return new WaitQueue(this.#items, from, this.#to, sum(this.#count, countOf(this.#items, this.#from, from), -1));
   }
 
   /** Returns a queue with the request at this index replaced. */
-  with(index: number, waiter: Waiter): Queue {
-    return Queue.of([...this.slice(0, index), waiter, ...this.slice(index + 1)]);
+  with(index: number, waiter: Waiter): WaitQueue {
+    return WaitQueue.of([...this.slice(0, index), waiter, ...this.slice(index + 1)]);
   }
 
   /** Returns a queue without the request at this index. */
-  withoutAt(index: number): Queue {
+  withoutAt(index: number): WaitQueue {
     const removed = this.at(index);
     if (removed === undefined) return this;
     if (index === 0) return this.after(1);
     const rest = this.slice();
     rest.splice(index, 1);
-    return new Queue(rest, 0, rest.length, sum(this.#count, countOf([removed], 0, 1), -1));
+    return new WaitQueue(rest, 0, rest.length, sum(this.#count, countOf([removed], 0, 1), -1));
   }
 
   /** Returns a queue without the matching requests, or this queue if none matches. */
-  without(matches: (waiter: Waiter) => boolean): Queue {
+  without(matches: (waiter: Waiter) => boolean): WaitQueue {
     const first = this.findIndex(matches);
     if (first === -1) return this;
     if (first > 0) {
@@ -198,12 +198,12 @@ export class Queue implements Iterable<Waiter> {
         const waiter = this.at(index)!;
         (matches(waiter) ? removed : rest).push(waiter);
       }
-      return new Queue(rest, 0, rest.length, sum(this.#count, countOf(removed, 0, removed.length), -1));
+      return new WaitQueue(rest, 0, rest.length, sum(this.#count, countOf(removed, 0, removed.length), -1));
     }
     let count = 1;
     while (count < this.length && matches(this.at(count)!)) count++;
     const rest = this.after(count);
-    return rest.some(matches) ? Queue.of(rest.slice().filter((waiter) => !matches(waiter))) : rest;
+    return rest.some(matches) ? WaitQueue.of(rest.slice().filter((waiter) => !matches(waiter))) : rest;
   }
 }
 

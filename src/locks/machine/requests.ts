@@ -17,7 +17,7 @@ import type {
   Request,
 } from "./messages.ts";
 import { MAX_REQUESTS_PER_SESSION } from "./messages.ts";
-import type { Queue } from "./queue.ts";
+import type { WaitQueue } from "./queue.ts";
 import { DependencySearch, isOpen, isUndecided, mayBeUnused, requestUsage, revoke } from "./revocation.ts";
 import { queuePosition } from "./round-robin.ts";
 import {
@@ -161,7 +161,7 @@ function enqueue(table: LockTable, name: string, waiter: Waiter, at: LockStep): 
  * Queues a `steal` after earlier steals, and before the requests that must wait anyway. At an undecided lock it goes to
  * the end, because the earlier requests may turn out to hold the lock already.
  */
-function withSteal(table: LockTable, name: string, steal: Waiter): Queue {
+function withSteal(table: LockTable, name: string, steal: Waiter): WaitQueue {
   const { queue } = table.get(name);
   let steals = 0;
   const isBehind = (one: Waiter): boolean => {

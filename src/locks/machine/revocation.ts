@@ -9,7 +9,7 @@
 import type { SessionId } from "../../protocol/session.ts";
 import type { Request } from "./messages.ts";
 import { NameMap, NameSet } from "./name-map.ts";
-import { Queue } from "./queue.ts";
+import { WaitQueue } from "./queue.ts";
 import {
   type Grant,
   isCachedByOther,
@@ -111,7 +111,7 @@ export function countOpen(table: LockTable, name: string): number {
 }
 
 /** For each mode, the last queue position at which a request is compatible with every waiting request before it. */
-function openUntil(queue: Queue): Readonly<Record<LockMode, number>> {
+function openUntil(queue: WaitQueue): Readonly<Record<LockMode, number>> {
   const first = queue.findIndex(({ probes }) => !probes);
   const firstExclusive = queue.findIndex(({ probes, mode }) => !probes && mode === "exclusive");
   const last = queue.length - 1;
@@ -149,7 +149,7 @@ export function answerInquiries(table: LockTable, name: string, search: Dependen
   if (answered.length === 0) return;
   const notified = new Set(answered);
   const rest = queue.slice().map((one) => (notified.has(one) ? { ...one, inquires: false } : one));
-  table.put(name, { ...table.get(name), queue: Queue.of(rest) });
+  table.put(name, { ...table.get(name), queue: WaitQueue.of(rest) });
   for (const waiter of answered) {
     for (const other of locksOf(table, name, waiter)) {
       const { session, xid } = other === name ? waiter : setInquiry(table, other, waiter, false);

@@ -9,7 +9,7 @@ import { FlightTable } from "./flights.ts";
 import { GroupTable } from "./groups.ts";
 import type { LockMode, LockNotice } from "./messages.ts";
 import { OnceTable } from "./once.ts";
-import { Queue, type Waiter } from "./queue.ts";
+import { type Waiter, WaitQueue } from "./queue.ts";
 import { compareNameKeys, keyOfName, type NameKey, nameOfKey, SortedNames } from "./sorted-names.ts";
 
 export type { LockMode, Waiter };
@@ -74,7 +74,7 @@ export interface Lock {
   /** The holders. */
   readonly holders: readonly Grant[];
   /** The wait queue. */
-  readonly queue: Queue;
+  readonly queue: WaitQueue;
   /** Stolen grants. Their clients are notified until they release them. */
   readonly stolen: readonly Grant[];
   /** Declined `ifAvailable` requests. Their clients are notified until they cancel them. */
@@ -84,7 +84,7 @@ export interface Lock {
 }
 
 export const NONE: readonly never[] = [];
-const EMPTY_LOCK: Lock = { holders: NONE, queue: Queue.EMPTY, stolen: NONE, declined: NONE, barred: undefined };
+const EMPTY_LOCK: Lock = { holders: NONE, queue: WaitQueue.EMPTY, stolen: NONE, declined: NONE, barred: undefined };
 
 /** The number of a session's requests, by lock name and in total. No request has a higher number than `newest`. */
 interface SessionRequests {

@@ -11,7 +11,7 @@ export interface SubscribedConnection {
   toClient(message: ServerMessage): void;
 }
 
-export class ClientSubscriptions {
+export class ConnectionSubscriptions {
   readonly #connection: SubscribedConnection;
   /** The xids of the subscriptions that the core has not answered. */
   readonly #waiting: Set<number> = new Set();

@@ -22,7 +22,7 @@ import { VERSION } from "../../protocol/release.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
 import { ClientGuard, type GuardOptions, type Refusal } from "./client-guard.ts";
-import { ClientSubscriptions } from "./client-subscriptions.ts";
+import { ConnectionSubscriptions } from "./client-subscriptions.ts";
 import { messageFor } from "./downgrade.ts";
 import type { ConnectionControl, Endpoint } from "./inbound.ts";
 import type { Intake } from "./intake.ts";
@@ -190,7 +190,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
   readonly #outbox: Outbox<ServerMessage>;
   readonly #protocol: number;
   readonly #guard: ClientGuard | undefined;
-  readonly #subscriptions: ClientSubscriptions;
+  readonly #subscriptions: ConnectionSubscriptions;
   readonly #clients: Clients;
   readonly #options: ClientsOptions;
 
@@ -210,7 +210,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
       budget: options.unread,
     });
     const send = (message: ServerMessage): void => this.send(message);
-    this.#subscriptions = new ClientSubscriptions({
+    this.#subscriptions = new ConnectionSubscriptions({
       toCore: (message) => options.accept({ type: "client", client: number, message }),
       toClient: send,
     });

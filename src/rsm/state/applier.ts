@@ -10,7 +10,7 @@ import type { SnapshotInfo } from "../../protocol/storage.ts";
 import type { Context } from "../context.ts";
 import type { ReplicatedLog } from "../log/replicated-log.ts";
 import type { ResultCheck } from "../results/result-check.ts";
-import type { Snapshots } from "../snapshots/snapshots.ts";
+import type { SnapshotManager } from "../snapshots/manager.ts";
 import type { MachinesRecord } from "../upgrade/machines-record.ts";
 import type { UpgradeReadiness } from "../upgrade/readiness.ts";
 import type { AppliedEntry, ReplicatedState } from "./state.ts";
@@ -19,7 +19,7 @@ import type { StateMeter } from "./state-meter.ts";
 interface Dependencies extends Context {
   readonly log: ReplicatedLog;
   readonly state: ReplicatedState;
-  readonly snapshots: Snapshots;
+  readonly snapshots: SnapshotManager;
   readonly meter: StateMeter;
   readonly results: ResultCheck;
   readonly readiness: UpgradeReadiness;

@@ -6,13 +6,13 @@
 import type { MachineVersion, ReplicatedMachine, SupportedVersions } from "../../protocol/machine.ts";
 import { canRun, versionsOf } from "../../protocol/machine-versions.ts";
 import type { Output } from "../output.ts";
-import type { Scheduler } from "../scheduler.ts";
+import type { SliceScheduler } from "../scheduler.ts";
 import type { ReplicatedState } from "../state/state.ts";
 
 export interface ReadinessSetup {
   readonly state: ReplicatedState;
   readonly output: Output;
-  readonly scheduler: Scheduler;
+  readonly scheduler: SliceScheduler;
   /** The end of the log when the process started. */
   readonly endAtStart: number;
 }

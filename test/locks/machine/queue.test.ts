@@ -1,7 +1,7 @@
 // Queues of waiters: whatever is made of one, it stays as it was; and long lines.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { Queue } from "../../../src/locks/machine/queue.ts";
+import { WaitQueue } from "../../../src/locks/machine/queue.ts";
 import type { Waiter } from "../../../src/locks/machine/state.ts";
 import { processorMs } from "../../harness/processor.ts";
 import { LockLog } from "../lock-log.ts";
@@ -14,7 +14,7 @@ function waiter(xid: number): Waiter {
   };
 }
 
-function xids(queue: Queue): number[] {
+function xids(queue: WaitQueue): number[] {
   return [...queue].map(({ xid }) => xid);
 }
 
@@ -29,7 +29,7 @@ function chances(): (below: number) => number {
 
 test("a queue is what a list would be, and stays so whatever is made of it", () => {
   const chance = chances();
-  const all: { queue: Queue; list: number[] }[] = [{ queue: Queue.EMPTY, list: [] }];
+  const all: { queue: WaitQueue; list: number[] }[] = [{ queue: WaitQueue.EMPTY, list: [] }];
   for (let step = 1; step < 6000; step++) {
     const { queue, list } = all[chance(4) === 0 ? chance(all.length) : all.length - 1]!;
     const place = chance(list.length + 1);

@@ -2,8 +2,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
+import { BOTH, commandsAt, IDS, OLD, primary, replace, upgrade, upgradesIn } from "../builds.ts";
 import { loseNode, open, replies, request, start, text, versionAt } from "../kit.ts";
-import { BOTH, commandsAt, IDS, OLD, primary, replace, upgrade, upgradesIn } from "../programs.ts";
 import type { World } from "../world.ts";
 
 /** All at once, with a program of both versions that cannot migrate beyond `broken`. */

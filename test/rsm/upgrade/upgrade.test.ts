@@ -2,8 +2,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
+import { BOTH, commandsAt, IDS, OLD, primary, refusalOf, replace, upgrade, upgradesIn } from "../builds.ts";
 import { answer, loseNode, open, replies, request, start, text, versionAt } from "../kit.ts";
-import { BOTH, commandsAt, IDS, OLD, primary, refusalOf, replace, upgrade, upgradesIn } from "../programs.ts";
 import { World } from "../world.ts";
 
 test("a cluster of new programs begins with the newest version that all can run, without an upgrade", () => {

@@ -214,7 +214,7 @@ harmless without the first, and the first is without the second`,
     rules: [3, 7, 11],
     patches: [
       {
-        file: "src/rsm/snapshots/snapshots.ts",
+        file: "src/rsm/snapshots/manager.ts",
         find: 'output.push({ type: "saveSnapshot", at: state.applied, chunks: state.snapshot() });',
         replace:
           'output.push({ type: "saveSnapshot", at: state.applied, chunks: state.snapshot() });\nlog.compact(state.applied);',

@@ -16,7 +16,7 @@ interface Dependencies extends Context {
   readonly state: ReplicatedState;
 }
 
-export class Snapshots {
+export class SnapshotManager {
   readonly policy: SnapshotPolicy;
   /** The longest pause so far, for each kind of work on the whole state. */
   readonly longestPauseMs: Record<StateWork, number>;

@@ -1,5 +1,5 @@
 /**
- * Rules of the protocol one by one, each in the smallest story in which breaking it can be seen (docs/internals/invariants.md).
+ * Each rule of the protocol, in the smallest scenario that would expose its violation (docs/internals/invariants.md).
  * @module
  */
 import { test } from "uvu";

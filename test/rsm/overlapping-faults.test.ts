@@ -1,5 +1,5 @@
 /**
- * Stories with which a reviewer once broke the core. Each failed then; none may fail again.
+ * Rare orders of events: faults during admissions, transfers and view changes.
  * @module
  */
 import { test } from "uvu";
