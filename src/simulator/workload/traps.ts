@@ -37,7 +37,7 @@ function wallMs({ nowMs }: Simulated): number {
 
 const SECOND_NS = 1_000_000_000n;
 
-const CLOCK = "each replica would read a different time: use ctx.now, or let the client send the time";
+const CLOCK = "each replica would read a different time: use ctx.now, or ctx.date with calendar: true";
 const RANDOMNESS = "each replica would get a different value: use ctx.random()";
 const OUTSIDE = "a machine must not wait or do I/O: do that in the client and send the result as input";
 const LOCALE = "the result depends on the locale or time zone of the replica";

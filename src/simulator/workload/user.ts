@@ -69,6 +69,7 @@ const EXPECTED_CODES: readonly string[] = [
   "Busy",
   "Overloaded",
   "QuotaExceeded",
+  "CalendarNotReady",
   "Closed",
 ];
 
