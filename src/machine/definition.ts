@@ -232,8 +232,11 @@ export interface MachineParts<State, Notice, Previous> {
    * throws, it is retried with a back-off of up to 30 s, and `status` reports a problem.
    */
   readonly tick?: (state: State, ctx: StepContext) => void;
-  /** Figures for `status` and `/metrics`, such as the size of a table and its limit. Must be quick and change nothing. */
-  readonly gauges?: (state: State) => readonly Gauge[];
+  /**
+   * Figures for `status` and `/metrics`, such as the size of a table and its limit. Must be quick and change nothing.
+   * Nodes always pass `ctx`, for figures such as an age.
+   */
+  readonly gauges?: (state: State, ctx?: QueryContext) => readonly Gauge[];
   /**
    * Returns every name whose data has changed after the log index `after`, or `undefined` if that is not known. A live
    * query then runs again only when one of its `names` has changed, so it must read nothing else. This function must be
@@ -335,7 +338,7 @@ export interface AnyMachine {
   /** Called when the deadline is reached. */
   readonly tick?: (state: never, ctx: StepContext) => void;
   /** Figures for monitoring. */
-  readonly gauges?: (state: never) => readonly Gauge[];
+  readonly gauges?: (state: never, ctx?: QueryContext) => readonly Gauge[];
   /** The names that have changed after a log index. */
   readonly changedNames?: (state: never, after: number) => readonly string[] | undefined;
   /** The state in slices. */

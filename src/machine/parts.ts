@@ -67,7 +67,7 @@ export interface Parts extends Omit<AnyMachine, Typed> {
   readonly deadline?: (state: object) => number | undefined;
   readonly calendarDeadline?: (state: object) => number | undefined;
   readonly tick?: (state: object, ctx: StepContext) => void;
-  readonly gauges?: (state: object) => readonly Gauge[];
+  readonly gauges?: (state: object, ctx: QueryContext) => readonly Gauge[];
   readonly changedNames?: (state: object, after: number) => readonly string[] | undefined;
   readonly snapshot?: (state: object) => Iterator<unknown>;
   readonly migrate?: (state: object) => object;

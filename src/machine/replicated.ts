@@ -176,9 +176,9 @@ class Combination implements ReplicatedMachine {
     return this.#router.running.map((runner) => runner.problem).find((text) => text !== undefined);
   }
 
-  gauges(): readonly Gauge[] {
+  gauges(now: number = 0, calendarOffset?: number): readonly Gauge[] {
     const sizes = [...this.#measuredBytes].map(([name, value]) => ({ name: `${name}.state_bytes`, value }));
-    return [...sizes, ...this.#router.running.flatMap((runner) => runner.gauges())];
+    return [...sizes, ...this.#router.running.flatMap((runner) => runner.gauges(now, calendarOffset))];
   }
 
   *measure(): Generator<Measured, undefined, undefined> {

@@ -128,9 +128,11 @@ export class MachineRunner {
     return this.#guard("changedNames", undefined, names);
   }
 
-  gauges(): readonly Gauge[] {
+  gauges(now: number, calendarOffset: number | undefined): readonly Gauge[] {
+    const date = this.#lacksDate(calendarOffset) ? undefined : this.#dateAt({ now, calendarOffset });
+    const ctx = queryContext(now, undefined, undefined, date);
     const named = (): Gauge[] | undefined =>
-      this.#parts.gauges?.(this.#state).map(({ name, value, limit }) => {
+      this.#parts.gauges?.(this.#state, ctx).map(({ name, value, limit }) => {
         const isValid = /^[\w.]{1,64}$/.test(name) && [value, limit ?? 0].every((n) => Number.isFinite(n) && n >= 0);
         if (!isValid)
           throw new TypeError("a gauge needs a name of letters, digits, _ and ., and finite figures from 0");

@@ -142,7 +142,7 @@ export interface ReplicatedMachine {
   /** Describes a hook, such as `tick`, that threw when it was last called. */
   problem?(): string | undefined;
   /** The machines' figures, each named `MACHINE.NAME`. Never throws, changes nothing. */
-  gauges(): readonly Gauge[];
+  gauges(now?: number, calendarOffset?: number): readonly Gauge[];
   /**
    * Measures the memory of the state in steps; entries may be executed meanwhile. Never throws, changes nothing.
    * Without it the state counts as empty.

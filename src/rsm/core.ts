@@ -204,7 +204,7 @@ export class Core {
   status(): NodeStatus {
     const active = !this.differs && (this.isTaking || this.#follower?.isCaughtUp === true);
     const writingMs = this.durability.waitedMs(this.#now);
-    const status = statusOf(this.#node, this.#setup, this.role, active, writingMs, this.#receiver);
+    const status = statusOf(this.#node, this.#setup, this.role, active, this.#now, writingMs, this.#receiver);
     if (this.#role.kind !== "primary") return status;
     const { leadership, serving, clocks } = this.#role;
     const notes = leadership.isActive ? clocks.notes(this.#now) : [];

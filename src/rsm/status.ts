@@ -26,6 +26,7 @@ export function statusOf(
   { runtime, durable }: { readonly runtime: string; readonly durable: DurableState },
   role: NodeStatus["role"],
   active: boolean,
+  now: number,
   writingMs: number,
   receiver: SnapshotReceiver,
 ): NodeStatus {
@@ -61,12 +62,12 @@ export function statusOf(
       able: versionsOf(node.state.machine.supported, running.name),
     })),
     ...(pending.length > 0 && { pendingMachines: pending.map(({ name }) => name) }),
-    gauges: gaugesOf(node),
+    gauges: gaugesOf(node, now),
     ...(node.results.divergence && { divergence: node.results.divergence }),
   };
 }
 
-function gaugesOf({ state, options, meter, config, results }: Components): readonly Gauge[] {
+function gaugesOf({ state, options, meter, config, results, time }: Components, now: number): readonly Gauge[] {
   const { sessions, machine } = state;
   return [
     { name: "sessions", value: sessions.size, limit: options.maxSessions },
@@ -76,7 +77,7 @@ function gaugesOf({ state, options, meter, config, results }: Components): reado
     { name: "retained_reply_bytes", value: sessions.replyBytes, limit: options.maxRetainedReplyBytes },
     { name: "diverged", value: results.differs ? 1 : 0 },
     { name: "divergences", value: results.divergence?.count ?? 0 },
-    ...machine.gauges(),
+    ...machine.gauges(Math.max(state.time, time.at(now)), state.calendarOffset),
   ];
 }
 

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
+import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { webSocket } from "../../transports/websocket.ts";
@@ -97,6 +98,7 @@ for (const release of RELEASE_NAMES) {
               assert.is(await putWithTtl(), release === "0.1.0" ? "WrongMachine" : "done");
               if (id !== order[0]) {
                 assert.is(await createLease(), "WrongMachine", "feature level 2 waits for the last released node");
+                assert.match((await overHttp("jobs/mail", {})).code, /^(UnknownCommand|WrongMachine)$/);
                 if (release !== "0.1.0") assert.is((await keyedIncrement()).value, 1);
               }
               await stop(nodes.get(id)!, signal);
@@ -108,6 +110,11 @@ for (const release of RELEASE_NAMES) {
             }
             assert.is(await within(HANG_MS, "the cluster switches to feature level 2", switched()), "done");
             assert.is(await putWithTtl(), "done");
+            const jobs = await opened(connectJobs(options));
+            jobs.work("mail", ({ slot }) => slot);
+            const { nextAt } = await jobs.schedule("tick", { queue: "mail", everyMs: 100 });
+            assert.ok(Math.abs(nextAt - Date.now()) < 60_000, "the added jobs machine has the calendar");
+            assert.is(await jobs.result("mail", (await jobs.add("mail", null)).id), undefined);
             assert.is((await keyedIncrement()).value, 1);
             assert.equal(Object.keys((await store.get("expiring"))!), ["value", "version"]);
             await goesOn();

@@ -16,7 +16,7 @@ test("a job added over HTTP reaches a worker once, and bad or forbidden requests
   const cluster = await Cluster.ready(["a"], { secret, machines: [viewstampJobs] });
   const credential = await issueCredential({ secret, subject: "web", rights: ["viewstampJobs:write:mail/*"] });
   const api = new Api(cluster.urls[0]!, credential);
-  const request = { body: { data: { $bigint: "7" }, at: "1970-01-01T00:00Z" }, headers: { "Idempotency-Key": "k" } };
+  const request = { body: { data: { $bigint: "7" }, at: "2001-01-01T00:00Z" }, headers: { "Idempotency-Key": "k" } };
   const { id } = await api.ok("POST /v1/jobs/mail/eu", request);
   assert.equal(await api.ok("POST /v1/jobs/mail/eu", request), { id, added: true });
   for (const body of [{ to: "ada" }, [1], 5, { at: "tomorrow" }, { attempts: 0 }, { data: "x".repeat(140_000) }])
@@ -48,6 +48,13 @@ test("the edge client adds a job once although the first answer is lost", async 
   await rejection(jobs.add("mail", 1, { delay: 1 } as never), "InvalidOptions");
   await using client = await connectJobs({ cluster: cluster.urls });
   assert.is((await client.counts("mail")).delayed, 1);
+});
+
+test("the age of the oldest due job rises while no entry is logged", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  await new Api(cluster.urls[0]!).ok("POST /v1/jobs/mail");
+  const { text } = await cluster.until("a", "/metrics", /^viewstamp_jobs_oldest_due_seconds [1-9]$/m);
+  assert.match(text, /^viewstamp_jobs_waiting 1$/m);
 });
 
 test.run();

@@ -138,7 +138,7 @@ export const viewstampJobs: JobsMachine = defineMachine({
   calendar: true,
   calendarDeadline: (tables) => tables.deadline,
   tick,
-  gauges: (tables) => gaugesOf(tables, undefined),
+  gauges: (tables, ctx) => gaugesOf(tables, ctx?.date),
   snapshot: snapshotOf,
   restore: restoration,
   client: { errorOf },

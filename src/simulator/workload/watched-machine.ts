@@ -119,8 +119,8 @@ export class WatchedMachine implements ReplicatedMachine {
     return this.#machine.canWait?.(command) === true;
   }
 
-  gauges(): readonly Gauge[] {
-    return this.#machine.gauges();
+  gauges(now?: number, calendarOffset?: number): readonly Gauge[] {
+    return this.#machine.gauges(now, calendarOffset);
   }
 
   nextDeadline(calendarOffset?: number): number | undefined {
