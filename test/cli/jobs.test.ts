@@ -21,6 +21,8 @@ test("adds, shows, cancels, retries and removes a job", async () => {
   for (const action of ["cancel", "retry", "cancel"]) assert.is((await jobs(action, "mail", id)).code, 0);
   assert.is(JSON.parse((await jobs("--json")).out).counts.cancelled, 1);
   assert.is((await jobs("remove", "mail", id)).code, 0);
+  assert.is((await jobs("prune", "mail", "cancelled")).out, "0");
+  saysOnly(await jobs("prune", "mail", "waiting"), 2, /must be done, failed or cancelled/);
   saysOnly(await jobs("get", "mail", id), 5, /has no job/);
 });
 

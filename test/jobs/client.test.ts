@@ -198,7 +198,8 @@ story("at the quota `add` is refused, but an application can start and drain its
   await declare();
   jobs.work("q", () => {});
   for (const id of added) await jobs.result("q", id);
-  for (const id of added) assert.is(await jobs.remove("q", id), true);
+  assert.is(await jobs.remove("q", added[0]!), true);
+  assert.is(await jobs.prune("q", "done"), added.length - 1);
 });
 
 story("bad input gets a typed error that names it, and changes nothing", async () => {

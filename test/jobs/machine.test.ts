@@ -110,6 +110,7 @@ test("a cancelled job blocks its key and its id until its handler has ended", ()
     ["cancel", "retry", "remove"].map((name) => replica.run(name, job("a"))),
     [false, false, false],
   );
+  assert.is(replica.run("prune", { queue: "q", state: "cancelled" }), 0);
   replica.advance(RETAINED_MS.cancelled - 1);
   const { cancelled, jobs } = replica.work(A, 1);
   assert.equal([cancelled, jobs], [[taken.token], []]);

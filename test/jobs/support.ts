@@ -51,7 +51,7 @@ export class Replica {
   }
 
   get deadline() {
-    return (machine.calendarDeadline ?? machine.deadline)(this.state);
+    return machine.calendarDeadline(this.state);
   }
 
   /** Moves the date, and runs the ticks that are due. */

@@ -6,7 +6,7 @@ import { fromJson, toJson } from "../../client/http/json.ts";
 import { connectJobs, type JobClient, type JobInfo, type JobState } from "../../entry/jobs.ts";
 import { parseDate } from "../../jobs/client/dates.ts";
 import { MAX_ATTEMPTS, MAX_BATCH, MAX_DELAY_MS } from "../../jobs/machine/limits.ts";
-import { JOB_STATES } from "../../jobs/machine/rows.ts";
+import { isFinished, JOB_STATES } from "../../jobs/machine/rows.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
@@ -56,6 +56,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   retry: change("retry", "run a failed or cancelled job again"),
   cancel: change("cancel", "cancel an unfinished job"),
   remove: change("remove", "delete a finished job, which frees its id"),
+  prune: { takes: ["QUEUE", "STATE"], help: "delete the done, failed or cancelled jobs; print how many", run: prune },
   schedules: { takes: [], help: "print the schedules", run: schedules },
   unschedule: { takes: ["NAME"], help: "delete a schedule", run: unschedule },
 };
@@ -176,6 +177,13 @@ function change(method: "retry" | "cancel" | "remove", help: string): Action {
     return exitCode.failed;
   };
   return { takes: ["QUEUE", "ID"], help, run };
+}
+
+async function prune({ client, args, terminal }: Context, queue: string, state: string): Promise<undefined> {
+  const finished = state as JobState;
+  if (!isFinished(finished)) throw new UsageError("the state must be done, failed or cancelled");
+  const deleted = await client.prune(queue, finished);
+  terminal.data(args.has("json") ? jsonOf({ queue, state, deleted }) : String(deleted));
 }
 
 async function schedules(context: Context): Promise<undefined> {

@@ -16,6 +16,7 @@ import {
 } from "../../protocol/option-checks.ts";
 import type {
   Added,
+  FinishedState,
   JobCounts,
   JobInfo,
   JobPage,
@@ -27,7 +28,7 @@ import type {
   ScheduleInfo,
   ScheduleSpec,
 } from "../machine/calls.ts";
-import { MAX_CONCURRENCY, MAX_ID_LENGTH, MAX_NAME_LENGTH, MAX_REPLY_BYTES } from "../machine/limits.ts";
+import { MAX_BATCH, MAX_CONCURRENCY, MAX_ID_LENGTH, MAX_NAME_LENGTH, MAX_REPLY_BYTES } from "../machine/limits.ts";
 import { isTransient, type JobsConnection, RETRY_MS } from "./connection.ts";
 import { Results } from "./results.ts";
 import { firstSlot } from "./slots.ts";
@@ -228,6 +229,15 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   /** Deletes a finished job, so that its id can be added again. Returns false for any other job. */
   remove(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean> {
     return this.#client.remove({ queue, id }, options);
+  }
+
+  /** Deletes the finished jobs of one state, and returns how many. This makes room in a cluster that is at its quota. */
+  async prune(queue: QueueName<Queues>, state: FinishedState, options?: CallOptions): Promise<number> {
+    for (let total = 0; ; ) {
+      const deleted = await this.#client.prune({ queue, state }, options);
+      total += deleted;
+      if (deleted < MAX_BATCH) return total;
+    }
   }
 
   /**

@@ -49,6 +49,14 @@ export interface Added {
   readonly added: boolean;
 }
 
+/** Input of `prune`. */
+export interface PruneInput {
+  /** The name of the queue. */
+  readonly queue: string;
+  /** The state of the jobs to delete. */
+  readonly state: FinishedState;
+}
+
 /** A job, as `get` and `list` show it. */
 export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
   /** Where the job stands. */

@@ -3,10 +3,20 @@
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
-import type { Added, AddInput, AttemptOutcome, FinishedState, JobOutcome, JobRef, RunOptions } from "./calls.ts";
+import type {
+  Added,
+  AddInput,
+  AttemptOutcome,
+  FinishedState,
+  JobOutcome,
+  JobRef,
+  PruneInput,
+  RunOptions,
+} from "./calls.ts";
 import {
   DEFAULT_ATTEMPTS,
   DEFAULT_BACKOFF_MS,
+  MAX_BATCH,
   MAX_DOUBLED_BACKOFF_MS,
   MAX_NOTICE_RESULT_BYTES,
   MAX_RESULT_BYTES,
@@ -117,6 +127,15 @@ export function remove({ tables }: Step, { queue, id }: JobRef): boolean {
   if (job === undefined || !isFinished(job.state) || job.holder !== undefined) return false;
   tables.writeJob(job, undefined);
   return true;
+}
+
+/** Deletes the oldest finished jobs of a state, up to one batch, and returns how many. */
+export function prune({ tables }: Step, { queue, state }: PruneInput): number {
+  const jobs: Job[] = [];
+  for (const [, job] of tables.queues.get(queue)?.jobs[state] ?? [])
+    if (job.holder === undefined && jobs.push(job) === MAX_BATCH) break;
+  for (const job of jobs) tables.writeJob(job, undefined);
+  return jobs.length;
 }
 
 /** A delayed job has become due, or a finished job has been retained long enough. */

@@ -20,6 +20,7 @@ import type {
   ListInput,
   NamePage,
   NamePageInput,
+  PruneInput,
   QueueInfo,
   ScheduleInfo,
   ScheduleInput,
@@ -27,7 +28,7 @@ import type {
   WorkInput,
   WorkReply,
 } from "./calls.ts";
-import { add, cancel, onJobTimer, remove, retry } from "./lifecycle.ts";
+import { add, cancel, onJobTimer, prune, remove, retry } from "./lifecycle.ts";
 import { MAX_BATCH } from "./limits.ts";
 import { countsOf, findSchedule, gaugesOf, infoOf, listJobs, listQueues, listSchedules } from "./queries.ts";
 import { errorOf } from "./refusals.ts";
@@ -40,6 +41,7 @@ import {
   listSchema,
   namePageSchema,
   nameSchema,
+  pruneSchema,
   scheduleRefSchema,
   scheduleSchema,
   workSchema,
@@ -60,6 +62,8 @@ export type JobsCommands = {
   readonly retry: Command<object, JobRef, boolean>;
   /** Deletes a finished job, and returns whether there was one. */
   readonly remove: Command<object, JobRef, boolean>;
+  /** Deletes up to 1024 finished jobs, and returns how many. */
+  readonly prune: Command<object, PruneInput, number>;
   /** Declares a schedule, and returns its next slot. */
   readonly schedule: Command<object, ScheduleInput, number>;
   /** Deletes a schedule, and returns whether there was one. */
@@ -113,6 +117,7 @@ export const viewstampJobs: JobsMachine = defineMachine({
     cancel: command(jobRefSchema, (tables, job, ctx) => cancel(stepOf(tables, ctx), job), evenAtQuota),
     retry: command(jobRefSchema, (tables, job, ctx) => retry(stepOf(tables, ctx), job), byQueue),
     remove: command(jobRefSchema, (tables, job, ctx) => remove(stepOf(tables, ctx), job), evenAtQuota),
+    prune: command(pruneSchema, (tables, input, ctx) => prune(stepOf(tables, ctx), input), evenAtQuota),
     schedule: command(scheduleSchema, (tables, input, ctx) => schedule(stepOf(tables, ctx), input), {
       names: ({ queue, replaces = queue }) => [queue, replaces],
       grows: ({ fits, queue, replaces }) => fits !== true || replaces !== queue,

@@ -10,6 +10,7 @@ import type {
   JobRef,
   ListInput,
   NamePageInput,
+  PruneInput,
   ScheduleInput,
   ScheduleRef,
   WorkInput,
@@ -62,6 +63,11 @@ export const addSchema: v.GenericSchema<AddInput> = v.pipe(
 );
 
 export const jobRefSchema: v.GenericSchema<JobRef> = v.strictObject({ queue, id });
+
+export const pruneSchema: v.GenericSchema<PruneInput> = v.strictObject({
+  queue,
+  state: v.picklist(["done", "failed", "cancelled"]),
+});
 
 export const workSchema: v.GenericSchema<WorkInput> = v.strictObject({
   queue,
