@@ -88,7 +88,12 @@ export interface Settings {
   readonly currentTls: () => TlsOptions;
 }
 
-const DEFAULT_LIMITS: Limits = { dialTimeoutMs: 2_000, closeTimeoutMs: 2_000, probeMs: 30_000, idleTimeoutMs: 75_000 };
+export const DEFAULT_LIMITS: Limits = {
+  dialTimeoutMs: 2_000,
+  closeTimeoutMs: 2_000,
+  probeMs: 30_000,
+  idleTimeoutMs: 75_000,
+};
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export function settingsOf(options: WebSocketOptions): Settings {

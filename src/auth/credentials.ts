@@ -4,6 +4,7 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
+import { checkOption, invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
 import { parseRight, quoted, type Right } from "./rights.ts";
 import { parseSecrets, type Secrets } from "./secrets.ts";
 
@@ -65,26 +66,24 @@ export async function issueCredential(options: CredentialOptions): Promise<strin
     .setProtectedHeader({ alg: ALGORITHM, typ: "JWT" })
     .sign(keyOf(secret));
   if (credential.length > MAX_CREDENTIAL_LENGTH)
-    throw invalid("rights", `${tooLong(credential)}: replace several names by one prefix that ends in "*"`);
+    throw invalidOption("rights", `${tooLong(credential)}: replace several names by one prefix that ends in "*"`);
   return credential;
 }
 
 function checkOptions(options: CredentialOptions): void {
-  const known = ["secret", "subject", "rights", "ttlMs"];
-  if (typeof options !== "object" || options === null)
-    throw invalid("options", `the options of a credential must be an object with ${known.join(", ")}`);
   // A misspelled ttlMs would give a credential that never expires.
-  const unknown = Object.keys(options).find((name) => !known.includes(name));
-  if (unknown !== undefined)
-    throw invalid(unknown, `a credential has no option ${quoted(unknown)}; its options are ${known.join(", ")}`);
+  refuseUnknown(options, ["secret", "subject", "rights", "ttlMs"], "a credential");
   const { subject, rights, ttlMs } = options;
   if (!isSubject(subject))
-    throw invalid("subject", `subject must be a string of 1 to ${MAX_SUBJECT_LENGTH} characters, such as "billing"`);
-  if (!isTextList(rights)) throw invalid("rights", 'rights must be a list of strings, such as ["kv:read:config/*"]');
+    throw invalidOption(
+      "subject",
+      `subject must be a string of 1 to ${MAX_SUBJECT_LENGTH} characters, such as "billing"`,
+    );
+  if (!isTextList(rights))
+    throw invalidOption("rights", 'rights must be a list of strings, such as ["kv:read:config/*"]');
   for (const right of rights) parseRight(right);
-  if (ttlMs === undefined || (Number.isSafeInteger(ttlMs) && ttlMs > 0)) return;
-  const given = typeof ttlMs === "string" ? `${quoted(ttlMs)} (a string)` : String(ttlMs);
-  throw invalid("ttlMs", `ttlMs must be a whole number of milliseconds above 0, not ${given}`);
+  const isTtl = ttlMs === undefined || (Number.isSafeInteger(ttlMs) && ttlMs > 0);
+  checkOption(isTtl, "ttlMs", "a whole number of milliseconds above 0", ttlMs);
 }
 
 /**
@@ -111,7 +110,7 @@ export function expiredText({ subject, expiresAt }: Principal, wallNow: number):
 type Claims = Readonly<Record<string, unknown>>;
 
 async function verifiedClaims(secrets: Secrets, credential: string, wallNow: number): Promise<Claims> {
-  const { jwtVerify, errors } = await import("jose");
+  const { jwtVerify, compactVerify, errors } = await import("jose");
   const options = { algorithms: [ALGORITHM], currentDate: new Date(wallNow), clockTolerance: CLOCK_SKEW_SECONDS };
   for (const secret of secrets) {
     try {
@@ -127,7 +126,21 @@ async function verifiedClaims(secrets: Secrets, credential: string, wallNow: num
       );
     }
   }
+  for (const { key, mistake } of secrets.flatMap(mistakenKeys)) {
+    const isSigned = await compactVerify(credential, key, options).then(Boolean, () => false);
+    if (isSigned)
+      throw unauthorized(`the credential was signed with ${mistake}: sign with the secret's text alone, as UTF-8`);
+  }
   throw unauthorized("the credential was not signed with this cluster's secret: issue one with the current secret");
+}
+
+/** Keys that issuers derive from a secret by mistake. They are tried only to name the cause of a refusal. */
+function mistakenKeys(secret: string): { readonly key: Uint8Array; readonly mistake: string }[] {
+  const lineEnd = "the secret and the line end of its file";
+  const keys = ["\n", "\r\n"].map((end) => ({ key: keyOf(secret + end), mistake: lineEnd }));
+  if (!/^(?:[\da-f]{2})+$/i.test(secret)) return keys;
+  const decoded = Uint8Array.from(secret.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+  return [...keys, { key: decoded, mistake: "the bytes that the secret's hexadecimal digits stand for" }];
 }
 
 function principalOf({ sub, rights, exp }: Claims): Principal {
@@ -157,10 +170,6 @@ function keyOf(secret: string): Uint8Array {
 
 function tooLong(credential: string): string {
   return `the credential has ${credential.length} characters, and the limit is ${MAX_CREDENTIAL_LENGTH}`;
-}
-
-function invalid(option: string, text: string): ViewstampError {
-  return new ViewstampError("InvalidOptions", text, { data: { option } });
 }
 
 function unauthorized(text: string): ViewstampError {

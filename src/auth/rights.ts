@@ -59,7 +59,7 @@ function satisfies(right: Right, need: Need): boolean {
   return (right.mode === "write" || need.mode === "read") && covers(right, need);
 }
 
-/** The names that these rights allow to read. Write includes read. */
+/** The names that may be read with these rights. Write includes read. */
 export function readScope(rights: readonly Right[]): ReadScope {
   return (machine) =>
     rights.flatMap((right): NamePattern[] => {

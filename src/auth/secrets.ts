@@ -12,6 +12,10 @@ export const MIN_SECRET_LENGTH = 32;
 /** A handshake carries one proof for each secret, and a wrong credential is tried against each. */
 export const MAX_SECRETS = 8;
 
+const GENERATED = /^[\da-f]{64}$/;
+/** A comment in the syntax of another file format, a label that ends in a colon, a section name, or an underline. */
+const HEADING = /^(?:\/\/|\/\*|;|--|==|<!--|rem\s)|:$|^\[[^"']*\]$/i;
+
 /**
  * Returns a new random secret: 256 bits as 64 hexadecimal digits.
  *
@@ -28,13 +32,17 @@ export function generateSecret(): string {
 /**
  * Reads a list of secrets, or a string that separates them by line breaks or commas. White space around a secret is not
  * part of it, and a line that begins with `#` is a comment: otherwise a long comment would be a valid secret.
- * Errors name `source` and never contain a secret.
+ * Errors and warnings name `source` and never contain a secret.
  * @throws {ViewstampError} `InvalidOptions`
  */
-export function parseSecrets(given: unknown, source: string = "secret"): Secrets {
+export function parseSecrets(
+  given: unknown,
+  source: string = "secret",
+  warn: (text: string) => void = () => {},
+): Secrets {
   const invalid = (problem: string): ViewstampError =>
     new ViewstampError("InvalidOptions", `${source} ${problem}`, { data: { option: "secret" } });
-  const list: unknown = typeof given === "string" ? split(given) : given;
+  const list: unknown = typeof given === "string" ? split(given, (problem) => warn(`${source} ${problem}`)) : given;
   if (!Array.isArray(list) || !list.every((one) => typeof one === "string"))
     throw invalid("must be a string or a list of strings");
   const [first, ...others] = list.map((one) => one.trim());
@@ -53,7 +61,34 @@ export function parseSecrets(given: unknown, source: string = "secret"): Secrets
   return secrets;
 }
 
-function split(text: string): string[] {
-  const lines = text.split("\n").filter((line) => !line.trimStart().startsWith("#"));
-  return lines.flatMap((line) => line.split(",")).filter((one) => one.trim() !== "");
+function split(text: string, warn: (problem: string) => void): string[] {
+  const lines = text
+    .split("\n")
+    .map((line, at) => ({ number: at + 1, text: line.trim() }))
+    .filter((line) => line.text !== "" && !line.text.startsWith("#"));
+  // A passphrase that looks like a heading still counts if it is the only one.
+  const hasOther = lines.some((line) => !isHeading(line.text));
+  return lines.flatMap(({ number, text }) => {
+    const parts = text.split(",").filter((part) => part.trim() !== "");
+    if (hasOther && isHeading(text)) {
+      if (text.length >= MIN_SECRET_LENGTH)
+        warn(
+          `has a heading in line ${number}, which is not used as a secret: begin the line with "#". ` +
+            "Earlier releases signed credentials with it, and those need reissuing",
+        );
+      return [];
+    }
+    if (parts.some((part) => part.trim().length >= MIN_SECRET_LENGTH && !GENERATED.test(part.trim())))
+      warn(
+        `has text in line ${number} that "viewstamp secret" would not print, and it is used as a secret: ` +
+          'if it is a comment, begin the line with "#" and reissue the credentials',
+      );
+    return parts;
+  });
+}
+
+/** A random secret in base64 can begin with `//`, but it has no spaces. A line with a generated secret in it is no heading. */
+function isHeading(line: string): boolean {
+  const isProse = /\s/.test(line) || line.length < MIN_SECRET_LENGTH || /^[-=]+$/.test(line);
+  return isProse && HEADING.test(line) && !line.split(",").some((part) => GENERATED.test(part.trim()));
 }

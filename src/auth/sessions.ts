@@ -7,7 +7,7 @@ import { encodeValue } from "../protocol/codec/values.ts";
 import type { ClusterId, Viewstamp } from "../protocol/view.ts";
 import { MAX_SIGNATURE_BYTES, type Security } from "./security.ts";
 
-/** A client uses one session at a time. Beyond this many on one connection, the oldest has to present its ticket again. */
+/** A client uses one session at a time. A connection remembers this many, and an older one needs its ticket again. */
 const MAX_SESSIONS = 64;
 
 interface Claim {

@@ -8,7 +8,7 @@ import type { Security } from "./security.ts";
 export interface WebAccess {
   /**
    * Whether a `Host` header names this cluster. A page whose own name has been re-pointed at the node (DNS rebinding) is of
-   * the same origin as the node, and only that header gives it away.
+   * the same origin as the node, and only that header reveals the difference.
    */
   isKnownHost(host: string): boolean;
   /** Whether `origin` is listed in `origins`, or is that of the node itself as `host` names it. */
@@ -23,7 +23,7 @@ interface Node {
   readonly security?: Security | undefined;
 }
 
-/** No DNS server decides where these lead. */
+/** IP addresses and `localhost` need no DNS, so they cannot be rebound. */
 const FIXED_HOST = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+\]|(?:[a-z\d-]+\.)*localhost)$/;
 
 export function webAccessOf({ cluster, listen, advertise, transport, security }: Node): WebAccess {

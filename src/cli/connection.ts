@@ -52,9 +52,13 @@ export function accessOf(args: Arguments): ClusterAccess {
   return { cluster, transport: transportOf(args), credential: credentialOf(args) };
 }
 
-export function transportOf(args: Arguments, origins: WebSocketOptions["origins"] = []): Transport {
+export function transportOf(
+  args: Arguments,
+  origins: WebSocketOptions["origins"] = [],
+  idleTimeoutMs?: number,
+): Transport {
   const tls = tlsOf(args);
-  return webSocket({ origins, ...(tls !== undefined && { tls }) });
+  return webSocket({ origins, idleTimeoutMs, ...(tls !== undefined && { tls }) });
 }
 
 export function timeoutOf(args: Arguments, fallback: number = DEFAULT_TIMEOUT_MS): number {

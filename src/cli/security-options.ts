@@ -57,15 +57,16 @@ export const clientTlsOptions: OptionSpecs = {
 };
 
 /** `undefined` if no secret is set. @throws {UsageError | ViewstampError} */
-export function secretsOf(args: Arguments): Secrets | undefined {
+export function secretsOf(args: Arguments, warn?: (text: string) => void): Secrets | undefined {
   const isFile = args.has("secret-file");
   if (!isFile && !args.has("secret")) return undefined;
   const source = isFile ? fileText(args, "secret-file") : args.label("secret");
-  // Without this a long comment would be a valid secret.
-  const text = isFile ? readOption(args, "secret-file").replace(/^\s*#.*$/gm, "") : args.text("secret");
-  const secrets = parseSecrets(text, source);
+  const warnings: string[] = [];
+  const text = isFile ? readOption(args, "secret-file") : args.text("secret");
+  const secrets = parseSecrets(text, source, (warning) => warnings.push(warning));
   const mistake = secrets.map(mistakeIn).find((one) => one !== undefined);
   if (mistake !== undefined) throw new UsageError(`${source} ${mistake}`);
+  for (const warning of warnings) warn?.(warning);
   return secrets;
 }
 

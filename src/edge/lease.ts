@@ -1,5 +1,5 @@
 /**
- * Holds a granted lock: renews its lease, and knows of its loss before the cluster can grant the lock again.
+ * Holds a granted lock: renews its lease, and detects its loss before the cluster can grant the lock again.
  * @module
  */
 import { checkedController } from "../client/checked-signal.ts";
@@ -138,7 +138,7 @@ export async function hold<T>(
     await finish();
     throw error;
   }
-  // Only the cluster knows of a recent steal, or of an expiry while a Worker's clock stood still.
+  // Only the cluster knows of a recent steal, or of an expiry while a Worker's clock was paused.
   if (await finish()) throw endedError();
   return result;
 }

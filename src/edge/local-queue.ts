@@ -14,7 +14,7 @@ interface Browser {
   };
 }
 
-/** Resolves to the function that ends the turn, or to `undefined` if there is no queue or the wait for it has ended. */
+/** Resolves to the function that admits the next local request, or to `undefined` if there is no queue or the wait for it has ended. */
 export function enterLocalQueue(
   { urls, environment }: Settings,
   name: string,
@@ -29,8 +29,8 @@ export function enterLocalQueue(
   const timer = environment.setTimer(timeoutMs, giveUp);
   signal?.addEventListener("abort", giveUp);
   return new Promise<(() => void) | undefined>((resolve) => {
-    const turn = (): Promise<void> => new Promise((end) => resolve(end));
-    locks.request(`viewstamp ${urls} ${name}`, { signal: wait.signal }, turn).catch(() => resolve(undefined));
+    const granted = (): Promise<void> => new Promise((end) => resolve(end));
+    locks.request(`viewstamp ${urls} ${name}`, { signal: wait.signal }, granted).catch(() => resolve(undefined));
   }).finally(() => {
     timer.cancel();
     signal?.removeEventListener("abort", giveUp);

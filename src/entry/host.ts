@@ -10,6 +10,8 @@ import { maxOpenFiles } from "./open-files.ts";
 export interface Host {
   /** `undefined` without a secret. */
   readonly security?: Security | undefined;
+  /** Doubts about the text of the secret. */
+  readonly warnings?: readonly string[];
   readonly maxOpenFiles?: number | undefined;
 }
 
@@ -19,8 +21,10 @@ export interface Host {
  */
 export async function loadHost(options: { secret?: unknown; allowAnonymous?: unknown } | undefined): Promise<Host> {
   const { secret, allowAnonymous } = options ?? {};
-  const security = secret === undefined ? undefined : await loadSecurity(parseSecrets(secret), allowAnonymous === true);
-  return { security, maxOpenFiles: await maxOpenFiles() };
+  const warnings: string[] = [];
+  const secrets = secret === undefined ? undefined : parseSecrets(secret, "secret", (text) => warnings.push(text));
+  const security = secrets && (await loadSecurity(secrets, allowAnonymous === true));
+  return { security, warnings, maxOpenFiles: await maxOpenFiles() };
 }
 
 /** Loads jose now, so that a broken installation fails at the start and not at the first client. */

@@ -58,10 +58,12 @@ export interface Replica extends AsyncDisposable {
  * @throws {ViewstampError} `InvalidOptions`, `AddressInUse`, `DataInUse`, `StorageFailed`, `WrongMachine`, `Closed`
  */
 export async function startReplica(options: ReplicaOptions): Promise<Replica> {
-  const setup = setupOf(options, await loadHost(options));
+  const host = await loadHost(options);
+  const setup = setupOf(options, host);
   checkRuntimeForNode(setup.listen);
   const { httpRoutes } = await import("../http/app.ts");
   const replica = await launch({ ...setup, http: httpRoutes }, options.signal);
+  for (const text of host.warnings ?? []) replica.emit({ event: "warning", text });
   const exposure = exposureWarning(replica.url, setup.security, setup.transport.sharesServer);
   if (exposure !== undefined) replica.emit({ event: "warning", text: exposure });
   if (setup.cluster.length === 2)

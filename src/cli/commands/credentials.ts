@@ -42,7 +42,7 @@ export const credential: Command = {
   ],
   run: async (args, terminal) => {
     const ttlMs = args.has("ttl-ms") ? args.integer("ttl-ms", undefined, 1, Number.MAX_SAFE_INTEGER) : undefined;
-    const secrets = secretsOf(args);
+    const secrets = secretsOf(args, (text) => terminal.message(`warning: ${text}`));
     if (secrets === undefined)
       throw new UsageError("the cluster's secret is missing; give --secret-file FILE or set VIEWSTAMP_SECRET");
     const subject = args.text("subject");

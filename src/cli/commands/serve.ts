@@ -3,11 +3,13 @@
  * @module
  */
 
+import { DEFAULT_LIMITS } from "../../../transports/websocket-options.ts";
 import { issueCredential } from "../../auth/credentials.ts";
 import type { Secrets } from "../../auth/secrets.ts";
 import { clusterStatus, type StatusAnswer } from "../../client/admin/admin.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import { type Replica, startReplica } from "../../entry/replica.ts";
+import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { Storage } from "../../protocol/storage.ts";
 import { fileStorage } from "../../storage/file.ts";
 import { memoryStorage } from "../../storage/memory.ts";
@@ -44,6 +46,11 @@ const options: OptionSpecs = {
     type: "string",
     value: "LIST",
     help: "web origins that may connect: https://app.example,…, localhost or * (default none)",
+  },
+  "idle-timeout-ms": {
+    type: "string",
+    value: "MS",
+    help: "close an HTTP connection that makes no progress for MS; keep it above a proxy's idle timeout (default 75000)",
   },
   json: { type: "boolean", help: "log each event as a line of JSON on standard output" },
   "with-parent": { type: "boolean", help: "also stop when standard input closes" },
@@ -83,12 +90,16 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const id = args.text("id");
   const cluster = namedNodesOf(args);
   const listen = listenAddress(args, id, cluster);
-  const secret = secretsOf(args);
-  if (secret === undefined && args.has("allow-anonymous"))
-    throw new UsageError(`${args.label("allow-anonymous")} needs a secret; give --secret-file or set VIEWSTAMP_SECRET`);
-  const transport = transportOf(args, originsOf(args));
   const isJson = args.has("json");
   const observer = eventLogger(id, isJson, terminal);
+  const secret = secretsOf(args, (text) => observer({ event: "warning", text }));
+  if (secret === undefined && args.has("allow-anonymous"))
+    throw new UsageError(`${args.label("allow-anonymous")} needs a secret; give --secret-file or set VIEWSTAMP_SECRET`);
+  const transport = transportOf(
+    args,
+    originsOf(args),
+    args.number("idle-timeout-ms", DEFAULT_LIMITS.idleTimeoutMs, 1, MAX_TIMEOUT_MS),
+  );
   const logWaiting = (text: string): void => {
     if (isJson) terminal.jsonLog(JSON.stringify({ event: "waiting", id, text }));
     else logText(id, terminal.messageStyle.yellow(text), terminal);
