@@ -85,6 +85,8 @@ const NAMED: ReadonlyMap<string, NamedMetric> = new Map<string, NamedMetric>([
   ],
   ["diverged", ["diverged", "1 while this replica has other results than the cluster served."]],
   ["divergences", ["divergences", "How often this process has computed other results than the cluster served."]],
+  ["certificate_expiry", ["certificate_expiry_timestamp_seconds", "When the TLS certificate or its chain expires."]],
+  ["certificate_expiring", ["certificate_expiring", "1 once the renewal of the TLS certificate is overdue."]],
   ["locks.held", ["locks_held", "Held locks, including cached ones."]],
   ["locks.waiters", ["lock_waiters", "Requests that wait for a lock."]],
   ["locks.once_claims", ["run_once_claims", "Claims in the runOnce table.", "run_once_claims_limit"]],

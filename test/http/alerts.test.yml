@@ -80,3 +80,14 @@ tests:
           - { labels: '{alertname="ViewstampReplicaDiverged"}', value: 1 }
           - { labels: '{alertname="ViewstampSnapshotOverdue"}', value: 1 }
           - { labels: '{alertname="ViewstampSnapshotScheduleDown"}', value: 1 }
+
+  - name: an overdue renewal of a certificate is raised
+    interval: 1m
+    input_series:
+      - { series: 'viewstamp_certificate_expiring{job="viewstamp", instance="a"}', values: 0x5 }
+      - { series: 'viewstamp_certificate_expiring{job="viewstamp", instance="b"}', values: 1x5 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="ViewstampCertificateExpiring"}', value: 1 }

@@ -137,6 +137,14 @@ groups:
           summary: '{{ $labels.instance }} computed other results than the cluster served.'
           description: 'Run "viewstamp status --verify", and compare the builds and runtimes. The alert ends when the node restarts.'
 
+      - alert: ViewstampCertificateExpiring
+        expr: viewstamp_certificate_expiring == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The TLS certificate of {{ $labels.instance }} expires soon, or has expired.'
+          description: 'Renew it. The node uses the new files without a restart.'
+
       - alert: ViewstampSnapshotOverdue
         expr: >-
           time() - max by (job, location) (viewstamp_snapshot_schedule_last_success_timestamp_seconds)
