@@ -365,7 +365,7 @@ export interface NodeStatus {
   readonly gauges?: readonly Gauge[] | undefined;
   /** The release of viewstamp that the node runs, such as `"0.3.0"`. Absent before that release. */
   readonly release?: string | undefined;
-  /** On a primary: remarks that are not problems, such as a wall clock that is off. Absent if there are none. */
+  /** Remarks that are not problems, such as a wall clock that is off or a certificate that expires soon. Absent if there are none. */
   readonly notes?: readonly string[] | undefined;
   /**
    * On a primary: the nodes that are too slow to be members; absent if there are none. `ackMs` is how long the node takes to

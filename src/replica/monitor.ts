@@ -11,7 +11,7 @@ import type { Environment } from "../protocol/environment.ts";
 import type { Rejection } from "../protocol/hello.ts";
 import type { Gauge, MachineVersion, ReplicatedMachine } from "../protocol/machine.ts";
 import type { CoreOptions } from "../protocol/options.ts";
-import type { Connection, ConnectionHandler, ListenOptions, Transport } from "../protocol/transport.ts";
+import type { Connection, ConnectionHandler, Listener, ListenOptions, Transport } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import type { CoreEvent, Effect } from "../rsm/events.ts";
 import type { Session } from "../rsm/state/sessions.ts";
@@ -78,6 +78,8 @@ export class Monitor {
   readonly recent: RecentProblems = new RecentProblems();
   /** The requests of the HTTP API that are in progress. */
   httpRequests = 0;
+  /** Set once the node listens, if it serves TLS itself. */
+  certificate: Listener["certificate"];
   readonly #readiness: Readiness;
   readonly #views: ViewHistory = new ViewHistory();
 
@@ -92,8 +94,24 @@ export class Monitor {
     for (const effect of effects) if (effect.type === "happened") this.#views.record(effect.what, now);
   }
 
-  /** The commit latency, for `status`: only a primary measures it, and the dashboard of any node shows it. */
-  gauges(): Gauge[] {
+  /** Adds what the node has measured outside the core. */
+  completed(status: NodeStatus): NodeStatus {
+    const gauges = [...(status.gauges ?? []), ...this.#commitGauges()];
+    const certificate = this.certificate?.();
+    if (certificate === undefined) return { ...status, gauges };
+    const { expiresAt, state, text } = certificate;
+    gauges.push(
+      { name: "certificate_expiry", value: Math.max(0, expiresAt / 1000) },
+      { name: "certificate_expiring", value: Number(state !== "valid") },
+    );
+    // Upgrade scripts wait until there is no problem, so a certificate that still works is only a note.
+    if (state === "expiring") return { ...status, gauges, notes: [...(status.notes ?? []), `${status.id}: ${text}`] };
+    const trouble = [status.trouble, state === "expired" ? text : ""].filter((part) => part !== "").join("; ");
+    return { ...status, gauges, trouble };
+  }
+
+  /** Only a primary measures the commit latency, and the dashboard of any node shows it. */
+  #commitGauges(): Gauge[] {
     const { buckets, sumMs, count } = this.metrics.commitLatency;
     if (count === 0) return [];
     return [

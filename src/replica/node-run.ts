@@ -174,6 +174,7 @@ export class NodeRun {
       return;
     }
     this.#listener = listener;
+    this.monitor.certificate = listener.certificate;
     try {
       this.#components = this.#makeComponents(booted, listener.url);
       this.#owner.listening(listener.url);

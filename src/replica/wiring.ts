@@ -233,7 +233,7 @@ function makeClients(
       guard,
       anonymousPeers,
       relayed: () => relay.count,
-      gauges: () => monitor.gauges(),
+      completed: (status) => monitor.completed(status),
       recent: () => monitor.recent.at(environment.now()),
       httpRequests: () => monitor.httpRequests,
       news: core.news(),

@@ -4,7 +4,7 @@ import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { defineMachine } from "../../src/machine/define.ts";
-import type { Transport } from "../../src/protocol/transport.ts";
+import type { Listener, Transport } from "../../src/protocol/transport.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { freePorts } from "../harness/ports.ts";
@@ -15,6 +15,8 @@ export class Cluster {
   readonly replicas = new Map<string, Replica>();
   /** These nodes neither send nor receive frames between nodes. Their sockets stay open, as in a real partition. */
   readonly isolated = new Set<string>();
+  /** Nodes that start from now on report this certificate, though they serve no TLS. */
+  certificate: Listener["certificate"];
   readonly #options: Partial<ReplicaOptions>;
 
   constructor(addresses: Record<string, string>, options: Partial<ReplicaOptions>) {
@@ -67,7 +69,10 @@ export class Cluster {
   #transport(id: string): Transport {
     const real = webSocket();
     return {
-      listen: (url, accept, options) => real.listen(url, accept, options),
+      listen: async (url, accept, options) => ({
+        ...(await real.listen(url, accept, options)),
+        certificate: this.certificate,
+      }),
       dial: (url, handler) => {
         const connection = real.dial(url, handler);
         const send = connection.send.bind(connection);
@@ -92,6 +97,10 @@ export function seriesOf(text: string): Record<string, number> {
 export async function fullMetrics(): Promise<string> {
   const gauges = () => [{ name: "itemCount", value: 1, limit: 10 }];
   const own = defineMachine({ name: "stock", version: 1, init: () => ({}), commands: {}, queries: {}, gauges });
-  const cluster = await Cluster.ready(["a", "b", "c"], { machines: [kv, locks, viewstampJobs, own], suspectMs: 5_000 });
+  const ids = ["a", "b", "c"];
+  const cluster = await Cluster.plan(ids, { machines: [kv, locks, viewstampJobs, own], suspectMs: 5_000 });
+  cluster.certificate = () => ({ expiresAt: Date.now() + 1e9, state: "valid", text: "" });
+  for (const id of ids) await cluster.start(id);
+  for (const id of ids) await cluster.until(id, "/readyz", /"ready":true/);
   return (await cluster.get(await cluster.primary(), "/metrics")).text;
 }

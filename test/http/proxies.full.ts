@@ -116,8 +116,9 @@ async function countersBehind(name: string, port: number) {
     const headers = { Authorization: `Bearer ${credential}`, "Idempotency-Key": randomUUID() };
     const init = { method: "POST", headers, body: JSON.stringify(input) };
     for (; ; await sleep(200)) {
-      // The proxy never goes away, so a broken connection would be a fault.
-      const response = await pooled(`${url}/v1/machines/kv/increment`, init);
+      // HAProxy passes the loss of a node's connection on as the loss of the client's.
+      const response = await pooled(`${url}/v1/machines/kv/increment`, init).catch(() => undefined);
+      if (response === undefined) continue;
       if (response.ok) return response.json();
       assert.ok([502, 503].includes(response.status), `${response.status} ${await response.text()}`);
     }
@@ -181,6 +182,18 @@ test("every client is served through a rolling restart and a 30 s outage", async
   }
 
   await allAreServed("0-start");
+  const agent = pooledFetch();
+  // While all is well nothing fails, also on connections that have been idle for longer than a handshake may take.
+  for (const pauseMs of [0, 9000]) {
+    await sleep(pauseMs);
+    for (const port of Object.values(proxies)) {
+      const init = { method: "PUT", headers: { Authorization: `Bearer ${credential}` }, body: "x".repeat(60_000) };
+      const puts = Array.from({ length: 10 }, () => agent(`https://127.0.0.1:${port}/v1/kv/a//b%2Fc`, init));
+      for (const { status } of await Promise.all(puts)) assert.is(status, 200);
+    }
+  }
+  assert.is((await direct.kv.get("a//b/c"))?.value.length, 60_000);
+
   for (const [at, id] of ids.entries()) {
     nodes[at]!.signal("SIGTERM");
     await nodes[at]!.exited;

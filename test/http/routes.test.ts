@@ -66,6 +66,24 @@ test("a node that allows anonymous callers still refuses a forged credential", a
   assert.is((await cluster.get("a", "/status", await bearer({ secret: generateSecret() }))).status, 401);
 });
 
+test("the probes answer every method that a balancer uses", async () => {
+  const cluster = await Cluster.ready(["a"]);
+  for (const method of ["GET", "HEAD", "OPTIONS"]) {
+    for (const path of ["/livez", "/readyz", "/health"]) {
+      const response = await cluster.replicas.get("a")!.fetch(new Request(`http://localhost${path}`, { method }));
+      assert.is(response.status, 200, `${method} ${path}`);
+    }
+  }
+});
+
+test("a server that passes dot segments on unresolved gets them refused", async () => {
+  const cluster = await Cluster.ready(["a"]);
+  // Deno.serve makes such requests.
+  const request = new Request("http://localhost/v1/kv/admin", { method: "PUT" });
+  Object.defineProperty(request, "url", { value: "http://localhost/v1/kv/users/42/../../admin" });
+  assert.is((await cluster.replicas.get("a")!.fetch(request)).status, 400);
+});
+
 test("an open node answers under the path of its address and at the root", async () => {
   const cluster = await Cluster.ready(["a"], {}, "/cluster");
   const { id, role } = JSON.parse((await cluster.get("a", "/status")).text);

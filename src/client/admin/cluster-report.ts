@@ -40,7 +40,7 @@ const FAILURE_TEXTS: Partial<Record<ErrorCode, string>> = {
 export interface ClusterReport {
   /** One sentence for each problem that an operator should look at. Empty if all is well. */
   readonly problems: readonly string[];
-  /** Remarks of the primary that do not make the cluster unhealthy, such as a wall clock that is off. */
+  /** Remarks that do not make the cluster unhealthy, such as a wall clock that is off. */
   readonly notes: readonly string[];
   /** Whether the primary of the newest view takes requests. */
   readonly serving: boolean;
@@ -67,7 +67,7 @@ export function reportOf(nodes: readonly NodeAnswer[]): ClusterReport {
       ({ role, active, vid, clusterId }) =>
         role === "primary" && active && vid === newest?.vid && clusterId === newest.clusterId,
     ),
-    notes: statuses.find(({ id }) => id === newest?.primary)?.notes ?? [],
+    notes: [...new Set(statuses.flatMap(({ notes = [] }) => notes))],
     vid: newest?.vid ?? 0,
     primary: newest?.primary,
     members: ids(newest?.members),

@@ -17,7 +17,6 @@ import type {
 import { decodeClientFrame, encodeServerFrames } from "../../protocol/codec/wire.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { type Hello, PROTOCOL_NEWEST, type Rejection } from "../../protocol/hello.ts";
-import type { Gauge } from "../../protocol/machine.ts";
 import { VERSION } from "../../protocol/release.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
@@ -50,8 +49,8 @@ export interface ClientsOptions {
   readonly relayed?: () => number;
   /** How many requests of the HTTP API are in progress. Each holds a socket, as a client does. */
   readonly httpRequests?: () => number;
-  /** Further gauges for `status` that the core does not know. */
-  readonly gauges?: () => readonly Gauge[];
+  /** Adds further measurements to a status. */
+  readonly completed: (status: NodeStatus) => NodeStatus;
   readonly recent: () => NodeStatus["recent"];
   /** Counts a refusal that did not come from the core. */
   readonly refused?: ((code: RefusalCode) => void) | undefined;
@@ -143,8 +142,13 @@ export class Clients {
     if (message.type !== "status") return message;
     const { maxClients, guard } = this.#options;
     const clients = { name: "clients", value: this.#load, limit: maxClients };
-    const gauges = [...(message.status.gauges ?? []), clients, ...(this.#options.gauges?.() ?? [])];
-    const status: NodeStatus = { ...message.status, gauges, release: VERSION, recent: this.#options.recent() };
+    const gauges = [...(message.status.gauges ?? []), clients];
+    const status = this.#options.completed({
+      ...message.status,
+      gauges,
+      release: VERSION,
+      recent: this.#options.recent(),
+    });
     return { ...message, status: guard === undefined ? status : { ...status, anonymous: this.#anonymous() } };
   }
 
