@@ -6,8 +6,8 @@ import type { ViewstampError } from "../protocol/errors.ts";
 import { invalidOption, shownValue } from "../protocol/option-checks.ts";
 import { CORE_DEFAULTS, CORE_OPTIONS, type CoreOptions, type TuningOptions } from "../protocol/options.ts";
 import { MAX_FRAME_BYTES } from "../protocol/transport.ts";
-import { memoryDefaults } from "../rsm/memory-defaults.ts";
 import { heapLimitBytes } from "./heap-limit.ts";
+import { coreMemoryDefaults } from "./memory-defaults.ts";
 
 type Name = keyof TuningOptions;
 
@@ -23,7 +23,7 @@ export function coreOptionsOf(given: { readonly [Option in Name]?: unknown }, no
   const chosen: Partial<CoreOptions> = Object.fromEntries(valid.map((name) => [name, given[name]]));
   const options: CoreOptions = {
     ...CORE_DEFAULTS,
-    ...memoryDefaults(heapLimitBytes()),
+    ...coreMemoryDefaults(heapLimitBytes()),
     minCopies: Math.min(CORE_DEFAULTS.minCopies, nodes),
     keepsMajority: given.minCopies === undefined,
     minSuspectMs: chosen.suspectMs ?? CORE_DEFAULTS.minSuspectMs,

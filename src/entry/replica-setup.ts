@@ -27,6 +27,7 @@ import { CORE_NAMES, coreOptionsOf } from "./core-options.ts";
 import { systemEnvironment } from "./environment.ts";
 import { heapLimitBytes } from "./heap-limit.ts";
 import type { Host } from "./host.ts";
+import { driverMemoryDefaults } from "./memory-defaults.ts";
 import { runtimeName } from "./runtime.ts";
 
 /** Options of `startReplica`. Times are milliseconds, sizes are bytes. */
@@ -53,7 +54,7 @@ export interface ReplicaOptions extends Partial<TuningOptions> {
   /**
    * The most client connections. Further clients are refused with `Overloaded` and retry with back-off. The node lowers
    * this limit if the process may not open enough files (`ulimit -n`).
-   * @default 10_000
+   * @default 10_000, or fewer below a heap limit of 1 GiB
    */
   readonly maxClients?: number;
   /**
@@ -117,6 +118,8 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
   const all = checkMachines(machines ?? (machine as AnyMachine));
   const listed = Object.entries(cluster).map(([id, url]): Address => ({ id, url }));
   const core = coreOptionsOf(options, listed.length);
+  const heapBytes = heapLimitBytes();
+  const defaults = driverMemoryDefaults(heapBytes);
   const trace = (fault: MachineFault): void => notifyObserver(observer, { event: "warning", text: textOf(fault) });
   return {
     id: options.id,
@@ -130,11 +133,12 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
     options: core,
     limits: {
       ...DRIVER_LIMITS,
-      heapBytes: heapLimitBytes(),
+      ...defaults,
+      heapBytes,
       ...withinOpenFiles(
         {
-          maxClients: options.maxClients ?? DRIVER_LIMITS.maxClients,
-          maxPendingHandshakes: DRIVER_LIMITS.maxPendingHandshakes,
+          maxClients: options.maxClients ?? defaults.maxClients,
+          maxPendingHandshakes: defaults.maxPendingHandshakes,
         },
         maxOpenFiles,
         listed.length,

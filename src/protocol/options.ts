@@ -65,12 +65,12 @@ export interface TuningOptions {
   /**
    * The most entries that are appended but not yet executed. Further requests are refused, and clients retry. Before
    * that, commands wait on the primary while a fifth of this many, and at least 4,096, are being replicated.
-   * @default 20_000
+   * @default 20_000, or less below a heap limit of 1 GiB
    */
   readonly maxPendingEntries: number;
   /**
    * The most bytes that are appended but not yet executed, and separately those of waiting commands and of waiting queries.
-   * @default 33_554_432 (32 MiB)
+   * @default 33_554_432 (32 MiB), or less below a heap limit of 1 GiB
    */
   readonly maxPendingBytes: number;
   /**
@@ -92,12 +92,12 @@ export interface TuningOptions {
   readonly maxStateBytes?: number | undefined;
   /**
    * The most sessions that may be open at once. Opening another fails with `QuotaExceeded`.
-   * @default 100_000
+   * @default 100_000, or less below a heap limit of 1 GiB
    */
   readonly maxSessions: number;
   /**
    * The most watches and live queries that may wait at the primary. Starting another fails with `QuotaExceeded`.
-   * @default 50_000
+   * @default 50_000, or less below a heap limit of 1 GiB
    */
   readonly maxSubscriptions?: number | undefined;
   /**

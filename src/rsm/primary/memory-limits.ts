@@ -62,7 +62,10 @@ export class MemoryLimits {
     if (live.overQuota?.has(request.number) === true) return this.#quotaExceeded();
     const refusal = this.#sessionRefusal(live, request) ?? this.#memoryRefusal(live, request);
     if (refusal?.code !== "QUOTA_EXCEEDED") return refusal;
-    if (request.number - live.lastAppended > this.#node.options.maxSessionReplies) return MEASURING;
+    // Each final refusal is remembered, so a session gets them only for its share of the numbers ahead.
+    const { maxSessionReplies, maxPendingEntries } = this.#node.options;
+    const share = Math.ceil(maxPendingEntries / this.#node.state.sessions.size);
+    if (request.number - live.lastAppended > Math.min(maxSessionReplies, share)) return MEASURING;
     (live.overQuota ??= new Set()).add(request.number);
     return refusal;
   }
