@@ -73,7 +73,7 @@ export class AddressBook {
   }
 
   /** Call when the peer's inbound connection closes. Returns whether `peers()` has changed. */
-  forgetCaller(id: NodeId): boolean {
+  forgetInbound(id: NodeId): boolean {
     const before = this.peers().length;
     this.#inbound.delete(id);
     return this.peers().length !== before;

@@ -54,7 +54,7 @@ export class Campaigns {
   #failures = 0;
   #nextAttemptAt = 0;
   /** An `accept` that adds a member has been sent. That view may be chosen at any time, so the primary must not append. */
-  #admitLeft = false;
+  #isAdmissionSent = false;
   /** Some acceptor may hold an accepted value, so the primary must run the instance until a view is decided. */
   #mustFinish = false;
   #learner: Member | undefined;
@@ -79,8 +79,8 @@ export class Campaigns {
     return this.#campaign;
   }
 
-  get admitLeft(): boolean {
-    return this.#admitLeft;
+  get isAdmissionSent(): boolean {
+    return this.#isAdmissionSent;
   }
 
   get isHandingOver(): boolean {
@@ -89,7 +89,7 @@ export class Campaigns {
 
   onView(now: number): void {
     this.#campaign = undefined;
-    this.#admitLeft = false;
+    this.#isAdmissionSent = false;
     this.#mustFinish = false;
     this.#learner = undefined;
     this.#change = undefined;
@@ -114,7 +114,7 @@ export class Campaigns {
 
   /** Cancels the admission. Returns `false` if its `accept` has been sent, because that cannot be taken back. */
   cancelAdmit(now: number): boolean {
-    if (this.#admitLeft) return false;
+    if (this.#isAdmissionSent) return false;
     this.#learner = undefined;
     if (this.#campaign?.intent.kind === "admit") this.abandon(now);
     return true;
@@ -337,7 +337,7 @@ export class Campaigns {
     assert(accepted !== undefined, "an acceptor holds what it accepted");
     this.#mustFinish = true;
     const admits = value.members.some((member) => !this.#newest.isMember(member));
-    if (admits && this.#newest.isPrimary()) this.#admitLeft = true;
+    if (admits && this.#newest.isPrimary()) this.#isAdmissionSent = true;
     campaign.ownWrite = this.#output.persist({ kind: "accepted", instance, accepted });
     campaign.message = { type: "accept", instance, ballot: proposer.ballot, value };
     campaign.sentAt = now;

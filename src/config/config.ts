@@ -51,7 +51,7 @@ export interface ConfigSetup {
   readonly able: readonly SupportedVersions[];
   readonly durable: DurableState;
   /** False once this node's data has been quarantined. Such a node may only join a cluster. */
-  readonly mayFound: boolean;
+  readonly mayBootstrap: boolean;
   readonly random: SeededRandom;
   readonly now: number;
 }
@@ -83,7 +83,7 @@ export class Config {
   #askedAt = Number.NEGATIVE_INFINITY;
   readonly #viewSentAt: Map<NodeId, number> = new Map();
 
-  constructor({ self, cluster, options, able, durable, mayFound, random, now }: ConfigSetup, output: ConfigOutput) {
+  constructor({ self, cluster, options, able, durable, mayBootstrap, random, now }: ConfigSetup, output: ConfigOutput) {
     const newest = new NewestView(self, durable);
     const suspicions = new Suspicions(newest, options, output, random, now);
     const addresses = new AddressBook(newest, cluster);
@@ -101,7 +101,7 @@ export class Config {
     this.#origin = durable.machines?.origin ?? (durable.view === undefined ? undefined : oldestOf(able));
     this.#recordedClusterId = durable.identity?.clusterId;
     this.#clusterId = this.#recordedClusterId ?? durable.setAside?.clusterId;
-    this.#bootstrap = mayFound && durable.view === undefined ? new Bootstrap(self, cluster) : undefined;
+    this.#bootstrap = mayBootstrap && durable.view === undefined ? new Bootstrap(self, cluster) : undefined;
   }
 
   get view(): View | undefined {
@@ -158,8 +158,8 @@ export class Config {
   }
 
   /** Whether an `accept` that adds a member has been sent. The primary then appends nothing more in its view. */
-  get admitLeft(): boolean {
-    return this.#campaigns.admitLeft;
+  get isAdmissionSent(): boolean {
+    return this.#campaigns.isAdmissionSent;
   }
 
   linkUp(peer: Identity): void {
@@ -176,8 +176,8 @@ export class Config {
     if (refused) this.act(now);
   }
 
-  heardDown(id: NodeId): void {
-    this.liveness.heardDown(id);
+  inboundDown(id: NodeId): void {
+    this.liveness.inboundDown(id);
     this.#bootstrap?.forget(id);
   }
 
@@ -278,12 +278,12 @@ export class Config {
   /** Answers a primary's read confirmation. If this node knows a newer view, it sends that view and returns `undefined`. */
   confirm(from: Identity, message: Confirm, now: number): Confirmed | undefined {
     if (this.#newest.vid <= message.vid) return this.#voting.confirm(message);
-    this.tellView(from.id, now);
+    this.sendView(from.id, now);
     return undefined;
   }
 
   /** Sends the newest view to a node that is behind, at most four times per heartbeat interval. */
-  tellView(id: NodeId, now: number): void {
+  sendView(id: NodeId, now: number): void {
     const { view } = this;
     const sentAt = this.#viewSentAt.get(id) ?? Number.NEGATIVE_INFINITY;
     if (view === undefined || now - sentAt < this.#options.heartbeatMs / 4) return;
@@ -298,7 +298,7 @@ export class Config {
       return undefined;
     }
     const adopted = message.view.vid > this.#newest.vid ? this.#adopt(message.view, now) : undefined;
-    if (message.view.vid < this.#newest.vid) this.tellView(from.id, now);
+    if (message.view.vid < this.#newest.vid) this.sendView(from.id, now);
     else if (this.#voting.onPrepare(from, message, this.#campaigns.isHandingOver, now)) this.#campaigns.overtaken(now);
     return adopted;
   }
@@ -306,7 +306,7 @@ export class Config {
   #onAccept(from: Identity, message: Accept, now: number): undefined {
     const next = this.#newest.vid + 1;
     if (message.instance > next) this.#output.send(from.id, { type: "fetch", vid: next - 1 }, this.viewWrite);
-    else if (message.instance < next) this.tellView(from.id, now);
+    else if (message.instance < next) this.sendView(from.id, now);
     else if (this.#voting.onAccept(from, message)) this.#campaigns.overtaken(now);
     return undefined;
   }

@@ -57,12 +57,12 @@ export class Liveness {
     }
   }
 
-  heardUp(peer: Identity): void {
+  inboundUp(peer: Identity): void {
     this.#observe(peer);
     this.#listening.set(peer.id, peer.incarnation);
   }
 
-  heardDown(id: NodeId): void {
+  inboundDown(id: NodeId): void {
     this.#listening.delete(id);
   }
 

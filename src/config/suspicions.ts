@@ -81,8 +81,8 @@ export class Suspicions {
    * A new connection may come from a restarted process, which is not leaving. A process that is leaving repeats its
    * message.
    */
-  heardUp(peer: Identity): void {
-    this.liveness.heardUp(peer);
+  inboundUp(peer: Identity): void {
+    this.liveness.inboundUp(peer);
     if (this.#unfit.get(peer.id)?.why === "leaving") this.#unfit.delete(peer.id);
   }
 

@@ -20,7 +20,7 @@ export interface Booted {
   readonly upgrades: readonly Entry[];
   readonly incarnation: Incarnation;
   /** False once data has been quarantined. Such a node may only join a cluster. */
-  readonly mayFound: boolean;
+  readonly mayBootstrap: boolean;
   /** The storage was empty, or its data has just been quarantined. */
   readonly isNew: boolean;
   /** The longest pause that restoring the newest snapshot has cost, in milliseconds. */
@@ -96,17 +96,17 @@ function identify(
   upgrades: readonly Entry[],
   done: Identified,
 ): void {
-  const mayFound = durable.setAside === undefined;
+  const mayBootstrap = durable.setAside === undefined;
   if (durable.identity !== undefined) {
     const { incarnation } = durable.identity;
-    done(undefined, { durable, upgrades, incarnation, mayFound, isNew: false, restorePauseMs: 0 });
+    done(undefined, { durable, upgrades, incarnation, mayBootstrap, isNew: false, restorePauseMs: 0 });
     return;
   }
   const identity = { incarnation: environment.randomId(), clusterId: durable.setAside?.clusterId };
   storage.write([{ kind: "identity", ...identity }], (error) => {
     if (error !== undefined) return done(error, undefined);
     const { incarnation } = identity;
-    const booted = { durable: { ...durable, identity }, upgrades, incarnation, mayFound };
+    const booted = { durable: { ...durable, identity }, upgrades, incarnation, mayBootstrap };
     done(undefined, { ...booted, isNew: true, restorePauseMs: 0 });
   });
 }

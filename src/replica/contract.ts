@@ -87,7 +87,7 @@ export interface DriverLimits {
   /** The most sessions that the core checks in one step. */
   readonly sliceSessions: number;
   /** The most commands of clients that one event-loop iteration takes. */
-  readonly maxCommandsPerTurn: number;
+  readonly maxCommandsPerIteration: number;
   /** Further commands wait while this many entries are appended and not executed. */
   readonly maxBacklog: number;
 }
@@ -103,7 +103,7 @@ export const DRIVER_LIMITS: DriverLimits = {
   sliceMs: 3,
   sliceEntries: 16,
   sliceSessions: 256,
-  maxCommandsPerTurn: 512,
+  maxCommandsPerIteration: 512,
   maxBacklog: 4_096,
 };
 

@@ -191,13 +191,16 @@ export class NodeRun {
     }
   }
 
-  #makeComponents({ durable, upgrades, incarnation, mayFound, restorePauseMs }: Booted, boundUrl: string): Components {
+  #makeComponents(
+    { durable, upgrades, incarnation, mayBootstrap, restorePauseMs }: Booted,
+    boundUrl: string,
+  ): Components {
     const { id, cluster, advertise, options, limits, environment, runtime } = this.#setup;
     const { sliceEntries, sliceSessions } = limits;
     const self = { id, incarnation, url: advertise ?? boundUrl };
     const seed = Math.floor(environment.random() * 2 ** 32);
     const now = environment.now();
-    const found = { durable, upgrades, mayFound, restorePauseMs };
+    const found = { durable, upgrades, mayBootstrap, restorePauseMs };
     const start = { self, cluster, options, seed, now, runtime, sliceEntries, sliceSessions, ...found };
     const core: CoreLike = this.#coreFactory.createCore(start);
     this.#createCoreMs = environment.now() - now;

@@ -24,7 +24,7 @@ export interface PerformerOptions {
   readonly emit: (event: ReplicaEvent) => void;
   readonly measured: (work: StateWork, ms: number) => void;
   /** Schedules a `continue` event, because the core has more work. */
-  readonly scheduleContinue: (mayBeInThisTurn: boolean) => void;
+  readonly scheduleContinue: (mayBeInThisIteration: boolean) => void;
   /** Ends the run. No further effect is performed. */
   readonly end: (last: LastEffect) => void;
 }

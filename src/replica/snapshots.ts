@@ -94,9 +94,9 @@ class Saving {
   #pauseMs: number;
   #written = 0;
   /** The time spent on encoding chunks in this event-loop iteration. */
-  #turnMs = 0;
-  #turnWatched = false;
-  #waitsForTurn = false;
+  #iterationMs = 0;
+  #isIterationWatched = false;
+  #waitsForIteration = false;
   /** All chunks are written. Only the storage knows whether the snapshot can still be abandoned. */
   #isCommitting = false;
   #isAbandoned = false;
@@ -108,7 +108,7 @@ class Saving {
     this.#options = options;
     this.#pauseMs = pauseMs;
     this.#writer = options.storage.writeSnapshot(at);
-    this.#waitForTurn();
+    this.#waitForIteration();
   }
 
   abandon(): void {
@@ -123,26 +123,26 @@ class Saving {
    * Continues at the end of the current event-loop iteration, which may be later than the one that encoded the last
    * chunk.
    */
-  #waitForTurn(): void {
-    this.#waitsForTurn = true;
-    this.#watchTurn();
+  #waitForIteration(): void {
+    this.#waitsForIteration = true;
+    this.#watchIteration();
   }
 
-  #watchTurn(): void {
-    if (this.#turnWatched) return;
-    this.#turnWatched = true;
+  #watchIteration(): void {
+    if (this.#isIterationWatched) return;
+    this.#isIterationWatched = true;
     this.#options.environment.afterIteration(() => {
-      this.#turnWatched = false;
-      this.#turnMs = 0;
-      if (!this.#waitsForTurn) return;
-      this.#waitsForTurn = false;
+      this.#isIterationWatched = false;
+      this.#iterationMs = 0;
+      if (!this.#waitsForIteration) return;
+      this.#waitsForIteration = false;
       this.#next();
     });
   }
 
   #next(): void {
     if (this.#over) return;
-    this.#watchTurn();
+    this.#watchIteration();
     const chunk = this.#measured();
     if (this.#over) return;
     if (chunk === undefined) this.#commit();
@@ -162,8 +162,8 @@ class Saving {
       this.#options.accept({ type: "snapshotFailed", reason });
       return undefined;
     } finally {
-      this.#turnMs += environment.now() - began;
-      this.#pauseMs = Math.max(this.#pauseMs, this.#turnMs);
+      this.#iterationMs += environment.now() - began;
+      this.#pauseMs = Math.max(this.#pauseMs, this.#iterationMs);
     }
   }
 
@@ -171,8 +171,8 @@ class Saving {
     if (this.#over) return;
     this.#written++;
     if (error !== undefined) this.#failed(error);
-    else if (this.#turnMs < this.#options.sliceMs) this.#next();
-    else this.#waitForTurn();
+    else if (this.#iterationMs < this.#options.sliceMs) this.#next();
+    else this.#waitForIteration();
   }
 
   #commit(): void {

@@ -35,11 +35,11 @@ export class Stepper {
   /** Events that effects have caused. They are queued, so that the core is never re-entered. */
   #queue: CoreEvent[] = [];
   #stepping = false;
-  #turnPlanned = false;
+  #isFlushScheduled = false;
   /** Runs while the batch has only commands that can wait. */
   #wait: Timer | undefined;
   /** The time of the first step in this event-loop iteration. */
-  #turnBegan: number | undefined;
+  #iterationBegan: number | undefined;
   /** The core needs a `continue` event in the next event-loop iteration. */
   #continuesLater = false;
   #over = false;
@@ -51,7 +51,7 @@ export class Stepper {
   accept(event: CoreEvent): void {
     if (this.#over) return;
     if (this.#stepping) this.#queue.push(event);
-    else if (this.#drain(event) && !this.#turnPlanned) {
+    else if (this.#drain(event) && !this.#isFlushScheduled) {
       if (this.#canWait(event)) this.#planLater();
       else this.plan();
     }
@@ -64,7 +64,7 @@ export class Stepper {
 
   /** Any other event ends the wait, and its batch includes the commands that have waited. */
   #planLater(): void {
-    this.#turnBegan = undefined;
+    this.#iterationBegan = undefined;
     this.#wait ??= this.#options.environment.setTimer(WAIT_MS, () => this.plan());
   }
 
@@ -75,20 +75,20 @@ export class Stepper {
 
   /** Schedules the flush at the end of this event-loop iteration. */
   plan(): void {
-    if (this.#turnPlanned || this.#over) return;
-    this.#turnPlanned = true;
+    if (this.#isFlushScheduled || this.#over) return;
+    this.#isFlushScheduled = true;
     this.#stopWaiting();
-    this.#options.environment.afterIteration(this.#endTurn);
+    this.#options.environment.afterIteration(this.#endIteration);
   }
 
   /**
    * Schedules `continue`: in this event-loop iteration if its slice has time left, otherwise in the next, after pending
    * I/O.
    */
-  scheduleContinue(mayBeInThisTurn: boolean): void {
+  scheduleContinue(mayBeInThisIteration: boolean): void {
     const { environment, sliceMs } = this.#options;
     const now = environment.now();
-    if (mayBeInThisTurn && now - (this.#turnBegan ?? now) < sliceMs) this.accept(CONTINUE);
+    if (mayBeInThisIteration && now - (this.#iterationBegan ?? now) < sliceMs) this.accept(CONTINUE);
     else this.#continuesLater = true;
   }
 
@@ -99,18 +99,18 @@ export class Stepper {
     this.#queue = [];
   }
 
-  readonly #endTurn = (): void => {
+  readonly #endIteration = (): void => {
     if (this.#over) return;
     if (this.#options.core.awaitsTurn) this.#drain(TURN);
     // The effects of `turn` join this batch. Events that the flush causes get a batch of their own.
-    this.#turnPlanned = false;
+    this.#isFlushScheduled = false;
     if (this.#over) return;
     try {
       this.#options.flush();
     } catch (error) {
       this.#options.failed(error);
     }
-    this.#turnBegan = undefined;
+    this.#iterationBegan = undefined;
     if (!this.#continuesLater) return;
     this.#continuesLater = false;
     this.#options.environment.afterIteration(() => this.accept(CONTINUE));
@@ -124,8 +124,8 @@ export class Stepper {
       for (let event: CoreEvent | undefined = first; event !== undefined; event = this.#queue.shift()) {
         if (this.#step(event) > 0) waits = true;
       }
-      waits ||= this.#turnPlanned || (first.type !== "tick" && this.#options.core.awaitsTurn);
-      if (!waits) this.#turnBegan = undefined;
+      waits ||= this.#isFlushScheduled || (first.type !== "tick" && this.#options.core.awaitsTurn);
+      if (!waits) this.#iterationBegan = undefined;
     } catch (error) {
       this.#options.failed(error);
       this.#queue = [];
@@ -138,7 +138,7 @@ export class Stepper {
   #step(event: CoreEvent): number {
     const { core, environment, perform, stepped } = this.#options;
     const now = environment.now();
-    this.#turnBegan ??= now;
+    this.#iterationBegan ??= now;
     const effects = core.step(event, now);
     stepped(event, effects, now);
     for (const effect of effects) {

@@ -61,13 +61,13 @@ export class Components {
     this.core = core;
     this.#outgoing = new Outgoing(limits.maxQueuedBytes, () => this.#stepper.plan());
     this.#intake = new Intake({
-      maxPerTurn: limits.maxCommandsPerTurn,
+      maxPerIteration: limits.maxCommandsPerIteration,
       maxBacklog: limits.maxBacklog,
       maxBytes: options.maxPendingBytes,
       backlog: () => core.backlog ?? 0,
       accept,
-      planTurn: () => this.#stepper.plan(),
-      nextTurn: (callback) => environment.afterIteration(callback),
+      scheduleFlush: () => this.#stepper.plan(),
+      nextIteration: (callback) => environment.afterIteration(callback),
     });
     this.#durability = new WriteBatcher({
       storage,
@@ -101,7 +101,7 @@ export class Components {
       recordResult: resultRecorder(storage, (text) => emit({ event: "warning", text })),
       emit,
       measured: (work, ms) => accept({ type: "measured", work, ms }),
-      scheduleContinue: (mayBeInThisTurn) => this.#stepper.scheduleContinue(mayBeInThisTurn),
+      scheduleContinue: (mayBeInThisIteration) => this.#stepper.scheduleContinue(mayBeInThisIteration),
       end: (effect) => owner.last(effect),
     });
     this.#ticker = new Ticker({
@@ -152,7 +152,7 @@ export class Components {
     this.#outgoing.flush();
     this.#durability.flush();
     this.#relay.followView();
-    this.#intake.turnEnded();
+    this.#intake.iterationEnded();
   }
 }
 

@@ -61,7 +61,7 @@ export interface CoreSetup extends StoredNode, SliceLimits {
   readonly seed: number;
   readonly now: number;
   /** Whether this node may bootstrap a cluster, which requires that it has never held data. */
-  readonly mayFound: boolean;
+  readonly mayBootstrap: boolean;
 }
 
 /** A node is `idle` before its first view, and after a restart as the primary of its stored view until a newer view is decided. */
@@ -272,13 +272,13 @@ export class Core {
       case "linkDown":
         this.#primary?.leadership.linkDown(event.id, now);
         return config.linkDown(event.id, event.refused, now);
-      case "heardUp":
-        config.suspicions.heardUp(event.peer);
+      case "inboundUp":
+        config.suspicions.inboundUp(event.peer);
         meter.setPeerQuota(event.peer.id, event.maxStateBytes);
         return this.#learnUrl(event.peer);
-      case "heardDown":
-        config.heardDown(event.id);
-        return config.addresses.forgetCaller(event.id) ? this.#updatePeers() : undefined;
+      case "inboundDown":
+        config.inboundDown(event.id);
+        return config.addresses.forgetInbound(event.id) ? this.#updatePeers() : undefined;
       case "message":
         return this.#onMessage(event.from, event.message, now);
       case "client":
@@ -353,7 +353,7 @@ export class Core {
   #isOfThisView(from: Identity, vid: number, now: number): boolean {
     const own = this.config.view?.vid ?? 0;
     if (vid > own) this.output.send(from.id, { type: "fetch", vid: own }, this.config.viewWrite);
-    else if (vid < own) this.config.tellView(from.id, now);
+    else if (vid < own) this.config.sendView(from.id, now);
     return vid === own;
   }
 

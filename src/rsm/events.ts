@@ -27,9 +27,9 @@ export type CoreEvent =
   /** The outgoing connection is lost or could not be made. `refused` means that no process listens at the address. */
   | { readonly type: "linkDown"; readonly id: NodeId; readonly refused: boolean }
   /** An incoming connection from a peer is open. `peer` has its incarnation and advertised address. */
-  | { readonly type: "heardUp"; readonly peer: Member; readonly maxStateBytes?: number | undefined }
+  | { readonly type: "inboundUp"; readonly peer: Member; readonly maxStateBytes?: number | undefined }
   /** The incoming connection from that peer is closed. */
-  | { readonly type: "heardDown"; readonly id: NodeId }
+  | { readonly type: "inboundDown"; readonly id: NodeId }
   | { readonly type: "message"; readonly from: Identity; readonly message: PeerMessage }
   /** `client` identifies the connection. A later connection has a higher number. */
   | { readonly type: "client"; readonly client: number; readonly message: ClientMessage }

@@ -47,7 +47,7 @@ async function pair(ofA: Settings, ofB: Settings) {
 
 /** How many connections each way have reached the core. */
 function admitted(stage: Stage): [number, number] {
-  return [stage.core.of("linkUp").length, stage.core.of("heardUp").length];
+  return [stage.core.of("linkUp").length, stage.core.of("inboundUp").length];
 }
 
 function verdict(visitor: Puppet): string {

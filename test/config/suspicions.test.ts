@@ -105,13 +105,13 @@ test("a connection outlasts views that count another life of the same node", () 
   const { suspicions, enter } = watcher("a", "a* b2 c");
   const { liveness } = suspicions;
   liveness.linkUp(member("b2"));
-  liveness.heardUp(member("b2"));
+  liveness.inboundUp(member("b2"));
   enter("a* c | b", 100);
   assert.ok(liveness.isLinked("b"));
   enter("a* b2 c", 200);
   assert.ok(liveness.isLinked("b") && liveness.isListening(member("b2")));
   liveness.linkDown("b", false, 0);
-  liveness.heardDown("b");
+  liveness.inboundDown("b");
   assert.not(liveness.isLinked("b") || liveness.isListening(member("b2")));
 });
 
@@ -271,7 +271,7 @@ test("what an incarnation that a view has replaced had sent is no life sign", ()
   enter("a* b | c2", 20);
   liveness.heard(member("c2"), 25);
   liveness.heard(member("c"), 30);
-  liveness.heardUp(member("c"));
+  liveness.inboundUp(member("c"));
   assert.not.ok(liveness.hasReturned(member("c2")));
   assert.is(liveness.heardAt(member("c2")), 25);
 });
@@ -300,10 +300,10 @@ test("a member that was leaving and comes back is not leaving any more, unless i
   suspicions.markUnfit("b", "leaving", "it is leaving");
   suspicions.markFit("b");
   assert.ok(isUnfit(), "it logs on, and leaves all the same");
-  suspicions.heardUp(member("b"));
+  suspicions.inboundUp(member("b"));
   assert.not.ok(isUnfit());
   suspicions.markUnfit("b", "idle", "it does not log");
-  suspicions.heardUp(member("b"));
+  suspicions.inboundUp(member("b"));
   assert.ok(isUnfit(), "a connection is no proof of a disk that works");
 });
 

@@ -32,7 +32,7 @@ test("new data gets an incarnation, durable before the core wakes", async () => 
   await stage.world.run(20);
   assert.is(stage.core.start?.self.incarnation, "id0");
   assert.equal(stage.core.start?.durable.identity, { incarnation: "id0", clusterId: undefined });
-  assert.is(stage.core.start?.mayFound, true);
+  assert.is(stage.core.start?.mayBootstrap, true);
   assert.equal(stage.of("listening"), [{ event: "listening", url: "fake://a", release: VERSION }]);
 });
 
@@ -40,7 +40,7 @@ test("a node whose data was set aside is never fresh, and keeps its cluster id",
   const stage = new Stage();
   stage.disk.state = { ...NOTHING_DURABLE, identity: undefined, setAside: { clusterId: "c1", reason: "rot" } };
   await stage.start();
-  assert.is(stage.core.start?.mayFound, false);
+  assert.is(stage.core.start?.mayBootstrap, false);
   assert.is(stage.core.start?.durable.identity?.clusterId, "c1");
   assert.equal(stage.of("setAside"), [{ event: "setAside", reason: "rot" }]);
 });
@@ -244,7 +244,7 @@ test("data set aside begins a new life in the same replica, at the same address"
     ["open", "setAside", "open"],
   );
   assert.equal(
-    stage.lives.map(({ mayFound }) => mayFound),
+    stage.lives.map(({ mayBootstrap }) => mayBootstrap),
     [true, false],
   );
   assert.is.not(stage.lives[1]?.self.incarnation, "a1");

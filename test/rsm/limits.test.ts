@@ -195,7 +195,7 @@ test("the quota holds on a new primary and after a restart from a snapshot", () 
 
 test("the smallest quota applies, also while its node is down", () => {
   const world = start();
-  world.step("a", { type: "heardUp", peer: world.node("c").member, maxStateBytes: 300_000 });
+  world.step("a", { type: "inboundUp", peer: world.node("c").member, maxStateBytes: 300_000 });
   loseNode(world, "c", "a", "ab");
   assert.is(sessionAt(world, "a").fill("kv.put", put), 3);
   assert.is(gauge(world, "a", "state_bytes")?.limit, 300_000);

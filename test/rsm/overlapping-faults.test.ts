@@ -295,7 +295,7 @@ test("a stall during an admission leaves no request without an answer", () => {
     (from === "b" && type === "invoked") || type === "accepted" || type === "accept";
   world.until("c joins", () => world.sent.some(({ from, message }) => from === "c" && message.type === "join"));
   request(world, "a", session, 1);
-  world.until("its accept has left", () => world.node("a").core.config.admitLeft, 3000);
+  world.until("its accept has left", () => world.node("a").core.config.isAdmissionSent, 3000);
   assert.ok(world.node("a").core.commit < world.node("a").core.log.end, "the request is stamped and not committed");
   world.run(1500);
   const refused = answer(world, "a", "requestRefused");
@@ -391,14 +391,14 @@ test("a node whose name another used for a moment becomes a member again", () =>
   // Its connection replaces b's.
   world.drop = (from) => from === "b";
   world.run(5);
-  world.step("a", { type: "heardUp", peer });
+  world.step("a", { type: "inboundUp", peer });
   world.until(
     "it has taken b's place",
     () => world.node("a").core.view?.acceptors[1]?.incarnation === peer.incarnation,
   );
   world.drop = () => false;
-  world.step("a", { type: "heardDown", id: "b" });
-  world.step("a", { type: "heardUp", peer: world.node("b").member });
+  world.step("a", { type: "inboundDown", id: "b" });
+  world.step("a", { type: "inboundUp", peer: world.node("b").member });
   world.until("b is a member again", () => allKnow(world, "abc") && world.node("a").core.isTaking, 10_000);
   assert.is(world.node("a").core.view?.acceptors[1]?.incarnation, "b1");
 });

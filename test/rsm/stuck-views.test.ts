@@ -49,7 +49,7 @@ test("a primary that nobody can dial any more is replaced, also if all have just
   open(world, "a");
   for (const id of ["a", "b", "c"]) world.kill(id);
   world.intercept = (id, event) =>
-    (event.type === "linkUp" && event.peer.id === "a") || (event.type === "heardUp" && id === "a");
+    (event.type === "linkUp" && event.peer.id === "a") || (event.type === "inboundUp" && id === "a");
   world.drop = (_from, to) => to === "a";
   for (const id of ["a", "b", "c"]) world.restart(id);
   world.until("the others serve", () => world.members("b") === "bc" && world.node("b").core.isTaking, 5000);
@@ -123,10 +123,10 @@ function cut(world: World, ...pairs: readonly string[]): void {
   world.drop = (from, to) => pairs.includes(from + to);
   world.intercept = (id, event) =>
     (event.type === "linkUp" && pairs.includes(id + event.peer.id)) ||
-    (event.type === "heardUp" && pairs.includes(event.peer.id + id));
+    (event.type === "inboundUp" && pairs.includes(event.peer.id + id));
   for (const [from = "", to = ""] of pairs) {
     if (world.nodes.get(from)?.up) world.step(from, { type: "linkDown", id: to, refused: false });
-    if (world.nodes.get(to)?.up) world.step(to, { type: "heardDown", id: from });
+    if (world.nodes.get(to)?.up) world.step(to, { type: "inboundDown", id: from });
   }
 }
 

@@ -142,7 +142,7 @@ export class World {
     this.#tear(node);
     for (const other of this.nodes.values()) {
       if (other === node || !other.up) continue;
-      this.#step(other, { type: "heardDown", id });
+      this.#step(other, { type: "inboundDown", id });
       this.#step(other, { type: "linkDown", id, refused: true });
     }
   }
@@ -197,7 +197,7 @@ export class World {
     return view === undefined ? "" : view.members.map((member) => member.id).join("");
   }
 
-  #boot(member: Member, disk: Disk, mayFound: boolean): SimNode {
+  #boot(member: Member, disk: Disk, mayBootstrap: boolean): SimNode {
     const machine = tally(this.programs.get(member.id), this.broken, this.deceives, this.rehearsalSlices);
     const running = this.#machine?.() ?? machine;
     const refusal = refuseData(
@@ -222,7 +222,7 @@ export class World {
       seed: this.nodes.size + this.#seed,
       now: this.now,
       runtime: "test",
-      mayFound,
+      mayBootstrap,
       sliceEntries: 16,
       sliceSessions: 256,
     });
@@ -255,7 +255,7 @@ export class World {
       [a, b],
       [b, a],
     ] as const) {
-      this.#later(1, () => this.#step(one, { type: "heardUp", peer: two.member }), one);
+      this.#later(1, () => this.#step(one, { type: "inboundUp", peer: two.member }), one);
       this.#later(1, () => this.#step(one, { type: "linkUp", peer: two.member }), one);
     }
   }

@@ -13,7 +13,7 @@ const COMMAND_BYTES = 256;
 
 export interface IntakeOptions {
   /** The most commands that the core gets in one event-loop iteration. */
-  readonly maxPerTurn: number;
+  readonly maxPerIteration: number;
   /** Commands wait while this many entries are appended and not executed. */
   readonly maxBacklog: number;
   /** The most memory that waiting commands may take. */
@@ -21,10 +21,10 @@ export interface IntakeOptions {
   /** The entries that are appended and not executed; 0 if the core would refuse a command, so that it does so at once. */
   readonly backlog: () => number;
   readonly accept: (event: CoreEvent) => void;
-  /** Makes sure that `turnEnded` is called. */
-  readonly planTurn: () => void;
+  /** Makes sure that `iterationEnded` is called. */
+  readonly scheduleFlush: () => void;
   /** Calls back after the I/O that is ready. */
-  readonly nextTurn: (callback: () => void) => void;
+  readonly nextIteration: (callback: () => void) => void;
 }
 
 /** The end of a session waits here too, so that it does not overtake the session's commands. */
@@ -40,7 +40,7 @@ export class Intake {
   readonly #options: IntakeOptions;
   readonly #waiting: FairQueue<Command> = new FairQueue();
   #bytes = 0;
-  #passedInTurn = 0;
+  #passedInIteration = 0;
   #isResuming = false;
 
   constructor(options: IntakeOptions) {
@@ -62,7 +62,7 @@ export class Intake {
         ? { ...command, message: { ...message, body: new Uint8Array(message.body) } }
         : command,
     );
-    this.#options.planTurn();
+    this.#options.scheduleFlush();
     return true;
   }
 
@@ -71,11 +71,11 @@ export class Intake {
     for (const command of this.#waiting.remove(client)) this.#bytes -= bytesOf(command);
   }
 
-  turnEnded(): void {
-    this.#passedInTurn = 0;
+  iterationEnded(): void {
+    this.#passedInIteration = 0;
     if (this.#waiting.size === 0 || this.#isResuming || !this.#hasRoom) return;
     this.#isResuming = true;
-    this.#options.nextTurn(() => this.#resume());
+    this.#options.nextIteration(() => this.#resume());
   }
 
   #resume(): void {
@@ -85,17 +85,17 @@ export class Intake {
       this.#bytes -= bytesOf(command);
       this.#pass(command);
     }
-    this.#options.planTurn();
+    this.#options.scheduleFlush();
   }
 
   #pass(command: Command): void {
-    this.#passedInTurn++;
+    this.#passedInIteration++;
     this.#options.accept(command);
   }
 
   get #hasRoom(): boolean {
-    const { maxPerTurn, maxBacklog, backlog } = this.#options;
-    return this.#passedInTurn < maxPerTurn && backlog() < maxBacklog;
+    const { maxPerIteration, maxBacklog, backlog } = this.#options;
+    return this.#passedInIteration < maxPerIteration && backlog() < maxBacklog;
   }
 }
 

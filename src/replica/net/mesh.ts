@@ -69,7 +69,7 @@ export class Mesh implements LinkOwner {
     this.#inbound.set(id, peer);
     older?.replace();
     const quota = hello.maxStateBytes === undefined ? {} : { maxStateBytes: hello.maxStateBytes };
-    this.#options.accept({ type: "heardUp", peer: { id, incarnation, url }, ...quota });
+    this.#options.accept({ type: "inboundUp", peer: { id, incarnation, url }, ...quota });
     this.#links.get(id)?.retryEarly();
     return peer;
   }
@@ -83,7 +83,7 @@ export class Mesh implements LinkOwner {
     const { id } = peer.identity;
     if (this.#inbound.get(id) !== peer) return;
     this.#inbound.delete(id);
-    this.#options.accept({ type: "heardDown", id });
+    this.#options.accept({ type: "inboundDown", id });
   }
 
   close(reason: string, abrupt: boolean): void {

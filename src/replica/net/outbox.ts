@@ -21,16 +21,16 @@ export interface Sink<M> {
 /** The outboxes that must be flushed at the end of this event-loop iteration. */
 export class Outgoing {
   readonly #maxQueuedBytes: number;
-  readonly #planTurn: () => void;
+  readonly #scheduleFlush: () => void;
   #waiting: { flush(maxQueuedBytes: number): void }[] = [];
 
-  constructor(maxQueuedBytes: number, planTurn: () => void) {
+  constructor(maxQueuedBytes: number, scheduleFlush: () => void) {
     this.#maxQueuedBytes = maxQueuedBytes;
-    this.#planTurn = planTurn;
+    this.#scheduleFlush = scheduleFlush;
   }
 
   add(outbox: { flush(maxQueuedBytes: number): void }): void {
-    if (this.#waiting.push(outbox) === 1) this.#planTurn();
+    if (this.#waiting.push(outbox) === 1) this.#scheduleFlush();
   }
 
   flush(): void {

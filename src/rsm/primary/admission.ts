@@ -40,7 +40,7 @@ export class Admission {
 
   /** Once an `accept` for the new view was sent, that view may still be chosen. Appends then stay blocked until the next view. */
   get blocksAppends(): boolean {
-    return this.#attempt !== undefined || this.#node.config.admitLeft;
+    return this.#attempt !== undefined || this.#node.config.isAdmissionSent;
   }
 
   /** Whether the learner has nearly caught up and may be admitted now. `isNeeded` is as in `AdmissionBackoff.mayBegin`. */

@@ -288,7 +288,7 @@ export class SimCluster {
         sliceMs: 0,
         sliceEntries: slices.pick([1, 2, 16]),
         sliceSessions: slices.pick([1, 2, DRIVER_LIMITS.sliceSessions]),
-        maxCommandsPerTurn: slices.pick([1, 3, DRIVER_LIMITS.maxCommandsPerTurn]),
+        maxCommandsPerIteration: slices.pick([1, 3, DRIVER_LIMITS.maxCommandsPerIteration]),
         maxBacklog: slices.pick([4, DRIVER_LIMITS.maxBacklog, DRIVER_LIMITS.maxBacklog]),
       },
       segmentBytes,

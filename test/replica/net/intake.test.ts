@@ -8,11 +8,11 @@ const session = { vid: 1, seqno: 1 };
 const request = (number: number, bytes = 0) =>
   ({ type: "request", session, number, acknowledgedThrough: 0, skip: false, body: new Uint8Array(bytes) }) as const;
 
-function intakeWith({ maxPerTurn = 100, maxBacklog = 100, maxBytes = 1e6 }) {
+function intakeWith({ maxPerIteration = 100, maxBacklog = 100, maxBytes = 1e6 }) {
   const core = { backlog: 0, passed: [] as string[], wantsTurn: false };
   const deferred: (() => void)[] = [];
   const intake = new Intake({
-    maxPerTurn,
+    maxPerIteration,
     maxBacklog,
     maxBytes,
     backlog: () => core.backlog,
@@ -21,50 +21,50 @@ function intakeWith({ maxPerTurn = 100, maxBacklog = 100, maxBytes = 1e6 }) {
       if (event.type === "client" && event.message.type === "request")
         core.passed.push(`${event.client}.${event.message.number}`);
     },
-    planTurn: () => {
+    scheduleFlush: () => {
       core.wantsTurn = true;
     },
-    nextTurn: (callback) => deferred.push(callback),
+    nextIteration: (callback) => deferred.push(callback),
   });
   const offer = (client: number, ...numbers: number[]) => numbers.map((one) => intake.offer(client, request(one)));
   /** Returns the commands that the next turn begins with. */
-  const nextTurn = () => {
+  const nextIteration = () => {
     core.passed = [];
     core.wantsTurn = false;
-    intake.turnEnded();
+    intake.iterationEnded();
     for (const callback of deferred.splice(0)) callback();
     return core.passed;
   };
-  return { intake, core, offer, nextTurn };
+  return { intake, core, offer, nextIteration };
 }
 
 test("a burst is spread over turns, in each client's order, and a quiet client does not wait behind it", () => {
-  const { core, offer, nextTurn } = intakeWith({ maxPerTurn: 2 });
+  const { core, offer, nextIteration } = intakeWith({ maxPerIteration: 2 });
   offer(1, 1, 2, 3, 4, 5);
   offer(2, 1);
   assert.equal([core.passed, core.wantsTurn], [["1.1", "1.2"], true]);
-  assert.equal([nextTurn(), core.wantsTurn], [["1.3", "2.1"], true]);
-  assert.equal(nextTurn(), ["1.4", "1.5"]);
-  assert.equal([nextTurn(), core.wantsTurn], [[], false]);
+  assert.equal([nextIteration(), core.wantsTurn], [["1.3", "2.1"], true]);
+  assert.equal(nextIteration(), ["1.4", "1.5"]);
+  assert.equal([nextIteration(), core.wantsTurn], [[], false]);
 });
 
 test("commands wait for the backlog without spinning, and a later one does not overtake them", () => {
-  const { core, offer, nextTurn } = intakeWith({ maxBacklog: 2 });
+  const { core, offer, nextIteration } = intakeWith({ maxBacklog: 2 });
   offer(1, 1, 2, 3);
-  assert.equal([nextTurn(), core.wantsTurn], [[], false]);
+  assert.equal([nextIteration(), core.wantsTurn], [[], false]);
   core.backlog = 0;
   offer(1, 4);
   assert.equal(core.passed, []);
-  assert.equal(nextTurn(), ["1.3", "1.4"]);
+  assert.equal(nextIteration(), ["1.3", "1.4"]);
 });
 
 test("waiting commands take bounded memory, which a client that leaves gives back", () => {
-  const { intake, core, offer, nextTurn } = intakeWith({ maxBacklog: 1, maxBytes: 600 });
+  const { intake, core, offer, nextIteration } = intakeWith({ maxBacklog: 1, maxBytes: 600 });
   assert.equal(offer(1, 1, 2, 3, 4), [true, true, true, false]);
   intake.clientGone(1);
   assert.equal(offer(2, 1, 2, 3), [true, true, false]);
   core.backlog = 0;
-  assert.equal(nextTurn(), ["2.1"]);
+  assert.equal(nextIteration(), ["2.1"]);
 });
 
 test("a command of any size may wait if no other does", () => {

@@ -187,14 +187,14 @@ test("messages come over the connection that the peer dialed, with the identity 
   visitor.say(fetchOf(1), fetchOf(2));
   await stage.world.run(5);
   const from = { id: "b", incarnation: "b7" };
-  assert.equal(stage.core.of("heardUp"), [{ type: "heardUp", peer: { ...from, url: "fake://b" } }]);
+  assert.equal(stage.core.of("inboundUp"), [{ type: "inboundUp", peer: { ...from, url: "fake://b" } }]);
   assert.equal(stage.core.of("message"), [
     { type: "message", from, message: fetchOf(1) },
     { type: "message", from, message: fetchOf(2) },
   ]);
   visitor.leave();
   await stage.world.run(5);
-  assert.equal(stage.core.of("heardDown"), [{ type: "heardDown", id: "b" }]);
+  assert.equal(stage.core.of("inboundDown"), [{ type: "inboundDown", id: "b" }]);
 });
 
 test("a newer connection of a peer replaces the older, whose late frames are thrown away", async () => {
@@ -209,10 +209,10 @@ test("a newer connection of a peer replaces the older, whose late frames are thr
   assert.equal(stage.core.of("message"), [
     { type: "message", from: { id: "b", incarnation: "b2" }, message: fetchOf(2) },
   ]);
-  assert.equal(stage.core.of("heardDown"), []);
+  assert.equal(stage.core.of("inboundDown"), []);
   newer.leave();
   await stage.world.run(5);
-  assert.is(stage.core.of("heardDown").length, 1);
+  assert.is(stage.core.of("inboundDown").length, 1);
 });
 
 test("bytes that are no message end the peer's connection and nothing else", async () => {
@@ -328,7 +328,7 @@ test("nodes of different clusters refuse each other, on either side", async () =
   const reply = visitor.reply();
   assert.is(!reply.accepted && reply.code, "WrongCluster");
   assert.ok(visitor.lost);
-  assert.equal(stage.core.of("heardUp"), []);
+  assert.equal(stage.core.of("inboundUp"), []);
 });
 
 test("the cluster id is said from when it is known", async () => {
@@ -392,7 +392,7 @@ test("a peer of another cluster is heard no more once this node has a cluster of
   visitor.say(fetchOf(2));
   await stage.world.run(5);
   assert.is(stage.core.of("message").length, 1);
-  assert.equal(stage.core.of("heardDown"), [{ type: "heardDown", id: "b" }]);
+  assert.equal(stage.core.of("inboundDown"), [{ type: "inboundDown", id: "b" }]);
   assert.match(stage.of("cutOff")[0]?.reason ?? "", "belongs to cluster c1");
 });
 

@@ -60,11 +60,11 @@ function cut(world: World, meanwhile = () => world.run(300)): void {
   const ends = [world.node("a").member, world.node("c").member] as const;
   for (const [one, other] of [ends, [ends[1], ends[0]]] as const) {
     world.step(one.id, { type: "linkDown", id: other.id, refused: false });
-    world.step(one.id, { type: "heardDown", id: other.id });
+    world.step(one.id, { type: "inboundDown", id: other.id });
   }
   meanwhile();
   for (const [one, peer] of [ends, [ends[1], ends[0]]] as const) {
-    world.step(one.id, { type: "heardUp", peer });
+    world.step(one.id, { type: "inboundUp", peer });
     world.step(one.id, { type: "linkUp", peer });
   }
 }

@@ -108,8 +108,8 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: ADMISSION,
-        find: "return this.#attempt !== undefined || this.#node.config.admitLeft;",
-        replace: "return this.#node.config.admitLeft;",
+        find: "return this.#attempt !== undefined || this.#node.config.isAdmissionSent;",
+        replace: "return this.#node.config.isAdmissionSent;",
       },
     ],
   },
@@ -119,8 +119,8 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: CAMPAIGNS,
-        find: "if (this.#admitLeft) return false;",
-        replace: "this.#admitLeft = false;",
+        find: "if (this.#isAdmissionSent) return false;",
+        replace: "this.#isAdmissionSent = false;",
       },
       // Sooner than it is really: few last for so long.
       { file: ADMISSION, find: "admissionBackoff.timeoutMs(peer)", replace: "options.heartbeatMs" },
@@ -133,8 +133,8 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: ADMISSION,
-        find: "return this.#attempt !== undefined || this.#node.config.admitLeft;",
-        replace: "return this.#attempt !== undefined && !this.#node.config.admitLeft;",
+        find: "return this.#attempt !== undefined || this.#node.config.isAdmissionSent;",
+        replace: "return this.#attempt !== undefined && !this.#node.config.isAdmissionSent;",
       },
     ],
   },

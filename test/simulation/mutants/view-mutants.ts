@@ -34,7 +34,7 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/config/config.ts",
-        find: "else if (message.instance < next) this.tellView(from.id, now);\n    else if (this.#voting",
+        find: "else if (message.instance < next) this.sendView(from.id, now);\n    else if (this.#voting",
         replace: "else if (this.#voting",
       },
     ],
