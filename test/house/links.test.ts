@@ -1,10 +1,11 @@
 // Every relative link in the documentation leads to a file that exists, and to a heading that it has.
+// The source paths that the pages about the code name exist too.
 import { existsSync } from "node:fs";
 import { join, posix } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { root } from "../runtimes.ts";
-import { markdownPages } from "./pages.ts";
+import { markdownPages, sourcePaths } from "./pages.ts";
 import { readFile } from "./source.ts";
 
 function withoutCode(text: string): string {
@@ -37,6 +38,15 @@ function brokenLinks(page: string, text: string): string[] {
     .map(({ file, anchor }) => `${page}: ${file}${anchor ? `#${anchor}` : ""}`);
 }
 
+/** A page may give only the end of a path, such as `rsm/core.ts`. */
+function missingPaths(text: string): string[] {
+  const quoted = withoutCode(text).match(/`[^`\n]*`/g) ?? [];
+  return quoted
+    .map((code) => code.slice(1, -1))
+    .filter((code) => /^(\w[\w./-]*\.ts|(src|test|scripts|examples)\/[\w./-]*|([a-z][a-z-]*\/)+)$/.test(code))
+    .filter((path) => !sourcePaths.some((real) => `/${real}/`.includes(`/${path.replace(/\/$/, "")}/`)));
+}
+
 test("every link resolves", () => {
   assert.equal(
     markdownPages.flatMap((page) => brokenLinks(page, readFile(page))),
@@ -47,6 +57,16 @@ test("every link resolves", () => {
 test("a missing file and a missing heading are found", () => {
   const text = "[a](glossary.md#glossary) [b](gone.md) [c](glossary.md#gone) `[d](code.md)` [e](https://example.com)";
   assert.equal(brokenLinks("docs/a.md", text), ["docs/a.md: docs/gone.md", "docs/a.md: docs/glossary.md#gone"]);
+});
+
+test("every source path in the map and the internals exists", () => {
+  const pages = markdownPages.filter((page) => /^(ARCHITECTURE|CONTRIBUTING|docs\/internals)/.test(page));
+  assert.equal(
+    pages.flatMap((page) => missingPaths(readFile(page)).map((path) => `${page}: ${path}`)),
+    [],
+  );
+  const text = "`src/rsm` `rsm/core.ts` `primary/` `src/gone` `sm/core.ts` `gone/`";
+  assert.equal(missingPaths(text), ["src/gone", "sm/core.ts", "gone/"]);
 });
 
 test("the index lists every page of the manual", () => {

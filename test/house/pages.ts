@@ -12,3 +12,9 @@ function under(folder: string): string[] {
 export const markdownPages: readonly string[] = [...readdirSync(root), ...under("docs"), ...under("examples")]
   .filter((path) => path.endsWith(".md"))
   .sort();
+
+/** The files and folders that a page may name. */
+export const sourcePaths: readonly string[] = [
+  "mod.ts",
+  ...["src", "transports", "test", "scripts", "examples"].flatMap(under),
+];

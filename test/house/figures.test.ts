@@ -1,0 +1,220 @@
+// The limits and defaults that the manual states are those of the code. To check one more, add a line to its page below.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/entry/memory-defaults.ts";
+import { RETAINED_MS } from "../../src/jobs/machine/limits.ts";
+import { semaphoreName } from "../../src/locks/machine/names.ts";
+import { CORE_OPTIONS, CORE_DEFAULTS as core } from "../../src/protocol/options.ts";
+import { DRIVER_LIMITS as driver } from "../../src/replica/contract.ts";
+import { constantsOf, disagreements, figuresIn, plainText, read, says } from "./figures.ts";
+
+const src = (path: string) => constantsOf(`src/${path}.ts`);
+const client = src("client/options");
+const connections = src("replica/net/connection-limits");
+const flights = src("locks/machine/flights");
+const jobs = src("jobs/machine/limits");
+const kv = src("kv/values");
+const kvHistory = src("kv/history");
+const kvMachine = src("kv/machine");
+const kvPins = src("kv/pinned-scans");
+const leases = src("http/api/leases");
+const locks = src("locks/machine/messages");
+const lockCache = src("locks/client/options");
+const memory = src("entry/memory-defaults");
+const mirror = src("kv/client/mirror");
+const requestMemory = src("http/api/request-memory");
+const values = src("protocol/codec/values");
+const webSocket = constantsOf("transports/websocket-options.ts");
+const maxOnceClaims = src("locks/machine/once")("MAX_CLAIMS");
+const clientDefault = (option: string) => client(`${option}: .*fallback`);
+
+/** On a heap of this size, every default that depends on it is between its floor and its ceiling. */
+const HEAP_BYTES = 192 * 2 ** 20;
+const small = { ...coreMemoryDefaults(HEAP_BYTES), ...driverMemoryDefaults(HEAP_BYTES) };
+const tiny = { ...coreMemoryDefaults(0), ...driverMemoryDefaults(0) };
+const shareOf = (limit: string, each?: string) => (small[limit] * (each ? memory(each) : 1)) / HEAP_BYTES;
+
+const CLAIMS = {
+  "reference/options": [
+    says`| id | required | Up to ${src("entry/replica-setup")("MAX_ID_LENGTH")} letters`,
+    says`| heartbeatMs | ${core.heartbeatMs} |`,
+    says`| suspectMs | ${core.suspectMs} |`,
+    says`| minSuspectMs | ${core.minSuspectMs}, …|…At least ${CORE_OPTIONS.minSuspectMs.range[0]}.`,
+    says`| slowNodeMs | ${core.slowNodeMs} | A node that stays ${src("config/pace")("SLOW_FACTOR")} times slower`,
+    says`| minCopies | ${core.minCopies}, or`,
+    says`| driftPercent | ${core.driftPercent} |`,
+    says`| minSessionTtlMs, maxSessionTtlMs | ${core.minSessionTtlMs}, ${core.maxSessionTtlMs} |`,
+    says`| snapshotEveryBytes | ${core.snapshotEveryBytes} |`,
+    says`| snapshotEveryEntries | one per ${memory("HEAP_BYTES_PER_ENTRY")} of`,
+    says`| maxInvokeBytes, maxInFlightBytes | ${core.maxInvokeBytes}, ${core.maxInFlightBytes} |`,
+    says`| onTrouble | none | …after ${src("client/connection/outage-watch")("REPORT_AFTER_MS")} without`,
+    says`| sessionTtlMs | ${clientDefault("sessionTtlMs")} |`,
+    says`| timeoutMs | ${clientDefault("timeoutMs")} |`,
+    says`| maxOutstanding | ${clientDefault("maxOutstanding")} | …at most ${core.maxSessionReplies / 2 - 1}.`,
+    says`| silenceMs | ${clientDefault("silenceMs")} |`,
+    says`| closeMs | ${clientDefault("closeMs")} |`,
+    says`| owner | "" | …up to ${locks("MAX_OWNER_LENGTH")} characters`,
+    says`fails or takes ${src("client/connection/authentication")("FETCH_TIMEOUT_MS")};`,
+    says`never exceeds ${src("client/connection/dial-timer")("OUTAGE_MAX_MS")}.`,
+    says`| dialTimeoutMs | ${webSocket("dialTimeoutMs")} |`,
+    says`DNS has ${constantsOf("transports/websocket-connection.ts")("DNS_TIMEOUT_MS")} of its own`,
+    says`| closeTimeoutMs | ${webSocket("closeTimeoutMs")} |`,
+    says`| probeMs | ${webSocket("probeMs")} |`,
+    says`| idleTimeoutMs | ${webSocket("idleTimeoutMs")} |`,
+  ],
+  "reference/limits": [
+    says`| maxStateBytes | ${memory("STATE_SHARE")} of the heap limit |`,
+    says`| maxSessions | ${core.maxSessions} |`,
+    says`| maxSubscriptions | ${core.maxSubscriptions} |`,
+    says`| maxClients | ${driver.maxClients}, …|…have ${src("replica/net/clients")("OPERATOR_CONNECTIONS")} extra`,
+    says`| maxBodyBytes | ${core.maxBodyBytes} |`,
+    says`| maxPendingEntries, maxPendingBytes | ${core.maxPendingEntries}, ${core.maxPendingBytes} |…most ${driver.maxBacklog} commands`,
+    says`| maxSessionReplies | ${core.maxSessionReplies} |`,
+    says`| maxRetainedReplyBytes | ${core.maxRetainedReplyBytes}, at most ${shareOf("maxRetainedReplyBytes")} of`,
+    says`reserves ${connections("RESERVED_FILES")} file descriptors plus ${connections("FILES_PER_NODE")} per`,
+    says`or ${src("entry/heap-limit")("ASSUMED_BYTES")} on Bun`,
+    says`of the quota, at most ${src("http/api/answer-budget")("MAX_BUDGET_BYTES")}.`,
+    says`(maxClients) | ${memory("CONNECTION_BYTES")} each…| ${shareOf("maxClients", "CONNECTION_BYTES")} |`,
+    says`transport | ${memory("HANDSHAKE_BYTES")} each | ${shareOf("maxPendingHandshakes", "HANDSHAKE_BYTES")} |`,
+    says`(maxSessions) | ${memory("SESSION_BYTES")} each | ${shareOf("maxSessions", "SESSION_BYTES")} |`,
+    says`(maxSubscriptions) | ${memory("SUBSCRIPTION_BYTES")} each…| ${shareOf("maxSubscriptions", "SUBSCRIPTION_BYTES")} |`,
+    says`(maxPendingEntries) | ${memory("PENDING_CALL_BYTES")} each | ${shareOf("maxPendingEntries", "PENDING_CALL_BYTES")}, and at least ${tiny.maxPendingEntries} calls`,
+    says`(maxPendingBytes) |…| ${shareOf("maxPendingBytes")}, and at least ${tiny.maxPendingBytes} |`,
+    says`| their bytes | ${shareOf("maxUnreadBytes")}, from ${tiny.maxUnreadBytes} to ${driver.maxUnreadBytes} |`,
+    says`| HTTP requests in progress…: ${requestMemory("REQUEST_BYTES")} each, and ${requestMemory("BODY_COPIES")} times the body | ${requestMemory("HEAP_SHARE")} |`,
+    says`| events that HTTP watches… | ${src("http/api/event-memory")("HEAP_SHARE")}, and`,
+    says`| a kv key | ${kv("MAX_KEY_LENGTH")} UTF-16`,
+    says`| a kv value | ${kv("MAX_VALUE_BYTES")}, or ${kv("MAX_VALUE_BYTES") / 2} characters`,
+    says`| a lock name or runOnce key | ${locks("MAX_NAME_LENGTH")} UTF-16 units; ${locks("MAX_NAME_LENGTH") - semaphoreName("").length} for`,
+    says`| locks that one client holds or waits for | ${locks("MAX_REQUESTS_PER_SESSION")} |`,
+    says`| names in one acquireAll; … | ${locks("MAX_GROUP")} |`,
+    says`steals waiting for one lock | ${src("locks/machine/requests")("MAX_QUEUED_STEALS")} |`,
+    says`| permits of a semaphore | ${locks("MAX_PERMITS")} |`,
+    says`| lockDelayMs | ${locks("MAX_LOCK_DELAY_MS")} |`,
+    says`| unexpired runOnce claims | ${maxOnceClaims} |`,
+    says`| ttlMs of runOnce and singleFlight | ${locks("MAX_ONCE_TTL_MS")} |`,
+    says`| nesting of a call, reply or notice | ${values("MAX_DEPTH")} levels`,
+    says`| nesting of a state | ${values("STATE_DEPTH")} levels`,
+    says`| a credential | ${src("auth/credentials")("MAX_CREDENTIAL_LENGTH")} characters`,
+    says`handshake ends | ${connections("MAX_HANDSHAKE_BYTES")} and the longer of ${driver.helloMs} …at most ${driver.maxPendingHandshakes} such`,
+    says`| unread data for one connection | ${driver.maxQueuedBytes} |`,
+    says`| backups in progress | ${src("rsm/snapshots/exports")("MAX_EXPORTS")} |`,
+    says`| HTTP calls in flight… | ${src("http/api/upstream")("MAX_OUTSTANDING")} |`,
+    says`its result | ${jobs("MAX_DATA_BYTES")}; ${jobs("MAX_RESULT_BYTES")}; each nested at most ${jobs("MAX_VALUE_DEPTH")} levels`,
+    says`an id or key | ${jobs("MAX_NAME_LENGTH")}; ${jobs("MAX_ID_LENGTH")} UTF-16`,
+    says`| a stored error | cut to ${jobs("MAX_ERROR_LENGTH")} UTF-16`,
+    says`| queues; schedules | ${jobs("MAX_QUEUES")}; ${jobs("MAX_SCHEDULES")} |`,
+    says`concurrency | ${jobs("MAX_WORKERS_PER_SESSION")}; ${jobs("MAX_CONCURRENCY")} |`,
+    says`| ${jobs("MAX_FOLLOWERS_PER_JOB")} clients for one job, ${jobs("MAX_FOLLOWS_PER_SESSION")} jobs for one client, ${jobs("MAX_FOLLOWS")} in all`,
+  ],
+  "reference/gauges": [
+    says`| locks.once_claims |…| ${maxOnceClaims} |`,
+    says`| locks.flights |…| ${flights("MAX_FLIGHTS")} |`,
+    says`| viewstampJobs.queues |…| ${jobs("MAX_QUEUES")} |`,
+    says`| viewstampJobs.schedules |…| ${jobs("MAX_SCHEDULES")} |`,
+  ],
+  "reference/http-api": [
+    says`| ttlMs | ${leases("DEFAULT_TTL_MS")} |…(${core.minSessionTtlMs}) to maxSessionTtlMs (${core.maxSessionTtlMs})`,
+    says`in the queue, up to ${leases("MAX_WAIT_MS")}.…for up to ${leases("CACHE_ANSWER_MS")},`,
+    says`the same answer again for ${src("http/api/caller")("KEY_TTL_MS")},`,
+    says`A key has 1 to ${src("http/api/answer-budget")("MAX_KEY_LENGTH")} characters`,
+    says`list up to ${src("gateway/calls")("MAX_ACKS")} of their keys`,
+    says`did not answer within ${src("http/api/upstream")("TIMEOUT_MS")}.`,
+    says`stays open between requests for ${webSocket("idleTimeoutMs")} (`,
+  ],
+  "reference/cli": [
+    says`| (none) | Default ${src("cli/connection")("DEFAULT_TIMEOUT_MS")}; ${src("cli/commands/status")("NODE_TIMEOUT_MS")} for status`,
+    says`--nodes N (1 to ${src("cli/commands/dev")("MAX_NODES")},`,
+  ],
+  "reference/simulator": [
+    says`| seeds | ${src("simulator/simulate-options")("DEFAULT_SEEDS")} |`,
+    says`| rounds | ${src("simulator/simulate-options")("DEFAULT_ROUNDS")} |`,
+  ],
+  "guides/kv": [
+    says`| key | any string of up to ${kv("MAX_KEY_LENGTH")} UTF-16`,
+    says`| value | ${kv("MAX_VALUE_BYTES")} of bytes, or a string of ${kv("MAX_VALUE_BYTES") / 2} code units`,
+    says`| ttlMs | a whole number from 1, up to ${kv("MAX_TTL_MS")} |`,
+    says`| transact | ${kvMachine("MAX_BATCH")} checks and ${kvMachine("MAX_BATCH")} writes, …(${core.maxBodyBytes} by default)`,
+    says`| getMany | ${kvMachine("MAX_BATCH")} keys and ${kvMachine("MAX_GET_MANY_BYTES")} of values`,
+    says`| page of list | …at most ${src("kv/pages")("MAX_PAGE_ENTRIES")}) or about ${src("kv/pages")("PAGE_BYTES")} |`,
+    says`deletePrefix deletes up to ${src("kv/state")("MAX_DELETES")} keys`,
+    says`the last ${kvHistory("MAX_HISTORY_CHANGES")} changes or ${kvHistory("MAX_HISTORY_BYTES")} in memory`,
+    says`at most ${kvPins("MAX_PINS")} pins, which retain ${kvPins("MAX_PINNED_BYTES")} together and end after ${kvPins("PIN_IDLE_MS")} without`,
+  ],
+  "guides/watch": [
+    says`the last ${kvHistory("MAX_HISTORY_CHANGES")} changes, up to ${kvHistory("MAX_HISTORY_BYTES")}.`,
+    says`maxStaleMs (default ${mirror("DEFAULT_MAX_STALE_MS")}, at least ${mirror("MIN_STALE_MS")})`,
+    says`the default limit is ${mirror("DEFAULT_SYNC_MS")}.`,
+    says`runs again every ${src("rsm/reads/staleness")("TIME_STEP_MS")} (`,
+    says`maxSubscriptions (${core.maxSubscriptions})`,
+    says`started over ${src("kv/client/watch")("MAX_SNAPSHOT_ATTEMPTS")} times`,
+  ],
+  "guides/jobs": [
+    says`| attempts | …Default ${jobs("DEFAULT_ATTEMPTS")}.`,
+    says`| backoffMs | …up to ${jobs("MAX_DOUBLED_BACKOFF_MS")}. Default ${jobs("DEFAULT_BACKOFF_MS")}.`,
+    says`| concurrency | …Default ${src("jobs/client/client")("concurrency")}.`,
+    says`| everyMs | …At least ${jobs("MIN_EVERY_MS")}.`,
+    says`the newest ${jobs("RETAINED_JOBS")} jobs or ${jobs("RETAINED_BYTES")} of each`,
+    says`kept for at most ${RETAINED_MS.done}, and failed jobs for ${RETAINED_MS.failed}.`,
+    says`Data may have ${jobs("MAX_DATA_BYTES")} and a result ${jobs("MAX_RESULT_BYTES")};`,
+  ],
+  "guides/lock-cache": [
+    says`| minReuses | ${lockCache("minReuses")} |`,
+    says`| idleMs | ${lockCache("idleMs")} |`,
+    says`| size | ${lockCache("size")} |`,
+  ],
+  "guides/locks": [
+    says`after sessionTtlMs (${clientDefault("sessionTtlMs")})`,
+    says`within timeoutMs (${clientDefault("timeoutMs")})`,
+  ],
+  "guides/single-flight": [
+    says`stored, up to ${locks("MAX_ONCE_TTL_MS")}.`,
+    says`up to ${src("locks/machine/flight-messages")("MAX_RESULT_BYTES")} encoded`,
+    says`Keys have up to ${locks("MAX_NAME_LENGTH")} characters`,
+    says`at most ${flights("MAX_FLIGHTS")} keys, and ${flights("MAX_CALLERS_PER_FLIGHT")} clients`,
+  ],
+  "guides/run-once": [says`at most ${maxOnceClaims} unexpired claims`],
+  "guides/edge": [
+    says`| timeoutMs | ${src("entry/edge")("timeoutMs")} | …At most ${src("edge/checks")("MAX_CALL_MS")}.`,
+    says`| silenceMs | ${src("entry/edge")("silenceMs")} |`,
+    says`Default ${src("edge/locks")("DEFAULT_TTL_MS")}, from ${core.minSessionTtlMs} to ${core.maxSessionTtlMs}.`,
+    says`by default. At most ${src("edge/locks")("MAX_WAIT_MS")}.`,
+  ],
+  "guides/state-machines": [says`at most ${values("STATE_DEPTH")} levels deep`],
+  "operations/security": [
+    says`at least ${src("auth/secrets")("MIN_SECRET_LENGTH")} characters`,
+    says`up to ${src("auth/secrets")("MAX_SECRETS")} secrets`,
+  ],
+};
+
+for (const [page, claims] of Object.entries(CLAIMS))
+  test(`${page} states the code's figures`, () => assert.equal(disagreements(read(`docs/${page}.md`), claims), []));
+
+test("every default and limit in the tables of options and limits is checked", () => {
+  for (const page of ["reference/options", "reference/limits"]) {
+    const rows = read(`docs/${page}.md`).match(/^\|[^|]*\|[^|]*\d.*/gm) ?? [];
+    assert.ok(rows.length > 10);
+    const unchecked = rows.filter((row) => !CLAIMS[page].some((claim) => figuresIn(plainText(row), claim)));
+    assert.equal(unchecked, []);
+  }
+});
+
+test("every option of the core has a row", () => {
+  const names = ["options", "limits"].flatMap((page) => read(`docs/reference/${page}.md`).match(/^\|[^|]*/gm)).join();
+  assert.equal(
+    Object.keys(CORE_OPTIONS).filter((name) => !names.includes(`\`${name}\``)),
+    [],
+  );
+});
+
+test("another figure, another unit, other words and an ambiguous constant are found", () => {
+  const constant = constantsOf("a.ts", "const KIB = 1024; const MAX: number = 2 * KIB; f({ n: 1 }, { n: 2 });");
+  const claims = [says`| size | ${constant("MAX")} |`];
+  assert.equal(disagreements("| `size` | 2 KiB |", claims), []);
+  assert.equal(disagreements("| [size](a.md) | 2,048 |", claims), []);
+  for (const page of ["| size | 3 KiB |", "| size | 2 MiB |", "| size | 12,048 |", "| length | 2 KiB |"])
+    assert.is(disagreements(page, claims).length, 1, page);
+  assert.throws(() => constant("n"), /2 values/);
+});
+
+test.run();

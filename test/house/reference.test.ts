@@ -1,0 +1,55 @@
+// The reference pages have a row for everything that a node reports.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { startCluster } from "../../mod.ts";
+import { builtInMachines } from "../../src/cli/built-in.ts";
+import { read } from "./figures.ts";
+
+function namesIn(text: string, pattern: RegExp): string[] {
+  const names = [...new Set(text.match(pattern))].sort();
+  assert.ok(names.length > 5);
+  return names;
+}
+
+/** The names in the first column of a page's tables. */
+function rowsOf(page: string): string[] {
+  return namesIn(namesIn(read(`docs/reference/${page}.md`), /^\| `[^|]*/gm).join(), /(?<=`)[\w.]+(?=`)/g);
+}
+
+test("the events are those of the code", () => {
+  const types = read("src/rsm/events.ts") + read("src/replica/contract.ts");
+  assert.equal(
+    rowsOf("events").filter((name) => name !== "event"),
+    namesIn(types, /(?<=readonly event: ")\w+/g),
+  );
+});
+
+test("every field of a status is listed", () => {
+  const [type] = read("src/protocol/client-messages.ts").match(/^export interface NodeStatus \{.*?^\}/ms);
+  const rows = rowsOf("replica");
+  assert.equal(
+    namesIn(type, /(?<=^ {2}readonly )\w+/gm).filter((field) => !rows.includes(field)),
+    [],
+  );
+});
+
+test("the gauges are those of a primary with the built-in machines", async () => {
+  const cluster = await startCluster({ nodes: 1, machines: builtInMachines });
+  const { gauges } = await cluster.status("a").finally(() => cluster.close());
+  const page = read("docs/reference/gauges.md");
+  // The state is measured in the background, and this node has no certificate.
+  const isOptional = (name: string) => /state_bytes$|^certificate_/.test(name);
+  const reported = gauges.map(({ name }) => name.replace(/\.(le\..*|sum|count)$/, ""));
+  const isListed = (name: string) =>
+    page.includes(`\`${name}\``) || page.includes(`\`${name.replace("viewstampJobs.", "")}\``);
+  assert.equal(
+    reported.filter((name) => !isOptional(name) && !isListed(name)),
+    [],
+  );
+  assert.equal(
+    rowsOf("gauges").filter((name) => !isOptional(name) && !reported.includes(name)),
+    ["viewstampJobs.STATE"],
+  );
+});
+
+test.run();
