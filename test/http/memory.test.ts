@@ -13,8 +13,8 @@ import { Api, until } from "./api.ts";
 test.after.each(cleanUp);
 
 /** A node that believes in a small heap. Without a socket nothing is buffered, so a stream advances only when it is read. */
-async function nodeWithHeap(mebibytes: number): Promise<Api> {
-  const setup = setupOf({ id: "a", cluster: "a=ws://127.0.0.1:0", machine: kv, storage: memoryStorage() });
+async function nodeWithHeap(mebibytes: number, options = {}): Promise<Api> {
+  const setup = setupOf({ id: "a", cluster: "a=ws://127.0.0.1:0", machine: kv, storage: memoryStorage(), ...options });
   const limits = { ...setup.limits, heapBytes: mebibytes * 2 ** 20 };
   const replica = await launch({ ...setup, limits, http: httpRoutes });
   afterwards(() => replica.stop());
@@ -57,26 +57,48 @@ test("large snapshots wait for memory, and neither a small one nor a watcher tha
   await second.untilPiece(/large\/9/);
 });
 
-test("every stream gets all of a transaction, though the copies do not fit into memory together", async () => {
-  const api = await nodeWithHeap(16);
-  const streams = await Promise.all(Array.from({ length: 30 }, () => api.events("/v1/watch")));
-  for (const stream of streams) await stream.next();
-  const writes = Array.from({ length: 1000 }, (_, at) => ({ key: `${at}`, value: "x".repeat(100) }));
+async function transactionReaches(api: Api, streams: Awaited<ReturnType<Api["events"]>>[]) {
+  const writes = Array.from({ length: 1000 }, (_, at) => ({ key: `${"k".repeat(30)}${at}`, value: "x".repeat(100) }));
   await api.ok("POST /v1/machines/kv/transact", { body: { writes } });
   const counts = await Promise.all(streams.map(async (stream) => (await stream.next())!.data.changes.length));
-  assert.equal(counts, Array(30).fill(1000));
+  assert.equal(counts, Array(streams.length).fill(1000));
   for (const stream of streams) stream.close();
+}
+
+test("streams of different prefixes each get all of a transaction, though the copies do not fit together", async () => {
+  const api = await nodeWithHeap(16);
+  const streams = await Promise.all(
+    Array.from({ length: 30 }, (_, at) => api.events(`/v1/watch?prefix=${"k".repeat(at)}`)),
+  );
+  for (const stream of streams) await stream.next();
+  await transactionReaches(api, streams);
+});
+
+test("streams at one position share a subscription, which outlasts the stream that began it", async () => {
+  const api = await nodeWithHeap(16, { maxSubscriptions: 4 });
+  const { version } = await api.ok("PUT /v1/kv/other");
+  const streams = [];
+  while (streams.length < 30) streams.push(await api.events(`/v1/watch?prefix=k&after=${version}`));
+  const [first, ...others] = streams.map((stream) => {
+    const next = stream.next();
+    return { ...stream, next: () => next };
+  });
+  first!.next().catch(() => {});
+  await api.ok("GET /v1/kv");
+  first!.close();
+  await transactionReaches(api, others);
 });
 
 test("a stalled reader is evicted only while another stream waits", async () => {
   const memory = new EventMemory(1600);
   const evicted: string[] = [];
   const holderOf = (name: string, sentAt?: number) => {
-    const evict = () => {
+    const evictIfStalledSince = (time: number) => {
+      if (sentAt === undefined || sentAt > time) return;
       evicted.push(name);
       memory.release(holder);
     };
-    const holder = { sentAt, evict };
+    const holder = { evictIfStalledSince };
     return holder;
   };
   assert.ok(memory.tryReserve(holderOf("reading", 15_000), 1000, false));

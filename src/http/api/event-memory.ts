@@ -7,12 +7,10 @@ const HEAP_SHARE = 1 / 16;
 /** A full socket buffer takes this long to drain at about 150 kB a second. */
 const STALL_MS = 10_000;
 
-/** What one stream holds for its next event. */
+/** An event in memory, or a stream that keeps one there. */
 export interface EventHolder {
-  /** When the client last took a piece of the event. `undefined` while the event is being collected. */
-  readonly sentAt: number | undefined;
-  /** Ends the stream, which then calls `release`. */
-  evict(): void;
+  /** Ends each stream whose client has taken nothing of a ready event since `time`. */
+  evictIfStalledSince(time: number): void;
 }
 
 interface Waiter {
@@ -73,8 +71,7 @@ export class EventMemory {
   evictStalled(now: number): void {
     if (this.#waiting.size === 0 || now - this.#checkedAt < STALL_MS / 10) return;
     this.#checkedAt = now;
-    for (const holder of [this.#unlimited, ...this.#held.keys()])
-      if (holder?.sentAt !== undefined && now - holder.sentAt >= STALL_MS) holder.evict();
+    for (const holder of [this.#unlimited, ...this.#held.keys()]) holder?.evictIfStalledSince(now - STALL_MS);
   }
 
   #forget(holder: EventHolder): void {

@@ -13,7 +13,7 @@ import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { AnswerBudget } from "./answer-budget.ts";
-import { EventMemory } from "./event-memory.ts";
+import { EventFeed } from "./event-feed.ts";
 import { dialLoopback } from "./loopback.ts";
 import { RequestMemory } from "./request-memory.ts";
 
@@ -26,7 +26,7 @@ const MAX_OUTSTANDING = 2047;
 
 export class Upstream {
   readonly requestMemory: RequestMemory;
-  readonly eventMemory: EventMemory;
+  readonly events: EventFeed;
   readonly answerBudget: AnswerBudget;
   readonly #node: HttpNode;
   /** By ticket: the lock requests that wait for a notification. */
@@ -36,7 +36,8 @@ export class Upstream {
   constructor(node: HttpNode) {
     this.#node = node;
     this.requestMemory = new RequestMemory(node.heapBytes);
-    this.eventMemory = new EventMemory(node.heapBytes);
+    // With a timeout, a node that has lost the cluster ends its streams, so that their clients try another node.
+    this.events = new EventFeed(node.heapBytes, TIMEOUT_MS);
     this.answerBudget = new AnswerBudget(node);
   }
 
