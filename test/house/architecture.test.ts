@@ -1,4 +1,4 @@
-// The import law and the purity of the core. Each rule is shown a planted violation first.
+// The import rules and the purity of the core. Each rule is shown a planted violation first.
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { brokenImports, deadFiles } from "./import-rules.ts";
@@ -6,20 +6,20 @@ import { impurities, runtimeNamesIn } from "./purity.ts";
 import { published, readFile, type Source, source } from "./source.ts";
 
 const dependencies = Object.keys(JSON.parse(readFile("package.json")).dependencies);
-const law = suite("the import rules");
+const imports = suite("the import rules");
 
 function breaks(path: string, specifier: string): boolean {
   return brokenImports(source(path, `import { x } from "${specifier}";`), dependencies).length > 0;
 }
 
-law("is kept", () => {
+imports("are kept", () => {
   assert.equal(
     published.flatMap((one) => brokenImports(one, dependencies)),
     [],
   );
 });
 
-law("goes one way through the core", () => {
+imports("goes one way through the core", () => {
   assert.not(breaks("src/rsm/log.ts", "../paxos/ballot.ts"));
   assert.ok(breaks("src/paxos/acceptor.ts", "../rsm/log.ts"));
   assert.ok(breaks("src/protocol/view.ts", "../paxos/ballot.ts"));
@@ -27,7 +27,7 @@ law("goes one way through the core", () => {
   assert.ok(breaks("src/config/views.ts", "../machine/define.ts"));
 });
 
-law("keeps the edges apart", () => {
+imports("keeps the edges apart", () => {
   assert.not(breaks("src/locks/client/client.ts", "../client/session.ts"));
   assert.ok(breaks("src/client/session/session.ts", "../../replica/replica.ts"));
   assert.ok(breaks("src/replica/replica.ts", "../simulator/world.ts"));
@@ -41,14 +41,14 @@ law("keeps the edges apart", () => {
   assert.ok(breaks("src/cellar/wine.ts", "../protocol/view.ts"));
 });
 
-law("lets only dependencies in, and sockets only into their transport", () => {
+imports("lets only dependencies in, and sockets only into their transport", () => {
   assert.not(breaks("src/machine/define.ts", "valibot"));
   assert.ok(breaks("src/machine/define.ts", "typescript"));
   assert.ok(breaks("src/client/session/session.ts", "ws"));
   assert.not(breaks("transports/websocket/listen.ts", "ws"));
 });
 
-law("sees re-exports, dynamic imports and types, and wants the extension", () => {
+imports("sees re-exports, dynamic imports and types, and wants the extension", () => {
   for (const text of [
     'export * from "../rsm/log.ts";',
     'const log = import("../rsm/log.ts");',
@@ -61,7 +61,7 @@ law("sees re-exports, dynamic imports and types, and wants the extension", () =>
   assert.equal(brokenImports(source("src/paxos/a.ts", '// import "../rsm/log.ts"\nconst s = `import "ws"`;'), []), []);
 });
 
-law.run();
+imports.run();
 
 const life = suite("dead files");
 const exported: string[] = Object.values(JSON.parse(readFile("deno.json")).exports);

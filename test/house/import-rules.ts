@@ -1,7 +1,7 @@
 import { type Import, importsOf, type Source } from "./source.ts";
 
 /** The folders that each folder may import, besides itself and `util`. See ARCHITECTURE.md. */
-const law: Readonly<Record<string, readonly string[]>> = {
+const allowedImports: Readonly<Record<string, readonly string[]>> = {
   util: [],
   protocol: [],
   paxos: ["protocol"],
@@ -28,13 +28,13 @@ const law: Readonly<Record<string, readonly string[]>> = {
 const exceptFor: Readonly<Record<string, readonly string[]>> = {
   entry: ["cli"],
   cli: [],
-  door: ["cli"],
+  "mod.ts": ["cli"],
   simulator: ["entry", "cli", "transports"],
 };
 
 const sockets = ["ws", "isomorphic-ws"];
 
-/** Says, for each import that breaks the law, which and why. */
+/** A message for each import that breaks a rule. */
 export function brokenImports(source: Source, dependencies: readonly string[]): string[] {
   return importsOf(source).flatMap((one) => {
     const why = one.target === undefined ? whyNotPackage(source.path, one, dependencies) : whyNotFile(source.path, one);
@@ -44,14 +44,14 @@ export function brokenImports(source: Source, dependencies: readonly string[]): 
 
 function whyNotFile(path: string, { target = "", specifier }: Import): string {
   if (!specifier.endsWith(".ts")) return "write the .ts extension";
-  const from = roomOf(path);
-  const to = roomOf(target);
+  const from = folderOf(path);
+  const to = folderOf(target);
   if (from === to) return "";
-  if (to === undefined || from === undefined) return "published code has no business there";
-  if (to === "door") return "the front door is for users";
+  if (to === undefined || from === undefined) return "published code may import only published code";
+  if (to === "mod.ts") return "mod.ts is for users only";
   if (to === "util") return "";
-  const allowed = from in exceptFor ? !exceptFor[from]!.includes(to) : law[from]?.includes(to);
-  if (allowed === undefined) return `the import law does not know the room ${from}`;
+  const allowed = from in exceptFor ? !exceptFor[from]!.includes(to) : allowedImports[from]?.includes(to);
+  if (allowed === undefined) return `the import rules do not list the folder ${from}`;
   return allowed ? "" : `${from} must not know ${to}`;
 }
 
@@ -67,11 +67,11 @@ function whyNotPackage(path: string, { specifier }: Import, dependencies: readon
   return "";
 }
 
-function roomOf(path: string): string | undefined {
-  if (path === "mod.ts") return "door";
-  const [top, room] = path.split("/");
+function folderOf(path: string): string | undefined {
+  if (path === "mod.ts") return "mod.ts";
+  const [top, folder] = path.split("/");
   if (top === "transports") return "transports";
-  return top === "src" ? room : undefined;
+  return top === "src" ? folder : undefined;
 }
 
 /** Files that no entry point reaches. */

@@ -9,9 +9,9 @@ import { readFile, readSource, source } from "./source.ts";
 
 const exported: Record<string, string> = JSON.parse(readFile("deno.json")).exports;
 const list = join(root, "test/house/public-api.txt");
-const door = suite("the front door");
+const api = suite("the public API");
 
-function frontDoor(): string {
+function publicApi(): string {
   return Object.entries(exported)
     .map(([path, file]) => {
       const names = exportedNames(readSource(file.replace("./", "")), readSource);
@@ -20,15 +20,15 @@ function frontDoor(): string {
     .join("\n");
 }
 
-door("shows the names that are pinned", () => {
-  const now = frontDoor();
+api("shows the names that are pinned", () => {
+  const now = publicApi();
   if (process.env["UPDATE"] === "1") writeFileSync(list, `${now}\n`);
   const pinned = existsSync(list) ? readFileSync(list, "utf8").trimEnd() : "";
   if (now !== pinned) console.log(`If this is meant, set UPDATE=1, and ${list} will be:\n${now}\n`);
   assert.is(now, pinned);
 });
 
-door("lists values and types, and follows export *", () => {
+api("lists values and types, and follows export *", () => {
   const other = source("src/b.ts", "export class C {}\nexport interface D {}\nexport type E = 1;");
   const planted = source(
     "src/a.ts",
@@ -41,4 +41,4 @@ door("lists values and types, and follows export *", () => {
   assert.equal(types, ["C (type)", "D (type)", "E (type)"]);
 });
 
-door.run();
+api.run();

@@ -37,7 +37,7 @@ export function readSources(...places: string[]): Source[] {
   return places.flatMap(filesUnder).sort().map(readSource);
 }
 
-/** Published code: what the import law and the rules of the core are about. */
+/** Published code: what the import rules and the rules of the core are about. */
 export const published: readonly Source[] = readSources("mod.ts", "src", "transports");
 
 function filesUnder(place: string): string[] {
