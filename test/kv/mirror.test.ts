@@ -1,7 +1,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startCluster } from "../../mod.ts";
+import { startCore } from "../../src/client/core.ts";
+import { systemEnvironment } from "../../src/entry/environment.ts";
 import { kv } from "../../src/entry/kv.ts";
+import { mirror } from "../../src/kv/client/mirror.ts";
 import { eventually } from "./support.ts";
 
 const hasCode = (code) => (error) => error.code === code;
@@ -70,6 +73,22 @@ test("age counts from sending the probe, not from its answer", async () => {
   link.release();
   await synced;
   assert.ok(copy.ageMs > 100);
+});
+
+test("a copy ages while its host is suspended, when only the wall clock advances", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  let suspendedMs = 0;
+  const environment = { ...systemEnvironment, wallNow: () => systemEnvironment.wallNow() + suspendedMs };
+  const core = startCore({ cluster: cluster.urls, transport: cluster.transport, environment, machines: [kv] });
+  try {
+    const copy = await mirror(core, { maxStaleMs: 60_000 });
+    suspendedMs = 3_600_000;
+    assert.throws(() => copy.get("k"), hasCode("Stale"));
+    await copy.sync();
+    assert.is(copy.get("k"), undefined);
+  } finally {
+    await core.close();
+  }
 });
 
 test("in an outage reads throw Stale, unless maxStaleMs is Infinity, and afterwards they work again", async () => {

@@ -11,6 +11,7 @@ import type { CallOptions, ClientCore, LiveOptions } from "../../client/contract
 import { Handlers } from "../../client/handlers.ts";
 import { subscription } from "../../client/live.ts";
 import { checkCallOptions } from "../../client/options.ts";
+import { SuspendAwareClock } from "../../client/session/trust.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { checkOption, MAX_TIMEOUT_MS, refuseUnknown, shownValue } from "../../protocol/option-checks.ts";
 import type { KvChanges } from "../history.ts";
@@ -82,6 +83,8 @@ interface Waiter {
 
 class Mirror implements KvMirror {
   readonly #core: ClientCore;
+  /** The copy also ages while the host is suspended. */
+  readonly #clock: SuspendAwareClock;
   readonly #prefix: string;
   readonly #maxStaleMs: number;
   readonly #entries = new Map<string, KvVersioned>();
@@ -97,11 +100,12 @@ class Mirror implements KvMirror {
 
   constructor(core: ClientCore, prefix: string, maxStaleMs: number) {
     this.#core = core;
+    this.#clock = SuspendAwareClock.of(core.environment);
     this.#prefix = prefix;
     this.#maxStaleMs = maxStaleMs;
     this.#listeners = new Handlers(core.environment);
     // The first snapshot is read by linearizable queries, all sent later.
-    this.#confirmedAt = core.environment.now();
+    this.#confirmedAt = this.#clock.earliest();
   }
 
   async start(options: CallOptions): Promise<void> {
@@ -129,7 +133,7 @@ class Mirror implements KvMirror {
   }
 
   get ageMs(): number {
-    return this.#core.environment.now() - this.#confirmedAt;
+    return this.#clock.earliest() - this.#confirmedAt;
   }
 
   get(key: string): KvVersioned | undefined {
@@ -210,7 +214,7 @@ class Mirror implements KvMirror {
   }
 
   async #probe(options: LiveOptions): Promise<void> {
-    const sentAt = this.#core.environment.now();
+    const sentAt = this.#clock.earliest();
     const after = this.#position;
     const { value, at } = await this.#core.pull("kv", "changes", { prefix: this.#prefix, after }, options);
     // A complete page names the last change under the prefix, which the watch reaches sooner than the end of the log.

@@ -74,7 +74,7 @@ export const SUBSCRIPTION_MUTANTS: readonly Mutant[] = [
     [31],
     MIRROR,
     "Math.max(this.#confirmedAt, sentAt)",
-    "this.#core.environment.now()",
+    "this.#clock.earliest()",
   ),
   mutant(
     "a mirror takes a probe for proof before the copy has caught up",
