@@ -5,13 +5,16 @@
 
 import { hostname } from "node:os";
 import { firstOf } from "../client/aborts.ts";
+import { NodeRequester } from "../client/admin/node-requester.ts";
+import { credentialOnce } from "../client/connection/credential.ts";
+import { systemEnvironment } from "../entry/environment.ts";
 import { type ClusterLocks, connectLocks } from "../entry/locks.ts";
 import { whyLost } from "../locks/client/errors.ts";
 import { MAX_LOCK_DELAY_MS, MAX_OWNER_LENGTH } from "../locks/machine/messages.ts";
 import { MAX_TIMEOUT_MS } from "../protocol/option-checks.ts";
 import { CORE_DEFAULTS, CORE_OPTIONS } from "../protocol/options.ts";
 import type { Arguments } from "./arguments.ts";
-import { accessOf } from "./connection.ts";
+import { accessOf, type ClusterAccess } from "./connection.ts";
 import { UsageError } from "./exit-codes.ts";
 import type { OptionSpecs } from "./option-spec.ts";
 import { endSignals, onSignals } from "./signals.ts";
@@ -114,10 +117,11 @@ export function timeUpText(what: string): string {
 const MIN_CONNECT_MS = 2000;
 
 /** Connects with an owner label that people can recognise in `viewstamp locks`. */
-export function connectAsHolder(args: Arguments, waitMs?: number): Promise<ClusterLocks> {
+export async function connectAsHolder(args: Arguments, waitMs?: number): Promise<ClusterLocks> {
   const owner = args.text("owner", `${hostname()} ${process.pid}`).slice(0, MAX_OWNER_LENGTH);
   const limit = waitMs === undefined ? {} : { timeoutMs: Math.max(waitMs, MIN_CONNECT_MS) };
-  return connectLocks({ ...accessOf(args), owner, sessionTtlMs: ttlOf(args), ...limit });
+  const access = accessOf(args);
+  return await connectLocks({ ...access, owner, sessionTtlMs: await ttlOf(args, access), ...limit });
 }
 
 /**
@@ -134,15 +138,32 @@ export async function closing(locks: ClusterLocks, work: () => Promise<number>):
   }
 }
 
-/** The cluster checks the TTL against its own range. A value that no cluster could accept gets the default range. */
-function ttlOf(args: Arguments): number {
+/** The cluster checks the TTL against its own range. A value that the client would not even send gets that range too. */
+async function ttlOf(args: Arguments, access: ClusterAccess): Promise<number> {
   const text = args.text("ttl-ms", "10000");
   const ttlMs = Number(text);
   const [min, max] = CORE_OPTIONS.minSessionTtlMs.range;
   if (ttlMs >= min && ttlMs <= max) return ttlMs;
   const { minSessionTtlMs, maxSessionTtlMs } = CORE_DEFAULTS;
+  const range = await ttlRangeOf(access).catch(() => `${minSessionTtlMs} to ${maxSessionTtlMs} by default`);
   throw new UsageError(
-    `--ttl-ms must be a number from ${minSessionTtlMs} to ${maxSessionTtlMs}, not ${JSON.stringify(text)}; ` +
+    `--ttl-ms must be a number from ${range}, not ${JSON.stringify(text)}; ` +
       "nodes can set another range with --min-session-ttl-ms and --max-session-ttl-ms",
   );
+}
+
+/** Asks for a session that is too short for any cluster, because the primary names its range when it refuses. */
+async function ttlRangeOf({ cluster, transport, credential: source }: ClusterAccess): Promise<string> {
+  const environment = systemEnvironment;
+  const credential = await credentialOnce(source, environment, MIN_CONNECT_MS);
+  const nodes = cluster.map((url) => new NodeRequester(url, { environment, transport, credential, relay: true }));
+  const ask = async (node: NodeRequester): Promise<string> => {
+    const answer = await node.exchange({ type: "open", ttlMs: 1 }, "declined", MIN_CONNECT_MS);
+    return /\d+ to \d+/.exec(answer.text)?.[0] ?? Promise.reject(new Error(answer.text));
+  };
+  try {
+    return await Promise.any(nodes.map(ask));
+  } finally {
+    for (const node of nodes) node.close();
+  }
 }

@@ -29,9 +29,11 @@ test("a node logs each SIGHUP and keeps serving", async () => {
 });
 
 test("every refused --ttl-ms gets the range that the cluster accepts", async () => {
-  const [url] = await serve("--memory");
-  for (const ttlMs of ["10", "60", "600001", "1e12", "soon"])
-    saysOnly(await viewstamp("lock", "x", "--ttl-ms", ttlMs, "--cluster", url, "--", "true"), 2, /500 to 600000/);
+  const [url] = await serve("--memory", "--min-session-ttl-ms", "2000", "--max-session-ttl-ms", "90000");
+  const lock = (ttlMs: string, cluster: string) =>
+    viewstamp("lock", "x", "--ttl-ms", ttlMs, "--cluster", cluster, "--", "true");
+  for (const ttlMs of ["10", "60", "600001", "1e12", "soon"]) saysOnly(await lock(ttlMs, url), 2, /2000 to 90000/);
+  saysOnly(await lock("10", await freeUrl()), 2, /500 to 600000 by default/);
 });
 
 test.after(cleanUp);
