@@ -1,5 +1,8 @@
 // `snapshot save --stdout`, `snapshot verify`, and `snapshot schedule` into a directory.
+import { once } from "node:events";
 import { mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { basename, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -85,6 +88,21 @@ test("of two schedules one is elected, and its successor continues from the stor
   assert.is(await within(PROCESS_START_MS, "the successor reports the backup", reported()), savedAt / 1000);
   await stop(second);
   assert.equal(readdirSync(join(folder, "shared")), [basename(`${file}`)]);
+});
+
+test("schedules for buckets of the same name on two servers are both elected", async () => {
+  Object.assign(process.env, { AWS_ACCESS_KEY_ID: "tester", AWS_SECRET_ACCESS_KEY: "unused" });
+  const servers = [1, 2].map(() => createServer((_, response) => response.writeHead(403).end()).unref());
+  const children: Child[] = [];
+  for (const server of servers) {
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const flags = ["--every-ms", "60000", "--keep", "1", "--cluster", url, "--s3-endpoint", endpoint, "--json"];
+    children.push(start("snapshot", "schedule", "s3://backups/prod", ...flags));
+  }
+  for (const child of children) await next(child, "elected");
+  for (const child of children) await stop(child);
+  for (const server of servers) server.close();
 });
 
 test("a schedule carries on after SIGHUP, and after a failure that it reports", async () => {

@@ -73,6 +73,7 @@ interface S3Request {
 
 export class S3Store implements BackupStore {
   readonly location: string;
+  readonly id: string;
   readonly stagingDirectory: string = tmpdir();
   readonly #client: AwsClient;
   readonly #bucketUrl: string;
@@ -81,6 +82,7 @@ export class S3Store implements BackupStore {
 
   constructor(client: AwsClient, url: string, bucket: string, folders: readonly string[]) {
     this.location = `s3://${[bucket, ...folders].join("/")}`;
+    this.id = [url, ...folders].join("/");
     this.#client = client;
     this.#bucketUrl = url;
     this.#prefix = folders.map((folder) => `${folder}/`).join("");

@@ -106,8 +106,8 @@ export class BackupSchedule {
 
   /** Returns an unused path, after removing the files that killed runs of this schedule have left. */
   async #stagingFile(): Promise<string> {
-    const { stagingDirectory, location } = this.#options.store;
-    const prefix = `.${this.#prefix}${createHash("sha256").update(location).digest("hex").slice(0, 8)}-partial-`;
+    const { stagingDirectory, id } = this.#options.store;
+    const prefix = `.${this.#prefix}${createHash("sha256").update(id).digest("hex").slice(0, 8)}-partial-`;
     for (const name of await readdir(stagingDirectory))
       if (name.startsWith(prefix)) await rm(join(stagingDirectory, name)).catch(() => {});
     return join(stagingDirectory, prefix + systemEnvironment.randomId());

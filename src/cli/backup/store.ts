@@ -10,6 +10,8 @@ import { done } from "../promisify.ts";
 export interface BackupStore {
   /** The absolute path or the `s3://` address, without a final slash. */
   readonly location: string;
+  /** Tells stores apart. Unlike `location`, it differs for buckets of the same name on two servers. */
+  readonly id: string;
   /** The local directory in which a backup is written and verified before `add`. */
   readonly stagingDirectory: string;
   /** The names that begin with `prefix`. */
@@ -23,6 +25,7 @@ export function directoryStore(directory: string): BackupStore {
   const disk = fileDisk(directory);
   return {
     location: directory,
+    id: directory,
     stagingDirectory: directory,
     list: async (prefix) => (await readdir(directory)).filter((name) => name.startsWith(prefix)),
     add: async (name, file) => {

@@ -14,7 +14,7 @@ import { newestView } from "../ask-cluster.ts";
 import type { BackupSource } from "../backup/file.ts";
 import { isS3, s3StoreOf } from "../backup/s3.ts";
 import { BackupSchedule, type ScheduleEvent } from "../backup/schedule.ts";
-import { directoryStore } from "../backup/store.ts";
+import { type BackupStore, directoryStore } from "../backup/store.ts";
 import { accessOf, timeoutOf } from "../connection.ts";
 import { exitCode, messageOf, UsageError } from "../exit-codes.ts";
 import { onInterruption } from "../interruption.ts";
@@ -56,7 +56,7 @@ export async function schedule(location: string, args: Arguments, terminal: Term
   const stopIgnoring = onSignals(["SIGHUP"], () => log("warning", "ignored SIGHUP"));
   try {
     if (view.machines.some(({ name }) => name === "locks")) {
-      await whileElected(source, store.location, stop.signal, log, (signal) => backups.run(signal));
+      await whileElected(source, store, stop.signal, log, (signal) => backups.run(signal));
     } else {
       log("warning", "the cluster has no lock machine to hold an election, so run only one such process");
       await backups.run(stop.signal);
@@ -69,10 +69,10 @@ export async function schedule(location: string, args: Arguments, terminal: Term
   }
 }
 
-/** Each location has its own election, so that one cluster can have several schedules. */
+/** Each store has its own election, so that one cluster can have several schedules. */
 async function whileElected(
   source: BackupSource,
-  location: string,
+  { id, location }: BackupStore,
   stopped: AbortSignal,
   log: Log,
   work: (signal: AbortSignal) => Promise<void>,
@@ -80,7 +80,7 @@ async function whileElected(
   const onTrouble = (error: Error | undefined): void =>
     error === undefined ? log("connected", "connected again") : log("warning", `waiting: ${messageOf(error)}`);
   await using locks = await connectLocks({ ...source, owner: `${hostname()} ${process.pid}`, lazy: true, onTrouble });
-  await using election = locks.elect(`viewstamp/snapshot-schedule/${location}`, { signal: stopped });
+  await using election = locks.elect(`viewstamp/snapshot-schedule/${id}`, { signal: stopped });
   log("standby", `standing for election to save to ${location}`);
   for await (const { signal } of election) {
     log("elected", "elected; this process takes the backups");
