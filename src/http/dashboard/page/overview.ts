@@ -134,6 +134,8 @@ const LIMIT_NAMES: ReadonlyMap<string, string> = new Map([
   ["subscriptions", "Subscriptions"],
   ["locks.once_claims", "runOnce claims"],
   ["locks.flights", "Single flights"],
+  ["viewstampJobs.queues", "Job queues"],
+  ["viewstampJobs.schedules", "Job schedules"],
 ]);
 
 function limitsPanel(status: NodeStatus | undefined): View {
