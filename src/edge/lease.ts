@@ -23,7 +23,7 @@ export interface Lease {
 
 /** The holder gives up this much of the TTL early, because timers fire late and a Worker's clock is behind. */
 const MARGIN_PERCENT = 10;
-/** The most that a node can be configured with. It applies if a proxy has removed the header. */
+/** The highest `driftPercent` that a node accepts. It is assumed if a proxy has removed the header. */
 const MAX_DRIFT_PERCENT = 50;
 const RENEWALS_PER_TTL = 4;
 /** Timers may stop during a freeze, so the clock is read at least this often. */
@@ -113,7 +113,7 @@ export async function hold<T>(
     renew,
   });
 
-  /** Resolves to whether the cluster says that the lease had already ended. If no node answers, the lease expires. */
+  /** Resolves to whether the cluster reports that the lease had already ended. If no node answers, the lease expires. */
   const finish = async (): Promise<boolean> => {
     timer?.cancel();
     check();

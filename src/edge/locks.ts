@@ -43,7 +43,7 @@ export async function requestLock(
   const what = `the lock ${JSON.stringify(name.slice(0, 80))}`;
   const elapsed = startStopwatch(settings.environment);
   const waitMs = (): number => (ifAvailable ? 0 : Math.max(1, Math.floor(timeoutMs - elapsed())));
-  // The node ends the wait. The client allows time for that answer, which tells a busy lock from a failed cluster.
+  // The node ends the wait. The client allows time for that answer, which distinguishes a busy lock from a failed cluster.
   const limitMs = (): number => timeoutMs + settings.silenceMs - elapsed();
   const ask = (key: string, wait: () => number, timeoutMs: number, signal?: AbortSignal): Promise<Answer> => {
     const body = (): string => JSON.stringify({ ttlMs, waitMs: wait(), mode, owner, steal });

@@ -1,7 +1,7 @@
 /**
  * Gets one answer from a cluster over HTTP, from whichever node gives it first.
  *
- * A node that hangs cannot be told from one that is slow or is waiting for a lock. So silence starts a further attempt at the
+ * A node that hangs looks the same as one that is slow or is waiting for a lock. So silence starts a further attempt at the
  * next address, and the earlier attempts go on. All attempts carry the same idempotency key, so they take effect once.
  * @module
  */
@@ -91,7 +91,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
   const { what, key, isCommand = false, signal, timeoutMs } = call;
   const elapsed = startStopwatch(environment);
   const first = call.node ?? Math.floor(environment.random() * urls.length);
-  // While one attempt is replaced, another one must keep the place in a lock's queue, even if one node hangs.
+  // While one attempt is replaced, another one must hold the position in a lock's queue, even if one node hangs.
   const maxOpen = urls.length > 1 ? 3 : 2;
   const open = new Set<AbortController>();
   /** Why each address that was tried has not answered. */
@@ -160,7 +160,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
         response = await fetch(target, init);
         text = await response.text();
       } catch (error) {
-        // Node gives the code in the cause, Bun in the error, and Deno in the text. Browsers do not say.
+        // Node gives the code in the cause, Bun in the error, and Deno in the text. Browsers give none.
         const { cause = error } = Object(error);
         const reason = shortened(String(cause?.code ?? cause).replaceAll(target, url));
         const isUntrusted = isCertificateError(reason);

@@ -127,7 +127,7 @@ function ttlOf(caller: ApiCaller, given: number | undefined): number {
   return ttlMs;
 }
 
-/** Sends the request, and sends it again after each notice and when the time is up. */
+/** Sends the request, and sends it again after each notification and when the time is up. */
 async function waitForLease(
   caller: ApiCaller,
   request: LeaseRequest,
@@ -157,8 +157,8 @@ async function waitForLease(
   let isQueued = false;
   try {
     while (failure === undefined) {
-      // Made before the command is sent, so that no notice is missed.
-      const news = new Promise<void>((resolve) => {
+      // Created before the command is sent, so that no notification is missed.
+      const notified = new Promise<void>((resolve) => {
         wake = resolve;
       });
       const wasLast = isLast;
@@ -166,7 +166,7 @@ async function waitForLease(
         const reply = (await caller.send(ACQUIRE, { ...request, isLast })) as LeaseReply;
         if (reply !== "waiting" && failure === undefined) return { reply, hasWaited: isQueued };
         isQueued = true;
-        if (failure === undefined) await news;
+        if (failure === undefined) await notified;
       } catch (error) {
         if (!(error instanceof ViewstampError)) throw error;
         // A waiter outlasts an outage, and a burst of other waiters that were woken with it.
@@ -188,7 +188,7 @@ async function waitForLease(
   }
 }
 
-/** It must not be given up while the node's session lives, because nothing else would remove the waiter. */
+/** Removes a waiter. It retries for as long as the node's session lasts, because nothing else would remove the waiter. */
 async function leave(caller: ApiCaller, { subject, key, ticket }: LeaseRequest): Promise<void> {
   for (;;) {
     try {
