@@ -5,7 +5,6 @@
 import { quoted } from "../../auth/rights.ts";
 import { parseDate } from "../../jobs/client/dates.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
-import { checkInput } from "../../machine/input.ts";
 import { invalidInput } from "../errors.ts";
 import type { ApiCaller } from "./caller.ts";
 import { inputOf, nameOf, parametersOf } from "./request.ts";
@@ -25,7 +24,5 @@ export async function addJob(caller: ApiCaller, rest: string): Promise<Response>
   if (typeof at === "string" && date === undefined)
     throw invalidInput(`at must be a date with a time zone, such as "2030-01-31T09:00:00Z", not ${quoted(at)}`);
   const input = { ...body, queue, at: date };
-  // Invalid input names no queue, so the check of rights would answer it with `Forbidden`.
-  checkInput(viewstampJobs, "command", "add", input);
   return Response.json(await caller.execute({ machine: viewstampJobs.name, name: "add", input, version: 1 }));
 }

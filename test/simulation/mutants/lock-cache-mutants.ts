@@ -45,7 +45,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
       {
         file: KEEPING,
         find: "if (requester === session) notices.push(",
-        replace: "if (probing === session && xid < 0) notices.push(",
+        replace: "if (requester === session && xid < 0) notices.push(",
       },
     ],
     why: "a notice has to be lost with its connection",

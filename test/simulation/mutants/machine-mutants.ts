@@ -56,7 +56,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
       {
         file: "src/locks/machine/cached-grants.ts",
         find: "if (holder === session) notices.push",
-        replace: "if (robbed === session && xid < 0) notices.push",
+        replace: "if (holder === session && xid < 0) notices.push",
       },
     ],
     why: "few steal, and fewer lose the answer",
