@@ -159,7 +159,7 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
 
 /** Nodes accept the same spellings as clients. Anything else is left for `checkShape`, which names the option. */
 function withStandardAddresses(given: ReplicaOptions): Named {
-  if (typeof given !== "object" || given === null) return given;
+  if (typeof given !== "object" || given === null || Array.isArray(given)) return given as Named;
   const { cluster, listen, advertise } = given;
   const standard = (url: string): string => {
     try {

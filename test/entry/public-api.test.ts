@@ -20,9 +20,9 @@ async function refusalOf(act: () => unknown): Promise<string> {
 }
 
 const url = "ws://127.0.0.1:7001";
-type Door = (options: never) => unknown;
+type Entry = (options: never) => unknown;
 
-for (const [name, door] of [
+for (const [name, entry] of [
   ["connectLocks", connectLocks],
   ["connect", connect],
   ["startCluster", startCluster],
@@ -31,7 +31,7 @@ for (const [name, door] of [
 ] as const) {
   test(`${name} says that it takes an object`, async () => {
     for (const options of [undefined, null, url, [url]])
-      assert.match(await refusalOf(() => (door as Door)(options as never)), /object|missing/);
+      assert.match(await refusalOf(() => (entry as Entry)(options as never)), /object|missing/);
   });
 }
 
