@@ -3,12 +3,24 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
+import { checkOption } from "../protocol/option-checks.ts";
 import type { Storage } from "../protocol/storage.ts";
 import { fileDisk } from "./file/disk.ts";
+import { inlineWhileFast } from "./file/inline-calls.ts";
 import { logStorage } from "./log-storage.ts";
 
 /** Enough for thousands of small commits, and little enough that syncing it delays one by a few milliseconds at most. */
 const PADDING_BYTES = 512 * 1024;
+
+/** The options of {@link fileStorage}. */
+export interface FileStorageOptions {
+  /**
+   * Syncs small writes on the event loop while the disk is fast, which makes a commit cheaper. A disk that suddenly hangs then
+   * stops the whole process, so use it only in a process that is nothing but a node.
+   * @default false
+   */
+  readonly inlineSync?: boolean | undefined;
+}
 
 /**
  * Stores a replica's data in a directory. Acknowledged writes survive crashes and power loss. The replica creates a
@@ -28,13 +40,15 @@ const PADDING_BYTES = 512 * 1024;
  * const replica = await startReplica({ id: "a", cluster, machine: stock, storage: fileStorage("data/a"), transport });
  * ```
  */
-export function fileStorage(directory: string): Storage {
+export function fileStorage(directory: string, options?: FileStorageOptions): Storage {
   if (typeof directory !== "string" || directory === "" || directory.includes("\0"))
     throw new ViewstampError("InvalidOptions", 'fileStorage needs the path of a directory, such as "data/a"', {
       data: { directory },
     });
+  const inlineSync = options?.inlineSync ?? false;
+  checkOption(typeof inlineSync === "boolean", "inlineSync", "true or false", inlineSync);
   return logStorage({
-    disk: fileDisk(directory),
+    disk: fileDisk(directory, undefined, inlineSync ? inlineWhileFast() : undefined),
     randomId: () => {
       const bytes = crypto.getRandomValues(new Uint8Array(8));
       return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");

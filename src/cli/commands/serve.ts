@@ -31,6 +31,10 @@ const options: OptionSpecs = {
   cluster: { type: "string", value: "LIST", required: true, help: "every node: a=ws://host:7001,b=…,c=…" },
   data: { type: "string", value: "DIR", replaces: "memory", help: "store the data in DIR, one directory per node" },
   memory: { type: "boolean", replaces: "data", help: "store the data in memory; a restarted node is empty" },
+  "no-inline-sync": {
+    type: "boolean",
+    help: "never sync on the event loop, so that probes answer while the disk hangs",
+  },
   listen: { type: "string", value: "URL", help: "listen at URL (default: this node's address in --cluster)" },
   advertise: {
     type: "string",
@@ -203,7 +207,9 @@ function listenAddress(args: Arguments, id: string, cluster: Readonly<Record<str
 
 function storageFor(args: Arguments): Storage {
   if (args.has("memory") === args.has("data")) throw new UsageError("give either --data DIR or --memory");
-  return args.has("memory") ? memoryStorage() : fileStorage(args.text("data"));
+  return args.has("memory")
+    ? memoryStorage()
+    : fileStorage(args.text("data"), { inlineSync: !args.has("no-inline-sync") });
 }
 
 /**

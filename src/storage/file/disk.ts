@@ -13,12 +13,13 @@ import { retryingOpen } from "../exhaustion.ts";
 import { areUntouched } from "../names.ts";
 import { isForbidden, leftByRecovery, unusable } from "./advice.ts";
 import { DIRECTORY_MODE, openFile, READ, readFully, sizeOf, syncDirectory, syncUpwards } from "./calls.ts";
+import { type CallDisk, onThreadPool } from "./inline-calls.ts";
 import type { LockTimes } from "./lease.ts";
 import { type DirectoryLock, isLockName, lockDirectory } from "./lock.ts";
 
-/** `times` overrides the timing of the directory lock. */
-export function fileDisk(directory: string, times?: LockTimes): Disk {
-  return new FileDisk(resolve(directory), times);
+/** `times` overrides the timing of the directory lock. `call` makes small syncs and the lock's renewals. */
+export function fileDisk(directory: string, times?: LockTimes, call: CallDisk = onThreadPool): Disk {
+  return new FileDisk(resolve(directory), times, call);
 }
 
 /** Calls back once the directory lock is confirmed to be held. */
@@ -27,11 +28,13 @@ type ConfirmLock = (done: Done) => void;
 class FileDisk implements Disk {
   readonly name: string;
   readonly #times: LockTimes | undefined;
+  readonly #call: CallDisk;
   #lock: DirectoryLock | undefined;
 
-  constructor(directory: string, times: LockTimes | undefined) {
+  constructor(directory: string, times: LockTimes | undefined, call: CallDisk) {
     this.name = directory;
     this.#times = times;
+    this.#call = call;
   }
 
   lock(done: Done, lost: (error: Error) => void = () => {}): void {
@@ -48,7 +51,7 @@ class FileDisk implements Disk {
         lock?.onLoss(lost);
         this.#syncNames(made, (failure) => (failure === undefined ? done(failure) : this.unlock(() => done(failure))));
       };
-      lockDirectory(this.name, locked, this.#times);
+      lockDirectory(this.name, locked, this.#times, this.#call);
     });
   }
 
@@ -100,7 +103,7 @@ class FileDisk implements Disk {
     this.#confirmLock((lost) => {
       if (lost !== undefined) return queueMicrotask(() => done(lost, undefined));
       openFile(this.#path(name), "wx", (error, descriptor) => {
-        done(error, descriptor === undefined ? undefined : new FileOnDisk(descriptor, 0, this.#confirmLock));
+        done(error, descriptor === undefined ? undefined : this.#file(descriptor, 0));
       });
     });
   }
@@ -109,10 +112,7 @@ class FileDisk implements Disk {
     openFile(this.#path(name), "r+", (error, descriptor) => {
       if (descriptor === undefined) return done(error, undefined);
       fs.fstat(descriptor, (failure, stats) => {
-        done(
-          failure ?? undefined,
-          failure === null ? new FileOnDisk(descriptor, stats.size, this.#confirmLock) : undefined,
-        );
+        done(failure ?? undefined, failure === null ? this.#file(descriptor, stats.size) : undefined);
       });
     });
   }
@@ -167,6 +167,10 @@ class FileDisk implements Disk {
     });
   }
 
+  #file(descriptor: number, bytes: number): DiskFile {
+    return new FileOnDisk(descriptor, bytes, this.#confirmLock, this.#call);
+  }
+
   #path(name: string): string {
     return join(this.name, name);
   }
@@ -190,15 +194,22 @@ const READ_RETRY_MS = 1000;
 /** Writes up to this size are synchronous. */
 const MAX_SYNC_WRITE_BYTES = 16 << 10;
 
+/** A larger sync means that more requests are waiting, and the event loop should be free for them. */
+const MAX_INLINE_SYNC_BYTES = 4 << 10;
+
 class FileOnDisk implements DiskFile {
   readonly #descriptor: number;
   readonly #confirmLock: ConfirmLock;
+  readonly #call: CallDisk;
   #bytes: number;
+  /** Infinite at first, because an earlier process may have left any amount unsynced. */
+  #unsyncedBytes = Number.POSITIVE_INFINITY;
 
-  constructor(descriptor: number, bytes: number, confirm: ConfirmLock) {
+  constructor(descriptor: number, bytes: number, confirm: ConfirmLock, call: CallDisk) {
     this.#descriptor = descriptor;
     this.#bytes = bytes;
     this.#confirmLock = confirm;
+    this.#call = call;
   }
 
   append(bytes: Uint8Array, done: Done): void {
@@ -220,7 +231,13 @@ class FileOnDisk implements DiskFile {
   }
 
   sync(done: Done): void {
-    fs.fdatasync(this.#descriptor, (error) => done(error ?? undefined));
+    const call = this.#unsyncedBytes <= MAX_INLINE_SYNC_BYTES ? this.#call : onThreadPool;
+    this.#unsyncedBytes = 0;
+    call(
+      () => fs.fdatasyncSync(this.#descriptor),
+      (ended) => fs.fdatasync(this.#descriptor, ended),
+      done,
+    );
   }
 
   truncate(bytes: number, done: Done): void {
@@ -241,6 +258,7 @@ class FileOnDisk implements DiskFile {
    * A short write reaches the page cache in microseconds. Going through the thread pool would take many times as long.
    */
   #writeAt(offset: number, bytes: Uint8Array, done: Done): void {
+    this.#unsyncedBytes += bytes.length;
     if (bytes.length > MAX_SYNC_WRITE_BYTES) return this.#write(offset, bytes, 0, done);
     let written = 0;
     try {

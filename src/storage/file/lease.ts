@@ -7,13 +7,15 @@
  * higher lock and then checks whether the file was rewritten. So in a race, at least one sees the other.
  * @module
  */
-import { readdir, readFile, unlink, writeFile } from "node:fs";
+import { readdir, readdirSync, readFile, readFileSync, unlink, writeFile, writeFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { clearInterval, setInterval } from "node:timers";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Done } from "../../protocol/storage.ts";
 import { codeIn } from "../errors.ts";
 import { isOutOfDescriptors, MAX_RETRIES, RETRY_MS } from "../exhaustion.ts";
+import { then } from "../steps.ts";
+import type { CallDisk } from "./inline-calls.ts";
 import type { Owner } from "./owner.ts";
 
 export interface LockTimes {
@@ -32,11 +34,14 @@ export function lockText(owner: Owner, id: string, beat: number): string {
   return JSON.stringify({ ...owner, id, beat: String(beat).padStart(12, "0") });
 }
 
+const IN_PLACE = { flag: "r+" };
+
 export class Lease {
   readonly #path: string;
   readonly #owner: Owner;
   readonly #id: string;
   readonly #times: LockTimes;
+  readonly #call: CallDisk;
   readonly #isHigher: (name: string) => boolean;
   readonly #timer: ReturnType<typeof setInterval>;
   #beat = 0;
@@ -50,11 +55,19 @@ export class Lease {
   #lost: ViewstampError | undefined;
   #onLoss: ((loss: Error) => void) | undefined;
 
-  constructor(path: string, owner: Owner, id: string, times: LockTimes, isHigher: (name: string) => boolean) {
+  constructor(
+    path: string,
+    owner: Owner,
+    id: string,
+    times: LockTimes,
+    call: CallDisk,
+    isHigher: (name: string) => boolean,
+  ) {
     this.#path = path;
     this.#owner = owner;
     this.#id = id;
     this.#times = times;
+    this.#call = call;
     this.#isHigher = isHigher;
     this.#trusted = clocks();
     this.#timer = setInterval(() => this.#renew(() => {}), times.beatMs);
@@ -118,19 +131,31 @@ export class Lease {
   }
 
   #write(done: Done): void {
-    readFile(this.#path, "utf8", (unreadable, text) => {
-      if (unreadable !== null) return done(unreadable);
+    const path = this.#path;
+    const checkOthers = then(done, (names: string[]) => {
+      done(names.some(this.#isHigher) ? new TakenOver("another process created a newer lock file") : undefined);
+    });
+    const list = then<void>(done, () => {
+      this.#call(
+        () => readdirSync(dirname(path)),
+        (ended) => readdir(dirname(path), ended),
+        checkOthers,
+      );
+    });
+    const rewrite = then(done, (text: string) => {
       if (!text.includes(this.#id)) return done(new TakenOver("another process overwrote it"));
       const beat = lockText(this.#owner, this.#id, ++this.#beat);
-      writeFile(this.#path, beat, { flag: "r+" }, (unwritable) => {
-        if (unwritable !== null) return done(unwritable);
-        readdir(dirname(this.#path), (unlisted, names) => {
-          if (unlisted !== null) done(unlisted);
-          else
-            done(names.some(this.#isHigher) ? new TakenOver("another process created a newer lock file") : undefined);
-        });
-      });
+      this.#call(
+        () => writeFileSync(path, beat, IN_PLACE),
+        (ended) => writeFile(path, beat, IN_PLACE, ended),
+        list,
+      );
     });
+    this.#call(
+      () => readFileSync(path, "utf8"),
+      (ended) => readFile(path, "utf8", ended),
+      rewrite,
+    );
   }
 
   #lose(cause: Error): void {

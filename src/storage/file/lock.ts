@@ -25,6 +25,7 @@ import type { Done } from "../../protocol/storage.ts";
 import type { Callback } from "../disk.ts";
 import { codeIn } from "../errors.ts";
 import { FILE_MODE } from "./calls.ts";
+import { type CallDisk, onThreadPool } from "./inline-calls.ts";
 import { isGone, Lease, LOCK_TIMES, type LockTimes, lockText } from "./lease.ts";
 import { nameOf, type Owner, thisProcess, type Verdict, verdictOn } from "./owner.ts";
 
@@ -53,8 +54,13 @@ export function isLockName(name: string): boolean {
 }
 
 /** Locks an existing directory, or fails with `DataInUse`. */
-export function lockDirectory(directory: string, done: Callback<DirectoryLock>, times: LockTimes = LOCK_TIMES): void {
-  attempt(directory, times, 0, done);
+export function lockDirectory(
+  directory: string,
+  done: Callback<DirectoryLock>,
+  times: LockTimes = LOCK_TIMES,
+  call: CallDisk = onThreadPool,
+): void {
+  attempt(directory, times, call, 0, done);
 }
 
 /** Describes the lock's holder for a message, or gives `undefined` if there is none. Changes nothing. */
@@ -63,7 +69,13 @@ export function holderOf(directory: string, done: Callback<string>, times: LockT
   if (found !== undefined) judge(found, times, done);
 }
 
-function attempt(directory: string, times: LockTimes, count: number, done: Callback<DirectoryLock>): void {
+function attempt(
+  directory: string,
+  times: LockTimes,
+  call: CallDisk,
+  count: number,
+  done: Callback<DirectoryLock>,
+): void {
   const failed = (holder: string): void => done(inUse(directory, holder), undefined);
   if (count === ATTEMPTS) return failed("other processes that keep locking it");
   const real = failing(() => realpathSync(directory), done);
@@ -75,8 +87,8 @@ function attempt(directory: string, times: LockTimes, count: number, done: Callb
     if (error !== undefined) return done(error, undefined);
     const newest = found.at(-1)?.path;
     if (holder !== undefined) return failed(`${holder} (if you are sure that it has ended, delete ${newest})`);
-    const taken = failing(() => take(directory, real, found, times), done);
-    if (taken === "lost a race") attempt(directory, times, count + 1, done);
+    const taken = failing(() => take(directory, real, found, times, call), done);
+    if (taken === "lost a race") attempt(directory, times, call, count + 1, done);
     else if (taken !== undefined) done(undefined, taken);
   });
 }
@@ -137,6 +149,7 @@ function take(
   real: string,
   found: readonly FoundLock[],
   times: LockTimes,
+  call: CallDisk,
 ): DirectoryLock | "lost a race" {
   // A name is never reused, even if no lock is left, because a paused former owner may be about to write to its own.
   const number = Math.max((found.at(-1)?.number ?? 0) + 1, Date.now());
@@ -158,7 +171,7 @@ function take(
     throw error;
   }
   held.add(real);
-  const lease = new Lease(path, owner, id, times, (name) => Number(NAME.exec(name)?.[1] ?? 0) > number);
+  const lease = new Lease(path, owner, id, times, call, (name) => Number(NAME.exec(name)?.[1] ?? 0) > number);
   return {
     isSeized,
     confirm: (done) => lease.confirm(done),

@@ -1,0 +1,46 @@
+/**
+ * Makes short file system calls on the event loop while the disk is fast, because a round trip through the thread pool wakes
+ * two threads (docs/internals/event-loop.md).
+ * @module
+ */
+import type { Callback } from "../disk.ts";
+
+/** A call that takes longer than this shows that the disk is slow. */
+const SLOW_MS = 10;
+
+/** After a slow call, the thread pool is used for this many times as long, so slow calls block the loop for about 1 % of the time. */
+const POOL_FACTOR = 100;
+const MAX_POOL_MS = 600_000;
+
+/** The callback of `node:fs`. */
+type FsCallback<T> = (error: Error | null, value?: T) => void;
+
+/** Makes one call in its blocking or in its pooled form. `done` never runs before this function has returned. */
+export type CallDisk = <T>(blocking: () => T, pooled: (done: FsCallback<T>) => void, done: Callback<T>) => void;
+
+export const onThreadPool: CallDisk = (_, pooled, done) => pooled((error, value) => done(error ?? undefined, value));
+
+/** Calls on the thread pool are timed too, so a disk that stays slow never blocks the loop again. */
+export function inlineWhileFast(now: () => number = () => performance.now()): CallDisk {
+  let inlineFrom = Number.NEGATIVE_INFINITY;
+  const ended = (began: number): void => {
+    const ms = now() - began;
+    if (ms > SLOW_MS) inlineFrom = Math.max(inlineFrom, began + ms + Math.min(POOL_FACTOR * ms, MAX_POOL_MS));
+  };
+  return (blocking, pooled, done) => {
+    const began = now();
+    if (began < inlineFrom) {
+      return pooled((error, value) => {
+        ended(began);
+        done(error ?? undefined, value);
+      });
+    }
+    try {
+      const value = blocking();
+      queueMicrotask(() => done(undefined, value));
+    } catch (error) {
+      queueMicrotask(() => done(error as Error, undefined));
+    }
+    ended(began);
+  };
+}
