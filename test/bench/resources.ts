@@ -1,5 +1,5 @@
 // What a process uses, from /proc (Linux).
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 
 const MS_PER_CLOCK_TICK = 10;
 
@@ -10,4 +10,26 @@ export function cpuMs(pid: number): number {
 
 export function residentMiB(pid: number): number {
   return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]) / 1024;
+}
+
+/** Unlike `cpuMs`, it is not rounded to clock ticks, but it leaves out threads that have ended. */
+export function exactCpuMs(pid: number): number {
+  return sumOverThreads(pid, "schedstat", /^(\d+)/) / 1e6;
+}
+
+/** How often a thread of the process has gone to sleep, and so had to be woken. */
+export function wakeUps(pid: number): number {
+  return sumOverThreads(pid, "status", /^voluntary_ctxt_switches:\s*(\d+)/m);
+}
+
+function sumOverThreads(pid: number, file: string, pattern: RegExp): number {
+  let sum = 0;
+  for (const thread of readdirSync(`/proc/${pid}/task`)) {
+    try {
+      sum += Number(pattern.exec(readFileSync(`/proc/${pid}/task/${thread}/${file}`, "utf8"))![1]);
+    } catch (error) {
+      if (!["ENOENT", "ESRCH"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
+    }
+  }
+  return sum;
 }
