@@ -117,6 +117,21 @@ export class Suspicions {
     return silence > this.#options.suspectMs ? `silent for ${Math.floor(silence)} ms` : undefined;
   }
 
+  /** For how long further silence cannot make this member suspect another, or cost a primary its majority. */
+  slackMs(now: number): number {
+    const view = this.#newest.view as View;
+    const { self } = this.#newest;
+    const isPrimary = this.#newest.isPrimary();
+    let slackMs = this.#options.suspectMs;
+    for (const member of isPrimary ? view.members : [primaryOf(view)]) {
+      if (sameIdentity(member, self)) continue;
+      if (this.reason(member, now) !== undefined || !this.liveness.isLinked(member.id)) return 0;
+      slackMs = Math.min(slackMs, this.#options.suspectMs - this.liveness.silence(member, now));
+    }
+    const needsOthers = isPrimary && 2 * view.members.length <= view.acceptors.length;
+    return needsOthers && !this.hearsMajority(now + slackMs) ? 0 : slackMs;
+  }
+
   /** Logs new suspicions, and records since when the primary has been suspected. */
   watch(now: number): void {
     const view = this.#newest.view as View;

@@ -115,6 +115,8 @@ export class MachineRunner {
   }
 
   get problem(): string | undefined {
+    // Only a primary asks for the deadline by itself, and asking ends the problem of a tick that is no longer due.
+    if (this.#failures.tickDelayMs !== undefined) this.nextDeadline(0);
     return this.#failures.problem(this.name);
   }
 

@@ -28,8 +28,8 @@ export interface Address {
 /** What the I/O driver needs of a core. */
 export interface CoreLike extends CoreProgress {
   step(event: CoreEvent, now: number): readonly Effect[];
-  /** The interval between `tick` events. */
-  readonly tickMs: number;
+  /** When the next `tick` is due. Each tick moves it into the future. */
+  readonly nextTickAt: number;
   /** Whether the core has work for the end of this event-loop iteration. If not, the driver skips the `turn` event. */
   readonly awaitsTurn: boolean;
   /** The entries that are appended and not executed, while this node accepts commands; otherwise 0. */

@@ -1,47 +1,16 @@
 /**
- * Decides when the core ticks. Most of an idle node's CPU time goes into waking up, so an idle primary ticks once per
- * heartbeat, and an idle backup ticks when a heartbeat has woken it anyway.
+ * Keeps one timer for the core's next tick. The timer is not moved when the deadline moves later, because that happens with
+ * most commits. It is set again when it fires.
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
-import type { CoreOptions } from "../protocol/options.ts";
-import type { CoreEvent, Effect } from "../rsm/events.ts";
 
-/**
- * An idle node's tick interval, in heartbeats. It is a little over one, because timers can fire early and each tick
- * must find a heartbeat due.
- */
-const IDLE_TICK = 1.03;
-
-/** An idle backup returns to the normal pace after this many heartbeat intervals without a heartbeat. */
-const OVERDUE = 1.5;
-
-/**
- * A node idles only if `suspectMs` spans this many heartbeats, because a heartbeat can be an interval late when the
- * pace changes.
- */
-const MIN_SUSPECT = 4;
-
-/** The messages that flow in a cluster in which nothing happens. */
-const ROUTINE: ReadonlySet<string> = new Set([
-  "heartbeat",
-  "alive",
-  "results",
-  "askClock",
-  "clock",
-  "confirm",
-  "confirmed",
-  "keepAlive",
-  "ping",
-]);
+/** A timer may fire this much early. */
+const EARLY_MS = 1;
 
 export interface TickerOptions {
   readonly environment: Environment;
-  readonly options: Pick<CoreOptions, "heartbeatMs" | "suspectMs">;
-  /** The normal interval. */
-  readonly tickMs: number;
-  /** Whether a machine waits for a deadline, which must be met as closely on an idle node as on a busy one. */
-  readonly hasDeadline: () => boolean;
+  readonly core: { readonly nextTickAt: number };
   readonly tick: () => void;
   /** A timer has fired this much later than planned. */
   readonly late: (ms: number) => void;
@@ -50,70 +19,39 @@ export interface TickerOptions {
 export class Ticker {
   readonly #options: TickerOptions;
   #timer: Timer | undefined;
-  #dueAt = 0;
-  #busyAt = 0;
-  #pace: "stopped" | "normal" | "idle" | "heartbeats" = "stopped";
+  /** When the timer fires. It is infinite without a timer, and negative while the ticker is stopped, so that none is set. */
+  #firesAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: TickerOptions) {
     this.#options = options;
   }
 
   start(): void {
-    this.#busyAt = this.#options.environment.now();
-    this.#plan("normal", this.#busyAt);
+    this.#firesAt = Number.POSITIVE_INFINITY;
     this.#options.tick();
   }
 
   stop(): void {
     this.#timer?.cancel();
-    this.#pace = "stopped";
+    this.#firesAt = Number.NEGATIVE_INFINITY;
   }
 
-  stepped(event: CoreEvent, effects: readonly Effect[], now: number): void {
-    if (this.#pace === "stopped") return;
-    if (!isRoutine(event) || effects.some(isActivity)) {
-      this.#busyAt = now;
-      if (this.#pace !== "normal") this.#plan("normal", now);
-    } else if (this.#pace !== "normal" && event.type === "message" && event.message.type === "heartbeat") {
-      this.#plan(this.#isIdle(now) ? "heartbeats" : "normal", now);
-      this.#options.tick();
-    }
+  /** Call after each step of the core. */
+  follow(now: number): void {
+    const { core, environment } = this.#options;
+    const { nextTickAt } = core;
+    if (nextTickAt >= this.#firesAt) return;
+    this.#firesAt = nextTickAt;
+    this.#timer?.cancel();
+    this.#timer = environment.setTimer(Math.max(0, Math.ceil(nextTickAt - now)), this.#fired);
   }
 
   readonly #fired = (): void => {
-    const now = this.#options.environment.now();
-    this.#options.late(Math.max(0, now - this.#dueAt));
-    if (this.#pace === "heartbeats") this.#busyAt = now;
-    this.#plan(this.#isIdle(now) ? "idle" : "normal", now);
-    this.#options.tick();
+    const { core, environment, late, tick } = this.#options;
+    const now = environment.now();
+    late(Math.max(0, now - this.#firesAt));
+    this.#firesAt = Number.POSITIVE_INFINITY;
+    if (core.nextTickAt - now <= EARLY_MS) tick();
+    else this.follow(now);
   };
-
-  #isIdle(now: number): boolean {
-    const { heartbeatMs, suspectMs } = this.#options.options;
-    return now - this.#busyAt > suspectMs && suspectMs >= MIN_SUSPECT * heartbeatMs && !this.#options.hasDeadline();
-  }
-
-  #plan(pace: "normal" | "idle" | "heartbeats", now: number): void {
-    const { environment, options, tickMs } = this.#options;
-    const idleMs = (pace === "idle" ? IDLE_TICK : OVERDUE) * options.heartbeatMs;
-    const waitMs = pace === "normal" ? tickMs : Math.max(tickMs, idleMs);
-    this.#pace = pace;
-    this.#dueAt = now + waitMs;
-    this.#timer?.cancel();
-    this.#timer = environment.setTimer(waitMs, this.#fired);
-  }
-}
-
-function isRoutine(event: CoreEvent): boolean {
-  if (event.type === "message" || event.type === "client") return ROUTINE.has(event.message.type);
-  return event.type === "tick" || event.type === "turn";
-}
-
-/** A tick that suspects a node, starts a view change or appends an entry ends the idle period. */
-function isActivity(effect: Effect): boolean {
-  return (
-    effect.type === "write" ||
-    effect.type === "happened" ||
-    (effect.type === "send" && !ROUTINE.has(effect.message.type))
-  );
 }

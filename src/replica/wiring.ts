@@ -106,10 +106,7 @@ export class Components {
     });
     this.#ticker = new Ticker({
       environment,
-      options,
-      tickMs: core.tickMs,
-      // Any calendar offset will do, because only the existence of a deadline matters.
-      hasDeadline: () => machine.nextDeadline(0) !== undefined,
+      core,
       tick: () => accept({ type: "tick", wallNow: environment.wallNow() }),
       late: (ms) => monitor.metrics.eventLoopDelay.observe(ms),
     });
@@ -120,7 +117,7 @@ export class Components {
       stepped: (event, effects, now) => {
         tap?.stepped(core, event, effects);
         monitor.stepped(core, event, effects, now);
-        this.#ticker.stepped(event, effects, now);
+        this.#ticker.follow(now);
       },
       perform,
       canWait: (command) => machine.canWait?.(command) === true,

@@ -1,30 +1,30 @@
 /**
- * Monotonic time without this process's own pauses. A long gap between events means that this process was paused, and
- * must not count as silence of its peers.
+ * Monotonic time without this process's own pauses. An event that comes long after the node should have woken means that this
+ * process was paused, and the pause must not count as silence of its peers.
  * @module
  */
 
 export class AwakeClock {
   readonly #tickMs: number;
-  readonly #longestGapMs: number;
+  readonly #unnoticedPauseMs: number;
   #steppedAt: number;
   #pausedMs = 0;
 
-  constructor(now: number, tickMs: number, longestGapMs: number) {
+  constructor(now: number, tickMs: number, unnoticedPauseMs: number) {
     this.#steppedAt = now;
     this.#tickMs = tickMs;
-    this.#longestGapMs = longestGapMs;
+    this.#unnoticedPauseMs = unnoticedPauseMs;
   }
 
-  /** Records an event at the monotonic time `now`, and returns its awake time. */
-  at(now: number): number {
-    const gap = now - this.#steppedAt;
+  /** Records an event at the monotonic time `now`, and returns its awake time. The next tick was due at the awake time `dueAt`. */
+  at(now: number, dueAt: number): number {
+    const lateMs = now - Math.max(this.#steppedAt + this.#tickMs, this.monotonic(dueAt));
     this.#steppedAt = now;
-    if (gap > this.#longestGapMs) this.#pausedMs += gap - this.#tickMs;
+    if (lateMs > this.#unnoticedPauseMs) this.#pausedMs += lateMs;
     return now - this.#pausedMs;
   }
 
-  /** Converts the awake time of the current event back to monotonic time. */
+  /** Converts an awake time since the last pause back to monotonic time. */
   monotonic(awake: number): number {
     return awake + this.#pausedMs;
   }

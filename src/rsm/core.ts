@@ -52,6 +52,7 @@ import { type SliceLimits, SliceScheduler } from "./scheduler.ts";
 import { StateExports } from "./snapshots/exports.ts";
 import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
 import { newsOf, statusOf } from "./status.ts";
+import { TickPlanner } from "./tick-planner.ts";
 
 export interface CoreSetup extends StoredNode, SliceLimits {
   readonly self: Member;
@@ -80,6 +81,7 @@ export class Core {
   readonly #setup: CoreSetup;
   readonly #node: Components;
   readonly #clock: AwakeClock;
+  readonly #ticks: TickPlanner;
   readonly #receiver: SnapshotReceiver;
   readonly #changes: MembershipChanges;
   readonly #joinAndLeave: JoinAndLeave;
@@ -102,7 +104,8 @@ export class Core {
     this.#setup = setup;
     this.options = options;
     this.config = config;
-    this.#clock = new AwakeClock(now, this.tickMs, 2 * options.heartbeatMs);
+    const unnoticedPauseMs = 2 * options.heartbeatMs - this.tickMs;
+    this.#clock = new AwakeClock(now, this.tickMs, unnoticedPauseMs);
     const node = createComponents(
       { options, config, output, scheduler: new SliceScheduler(setup, output) },
       setup,
@@ -116,6 +119,7 @@ export class Core {
     this.#localReads = new LocalReads(node);
     this.#digests = new Digests(node);
     this.#resultRecord = new ResultRecord(node);
+    this.#ticks = new TickPlanner(node, this.#resultRecord, this.tickMs, unnoticedPauseMs, now);
     const { view } = config;
     if (view !== undefined) output.happened({ event: "view", view });
     if (view === undefined || config.isPrimary()) this.#become({ kind: "idle" });
@@ -123,9 +127,14 @@ export class Core {
     this.#updatePeers();
   }
 
-  /** The interval at which the driver must send `tick`. */
+  /** The shortest interval between the ticks that this core asks for. */
   get tickMs(): number {
     return this.options.heartbeatMs / 5;
+  }
+
+  /** The monotonic time at which the driver must send `tick`. Any step may change it. An earlier tick does no harm. */
+  get nextTickAt(): number {
+    return this.#clock.monotonic(this.#ticks.dueAt);
   }
 
   /** Whether a batch waits for the `turn` event that ends this event-loop iteration. */
@@ -222,7 +231,7 @@ export class Core {
   /** Handles one event. A broken invariant halts the node, and none of that step's writes or messages take effect. */
   step(event: CoreEvent, at: number): readonly Effect[] {
     if (this.#isHalted) return [];
-    const now = this.#clock.at(at);
+    const now = this.#clock.at(at, this.#ticks.dueAt);
     this.#now = now;
     // While a `continue` is pending, other events do no sliced work. Otherwise a burst of events would block the event loop.
     const mayRunSlice = event.type === "continue" || !this.#node.scheduler.isContinuePending;
@@ -234,15 +243,22 @@ export class Core {
       this.#maybeSaveSnapshot(now);
       if (mayRunSlice) this.#measureState(at);
       this.#announce();
+      const effects = this.output.drain();
+      const first = effects[0];
+      if (first?.type === "write") this.durability.issued(first.write, now);
+      this.#ticks.stepped(event, effects, this.#servingRole, now);
+      return effects;
     } catch (error) {
       this.#isHalted = true;
       this.output.drain();
       return [{ type: "halt", error: haltError(error) }];
     }
-    const effects = this.output.drain();
-    const first = effects[0];
-    if (first?.type === "write") this.durability.issued(first.write, now);
-    return effects;
+  }
+
+  /** The role, if this node is a healthy part of a view that serves. */
+  get #servingRole(): Primary | Following | undefined {
+    if (this.#role.kind === "idle" || this.differs || this.#joinAndLeave.isStopping) return undefined;
+    return this.#isViewServing ? this.#role : undefined;
   }
 
   get #primary(): Primary | undefined {
@@ -402,7 +418,7 @@ export class Core {
 
   #onTick(now: number): void {
     this.#enterView(this.config.tick(now), now);
-    if (this.#role.kind !== "idle") this.#role.tick(now);
+    if (this.#role.kind !== "idle") this.#role.tick(now, now - this.#ticks.dueAt);
     this.#changes.tick(now);
     this.#digests.tick();
     this.#exports.tick(now);

@@ -58,7 +58,7 @@ export type CoreEvent =
   | { readonly type: "measured"; readonly work: StateWork; readonly ms: number }
   /** The answer to `continue`: each component may do its next slice of work. */
   | { readonly type: "continue" }
-  /** Sent every `tickMs`, with the wall time. It also flushes the batches, as `turn` does. */
+  /** Sent at `Core.nextTickAt`, with the wall time. It also flushes the batches, as `turn` does. */
   | { readonly type: "tick"; readonly wallNow?: number }
   /** The event-loop iteration ends, so the batched entries and acknowledgements are written and sent. */
   | { readonly type: "turn" }

@@ -309,6 +309,7 @@ export const NEWS: ClusterInfo = {
 /** Does what the test says. */
 export class Script implements CoreLike {
   readonly tickMs = 50;
+  nextTickAt = 0;
   awaitsTurn = true;
   readonly seen: CoreEvent[] = [];
   start: CoreStart | undefined;
@@ -317,7 +318,8 @@ export class Script implements CoreLike {
   newId: string | undefined;
   answer: (event: CoreEvent) => readonly Effect[] = () => [];
 
-  step(event: CoreEvent): readonly Effect[] {
+  step(event: CoreEvent, now: number): readonly Effect[] {
+    if (event.type === "tick") this.nextTickAt = now + this.tickMs;
     this.seen.push(event);
     return this.answer(event);
   }

@@ -81,6 +81,8 @@ export class World {
   intercept: Intercept = () => false;
   /** Called around each step. */
   watch: (id: string, core: Core, step: () => readonly Effect[]) => void = (_id, _core, step) => step();
+  /** Whether a node ticks only at `nextTickAt`, as under the real driver. Otherwise it ticks every `tickMs`. */
+  ticksWhenAsked = false;
   /** How long a write takes at least. */
   writeMs = 2;
   /** How long it takes to save a snapshot. */
@@ -261,9 +263,10 @@ export class World {
   }
 
   #tick(node: SimNode, life: number): void {
-    this.#later(node.core.tickMs, () => {
+    this.#later(this.ticksWhenAsked ? 1 : node.core.tickMs, () => {
       if (node.life !== life || !node.up) return;
-      this.#step(node, { type: "tick", wallNow: EPOCH + this.now + (this.wallSkews[node.member.id] ?? 0) });
+      if (!this.ticksWhenAsked || this.now >= node.core.nextTickAt)
+        this.#step(node, { type: "tick", wallNow: EPOCH + this.now + (this.wallSkews[node.member.id] ?? 0) });
       this.#tick(node, life);
     });
   }

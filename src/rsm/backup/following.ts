@@ -121,6 +121,11 @@ export class Following {
     if (this.#hasWithheldVersions && !this.#node.readiness.withholdsVersions) this.sendLocated();
   }
 
+  /** A backup only reacts to the primary. It wakes by itself to read the wall clock, and for timeouts that name no deadline. */
+  sleepsUntil(now: number): number {
+    return this.isCaughtUp ? now + 2 * this.#node.options.heartbeatMs : now;
+  }
+
   afterExecution(): void {
     if (this.#hasNewDurableEntries) this.flush();
     if (this.#hasReportedCaughtUp || !this.isCaughtUp || !this.#node.config.isMember()) return;

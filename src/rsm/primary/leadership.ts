@@ -75,6 +75,7 @@ export class Leadership {
   #phase: Phase = "syncing";
   /** Since when uncommitted entries have waited without the commit index advancing. */
   #waitingSince: number | undefined;
+  #committedAt = Number.NEGATIVE_INFINITY;
   /** Since when this primary has been diverged with no member that could lead instead. */
   #withoutSuccessorSince: number | undefined;
   #deadlock = "";
@@ -314,6 +315,7 @@ export class Leadership {
     if (this.#phase === "syncing") this.#phase = "executing";
     else if (through <= log.commit) return;
     log.commitThrough(through);
+    this.#committedAt = now;
     this.#waitingSince = through < log.end ? now : undefined;
   }
 
@@ -336,10 +338,10 @@ export class Leadership {
     return !resultExchange.isEnabledAt(log.end) || ![...this.#progress.values()].some(isSilent);
   }
 
-  tick(now: number, impaired: boolean): void {
+  tick(now: number, lateMs: number, impaired: boolean): void {
     this.#dropSilentLearners(now);
     this.#suspectStalledBackups(now);
-    this.#pausedBackups.tick(now);
+    this.#pausedBackups.tick(now, lateMs);
     for (const progress of this.#progress.values()) {
       const isDue = now - progress.heartbeatAt >= this.#node.options.heartbeatMs;
       if (isDue || progress.commitSent < this.#node.log.commit) this.#heartbeat(progress, now, impaired);
@@ -351,6 +353,31 @@ export class Leadership {
     this.#maybeAdmit(now);
     if (this.isActive) this.upgrade.tick(now);
     else this.#passOnIfDiverged(now);
+  }
+
+  /** The time of the next heartbeat, or `now` while entries are uncommitted or a follower is not a healthy member. */
+  sleepsUntil(now: number): number {
+    if (this.#waitingSince !== undefined) return now;
+    let sentAt = now;
+    for (const { isLearner, isReplicating, connection, heartbeatAt } of this.#progress.values()) {
+      if (isLearner || !isReplicating || connection.waitingSince !== undefined) return now;
+      sentAt = Math.min(sentAt, heartbeatAt);
+    }
+    for (const [id, at] of this.#acceptorHeartbeatAt) if (!this.#progress.has(id)) sentAt = Math.min(sentAt, at);
+    return sentAt + this.#node.options.heartbeatMs;
+  }
+
+  /**
+   * A tick must look at entries that stay uncommitted, and announce a commit that no `invoke` has carried to the backups. Both
+   * can wait for half a heartbeat, in which the commit or the next `invoke` usually makes the tick unnecessary.
+   */
+  get workDueAt(): number {
+    const { log, options } = this.#node;
+    let since = this.#waitingSince ?? Number.POSITIVE_INFINITY;
+    for (const { commitSent } of this.#progress.values()) {
+      if (commitSent < log.commit) since = Math.min(since, this.#committedAt);
+    }
+    return since + options.heartbeatMs / 2;
   }
 
   /** This node is about to stop, so the followers must learn its last results now. */

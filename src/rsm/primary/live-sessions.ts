@@ -115,6 +115,10 @@ export class LiveSessions {
     return this.isScanning || now >= this.#checkAt;
   }
 
+  get checkAt(): number {
+    return this.#checkAt;
+  }
+
   get isScanning(): boolean {
     return this.#scanFrom !== undefined;
   }

@@ -18,8 +18,8 @@ const MIN_SAMPLES = 16;
 /** Heartbeats queue behind entries, and small entries say nothing about bandwidth. Assume a slow link of 1 MB/s. */
 const BYTES_PER_MS = 1000;
 
-/** A gap between ticks above this share of the shortest limit means that the primary itself was paused. */
-const LATE_TICK = 1 / 3;
+/** A tick that is late by more than this share of the shortest limit means that the primary itself was paused. */
+const LATE_TICK = 0.23;
 
 export class PausedBackups {
   readonly #node: Dependencies;
@@ -29,7 +29,6 @@ export class PausedBackups {
   readonly #excusedAt: Map<NodeId, number> = new Map();
   /** The shortest limit. It spans two heartbeats, so that a running backup has had one to answer. */
   readonly #floorMs: number;
-  #tickedAt = Number.NEGATIVE_INFINITY;
 
   constructor(node: Dependencies, view: View, progress: ReadonlyMap<NodeId, Progress>) {
     const { heartbeatMs, suspectMs, minSuspectMs = suspectMs } = node.options;
@@ -39,11 +38,10 @@ export class PausedBackups {
     this.#floorMs = Math.max(minSuspectMs, 2 * heartbeatMs);
   }
 
-  tick(now: number): void {
+  tick(now: number, lateMs: number): void {
     const { config, options, output, snapshots } = this.#node;
     // After its own pause a process runs timers before it reads the answers that arrived meanwhile.
-    const isLate = now - this.#tickedAt > LATE_TICK * this.#floorMs;
-    this.#tickedAt = now;
+    const isLate = lateMs > LATE_TICK * this.#floorMs;
     for (const backup of this.#progress.values()) {
       const { peer } = backup;
       const { waitingSince, acknowledgements } = backup.connection;

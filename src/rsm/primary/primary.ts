@@ -61,12 +61,21 @@ export class Primary {
     }
   }
 
-  tick(now: number): void {
+  /** The tick comes `lateMs` after its deadline. */
+  tick(now: number, lateMs: number): void {
     const { durability, options, config } = this.#node;
     this.#isImpaired = durability.waitedMs(now) > options.suspectMs || !config.suspicions.hearsMajority(now);
-    this.leadership.tick(now, this.#isImpaired);
+    this.leadership.tick(now, lateMs, this.#isImpaired);
     this.clocks.tick(now);
     this.serving.tick(now);
+  }
+
+  sleepsUntil(now: number): number {
+    return Math.min(this.leadership.sleepsUntil(now), this.serving.sleepsUntil(now));
+  }
+
+  workDueAt(now: number): number {
+    return Math.min(this.leadership.workDueAt, this.serving.machineDueAt(now));
   }
 
   afterExecution(now: number, mayRunSlice: boolean): void {

@@ -65,6 +65,8 @@ export class Serving {
   #lastTickSeqno = 0;
   /** The last entry with which this view has set the calendar. */
   #calendarSeqno = 0;
+  /** The machines' next deadline in replicated time, as of this executed entry. */
+  #deadline: { readonly seqno: number; readonly time: number | undefined } = { seqno: -1, time: undefined };
   /** As of the last `refresh`. */
   #wasTaking = false;
   /** Appended requests cannot commit for now, and their clients have been told so. */
@@ -342,6 +344,19 @@ export class Serving {
     if (this.#live.mayBeOverdue(now)) this.#expireSessions(now);
     this.#appendTickIfDue(now);
     this.#appendUpgradeIfDue(now);
+  }
+
+  /** When a session can expire, or `now` while a confirmation round is unanswered. */
+  sleepsUntil(now: number): number {
+    return this.#confirmation.isRoundOpen ? now : this.#live.checkAt;
+  }
+
+  /** When the machines' next deadline is reached. Only executed entries change it, so the machines are asked once per batch. */
+  machineDueAt(now: number): number {
+    const { state, time } = this.#node;
+    if (this.#deadline.seqno !== state.appliedSeqno)
+      this.#deadline = { seqno: state.appliedSeqno, time: state.nextDeadline };
+    return this.#deadline.time === undefined ? Number.POSITIVE_INFINITY : now + this.#deadline.time - time.at(now);
   }
 
   continued(now: number): void {

@@ -121,6 +121,10 @@ export class Confirmation {
     this.#confirmed.push({ through, reads: [{ ...query, isDeferred: true }] });
   }
 
+  get isRoundOpen(): boolean {
+    return this.#round !== undefined;
+  }
+
   clientGone(client: number): void {
     this.#released(this.#ready.remove(client));
   }

@@ -3,6 +3,7 @@
  * @module
  */
 import type { ServedResult } from "../../protocol/results.ts";
+import { ORIGIN, sameViewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
 
 type Dependencies = Uses<"log" | "durability" | "results">;
@@ -21,6 +22,14 @@ export class ResultRecord {
     this.#node = node;
     this.#written = node.results.newest;
     this.#synced = this.#written;
+  }
+
+  /** When a result that is not yet recorded may be written. */
+  get dueAt(): number {
+    const { results, options } = this.#node;
+    const served = results.newest;
+    const isNew = served !== undefined && served.seqno > 0 && !sameViewstamp(served, this.#written ?? ORIGIN);
+    return isNew ? this.#writtenAt + options.heartbeatMs : Number.POSITIVE_INFINITY;
   }
 
   /** With `isStopping`, the result is written and synced at once, because there may be no later chance. */

@@ -1,0 +1,98 @@
+/**
+ * Names the time of the core's next `tick` (docs/internals/event-loop.md). Waking up is most of a quiet node's CPU time.
+ *
+ * A settled node sleeps until its earliest deadline. In any other state it ticks every `tickMs`, so the many timeouts of view
+ * changes and catch-up need not name a deadline. A timeout that names none is still checked within two heartbeats.
+ * @module
+ */
+import type { Uses } from "./components.ts";
+import type { CoreEvent, Effect } from "./events.ts";
+import type { ResultRecord } from "./results/result-record.ts";
+
+/** What a role tells the planner. All times are awake times. */
+export interface RoleDeadlines {
+  /** Asked after a tick: when the role needs the next one if nothing happens. It returns `now` unless it is settled. */
+  sleepsUntil(now: number): number;
+  /** Asked after every step while the node sleeps: when the work since the last tick needs one. */
+  workDueAt?(now: number): number;
+}
+
+/** The peer and client messages of a view that serves. Any other message unsettles the node. */
+const ROUTINE_MESSAGES: ReadonlySet<string> = new Set([
+  ...["heartbeat", "alive", "invoke", "invoked", "confirm", "confirmed", "askClock", "clock"],
+  ...["request", "query", "keepAlive", "ping", "subscribe", "unsubscribe", "askStatus"],
+]);
+
+const ROUTINE_EVENTS: ReadonlySet<string> = new Set(["tick", "turn", "continue", "durable", "clientGone"]);
+
+/** Timers can fire a millisecond early, and the tick must find its deadline passed. */
+const MARGIN_MS = 1;
+
+export class TickPlanner {
+  readonly #node: Uses;
+  readonly #resultRecord: ResultRecord;
+  readonly #tickMs: number;
+  /** The longest pause of this process that the awake clock does not notice. */
+  readonly #unnoticedPauseMs: number;
+  #dueAt: number;
+  #tickedAt: number;
+  #sleepsUntil: number;
+  #unsettledUntil: number;
+
+  constructor(node: Uses, resultRecord: ResultRecord, tickMs: number, unnoticedPauseMs: number, now: number) {
+    this.#node = node;
+    this.#resultRecord = resultRecord;
+    this.#tickMs = tickMs;
+    this.#unnoticedPauseMs = unnoticedPauseMs;
+    this.#dueAt = now;
+    this.#tickedAt = now;
+    this.#sleepsUntil = now;
+    this.#unsettledUntil = now + node.options.suspectMs;
+  }
+
+  get dueAt(): number {
+    return this.#dueAt;
+  }
+
+  /** `role` is `undefined` if the node is not settled for a reason that only the core knows. */
+  stepped(event: CoreEvent, effects: readonly Effect[], role: RoleDeadlines | undefined, now: number): void {
+    if (role === undefined || !isRoutine(event) || effects.some(isNews)) {
+      this.#unsettledUntil = now + this.#node.options.suspectMs;
+      this.#sleepsUntil = now;
+    }
+    const isSettled = role !== undefined && now >= this.#unsettledUntil;
+    if (event.type === "tick") {
+      this.#tickedAt = now;
+      this.#sleepsUntil = isSettled ? Math.min(role.sleepsUntil(now), this.#watchAt(now)) : now;
+    }
+    const earliest = this.#tickedAt + this.#tickMs;
+    const sleeps = isSettled && this.#sleepsUntil > earliest;
+    const deadline = sleeps ? this.#deadline(role, now) : earliest;
+    // A deadline that is found to be in the past is due now, so that the tick does not count as late.
+    this.#dueAt = Math.max(deadline, earliest, Math.min(this.#dueAt, now));
+  }
+
+  #deadline(role: RoleDeadlines, now: number): number {
+    const workDueAt = role.workDueAt?.(now) ?? Number.POSITIVE_INFINITY;
+    return Math.min(this.#sleepsUntil, workDueAt, this.#resultRecord.dueAt) + MARGIN_MS;
+  }
+
+  /**
+   * When the failure detector must run at the full rate again. That is early enough that the sleep and an unnoticed pause
+   * together cannot make a peer look silent for `suspectMs`.
+   */
+  #watchAt(now: number): number {
+    const { config } = this.#node;
+    if (config.campaign !== undefined || !config.isMember()) return now;
+    return now + config.suspicions.slackMs(now) - this.#unnoticedPauseMs - MARGIN_MS;
+  }
+}
+
+function isRoutine(event: CoreEvent): boolean {
+  if (event.type === "message" || event.type === "client") return ROUTINE_MESSAGES.has(event.message.type);
+  return ROUTINE_EVENTS.has(event.type);
+}
+
+function isNews({ type }: Effect): boolean {
+  return type === "happened" || type === "announce";
+}
