@@ -1,5 +1,6 @@
-// What each of three fresh nodes does per commit in a quiet service, and per idle second. Counts hold on a busy machine, where
-// timings do not. System calls are counted in a second pass, if strace is installed, because tracing changes the other figures.
+// `npm run bench:counts`: what each of three fresh nodes does per commit in a quiet service, and per idle second. Counts hold on
+// a busy machine, where timings do not.
+// System calls are counted in a second pass, if strace is installed, because tracing changes the other figures.
 //
 //   --puts=400        the puts of one pass, made one at a time
 //   --per-second=40   their rate

@@ -51,7 +51,7 @@ export async function startViewstamp(program: readonly string[], flags: readonly
   const urls = (await freePorts(IDS.length)).map((port) => `ws://127.0.0.1:${port}`);
   const cluster = IDS.map((id, index) => `${id}=${urls[index]}`).join(",");
   const serve = [process.execPath, ...program, "serve", "--cluster", cluster, "--data", "data", ...flags];
-  return { ids: IDS, urls, servers: IDS.map((id) => startServer([...serve, "--id", id], newDirectory(), ipc)) };
+  return { urls, servers: IDS.map((id) => startServer([...serve, "--id", id], newDirectory(), ipc)) };
 }
 
 /** Repeats `attempt` until it succeeds, for up to a minute. */

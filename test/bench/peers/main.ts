@@ -1,0 +1,242 @@
+// `npm run bench:peers`: viewstamp beside whichever of etcd, ZooKeeper and Redis are installed, and beside the floor. Linux only.
+// A machine's speed drifts, so all clusters run at once and the load goes to each in turn, in short slices. A figure is the
+// median of its slices, and a ratio the median of the rounds' ratios. Above 1 ×, viewstamp is better.
+//
+//   apt-get install etcd-server zookeeper redis-server
+//   npm install --prefix FOLDER etcd3@1.1.2 node-zookeeper-client@1.1.3 ioredis@6.0.0 @sesamecare-oss/redlock@1.4.0
+//
+//   --peers=FOLDER              has the clients; its subfolder `root` may have the Debian packages, unpacked with `dpkg -x`
+//   --tables=quiet,loaded,gap   what to measure
+//   --rounds=9                  the slices of each product for each row
+//   --ms=400                    the length of a slice; a quiet one is twice as long
+//   --warm-ms=8000              the warm-up of each loaded row; a third of it with 8 or more calls in flight
+//   --kills=3                   how often the primary of a new cluster is killed
+import { resolve } from "node:path";
+import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { quantile } from "../rates.ts";
+import { exactCpuMs } from "../resources.ts";
+import { printTable, retrying, stopServers } from "../servers.ts";
+import { type Client, type Cluster, installedProducts, type Product } from "./products.ts";
+
+const { values: options } = parseArgs({
+  options: {
+    peers: { type: "string", default: "." },
+    tables: { type: "string", default: "quiet,loaded,gap" },
+    rounds: { type: "string", default: "9" },
+    ms: { type: "string", default: "400" },
+    "warm-ms": { type: "string", default: "8000" },
+    kills: { type: "string", default: "3" },
+  },
+});
+const KEYS = 1000;
+const REST_MS = 20;
+
+interface Side {
+  readonly product: Product;
+  readonly cluster: Cluster;
+  readonly client: Client;
+}
+
+interface Slice {
+  readonly perSecond: number;
+  readonly medianMs: number;
+  readonly cpuMs: number;
+}
+
+interface Work {
+  readonly name: string;
+  readonly needs: "put" | "get" | "lock";
+  /** Each caller has a client of its own. */
+  readonly isContended?: true;
+  call(client: Client): Promise<unknown>;
+}
+
+let calls = 0;
+let isHeld = false;
+/** Every value differs, because a product may skip a put that changes nothing. */
+const put: Work = {
+  name: "put",
+  needs: "put",
+  call: (client) => client.put!(`k${calls++ % KEYS}`, String(calls).padStart(128, "v")),
+};
+const get: Work = {
+  name: "get",
+  needs: "get",
+  async call(client) {
+    if ((await client.get!(`k${calls++ % KEYS}`))?.length !== 128) throw new Error("a get has lost its value");
+  },
+};
+const lock: Work = {
+  name: "lock and unlock",
+  needs: "lock",
+  call: async (client) => (await client.lock!(`l${calls++}`, false))(),
+};
+const handOver: Work = {
+  name: "one lock handed round",
+  needs: "lock",
+  isContended: true,
+  async call(client) {
+    const release = await client.lock!("shared", true);
+    if (isHeld) throw new Error("two clients hold the lock");
+    isHeld = true;
+    await nextIteration();
+    isHeld = false;
+    await release();
+  },
+};
+
+const median = (values: readonly number[]): number =>
+  quantile(
+    values.toSorted((a, b) => a - b),
+    0.5,
+  );
+const shown = (value: number): string => (value < 100 ? value.toPrecision(3) : Math.round(value).toLocaleString("en"));
+const cpuMsOf = ({ servers }: Cluster): number => servers.reduce((sum, { pid }) => sum + exactCpuMs(pid!), 0);
+
+async function start(product: Product, timeoutMs?: number): Promise<Side> {
+  const cluster = await product.start();
+  const client = await retrying(() => cluster.connect(timeoutMs));
+  await retrying(() => (client.put === undefined ? lock : put).call(client));
+  return { product, cluster, client };
+}
+
+async function slice(cluster: Cluster, callers: readonly Client[], work: Work, ms: number, restMs = 0): Promise<Slice> {
+  const times: number[] = [];
+  const cpuBefore = cpuMsOf(cluster);
+  const began = performance.now();
+  const loop = async (client: Client): Promise<void> => {
+    for (let at = began; at - began < ms; at = performance.now()) {
+      await work.call(client);
+      times.push(performance.now() - at);
+      if (restMs > 0) await sleep(restMs);
+    }
+  };
+  await Promise.all(callers.map(loop));
+  const perSecond = (1000 * times.length) / (performance.now() - began);
+  return { perSecond, medianMs: median(times), cpuMs: (cpuMsOf(cluster) - cpuBefore) / times.length };
+}
+
+/** Returns the slices of each side; none for a side that cannot do the work. */
+async function compare(sides: readonly Side[], work: Work, inFlight: number, restMs = 0): Promise<Slice[][]> {
+  const runs = sides.map((side) => ({ ...side, callers: [] as Client[], slices: [] as Slice[] }));
+  // Redlock has no queue. Its waiters poll, so a contended row would measure their delay.
+  const able = runs.filter(
+    ({ client, product }) => client[work.needs] && !(work.isContended && product.name === "Redlock"),
+  );
+  for (const { cluster, client, callers } of able) {
+    while (callers.length < inFlight) callers.push(work.isContended ? await cluster.connect() : client);
+    if (work === get) await Promise.all(Array.from({ length: KEYS }, () => put.call(client)));
+    if (restMs === 0) await slice(cluster, callers, work, Number(options["warm-ms"]) / (inFlight < 8 ? 1 : 3));
+  }
+  for (let round = 0; round < Number(options.rounds); round++) {
+    for (const { cluster, callers, slices } of round % 2 === 0 ? able : able.toReversed()) {
+      await sleep(50);
+      slices.push(await slice(cluster, callers, work, Number(options.ms) * (restMs > 0 ? 2 : 1), restMs));
+    }
+  }
+  if (work.isContended) await Promise.all(able.flatMap(({ callers }) => callers.map((client) => client.close())));
+  return runs.map(({ slices }) => slices);
+}
+
+/** One cell for each side, from its figures. The first side is viewstamp. */
+function cells(figures: readonly (readonly number[])[], better: "more" | "less"): string[] {
+  return figures.map((own, side) => {
+    if (own.length === 0) return "";
+    const ratios = own.map((figure, round) => (figures[0]![round]! / figure) ** (better === "more" ? 1 : -1));
+    return shown(median(own)) + (side === 0 ? "" : ` (${median(ratios).toPrecision(2)} ×)`);
+  });
+}
+
+const pick = (sides: Slice[][], figure: keyof Slice) => sides.map((slices) => slices.map((one) => one[figure]));
+
+async function quietRows(sides: readonly Side[]): Promise<string[][]> {
+  const rows: string[][] = [];
+  for (const work of [put, lock]) {
+    const slices = await compare(sides, work, 1, REST_MS);
+    rows.push([`${work.name}, median ms`, ...cells(pick(slices, "medianMs"), "less")]);
+    rows.push([`${work.name}, CPU ms of the three nodes`, ...cells(pick(slices, "cpuMs"), "less")]);
+  }
+  const idleMs = Number(options.rounds) * Number(options.ms) * 2;
+  const before = await sleep(1000).then(() => sides.map(({ cluster }) => cpuMsOf(cluster)));
+  await sleep(idleMs);
+  const idle = sides.map(({ cluster }, side) => shown((1000 * (cpuMsOf(cluster) - before[side]!)) / idleMs));
+  return [...rows, ["an idle second, CPU ms of the three nodes", ...idle]];
+}
+
+async function loadedRows(sides: readonly Side[]): Promise<string[][]> {
+  const rows: string[][] = [];
+  for (const [work, counts] of new Map([
+    [put, [1, 64, 256]],
+    [get, [64]],
+    [lock, [1, 64]],
+    [handOver, [8]],
+  ])) {
+    for (const inFlight of counts)
+      rows.push([
+        work.name,
+        String(inFlight),
+        ...cells(pick(await compare(sides, work, inFlight), "perSecond"), "more"),
+      ]);
+  }
+  return rows;
+}
+
+/** The longest time between two successful puts of eight writers. */
+async function gapAfterKill(product: Product): Promise<number> {
+  const { cluster, client } = await start(product, 300);
+  const answeredAt: number[] = [];
+  let isOver = false;
+  const writers = Array.from({ length: 8 }, async () => {
+    while (!isOver) {
+      // Writers that all gave up after the same time would retry in step, and round the gap up to a multiple of it.
+      const answered = put.call(client).then(
+        () => true,
+        () => sleep(20, false),
+      );
+      if (await Promise.race([answered, sleep(200 + 200 * Math.random(), false)])) answeredAt.push(performance.now());
+    }
+  });
+  await sleep(1500);
+  const victim = cluster.servers[await cluster.primary!()]!;
+  answeredAt.splice(0, answeredAt.length, performance.now());
+  await stopServers([victim]);
+  await retrying(async () => {
+    if (answeredAt.length < 500) throw new Error(`${product.name} has not recovered`);
+  });
+  isOver = true;
+  await Promise.all(writers);
+  await stop({ product, cluster, client });
+  return Math.max(...answeredAt.slice(1).map((at, index) => at - answeredAt[index]!));
+}
+
+async function stop({ cluster, client }: Side): Promise<void> {
+  await client.close();
+  await stopServers(cluster.servers);
+}
+
+// The peers' clients leave rejections unhandled when a connection ends. Errors of the measured calls are awaited.
+process.on("unhandledRejection", () => {});
+const products = installedProducts(resolve(options.peers));
+const names = products.map(({ name }) => name);
+const wants = (table: string): boolean => options.tables.split(",").includes(table);
+console.log(products.map(({ name, version }) => `${name} ${version}`.trim()).join(", "));
+
+const sides: Side[] = [];
+for (const product of products) sides.push(await start(product));
+const hasPrimary = sides.map(({ cluster }) => cluster.primary !== undefined);
+if (wants("quiet"))
+  printTable(`Fresh nodes, one call at a time, ${REST_MS} ms apart`, [["work", ...names], ...(await quietRows(sides))]);
+if (wants("loaded")) printTable("Calls per second", [["work", "in flight", ...names], ...(await loadedRows(sides))]);
+await Promise.all(sides.map(stop));
+
+if (wants("gap")) {
+  const rows = [["product", "median ms", "least", "most"]];
+  for (const product of products.filter((_, side) => hasPrimary[side])) {
+    const gaps: number[] = [];
+    while (gaps.length < Number(options.kills)) gaps.push(await gapAfterKill(product));
+    rows.push([product.name, ...[median(gaps), Math.min(...gaps), Math.max(...gaps)].map(shown)]);
+  }
+  printTable("The longest gap between puts after SIGKILL of the primary", rows);
+}
+process.exit();
