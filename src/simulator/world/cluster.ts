@@ -456,7 +456,7 @@ function short(message: { readonly type: string }): string {
   const { type, ...rest } = message;
   return `${type} ${JSON.stringify(rest, (key, value: unknown) => {
     if (value instanceof Uint8Array) return `${value.length} bytes`;
-    if (key === "entries")
+    if (key === "entries" && Array.isArray(value))
       return (value as { vid: number; seqno: number }[]).map(({ vid, seqno }) => `${vid}.${seqno}`);
     return value;
   })}`;
