@@ -151,6 +151,14 @@ export class Paces {
     if (this.#slowNodeMs !== 0) this.#markSlow(this.of(node), { id: node.id, ackMs, majorityMs }, now);
   }
 
+  /** Withdraws all verdicts. Slow learners are then admitted, and stay until they are found slow again. */
+  forgive(): void {
+    for (const pace of this.#byId.values()) {
+      pace.slow = undefined;
+      pace.strikes = 0;
+    }
+  }
+
   #compare({ members, minMembers }: Load, now: number): SlowNode[] {
     const paces = members.map((member) => this.of(member));
     const means = paces.filter(({ samples }) => samples > 0).map(({ meanMs }) => meanMs);

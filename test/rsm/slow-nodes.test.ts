@@ -189,6 +189,32 @@ test("a move to a node that is not a member is refused", () => {
   assert.is(view(), "2: a* b");
 });
 
+for (const [ids, slow, removed, after] of [
+  ["abc", { c: 40 }, "b", /: a\* c$/],
+  ["abcde", { d: 40, e: 40 }, "c", /: a\* b d e$/],
+] as const) {
+  test(`a removal brings back the slow learners that ${ids.length - 1} remaining nodes need`, () => {
+    const { world, syncMs, write, view } = cluster(ids);
+    Object.assign(syncMs, slow);
+    write(8000);
+    assert.is(world.members("a"), ids.slice(0, -Object.keys(slow).length));
+    for (let attempt = 0; attempt < 4; attempt++) {
+      world.client("a", { type: "change", xid: 7, action: "remove", id: removed, url: "" });
+      write(500);
+    }
+    assert.is(answer(world, "a", "declined").code, "BUSY");
+    assert.match(view(), after);
+  });
+}
+
+test("a removal that needs a node which is down is refused", () => {
+  const { world, write, view } = cluster();
+  world.kill("c");
+  write(1000);
+  world.client("a", { type: "change", xid: 7, action: "remove", id: "b", url: "" });
+  assert.equal([answer(world, "a", "declined").code, view()], ["INVALID", "2: a* b"]);
+});
+
 test("five nodes that stall in turn keep three members, and survive the loss of two of them", () => {
   const { world, write, view } = cluster("abcde");
   for (let round = 0; round < 15; round++) {

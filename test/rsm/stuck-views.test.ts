@@ -114,8 +114,9 @@ test("a member that fails leaves the view before an operator's change is made, w
   world.until("they go on", () => world.members("a") === "ab" && world.node("a").core.isTaking, 2000);
   world.client("a", { type: "change", xid: 6, action: "remove", id: "b", url: "" });
   world.run(50);
-  const codes = answers(world, "a", "declined").map(({ code }) => code);
-  assert.equal(codes, ["BUSY", "INVALID"]);
+  const [first, second] = answers(world, "a", "declined");
+  assert.equal([first?.code, second?.code, world.members("a")], ["BUSY", "BUSY", "ab"]);
+  assert.match(second?.text ?? "", "waiting for c to rejoin");
 });
 
 /** Nothing gets through any more from the one to the other of these pairs; the other way all does. */

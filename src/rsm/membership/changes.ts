@@ -46,6 +46,12 @@ export class MembershipChanges {
       output.answer(client, { type: "changed", xid: message.xid, vid: view.vid }, config.viewWrite);
       return;
     }
+    const awaited = this.#awaitedLearners(view, change, now);
+    if (awaited.length > 0) {
+      config.paces.forgive();
+      const text = `without ${change.id} too few members would remain; waiting for ${awaited.join(" ")} to rejoin`;
+      return output.decline(client, message.xid, "BUSY", text);
+    }
     const problem =
       (change.action === "add" && config.addresses.isAlone ? ALONE : changeProblem(view, change, options)) ??
       this.#successorProblem(view, change, now) ??
@@ -98,6 +104,20 @@ export class MembershipChanges {
       return "a view change is in progress";
     }
     return config.suspicions.hearsMajority(now) ? undefined : "the primary cannot reach a majority of the nodes";
+  }
+
+  /**
+   * The running learners without which a removal would leave too few members. The client retries until they are admitted.
+   * Slow ones count too, or a cluster could never move to distant machines.
+   */
+  #awaitedLearners(view: View, { action, id }: OperatorChange, now: number): NodeId[] {
+    if (action !== "remove") return [];
+    const { config, options } = this.#node;
+    const missing = minMembersWithout(view, id, options) - view.members.filter((member) => member.id !== id).length;
+    const learners = view.acceptors.filter(
+      (node) => node.id !== id && !config.isMember(node) && config.suspicions.hears(node, now),
+    );
+    return missing > 0 && learners.length >= missing ? learners.map((node) => node.id) : [];
   }
 
   #successorProblem({ members }: View, { action, id }: OperatorChange, now: number): string | undefined {
@@ -153,10 +173,15 @@ function changeProblem(view: View, change: OperatorChange, options: SizeOptions)
   const left = view.members.filter((member) => member.id !== change.id).length;
   if (left < options.minCopies)
     return `without ${change.id} there would be fewer than ${options.minCopies} replicas (minCopies)`;
-  const acceptors = view.acceptors.filter((acceptor) => acceptor.id !== change.id).length;
-  return left < Math.min(minMembers(options, acceptors), view.members.length)
-    ? `without ${change.id} only ${left} of ${acceptors} nodes would be members; first let the others rejoin, or remove them`
+  return left < minMembersWithout(view, change.id, options)
+    ? `without ${change.id} the members would not be a majority of the nodes; first start or remove the nodes that are down`
     : undefined;
+}
+
+/** The fewest members that the removal of a node may leave. A view that is already below a majority may keep its size. */
+function minMembersWithout({ acceptors, members }: View, id: NodeId, options: SizeOptions): number {
+  const remaining = acceptors.filter((acceptor) => acceptor.id !== id).length;
+  return Math.max(options.minCopies, Math.min(minMembers(options, remaining), members.length));
 }
 
 /** Refuses an id or an address that is already in use. */
