@@ -53,13 +53,14 @@ export async function requestLock(
     const { lease: id, token } = value as { readonly lease: string; readonly token: string };
     return { what, name, mode, id, token: BigInt(token), ttlMs };
   };
+  const release = (grant: Answer): Promise<Answer> => sendLease(settings, "DELETE", leaseOf(grant), grant.node);
   /**
    * Repeats an abandoned request without a wait. That removes it from the queue even if a proxy hides the disconnection, and
    * finds a grant whose answer was lost. If this fails too, the grant ends with its TTL.
    */
   const withdraw = async (key: string): Promise<void> => {
     const answer = await ask(key, () => 0, 3 * settings.silenceMs);
-    if (answer.refusal === undefined) await sendLease(settings, "DELETE", leaseOf(answer), answer.node);
+    if (answer.refusal === undefined) await release(answer);
   };
 
   do {
@@ -68,12 +69,14 @@ export async function requestLock(
     // A request that never leaves has nothing to withdraw. Repeating a steal that was lost would take the lock from its holder.
     const canWithdraw = !steal && !signal?.aborted;
     const key = newKey(settings);
+    let granted: Answer | undefined;
     try {
       let answer = await ask(key, waitMs, limitMs(), signal).finally(leaveLocalQueue);
       if (answer.refusal !== undefined) {
         if (ifAvailable) return Promise.resolve(null).then(callback);
         break;
       }
+      granted = answer;
       const lease = leaseOf(answer);
       // A retry may get a stored answer of any age, and a wait uses up the time for which the grant can be trusted.
       let isStale = answer.wasRetried || answer.headers.has("viewstamp-waited") || answer.sinceSent() > ttlMs / 10;
@@ -86,7 +89,9 @@ export async function requestLock(
     } catch (error) {
       const { code, message } = Object(error);
       const isAborted = signal?.aborted === true;
-      if ((isAborted || code === "Timeout") && canWithdraw) withdraw(key).catch(() => {});
+      // An answer that has arrived gets acknowledged, so its key must not be sent again.
+      if (granted !== undefined) release(granted).catch(() => {});
+      else if ((isAborted || code === "Timeout") && canWithdraw) withdraw(key).catch(() => {});
       throw code === "InvalidInput" && !isAborted ? new ViewstampError("InvalidOptions", message) : error;
     }
   } while (elapsed() < timeoutMs);

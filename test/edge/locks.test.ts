@@ -149,6 +149,24 @@ test("an aborted request gives up its place or its grant, even if a proxy hides 
   }
 });
 
+test("an abort during the first renewal releases the grant, and does not ask for the lock again", async () => {
+  const cluster = await oneNode();
+  const sockets = await socketLocks(cluster);
+  const held = await sockets.acquire("a");
+  const stop = new AbortController();
+  const network = (request) => {
+    if (request.method === "PUT") stop.abort("enough");
+    return request.pass();
+  };
+  const client = clientOf(cluster, network, PATIENT);
+  const request = client.locks.request("a", { ...LONG, signal: stop.signal }, notCalled).catch((error) => error);
+  await until("it waits", async () => (await sockets.query()).pending.length === 1);
+  await held.release();
+  assert.is(await request, "enough");
+  await until("the lock is free", async () => (await sockets.query()).held.length === 0);
+  assert.equal(methods(client), ["POST", "PUT", "DELETE"]);
+});
+
 test("a lock outlasts its TTL, also when the node that granted it hangs", async () => {
   const cluster = await Cluster.ready(["a", "b", "c"]);
   let hanging: string | undefined;
