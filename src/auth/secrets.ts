@@ -13,8 +13,9 @@ export const MIN_SECRET_LENGTH = 32;
 export const MAX_SECRETS = 8;
 
 const GENERATED = /^[\da-f]{64}$/;
-/** A comment in the syntax of another file format, a label that ends in a colon, a section name, or an underline. */
+/** A comment in the syntax of another file format, a label that ends in a colon, or a section name. */
 const HEADING = /^(?:\/\/|\/\*|;|--|==|<!--|rem\s)|:$|^\[[^"']*\]$/i;
+const UNDERLINE = /^[-=/*;_~]+$/;
 
 /**
  * Returns a new random secret: 256 bits as 64 hexadecimal digits.
@@ -87,8 +88,8 @@ function split(text: string, warn: (problem: string) => void): string[] {
   });
 }
 
-/** A random secret in base64 can begin with `//`, but it has no spaces. A line with a generated secret in it is no heading. */
+/** A random secret in base64 can begin with `//`, but it has no spaces. A line that lists such a secret is no heading. */
 function isHeading(line: string): boolean {
-  const isProse = /\s/.test(line) || line.length < MIN_SECRET_LENGTH || /^[-=]+$/.test(line);
-  return isProse && HEADING.test(line) && !line.split(",").some((part) => GENERATED.test(part.trim()));
+  const isRandom = (part: string): boolean => part.length >= MIN_SECRET_LENGTH && !/\s/.test(part);
+  return UNDERLINE.test(line) || (HEADING.test(line) && !line.split(",").some((part) => isRandom(part.trim())));
 }

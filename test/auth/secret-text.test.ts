@@ -17,7 +17,8 @@ function read(text: string) {
 test("a heading is skipped, with the advice to reissue credentials", () => {
   const title = "the secret of the production cluster, Berlin";
   const marked = ["// T", "; T", "-- T", "/* T */", "<!-- T -->", "REM T", "T:", "[T]", "== T =="];
-  for (const heading of [...marked.map((form) => form.replace("T", title)), "-".repeat(40)]) {
+  const rules = [..."-/*_"].map((mark) => mark.repeat(40));
+  for (const heading of [...marked.map((form) => form.replace("T", title)), ...rules]) {
     const { secrets, warnings } = read(`\r\n${heading}\r\n${secret}\r\n`);
     assert.equal(secrets, [secret], heading);
     assert.match(warnings, /^the file has a heading in line 2.*need reissuing$/);
@@ -40,6 +41,11 @@ test("a passphrase keeps working, with a warning", () => {
     assert.equal(secrets, lines);
     assert.match(warnings, /^the file has text in line 1 that "viewstamp secret" would not print[^\n]*$/);
   }
+});
+
+test("a list of random secrets is no heading, whatever its first and last characters", () => {
+  const listed = [`//${"Ab+".repeat(14)}`, `${"x7!".repeat(14)}:`];
+  assert.equal(read(`${listed.join(", ")}\n${secret}`).secrets, [...listed, secret]);
 });
 
 test("a refusal names the mistake in the signing key", async () => {
