@@ -25,8 +25,10 @@ const cases = [
   [{ "If-None-Match": '"99999", W/"V-br"' }, 304, 412, 200],
   [{ "If-None-Match": '"99999"' }, 200, 200, 200],
   [{ "If-Match": '"V"', "If-None-Match": '"V"' }, 304, 412, 412],
-  [{ "If-Match": '"V' }, 400, 400, 400],
-  [{ "If-None-Match": "V V" }, 400, 400, 400],
+  [{ "If-Match": '"V' }, 200, 400, 400],
+  [{ "If-None-Match": "V V" }, 200, 400, 400],
+  [{ "If-None-Match": "" }, 200, 400, 400],
+  [{ "If-None-Match": "undefined" }, 200, 400, 400],
 ] as const;
 
 test("each form of precondition decides reads, puts and deletes", async () => {

@@ -59,8 +59,11 @@ test("bad requests for leases and listings are refused and write nothing", async
   const [owner, other] = await Promise.all(
     ["owner", "other"].map((subject) => login(cluster, subject, "kv:write:app/*")),
   );
+  const reader = await login(cluster, "reader", "kv:read:*", "locks:write:*");
   const { lease } = await owner.ok("POST /v1/leases");
   for (const [api, route, body, expected] of [
+    [reader, "POST /v1/leases", {}, "403 Forbidden"],
+    [await login(cluster, "admin", "admin"), "POST /v1/leases", {}, "200"],
     [owner, "POST /v1/leases", { ttlMs: 1 }, "400 InvalidInput"],
     [owner, "POST /v1/leases", { waitMs: 1 }, "400 InvalidInput"],
     [owner, "PUT /v1/kv/app/k?lease=", "v", "404 LockLost"],

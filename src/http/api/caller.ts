@@ -4,7 +4,7 @@
  * @module
  */
 import { expiredText, type Principal } from "../../auth/credentials.ts";
-import { forbiddenText, invalidInputText, missingRight, quoted, readScope } from "../../auth/rights.ts";
+import { forbiddenText, invalidInputText, missingRight, quoted, type Right, readScope } from "../../auth/rights.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { toBase64 } from "../../client/http/json.ts";
 import { GATEWAY_CALL, type GatewayCommand, type GatewayRefusal, type Origin } from "../../gateway/calls.ts";
@@ -122,6 +122,17 @@ export class ApiCaller {
     const invalid = invalidInputText(principal.rights, access);
     if (invalid !== undefined) throw invalidInput(invalid);
     this.node.refused("FORBIDDEN");
+    throw new ViewstampError("Forbidden", forbiddenText(principal.subject, missing));
+  }
+
+  /** @throws {ViewstampError} `Forbidden`, unless the caller may write at least one name of the machine */
+  authorizeSomeWrite(machine: string): void {
+    const principal = this.#principal;
+    const writes = (right: Right): boolean =>
+      right === "admin" || (right.machine === machine && right.mode === "write");
+    if (principal === undefined || principal.rights.some(writes)) return;
+    this.node.refused("FORBIDDEN");
+    const missing: Right = { machine, mode: "write", name: "NAME", isPrefix: false };
     throw new ViewstampError("Forbidden", forbiddenText(principal.subject, missing));
   }
 

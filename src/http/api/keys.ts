@@ -20,7 +20,7 @@ const BYTES = "application/octet-stream";
 
 export async function getKey(caller: ApiCaller, rest: string): Promise<Response> {
   const key = keyOf(rest, parametersOf(caller.request, ["key"]));
-  const preconditions = new Preconditions(caller.request.headers);
+  const preconditions = new Preconditions(caller.request);
   const found = (await caller.ask(kvCall("get", key))) as KvVersioned | undefined;
   if (found === undefined) throw new HttpError("NotFound", `there is no key ${quoted(key)}`);
   const { value, version } = found;
@@ -44,7 +44,7 @@ export async function putKey(caller: ApiCaller, rest: string): Promise<Response>
   const fence = fenceOf(parameters["fence"]);
   const { lease } = parameters;
   if (lease !== undefined) checkLeaseId(lease);
-  const preconditions = new Preconditions(caller.request.headers);
+  const preconditions = new Preconditions(caller.request);
   const value = await valueIn(caller);
   const isPlain = ttlMs === undefined && fence === undefined && lease === undefined;
   const write = isPlain ? { key, value } : { key, value, ttlMs, fence, ...(lease && { ephemeral: true }) };
@@ -60,7 +60,7 @@ export async function putKey(caller: ApiCaller, rest: string): Promise<Response>
 
 export async function deleteKey(caller: ApiCaller, rest: string): Promise<Response> {
   const key = keyOf(rest, parametersOf(caller.request, ["key"]));
-  const preconditions = new Preconditions(caller.request.headers);
+  const preconditions = new Preconditions(caller.request);
   if (preconditions.isEmpty) return Response.json({ deleted: await caller.execute(kvCall("delete", key), true) });
   const deleteIf = (version: number): Call => kvCall("compareAndSet", { key, version });
   const { previous } = await writeIf(caller, key, preconditions, deleteIf);

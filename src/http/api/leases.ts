@@ -42,6 +42,8 @@ const leaseSchema = v.strictObject(
 
 export async function createLease(caller: ApiCaller): Promise<Response> {
   parametersOf(caller.request, []);
+  // Leases are limited and locks need them too, so a caller who could not use one must not take any.
+  caller.authorizeSomeWrite("kv");
   const ttlMs = ttlOf(caller, parsed(leaseSchema, inputOf(await caller.body())).ttlMs);
   const origin = await caller.origin(["create", ttlMs]);
   const reply = await caller.send(

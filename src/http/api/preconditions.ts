@@ -17,10 +17,10 @@ export class Preconditions {
   readonly #match: Tags | undefined;
   readonly #noneMatch: Tags | undefined;
 
-  /** @throws {ViewstampError} `InvalidInput`, because ignoring a malformed header would make a write unconditional */
-  constructor(headers: Headers) {
-    this.#match = tagsOf(headers, "If-Match");
-    this.#noneMatch = tagsOf(headers, "If-None-Match");
+  /** @throws {ViewstampError} `InvalidInput` */
+  constructor(request: Request) {
+    this.#match = tagsOf(request, "If-Match");
+    this.#noneMatch = tagsOf(request, "If-None-Match");
   }
 
   get isEmpty(): boolean {
@@ -42,14 +42,18 @@ export class Preconditions {
   }
 }
 
-/** A well-formed tag that is not a version matches nothing. */
-function tagsOf(headers: Headers, name: string): Tags | undefined {
+/**
+ * A well-formed tag that is not a version matches nothing. A read ignores a malformed header, such as that of a poller that has
+ * no tag yet. A write refuses it, because the write would otherwise be unconditional.
+ */
+function tagsOf({ headers, method }: Request, name: string): Tags | undefined {
   const text = headers.get(name);
   if (text === null || text === "*") return text ?? undefined;
   const versions: number[] = [];
   MEMBER.lastIndex = text.search(/[^\s,]|$/);
   do {
     const member = MEMBER.exec(text);
+    if (member === null && (method === "GET" || method === "HEAD")) return undefined;
     if (member === null) throw invalidInput(`${name} must be * or a list of ETags such as "12", not ${quoted(text)}`);
     const version = Number(VERSION.exec(member[1] ?? member[2] ?? "")?.[1]);
     if (Number.isSafeInteger(version)) versions.push(version);
