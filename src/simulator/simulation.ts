@@ -201,10 +201,15 @@ class Run {
     await this.#run(world.now + SETTLE_MS);
     const before = this.#sizes();
     await this.#run(world.now + (world.random.fork("quiet").chance(LONG_QUIET_CHANCE) ? LONG_QUIET_MS : QUIET_MS));
-    const growth = grown(before, this.#sizes(), { ...SLACK, scheduled: this.#slowness * SLACK.scheduled });
+    // Clocks keep drifting, so the primary may have corrected the calendar once, with one entry.
+    const hasCalendar = cluster.nodes.some(({ core }) => core?.state.calendarOffset !== undefined);
+    const logSizes = Object.keys(before).filter((name) => /^(committed|entries|applied)/.test(name));
+    const correction = Object.fromEntries(logSizes.map((name) => [name, hasCalendar ? 1 : 0]));
+    const slack = { ...SLACK, ...correction, scheduled: this.#slowness * SLACK.scheduled };
+    const growth = grown(before, this.#sizes(), slack);
     // A machine with deadlines never stops appending, so its replicas are compared between two ticks.
-    if (cluster.workload.ticks === true) await this.#until(CONVERGE_MS, () => cluster.isConverged);
-    else if (growth !== undefined) this.#stuck(growth);
+    if (cluster.workload.ticks !== true && growth !== undefined) this.#stuck(growth);
+    else await this.#until(CONVERGE_MS, () => cluster.isConverged);
     const views = cluster.oracle.facts.newestChosen - newestChosen;
     if (views > LATE_VIEWS + cluster.nodes.length)
       this.#stuck(`${views} views are made while all is well: ${cluster.views()}`);

@@ -20,6 +20,7 @@ export interface ObservedState {
   readonly hash: number;
   /** Replicated time. */
   readonly time: number;
+  readonly calendarOffset?: number | undefined;
   readonly sessions: Iterable<ObservedSession> & { readonly size: number };
   query(body: Uint8Array): Uint8Array;
   readonly machine: {
