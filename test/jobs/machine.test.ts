@@ -194,6 +194,41 @@ test("finished jobs are retained up to a count, a size and an age, and then noth
   assert.equal([replica.ask("queues").items, replica.deadline, replica.snapshot().length], [[], undefined, 1]);
 });
 
+test("after the date steps back, retention still deletes the jobs that finished first", () => {
+  const replica = new Replica();
+  const finish = (id) => {
+    replica.add(id, { data: new Uint8Array(128_000) });
+    replica.work(A, 0, replica.work(A, 1).jobs.map(done));
+  };
+  for (let n = 0; n < 140; n++) finish(`old ${n}`);
+  replica.advance(-3_600_000);
+  finish("new");
+  assert.equal([replica.stateOf("new"), replica.add("new").added], ["done", false]);
+  const listed: string[] = [];
+  let after: string | undefined;
+  do {
+    const page = replica.restored().ask("list", { queue: "q", after });
+    listed.push(...ids(page));
+    after = page.next;
+  } while (after !== undefined && listed.length < 2);
+  assert.equal(listed, ["old 11", "old 12"]);
+});
+
+test("a date that steps back delays neither the next job of a key nor a lost attempt", () => {
+  const replica = new Replica();
+  for (const id of ["a", "b"]) replica.add(id, { key: "k" });
+  replica.add("c", { key: "k", delayMs: 1 });
+  replica.work(A, 1);
+  replica.advance(-3_600_000);
+  replica.endSession(A);
+  for (const id of ["a", "b"]) {
+    const reply = replica.work(B, 1);
+    assert.equal(ids(reply), [id]);
+    replica.work(B, 0, reply.jobs.map(done));
+  }
+  assert.is(replica.stateOf("c"), "delayed");
+});
+
 test("data that no reply could carry is refused", () => {
   const replica = new Replica();
   const nested = (levels) => (levels === 0 ? 0 : [nested(levels - 1)]);

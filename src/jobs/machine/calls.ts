@@ -97,7 +97,7 @@ export interface ListInput extends ListOptions {
   readonly queue: string;
 }
 
-/** A page of jobs. Within a state they are sorted by `at`. */
+/** A page of jobs. Unfinished jobs of a state are sorted by `at`, and finished jobs in the order in which they ended. */
 export interface JobPage<Data = unknown, Result = unknown> {
   /** The jobs. */
   readonly jobs: readonly JobInfo<Data, Result>[];

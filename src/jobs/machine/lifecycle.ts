@@ -85,7 +85,10 @@ export function beginAttempt({ tables, date }: Step, job: Job, worker: string, t
 /** The worker has reported how the job's current attempt ended. */
 export function endAttempt(step: Step, job: Job, { ok, result, error }: AttemptOutcome): void {
   if (job.state === "cancelled") return releaseCancelled(step, job);
-  if (!ok) return failAttempt(step, job, error ?? "", step.date + backoffOf(job));
+  if (!ok) {
+    const at = step.date + backoffOf(job);
+    return failAttempt(step, job, error ?? "", { state: stateAt(at, step.date), at });
+  }
   const resultBytes = storedSize(result) ?? Infinity;
   const stored =
     resultBytes <= MAX_RESULT_BYTES
@@ -97,7 +100,7 @@ export function endAttempt(step: Step, job: Job, { ok, result, error }: AttemptO
 /** The worker is gone. The job has waited long enough for that to be noticed, so it gets no backoff. */
 export function loseAttempt(step: Step, job: Job, reason: string): void {
   if (job.state === "cancelled") releaseCancelled(step, job);
-  else failAttempt(step, job, reason, (job.holder as Holder).dueAt);
+  else failAttempt(step, job, reason, { state: "waiting", at: (job.holder as Holder).dueAt });
 }
 
 export function cancel(step: Step, { queue, id }: JobRef): boolean {
@@ -149,13 +152,14 @@ export function outcomeOf({ state, attempt, result, error }: Job): JobOutcome {
 }
 
 /** A job that will be retried keeps its `order`, so the later jobs of its key stay blocked. */
-function failAttempt(step: Step, job: Job, error: string, retryAt: number): void {
+function failAttempt(step: Step, job: Job, error: string, next: Pick<Job, "state" | "at">): void {
   if (job.attempt >= job.attempts) return finish(step, job, { ...job, state: "failed", holder: undefined, error });
-  step.tables.writeJob(job, { ...job, state: stateAt(retryAt, step.date), at: retryAt, holder: undefined, error });
+  step.tables.writeJob(job, { ...job, ...next, holder: undefined, error });
 }
 
 function finish(step: Step, old: Job, ended: Job): void {
-  const job = step.tables.writeJob(old, { ...ended, at: step.date, followers: NO_FOLLOWERS });
+  const order = ended.holder === undefined ? step.tables.nextOrder() : old.order;
+  const job = step.tables.writeJob(old, { ...ended, at: step.date, order, followers: NO_FOLLOWERS });
   for (const session of old.followers) {
     const outcome = job.resultBytes <= MAX_NOTICE_RESULT_BYTES ? outcomeOf(job) : undefined;
     step.notify(session, { type: "finished", queue: job.queue, id: job.id, outcome });
@@ -164,14 +168,16 @@ function finish(step: Step, old: Job, ended: Job): void {
 }
 
 function releaseCancelled(step: Step, job: Job): void {
-  afterRelease(step, step.tables.writeJob(job, { ...job, holder: undefined }));
+  afterRelease(step, step.tables.writeJob(job, { ...job, order: step.tables.nextOrder(), holder: undefined }));
 }
 
 /** Unblocks the next job of a finished job's key, and deletes the finished jobs that exceed the queue's bounds. */
 function afterRelease({ tables, date }: Step, job: Job): void {
   const queue = tables.queues.get(job.queue) as JobQueue;
   const next = job.key === undefined ? undefined : queue.firstOfKey(job.key);
-  if (next?.state === "blocked") tables.writeJob(next, { ...next, state: stateAt(next.at, date) });
+  // A job that was added without a delay is due, even if the date has stepped back since.
+  if (next?.state === "blocked")
+    tables.writeJob(next, { ...next, state: stateAt(next.at, Math.max(date, next.addedAt)) });
   const finished = queue.jobs[job.state];
   while (finished.size > RETAINED_JOBS || queue.bytes[job.state] > RETAINED_BYTES) {
     const oldest = firstUnheld(finished);

@@ -42,10 +42,10 @@ export function listJobs(tables: Tables, { queue, state, after, limit = DEFAULT_
   for (const [index, each] of JOB_STATES.entries()) {
     if (index < firstState || (state ?? each) !== each) continue;
     const from = index === firstState ? { at, order } : undefined;
-    for (const [, job] of tables.queues.get(queue)?.jobs[each].entries(from) ?? []) {
+    for (const [position, job] of tables.queues.get(queue)?.jobs[each].entries(from) ?? []) {
       bytes += sizeOf(job);
       if (jobs.length === limit || (bytes > MAX_REPLY_BYTES && jobs.length > 0))
-        return { jobs, next: `${index}:${job.at}:${job.order}` };
+        return { jobs, next: `${index}:${position.at}:${position.order}` };
       jobs.push(infoOf(job));
     }
   }

@@ -24,7 +24,7 @@ export interface Position {
   readonly order: number;
 }
 
-/** `at` is as in `JobInfo`. `order` decides the order within a key. */
+/** `at` is as in `JobInfo`. `order` decides the order within a key. A finished job gets a new one when it frees its key. */
 export interface Job extends Position {
   readonly queue: string;
   readonly id: string;

@@ -164,8 +164,8 @@ export class Tables {
   }
 
   #indexJob(queue: JobQueue, key: string, job: Job): void {
-    const { state, at, order, holder } = job;
-    queue.jobs[state].set({ at, order }, job);
+    const { state, order, holder } = job;
+    queue.jobs[state].set(positionOf(job), job);
     this.counts[state]++;
     if (isFinished(state)) queue.bytes[state] += sizeOf(job);
     if (isInKeyOrder(job)) queue.keyed.set({ key: job.key, order }, job);
@@ -180,8 +180,8 @@ export class Tables {
   }
 
   #unindexJob(queue: JobQueue, key: string, job: Job): void {
-    const { state, at, order, holder } = job;
-    queue.jobs[state].delete({ at, order });
+    const { state, order, holder } = job;
+    queue.jobs[state].delete(positionOf(job));
     this.counts[state]--;
     if (isFinished(state)) queue.bytes[state] -= sizeOf(job);
     if (isInKeyOrder(job)) queue.keyed.delete({ key: job.key, order });
@@ -212,6 +212,11 @@ export function firstOf<Key, Row>(index: VersionedMap<Key, Row>, from?: Key): Ro
 
 export function byState<Value>(make: (state: JobState) => Value): Record<JobState, Value> {
   return Object.fromEntries(JOB_STATES.map((state) => [state, make(state)])) as Record<JobState, Value>;
+}
+
+/** Finished jobs are sorted without their dates. After the date has stepped back, retention would otherwise delete the newest. */
+function positionOf({ state, at, order }: Job): Position {
+  return { at: isFinished(state) ? 0 : at, order };
 }
 
 /** When a delayed job is due, or a finished job is deleted. */
