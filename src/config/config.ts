@@ -6,7 +6,7 @@
 import type { Acceptor } from "../paxos/acceptor.ts";
 import { assert } from "../protocol/errors.ts";
 import type { MachineVersion, SupportedVersions } from "../protocol/machine.ts";
-import { cannotRun, canRun, oldestOf } from "../protocol/machine-versions.ts";
+import { cannotRun, canRun, oldestOf, withoutPassive } from "../protocol/machine-versions.ts";
 import type {
   Accept,
   Accepted,
@@ -49,6 +49,8 @@ export interface ConfigSetup {
   readonly options: CoreOptions;
   /** The machine versions that this build supports. */
   readonly able: readonly SupportedVersions[];
+  /** The machines of `able` that a new cluster does not begin with. */
+  readonly passive?: readonly string[] | undefined;
   readonly durable: DurableState;
   /** False once this node's data has been quarantined. Such a node may only join a cluster. */
   readonly mayBootstrap: boolean;
@@ -74,6 +76,8 @@ export class Config {
   readonly #campaigns: Campaigns;
   readonly #bootstrap: Bootstrap | undefined;
   readonly #able: readonly SupportedVersions[];
+  /** The machines with which this node would begin a cluster. */
+  readonly #initial: readonly SupportedVersions[];
   /** The machine versions in which the cluster's log begins. */
   #origin: readonly MachineVersion[] | undefined;
   #clusterId: ClusterId | undefined;
@@ -83,7 +87,10 @@ export class Config {
   #askedAt = Number.NEGATIVE_INFINITY;
   readonly #viewSentAt: Map<NodeId, number> = new Map();
 
-  constructor({ self, cluster, options, able, durable, mayBootstrap, random, now }: ConfigSetup, output: ConfigOutput) {
+  constructor(
+    { self, cluster, options, able, passive, durable, mayBootstrap, random, now }: ConfigSetup,
+    output: ConfigOutput,
+  ) {
     const newest = new NewestView(self, durable);
     const suspicions = new Suspicions(newest, options, output, random, now);
     const addresses = new AddressBook(newest, cluster);
@@ -97,8 +104,9 @@ export class Config {
     this.#voting = new Voting(newest, suspicions, options, output);
     this.#campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });
     this.#able = able;
+    this.#initial = withoutPassive(able, passive);
     // Data without a recorded origin predates machine upgrades, so its log begins with the oldest versions.
-    this.#origin = durable.machines?.origin ?? (durable.view === undefined ? undefined : oldestOf(able));
+    this.#origin = durable.machines?.origin ?? (durable.view === undefined ? undefined : oldestOf(this.#initial));
     this.#recordedClusterId = durable.identity?.clusterId;
     this.#clusterId = this.#recordedClusterId ?? durable.setAside?.clusterId;
     this.#bootstrap = mayBootstrap && durable.view === undefined ? new Bootstrap(self, cluster) : undefined;
@@ -409,7 +417,7 @@ export class Config {
     const view = this.#bootstrap.firstView();
     if (view === undefined) return undefined;
     assert(this.acceptor.round === 0, "a node without a view has promised nothing");
-    const origin = this.#bootstrap.origin(this.#able);
+    const origin = this.#bootstrap.origin(this.#initial);
     this.#takeClusterId(this.#ownClusterId, origin);
     this.#adopt(view, now);
     for (const member of view.members) if (member.id !== this.self.id) this.#sendGenesis(member);

@@ -5,6 +5,7 @@
 import { webSocket } from "../../transports/websocket.ts";
 import { canonicalUrl, normalizeAddress, parseNamedCluster } from "../client/connection/cluster-list.ts";
 import { withSystem } from "../gateway/system.ts";
+import { viewstampJobs } from "../jobs/machine/machine.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";
 import { checkMachines, replicated } from "../machine/replicated.ts";
@@ -116,6 +117,7 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
   if ((machine === undefined) === (machines === undefined))
     throw invalidOption("machine", "give exactly one of the options machine and machines");
   const all = checkMachines(machines ?? (machine as AnyMachine));
+  const passive = passiveMachines(all);
   const listed = Object.entries(cluster).map(([id, url]): Address => ({ id, url }));
   const core = coreOptionsOf(options, listed.length);
   const heapBytes = heapLimitBytes();
@@ -128,7 +130,12 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
     advertise,
     storage,
     transport,
-    machine: () => replicated(withSystem(all), { trace, maxReplyBytes: core.maxBodyBytes }),
+    machine: () =>
+      replicated(withSystem([...all, ...passive]), {
+        trace,
+        passive: passive.map(({ name }) => name),
+        maxReplyBytes: core.maxBodyBytes,
+      }),
     machines: withoutSystem(all),
     options: core,
     limits: {
@@ -295,3 +302,12 @@ function lineOf(error: unknown): string {
 
 const MIGRATE_ADVICE =
   ". The previous version keeps running: fix migrate under the same version number, then restart the nodes one by one";
+
+/**
+ * A program with `locks` and `kv` can run beside `viewstamp serve`, and open its data. `serve` adds the jobs machine to its
+ * cluster, so such a program must be able to run that machine too.
+ */
+function passiveMachines(machines: readonly AnyMachine[]): AnyMachine[] {
+  const has = (name: string): boolean => machines.some((machine) => machine.name === name);
+  return has("locks") && has("kv") && !has(viewstampJobs.name) ? [viewstampJobs] : [];
+}

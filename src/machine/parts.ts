@@ -38,6 +38,8 @@ export interface MachineHooks {
    * @default 262144
    */
   readonly maxReplyBytes?: number;
+  /** See `ReplicatedMachine.passive`. */
+  readonly passive?: readonly string[];
 }
 
 /** A command or query, with its schema, declarations and hints. */

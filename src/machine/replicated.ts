@@ -68,6 +68,7 @@ export function checkMachines(machines: AnyMachine | readonly AnyMachine[]): rea
 class Combination implements ReplicatedMachine {
   readonly supported: readonly SupportedVersions[];
   readonly calendarVersions: readonly MachineVersion[];
+  readonly passive: readonly string[] | undefined;
   readonly #router: Router;
   /** The interceptor if there is one, and otherwise the router. */
   readonly #front: Executor;
@@ -82,6 +83,7 @@ class Combination implements ReplicatedMachine {
     this.calendarVersions = router.running.flatMap(({ chain }) =>
       chain.filter(({ calendar }) => calendar).map(({ name, version }) => ({ name, version })),
     );
+    this.passive = hooks.passive;
     this.#router = router;
     this.#front = intercepting?.intercept(router, () => router.find(intercepting.name)) ?? router;
     this.#interceptorName = intercepting?.name;

@@ -40,6 +40,15 @@ export function withoutSystem<Named extends { readonly name: string }>(machines:
   return machines.filter(({ name }) => name !== SYSTEM_MACHINE);
 }
 
+/** Leaves out the passive machines that do not run. What remains is what this build wants its cluster to run. */
+export function withoutPassive(
+  supported: readonly SupportedVersions[],
+  passive: readonly string[] = [],
+  running: readonly MachineVersion[] = [],
+): SupportedVersions[] {
+  return supported.filter(({ name }) => !passive.includes(name) || versionOf(running, name) > 0);
+}
+
 /**
  * Whether a build supports each of these machines in its version. It may have further machines, which then do not run.
  */

@@ -92,6 +92,8 @@ export interface MachineDigester {
 export interface ReplicatedMachine {
   /** The versions in this build that declare `calendar: true`, whether they run or not. */
   readonly calendarVersions?: readonly MachineVersion[] | undefined;
+  /** The machines that this build runs if its cluster does, but never adds to a cluster itself. */
+  readonly passive?: readonly string[] | undefined;
   /** The machine versions that run now, sorted by name. */
   readonly versions: readonly MachineVersion[];
   /** The versions that this build supports, sorted by name. A snapshot, `begin` and `upgrade` choose among them. */

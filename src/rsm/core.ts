@@ -51,7 +51,7 @@ import { ResultRecord } from "./results/result-record.ts";
 import { type SliceLimits, SliceScheduler } from "./scheduler.ts";
 import { StateExports } from "./snapshots/exports.ts";
 import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
-import { newsOf, statusOf } from "./status.ts";
+import { clusterInfoOf, statusOf } from "./status.ts";
 import { TickPlanner } from "./tick-planner.ts";
 
 export interface CoreSetup extends StoredNode, SliceLimits {
@@ -100,7 +100,8 @@ export class Core {
   constructor(setup: CoreSetup) {
     const { options, durable, now, state, seed } = setup;
     const { output } = this;
-    const config = new Config({ ...setup, able: state.machine.supported, random: new SeededRandom(seed) }, output);
+    const { supported, passive } = state.machine;
+    const config = new Config({ ...setup, able: supported, passive, random: new SeededRandom(seed) }, output);
     this.#setup = setup;
     this.options = options;
     this.config = config;
@@ -207,7 +208,7 @@ export class Core {
   }
 
   news(): ClusterInfo {
-    return newsOf(this.config, this.#isViewServing);
+    return clusterInfoOf(this.config, this.#isViewServing);
   }
 
   status(): NodeStatus {

@@ -5,7 +5,7 @@
 import type { Config } from "../config/config.ts";
 import type { ClusterInfo, NodeStatus } from "../protocol/client-messages.ts";
 import type { Gauge } from "../protocol/machine.ts";
-import { versionOf, versionsOf, withoutSystem } from "../protocol/machine-versions.ts";
+import { versionOf, versionsOf, withoutPassive, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
 import type { SnapshotReceiver } from "./backup/snapshot-receiver.ts";
@@ -13,7 +13,10 @@ import type { Components } from "./components.ts";
 import { divergedText } from "./results/texts.ts";
 
 /** Send this only once the view is durable. The cluster id is then durable too, because it was written first. */
-export function newsOf({ view, clusterId = "" }: Pick<Config, "view" | "clusterId">, active: boolean): ClusterInfo {
+export function clusterInfoOf(
+  { view, clusterId = "" }: Pick<Config, "view" | "clusterId">,
+  active: boolean,
+): ClusterInfo {
   if (view === undefined)
     return { type: "news", vid: 0, clusterId: "", primary: "", primaryUrl: "", active: false, urls: [] };
   const { vid, primary, acceptors } = view;
@@ -32,7 +35,7 @@ export function statusOf(
 ): NodeStatus {
   const { config, log, state } = node;
   const { view, self } = config;
-  const pending = withoutSystem(node.state.machine.supported).filter(
+  const pending = withoutSystem(withoutPassive(state.machine.supported, state.machine.passive)).filter(
     ({ name }) => versionOf(state.versions, name) === 0,
   );
   return {

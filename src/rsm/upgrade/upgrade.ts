@@ -4,7 +4,7 @@
  * @module
  */
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
-import { isOlder, newestCommon, sameVersions } from "../../protocol/machine-versions.ts";
+import { isOlder, newestCommon, sameVersions, withoutPassive } from "../../protocol/machine-versions.ts";
 
 import type { NodeId } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
@@ -73,7 +73,8 @@ export class Upgrade {
     const { readiness, log, state } = this.#node;
     // A fast path, because this runs at every tick.
     if (this.#runsNewest) return undefined;
-    const { offered } = readiness;
+    const { passive, supported } = state.machine;
+    const offered = withoutPassive(readiness.offered, passive, state.versions);
     // Upgrades go one at a time, because an appended entry may still be lost or fail to migrate.
     if (log.upgrades.firstAfter(state.appliedSeqno) !== undefined) return undefined;
     const builds = this.#members().map((member) => (member.isReplicating ? member.connection.supported : undefined));
@@ -83,7 +84,7 @@ export class Upgrade {
     );
     if (to === undefined) return undefined;
     if (sameVersions(to, state.versions)) {
-      this.#runsNewest = sameVersions(to, newestCommon([state.machine.supported]) ?? []);
+      this.#runsNewest = sameVersions(to, newestCommon([withoutPassive(supported, passive, to)]) ?? []);
       return undefined;
     }
     // A restarted member that is still replaying an upgrade may report older versions than the cluster runs.
