@@ -38,7 +38,7 @@ export class SocketLimits {
     this.#evict();
   }
 
-  /** Starts the idle deadline anew. By default the socket is destroyed when it passes. */
+  /** Restarts the idle deadline. By default the socket is destroyed when it passes. */
   awaitProgress(socket: Duplex, expired?: () => void): void {
     this.#pending.clear(socket);
     this.#idle.start(socket, this.idleTimeoutMs, expired);

@@ -295,7 +295,7 @@ function forEntries(
   return outcomes.length > 0 ? { ...rest, outcomes } : rest;
 }
 
-/** The same state at another place. */
+/** The same state at another log index. */
 function movedSnapshot(at: Viewstamp, { count, chunk }: ChunkList): NewSnapshot {
   const moved = (index: number, done: Callback<Uint8Array>): void =>
     chunk(index, (error, bytes) => {

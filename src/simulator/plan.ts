@@ -32,7 +32,7 @@ export interface Plan extends Required<ClusterOptions> {
 
 /** Values to use instead of generated ones. */
 export type PlanOverrides = Partial<Pick<Plan, "nodes" | "clients" | "faults" | "faultEveryMs">> & {
-  /** Sets `newestBuild`. */
+  /** The number of machine versions that the nodes are upgraded through. */
   readonly versions?: number;
   /** The only lasting fault. It is ignored if the cluster cannot spare a node. */
   readonly lasting?: string;

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
-import { placeOfState } from "../../src/rsm/state/state-chunks.ts";
+import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
 import { CrashDisk } from "../storage/crash-disk.ts";
 import { close, open, perform, setAside } from "../storage/drive.ts";
 import { entriesFrom, type Happening, viewNumbered } from "../storage/model.ts";
@@ -12,7 +12,7 @@ type Files = ReadonlyMap<string, Uint8Array>;
 
 function salvaged(files: Files): Promise<Salvaged> {
   return new Promise((resolve, reject) => {
-    salvage(new CrashDisk(files), placeOfState, (error, found) => (found ? resolve(found) : reject(error)));
+    salvage(new CrashDisk(files), viewstampOfState, (error, found) => (found ? resolve(found) : reject(error)));
   });
 }
 

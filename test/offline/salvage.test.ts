@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
 import type { DurableState } from "../../src/protocol/storage.ts";
 import type { Viewstamp } from "../../src/protocol/view.ts";
-import { placeOfState } from "../../src/rsm/state/state-chunks.ts";
+import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
 import { HEAD_BYTES } from "../../src/storage/blocks.ts";
 import { numberAbove, takeInventory } from "../../src/storage/names.ts";
 import { readChunk } from "../../src/storage/snapshot-reader.ts";
@@ -17,7 +17,7 @@ import { at, filesOf, life, SMALL_SEGMENT, storageOn } from "../storage/process-
 
 type Files = ReadonlyMap<string, Uint8Array>;
 
-function salvaged(files: Files, placeOf = placeOfState): Promise<Salvaged | Error> {
+function salvaged(files: Files, placeOf = viewstampOfState): Promise<Salvaged | Error> {
   return new Promise((resolve) => {
     salvage(new CrashDisk(files), placeOf, (error, found) => resolve(found ?? (error as Error)));
   });

@@ -8,7 +8,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { type Salvaged, salvage } from "../../src/offline/salvage.ts";
 import { type Verification, verify } from "../../src/offline/verification.ts";
-import { placeOfState } from "../../src/rsm/state/state-chunks.ts";
+import { viewstampOfState } from "../../src/rsm/state/state-chunks.ts";
 import { Unreadable } from "../../src/storage/errors.ts";
 import { fileDisk } from "../../src/storage/file/disk.ts";
 import { fileStorage } from "../../src/storage/file.ts";
@@ -76,7 +76,7 @@ unreadable("leaves what stands before it to a forced recovery", async () => {
   const files = await filesOf(life.slice(0, 5), 1 << 20);
   const bytes = files.get("log-00000001")!;
   const found = await new Promise<Salvaged>((resolve, reject) => {
-    salvage(diskWithout(files, "log-00000001", bytes.length - 40), placeOfState, (error, salvaged) =>
+    salvage(diskWithout(files, "log-00000001", bytes.length - 40), viewstampOfState, (error, salvaged) =>
       salvaged === undefined ? reject(error) : resolve(salvaged),
     );
   });

@@ -16,7 +16,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
 import { SYSTEM_MACHINE, sameVersions, versionsText, withoutSystem } from "../../protocol/machine-versions.ts";
 import { compareIds, type Member, type Viewstamp } from "../../protocol/view.ts";
-import { placeOfState } from "../../rsm/state/state-chunks.ts";
+import { viewstampOfState } from "../../rsm/state/state-chunks.ts";
 import { asStorageError, Corruption } from "../../storage/errors.ts";
 import { FILE_MODE } from "../../storage/file/calls.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
@@ -155,7 +155,7 @@ async function writtenAt(directory: string): Promise<number> {
 
 /** Prints what can be recovered and what may be lost. Resolves to `undefined` if nothing can be recovered. */
 async function survey(directory: string, skip: number, terminal: Terminal): Promise<Salvaged | undefined> {
-  const found = await got<Salvaged>((read) => salvage(fileDisk(directory), placeOfState, read)).catch(
+  const found = await got<Salvaged>((read) => salvage(fileDisk(directory), viewstampOfState, read)).catch(
     (error: unknown) => {
       if (!(error instanceof Corruption)) throw asStorageError(error, directory);
       terminal.message(`viewstamp: nothing can be recovered from ${directory}: ${error.message}`);

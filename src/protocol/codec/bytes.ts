@@ -150,7 +150,7 @@ export class Writer {
   }
 
   varuint(value: number): void {
-    if (!(Number.isSafeInteger(value) && value >= 0)) assert(false, `${value} is written as a count or a place`);
+    if (!(Number.isSafeInteger(value) && value >= 0)) assert(false, `${value} is written as a count or an index`);
     this.#reserve(8);
     let rest = value;
     while (rest > 0x7fffffff) {

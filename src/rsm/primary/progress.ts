@@ -170,7 +170,7 @@ export class Progress {
 
   /** Leaves `replicating` because acknowledgements have stopped on an open connection. `waitingSince` keeps running. */
   reprobe(now: number): void {
-    assert(this.isReplicating, "only a replicating follower is probed anew");
+    assert(this.isReplicating, "only a replicating follower is probed again");
     this.stopReplicating();
     this.reprobedAt = now;
     this.inFlight.clear();

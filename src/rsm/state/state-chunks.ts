@@ -71,7 +71,7 @@ export function movedHeader(chunk: Uint8Array, at: Viewstamp): Uint8Array {
 }
 
 /** The viewstamp of a snapshot, given its first and last chunks; `undefined` if they are not a header and an end. */
-export function placeOfState(first: Uint8Array, last: Uint8Array): Viewstamp | undefined {
+export function viewstampOfState(first: Uint8Array, last: Uint8Array): Viewstamp | undefined {
   if (first.length < TAG_BYTES || first[0] !== HEADER || last[0] !== END) return undefined;
   try {
     return headerOf(decodeValue(first.subarray(TAG_BYTES))).at;

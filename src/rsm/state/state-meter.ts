@@ -102,7 +102,7 @@ export class StateMeter {
     this.#unmeasured.commands++;
     this.#unmeasured.bytes += body.length + ENTRY_BYTES;
     // The last figure stays in use meanwhile, or every upgrade would stop writes for a whole measurement.
-    if (kind === "upgrade") this.#measureAnew();
+    if (kind === "upgrade") this.#restartMeasuring();
   }
 
   /** Replaces the assumed size of the command that was just executed with the size that the primary measured. */
@@ -111,11 +111,11 @@ export class StateMeter {
   }
 
   stateReplaced(): void {
-    this.#measureAnew();
+    this.#restartMeasuring();
     this.#last = undefined;
   }
 
-  #measureAnew(): void {
+  #restartMeasuring(): void {
     this.#running?.steps?.return?.();
     this.#running = undefined;
     this.#isComparable = false;

@@ -70,11 +70,11 @@ export const SUBSCRIPTION_MUTANTS: readonly Mutant[] = [
     "",
   ),
   mutant(
-    "a mirror counts its age from the answer to a probe",
+    "a mirror renews its age before the probe is answered",
     [31],
     MIRROR,
-    "Math.max(this.#confirmedAt, sentAt)",
-    "this.#clock.earliest()",
+    "const after = this.#position;",
+    "const after = this.#position; this.#confirmedAt = sentAt;",
   ),
   mutant(
     "a mirror takes a probe for proof before the copy has caught up",

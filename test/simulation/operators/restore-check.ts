@@ -15,7 +15,7 @@ import { salvage } from "../../../src/offline/salvage.ts";
 import type { ReplicatedMachine } from "../../../src/protocol/machine.ts";
 import type { Done } from "../../../src/protocol/storage.ts";
 import type { Member } from "../../../src/protocol/view.ts";
-import { placeOfState } from "../../../src/rsm/state/state-chunks.ts";
+import { viewstampOfState } from "../../../src/rsm/state/state-chunks.ts";
 import type { ObservedState } from "../../../src/simulator/oracle/observed.ts";
 import { askState } from "../../../src/simulator/oracle/replay.ts";
 import type { Plan } from "../../../src/simulator/plan.ts";
@@ -115,7 +115,7 @@ function readRemains(disk: DiskReader, machine: ReplicatedMachine, done: Callbac
   const failed: Done = (error) => done(error, undefined);
   salvage(
     disk,
-    placeOfState,
+    viewstampOfState,
     then(failed, (found) => {
       if (found.corruption !== undefined) return failed(new Error(found.corruption));
       const remains = { clusterId: CLUSTER_ID, found, member: MEMBERS[0] as Member, skip: DEFAULT_SKIP, machine };
