@@ -14,7 +14,48 @@
  */
 
 export type { LiveOptions } from "../client/contract.ts";
-export * from "../kv/machine.ts";
+export type {
+  KvChange,
+  KvChanges,
+  KvChangesAfter,
+  KvChangesBatch,
+  KvCheck,
+  KvClientParts,
+  KvCommands,
+  KvCompareAndSet,
+  KvCompared,
+  KvCounter,
+  KvDelete,
+  KvDeleted,
+  KvEntry,
+  KvExpiring,
+  KvIncrement,
+  KvKept,
+  KvList,
+  KvLongText,
+  KvMethods,
+  KvMirror,
+  KvMirrorOptions,
+  KvPack,
+  KvPage,
+  KvPut,
+  KvQueries,
+  KvRegisterOptions,
+  KvRegistration,
+  KvScan,
+  KvScanned,
+  KvSnapshotBatch,
+  KvState,
+  KvTransacted,
+  KvTransaction,
+  KvValue,
+  KvVersioned,
+  KvWanted,
+  KvWatchBatch,
+  KvWatchOptions,
+} from "../kv/machine.ts";
+// Named, because esbuild does not initialize a module that is reached through `export *` and also by a dynamic import.
+export { kv, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../kv/machine.ts";
 export type * from "../machine/definition.ts";
 export type {
   IsIdentifier,
