@@ -3,7 +3,7 @@
  * (docs/internals/calendar.md). It does nothing unless this build has a machine with `calendar: true`.
  * @module
  */
-import { FEATURE_LEVELS, hasFeature, SYSTEM_MACHINE, versionsOf } from "../../protocol/machine-versions.ts";
+import { FEATURE_LEVELS, hasFeature, SYSTEM_MACHINE, versionOf, versionsOf } from "../../protocol/machine-versions.ts";
 import type { Clock } from "../../protocol/messages.ts";
 import { type Identity, includesIdentity, type NodeId, quorumOf, type View } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
@@ -113,7 +113,8 @@ export class ClockPoll {
   }
 
   get #hasCalendarMachine(): boolean {
-    return (this.#node.state.machine.calendarVersions?.length ?? 0) > 0;
+    const { calendarVersions = [], passive = [], versions } = this.#node.state.machine;
+    return calendarVersions.some(({ name }) => !passive.includes(name) || versionOf(versions, name) > 0);
   }
 
   /** Every member has promised to support the feature before its upgrade entry is appended, so that entry need not be executed. */
