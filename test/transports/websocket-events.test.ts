@@ -14,6 +14,8 @@ import { afterwards, cleanUp } from "./recorder.ts";
 
 test.after.each(cleanUp);
 
+const STALL_MS = 2000;
+
 async function start(transport = webSocket()) {
   const own = { cluster: "a=ws://127.0.0.1:0/vs", machines: [kv, locks], storage: memoryStorage(), transport };
   const replica = await startReplica({ id: "a", ...own });
@@ -29,13 +31,13 @@ async function start(transport = webSocket()) {
 async function attached() {
   const server = createServer();
   await once(server.listen(0, "127.0.0.1"), "listening");
-  const started = await start(webSocket({ server }));
+  const started = await start(webSocket({ server, idleTimeoutMs: STALL_MS }));
   afterwards(() => server.close().closeAllConnections?.());
   return started;
 }
 
 for (const [where, started] of [
-  ["its own port", start],
+  ["its own port", () => start(webSocket({ idleTimeoutMs: STALL_MS }))],
   ["the user's server", attached],
 ] as const) {
   test(`on ${where}, a watcher that stops reading is disconnected instead of buffered for`, async () => {
