@@ -30,8 +30,8 @@ export interface CoreLike extends CoreProgress {
   step(event: CoreEvent, now: number): readonly Effect[];
   /** When the next `tick` is due. Each tick moves it into the future. */
   readonly nextTickAt: number;
-  /** Whether the core has work for the end of this event-loop iteration. If not, the driver skips the `turn` event. */
-  readonly awaitsTurn: boolean;
+  /** Whether the core has work for the end of this event-loop iteration. If not, the driver skips the `iterationEnd` event. */
+  readonly awaitsIterationEnd: boolean;
   /** The entries that are appended and not executed, while this node accepts commands; otherwise 0. */
   readonly backlog?: number;
   /**

@@ -1,6 +1,6 @@
 /**
  * Feeds events to the core one by one and performs their effects in order. At the end of each event-loop iteration it
- * sends the core a `turn` event, and then flushes that iteration's writes and messages as one batch.
+ * sends the core an `iterationEnd` event, and then flushes that iteration's writes and messages as one batch.
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
@@ -24,7 +24,7 @@ export interface StepperOptions {
   readonly failed: (error: unknown) => void;
 }
 
-const TURN: CoreEvent = { type: "turn" };
+const ITERATION_END: CoreEvent = { type: "iterationEnd" };
 const CONTINUE: CoreEvent = { type: "continue" };
 
 /** The shortest timer that every runtime has. */
@@ -101,8 +101,8 @@ export class Stepper {
 
   readonly #endIteration = (): void => {
     if (this.#over) return;
-    if (this.#options.core.awaitsTurn) this.#drain(TURN);
-    // The effects of `turn` join this batch. Events that the flush causes get a batch of their own.
+    if (this.#options.core.awaitsIterationEnd) this.#drain(ITERATION_END);
+    // The effects of `iterationEnd` join this batch. Events that the flush causes get a batch of their own.
     this.#isFlushScheduled = false;
     if (this.#over) return;
     try {
@@ -124,7 +124,7 @@ export class Stepper {
       for (let event: CoreEvent | undefined = first; event !== undefined; event = this.#queue.shift()) {
         if (this.#step(event) > 0) waits = true;
       }
-      waits ||= this.#isFlushScheduled || (first.type !== "tick" && this.#options.core.awaitsTurn);
+      waits ||= this.#isFlushScheduled || (first.type !== "tick" && this.#options.core.awaitsIterationEnd);
       if (!waits) this.#iterationBegan = undefined;
     } catch (error) {
       this.#options.failed(error);

@@ -138,8 +138,8 @@ export class Core {
     return this.#clock.monotonic(this.#ticks.dueAt);
   }
 
-  /** Whether a batch waits for the `turn` event that ends this event-loop iteration. */
-  get awaitsTurn(): boolean {
+  /** Whether a batch waits for the `iterationEnd` event that ends this event-loop iteration. */
+  get awaitsIterationEnd(): boolean {
     return this.#role.kind !== "idle" && this.#role.needsFlush;
   }
 
@@ -240,7 +240,7 @@ export class Core {
       this.#dispatch(event, now);
       if (this.#hasOnlyQueued(event)) return this.output.drain();
       this.#advance(now, mayRunSlice);
-      if (this.#role.kind !== "idle" && (event.type === "turn" || event.type === "tick")) this.#role.flush(now);
+      if (this.#role.kind !== "idle" && (event.type === "iterationEnd" || event.type === "tick")) this.#role.flush(now);
       this.#maybeSaveSnapshot(now);
       if (mayRunSlice) this.#measureState(at);
       this.#announce();
@@ -334,7 +334,7 @@ export class Core {
         this.#primary?.leadership.announceResults(now);
         this.#recordResult(now, true);
         return this.#joinAndLeave.stop(now);
-      case "turn":
+      case "iterationEnd":
         return;
     }
   }

@@ -1,6 +1,6 @@
 /**
  * The core's input events and output effects. The I/O driver (`src/replica`) passes events one by one and performs the effects
- * in order. It ends each event-loop iteration with `turn`, so that all its requests share one write and one frame per peer.
+ * in order. It ends each event-loop iteration with `iterationEnd`, so that all its requests share one write and one frame per peer.
  * @module
  */
 import type { ConfigMessage } from "../config/config.ts";
@@ -58,10 +58,10 @@ export type CoreEvent =
   | { readonly type: "measured"; readonly work: StateWork; readonly ms: number }
   /** The answer to `continue`: each component may do its next slice of work. */
   | { readonly type: "continue" }
-  /** Sent at `Core.nextTickAt`, with the wall time. It also flushes the batches, as `turn` does. */
+  /** Sent at `Core.nextTickAt`, with the wall time. It also flushes the batches, as `iterationEnd` does. */
   | { readonly type: "tick"; readonly wallNow?: number }
   /** The event-loop iteration ends, so the batched entries and acknowledgements are written and sent. */
-  | { readonly type: "turn" }
+  | { readonly type: "iterationEnd" }
   /** Leave the view and stop. The effect `stopped` follows within `suspectMs`. */
   | { readonly type: "stop" };
 

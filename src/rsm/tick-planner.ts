@@ -23,7 +23,7 @@ const ROUTINE_MESSAGES: ReadonlySet<string> = new Set([
   ...["request", "query", "keepAlive", "ping", "subscribe", "unsubscribe", "askStatus"],
 ]);
 
-const ROUTINE_EVENTS: ReadonlySet<string> = new Set(["tick", "turn", "continue", "durable", "clientGone"]);
+const ROUTINE_EVENTS: ReadonlySet<string> = new Set(["tick", "iterationEnd", "continue", "durable", "clientGone"]);
 
 /** Timers can fire a millisecond early, and the tick must find its deadline passed. */
 const MARGIN_MS = 1;

@@ -13,7 +13,7 @@ import { Cluster, fullMetrics, seriesOf } from "./cluster.ts";
 
 test.after.each(cleanUp);
 
-const turn: CoreEvent = { type: "turn" };
+const turn: CoreEvent = { type: "iterationEnd" };
 const newView = [{ type: "happened", what: { event: "view" } }] as Effect[];
 const primary = (end: number, commit: number) => ({ tickMs: 20, log: { end }, commit, activeVid: 1 });
 

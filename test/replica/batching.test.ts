@@ -29,7 +29,7 @@ test("events that arrive in one turn share one turn event, one write and one fra
   await stage.world.run(5);
   assert.equal(
     stage.core.seen.map((event) => event.type).filter((type) => type !== "tick"),
-    ["client", "client", "client", "turn", "durable", "turn"],
+    ["client", "client", "client", "iterationEnd", "durable", "iterationEnd"],
   );
   assert.is(stage.disk.writes.length, 1);
   assert.is(stage.disk.writes[0]?.length, 3);
@@ -46,7 +46,7 @@ test("a core that waits for nothing is not told of the turn's end, and what it s
   const b = await peerUp(stage);
   const client = await visit(stage);
   stage.core.seen.length = 0;
-  stage.core.awaitsTurn = false;
+  stage.core.awaitsIterationEnd = false;
   stage.core.answer = (event) =>
     event.type === "client" ? [{ type: "send", to: "b", message: fetchOf(1), after: 0 }] : [];
   client.ask(1);
@@ -64,8 +64,10 @@ test("what the turn event gives leaves in the same batch", async () => {
   const b = await peerUp(stage);
   const client = await visit(stage);
   stage.core.answer = (event) => {
-    const message = fetchOf(event.type === "turn" ? 2 : 1);
-    return event.type === "client" || event.type === "turn" ? [{ type: "send", to: "b", message, after: 0 }] : [];
+    const message = fetchOf(event.type === "iterationEnd" ? 2 : 1);
+    return event.type === "client" || event.type === "iterationEnd"
+      ? [{ type: "send", to: "b", message, after: 0 }]
+      : [];
   };
   client.ask(1);
   await stage.world.run(2);
@@ -333,7 +335,7 @@ test("a core that has more to do goes on in the same turn while that is short", 
   busy(stage, 5, 0.5);
   client.ask(1);
   await stage.world.run(20);
-  assert.equal(order(stage), ["client", "continue", "continue", "continue", "continue", "turn"]);
+  assert.equal(order(stage), ["client", "continue", "continue", "continue", "continue", "iterationEnd"]);
 });
 
 test("a core with much to do gives others their turn in between", async () => {
@@ -344,8 +346,17 @@ test("a core with much to do gives others their turn in between", async () => {
   busy(stage, 8, 0.4 * DRIVER_LIMITS.sliceMs);
   client.ask(1);
   await stage.world.run(100);
-  const slices = ["continue", "continue", "continue", "turn"];
-  assert.equal(order(stage), ["client", "continue", "continue", "turn", ...slices, "continue", "continue", "turn"]);
+  const slices = ["continue", "continue", "continue", "iterationEnd"];
+  assert.equal(order(stage), [
+    "client",
+    "continue",
+    "continue",
+    "iterationEnd",
+    ...slices,
+    "continue",
+    "continue",
+    "iterationEnd",
+  ]);
 });
 
 test("slices that the end of a turn gives rise to leave their answers in that turn's batch", async () => {
@@ -355,7 +366,7 @@ test("slices that the end of a turn gives rise to leave their answers in that tu
   const client = await visit(stage);
   let turns = 0;
   stage.core.answer = (event) => {
-    if (event.type === "turn" && turns++ === 0) return [{ type: "continue" }];
+    if (event.type === "iterationEnd" && turns++ === 0) return [{ type: "continue" }];
     return event.type === "continue" ? [{ type: "send", to: "b", message: fetchOf(7), after: 0 }] : [];
   };
   client.ask(1);

@@ -26,7 +26,7 @@ async function writesOf(...commands: (readonly [atMs: number, kind: number])[]):
       firstAt ??= stage.world.now;
       stamped++;
     }
-    if (type !== "turn" || stamped === 0) return [];
+    if (type !== "iterationEnd" || stamped === 0) return [];
     writes.push([stage.world.now - firstAt!, stamped]);
     stamped = 0;
     return [{ type: "write", write: writes.length, records: [{ kind: "truncate", seqno: 0 }] }];

@@ -310,7 +310,7 @@ export const NEWS: ClusterInfo = {
 export class Script implements CoreLike {
   readonly tickMs = 50;
   nextTickAt = 0;
-  awaitsTurn = true;
+  awaitsIterationEnd = true;
   readonly seen: CoreEvent[] = [];
   start: CoreStart | undefined;
   id: string | undefined = "c1";

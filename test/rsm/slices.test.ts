@@ -28,7 +28,7 @@ function burst(world: World, session: Viewstamp, count: number, first = 1): void
     };
     world.feed("a", { type: "client", client: 1, message: message as Request });
   }
-  world.step("a", { type: "turn" });
+  world.step("a", { type: "iterationEnd" });
 }
 
 /** Watches how many entries each step of a node executes. */
@@ -149,7 +149,7 @@ for (const consistency of ["linearizable", "local"] as const)
     const most = watchReads(world);
     for (let xid = 1; xid <= MANY; xid++)
       world.feed("a", { type: "client", client: 1, message: { type: "query", xid, consistency, body: bytes("") } });
-    world.step("a", { type: "turn" });
+    world.step("a", { type: "iterationEnd" });
     world.run(50);
     assert.is(most(), MOST_PER_STEP);
     assert.equal(
@@ -166,7 +166,7 @@ test("what comes while reads are answered in slices makes no slice of its own du
     const message = { type: "query", xid, consistency: "linearizable", body: bytes("") } as const;
     world.feed("a", { type: "client", client: 1, message });
   }
-  world.step("a", { type: "turn" });
+  world.step("a", { type: "iterationEnd" });
   world.until("the reads are confirmed", () => answers(world, "a", "answer").length > 0);
   burst(world, session, 10);
   assert.is(answers(world, "a", "answer").length, MOST_PER_STEP);
@@ -233,7 +233,7 @@ test("sessions that fall silent together end a few a step", () => {
   const world = start(["a", "b", "c"]);
   for (let client = 1; client <= 1000; client++)
     world.feed("a", { type: "client", client, message: { type: "open", xid: client, ttlMs: 2000 } });
-  world.step("a", { type: "turn" });
+  world.step("a", { type: "iterationEnd" });
   world.until("all are open", () => world.node("a").core.state.sessions.size === 1000);
   let most = 0;
   world.watch = (id, core, step) => {

@@ -168,7 +168,7 @@ export class World {
     this.#step(this.node(id), event);
   }
 
-  /** One event of a turn that goes on: the next `step`, or a `turn` given here, ends it. */
+  /** One event of a turn that goes on: the next `step`, or an `iterationEnd` given here, ends it. */
   feed(id: string, event: CoreEvent): void {
     this.#feed(this.node(id), event);
   }
@@ -274,10 +274,10 @@ export class World {
   #step(node: SimNode, event: CoreEvent): void {
     if (!node.up || this.intercept(node.member.id, event)) return;
     this.#feed(node, event);
-    if (event.type === "turn") return;
+    if (event.type === "iterationEnd") return;
     const { trouble } = this;
-    if (trouble === undefined || trouble.random.next() >= trouble.batching) this.#feed(node, { type: "turn" });
-    else this.#later(trouble.random.next() * 2, () => this.#feed(node, { type: "turn" }), node);
+    if (trouble === undefined || trouble.random.next() >= trouble.batching) this.#feed(node, { type: "iterationEnd" });
+    else this.#later(trouble.random.next() * 2, () => this.#feed(node, { type: "iterationEnd" }), node);
   }
 
   #feed(node: SimNode, event: CoreEvent): void {

@@ -213,7 +213,7 @@ export class SimNode {
             if (!proc.alive) return;
             const observedCore = core as unknown as ObservedCore;
             this.#core = observedCore;
-            if (trace.enabled && event.type !== "turn" && event.type !== "tick")
+            if (trace.enabled && event.type !== "iterationEnd" && event.type !== "tick")
               trace.log(this.id, event.type === "message" ? describeReceived(event) : `takes ${describe(event)}`);
             if (event.type === "snapshotInstalled" && effects.some(isInstalled) && observedCore.differs !== true)
               oracle.facts.node(this.id).hasMiscomputed = false;
