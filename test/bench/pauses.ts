@@ -1,8 +1,8 @@
-// How long one node's event loop stands still while it starts with a long log, starts with a large state, gives a copy of that and
+// How long one node's event loop pauses while it starts with a long log, starts with a large state, gives a copy of that and
 // takes a snapshot of it:
 // `node --import tsx test/bench/pauses.ts --runtime=deno --entries=300000 --megabytes=100 --valueBytes=4096 --sessions=100000 --state=kv`.
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -103,6 +103,8 @@ async function make(folder: string): Promise<void> {
   let all = 0;
   for (const { seqno } of entries()) all = seqno;
   await prepare(join(folder, "state"), self, view, entries(), Math.floor(all * IN_SNAPSHOT));
+  // The first start upgrades the data and then takes a snapshot, after which none would be due.
+  cpSync(join(folder, "state"), join(folder, "copy"), { recursive: true });
 }
 
 async function measure(folder: string): Promise<void> {
@@ -117,11 +119,11 @@ async function measure(folder: string): Promise<void> {
     }),
   );
   await stop();
-  const stoodStillMs = await phase("the same start, and a snapshot", async () => {
-    await run(join(folder, "state"), SNAPSHOT_AFTER_BYTES);
+  const reportedMs = await phase("the same start, and a snapshot", async () => {
+    await run(join(folder, "copy"), SNAPSHOT_AFTER_BYTES);
     return await snapshotPauseMs();
   });
-  console.log(`  status says ${stoodStillMs.toFixed(1)} ms`);
+  console.log(`  status says ${reportedMs.toFixed(1)} ms`);
   await stop();
 }
 
