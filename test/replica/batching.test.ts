@@ -302,7 +302,7 @@ test("the tap sees each step with its effects", async () => {
   stage.core.answer = (event) =>
     event.type === "tick" ? [{ type: "happened", what: { event: "path", name: "ticked" } }] : [];
   await stage.start();
-  assert.equal(seen.slice(0, 2), ["true tick 1", "true turn 0"]);
+  assert.equal(seen.slice(0, 2), ["true tick 1", "true iterationEnd 0"]);
   assert.equal(stage.of("path")[0], { event: "path", name: "ticked" });
 });
 
