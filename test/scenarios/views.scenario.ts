@@ -100,9 +100,9 @@ scenario("6: a proposer dies after a majority has accepted, before it decides", 
   await acceptedButNotDecided(cluster);
   await Promise.all(["p1", "p2"].map((id) => cluster.node(id).keepsSilentAbout("view", 3_000)));
   await cluster.restart("p3");
-  await cluster.view("p1", "p2");
+  await cluster.view("p1", "p2", "p3");
   await isDecidedAfterAll(cluster);
-  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", "p1* p2", "p1* p2 p3");
+  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", "p0 p1* p2", "p0 p1* p2 p3", "p1* p2 p3");
 });
 
 scenario("7: what a majority has accepted survives on their disks", four, async (cluster) => {
@@ -112,7 +112,7 @@ scenario("7: what a majority has accepted survives on their disks", four, async 
   await Promise.all(["p1", "p2"].map((id) => cluster.node(id).keepsSilentAbout("active", 3_000)));
   await cluster.restart("p3");
   await isDecidedAfterAll(cluster);
-  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", "p1* p2", "p1* p2 p3");
+  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", "p0 p1* p2", "p0 p1* p2 p3", "p1* p2 p3");
 });
 
 test.run();
