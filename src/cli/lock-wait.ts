@@ -5,7 +5,7 @@
 
 import type { ClusterLocks, LockInfo, LockSnapshot } from "../entry/locks.ts";
 import { describeLocks, quoted } from "../locks/client/errors.ts";
-import { ageText, inLine } from "./output/locks-report.ts";
+import { ageText, onOneLine } from "./output/locks-report.ts";
 import type { Terminal } from "./output/terminal.ts";
 
 /** Most waits end sooner, and print nothing. */
@@ -40,7 +40,7 @@ function holdersText(names: readonly string[], { held, pending }: LockSnapshot):
   const isMeant = ({ name, permits }: LockInfo): boolean => permits === undefined && names.includes(name);
   const holders = held.filter(isMeant).map(({ name, owner, clientId, ageMs, availableInMs, isKept }) => {
     const which = names.length > 1 ? `${quoted(name)} ` : "";
-    const holder = owner === "" ? clientId : inLine(owner);
+    const holder = owner === "" ? clientId : onOneLine(owner);
     if (availableInMs !== undefined) return `${which}lost by ${holder}, free in ${ageText(availableInMs)}`;
     return `${which}${isKept === true ? "held or cached" : "held"} by ${holder} for ${ageText(ageMs)}`;
   });

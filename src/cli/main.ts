@@ -6,7 +6,7 @@
 import { commands } from "./command-list.ts";
 import { endProcess } from "./exit-process.ts";
 import { processTerminal } from "./output/terminal.ts";
-import { runProgram } from "./program.ts";
+import { runCli } from "./run.ts";
 
 // Exit explicitly, so that a handle that some library still holds cannot keep the process alive.
-await endProcess(await runProgram(process.argv.slice(2), commands, processTerminal()));
+await endProcess(await runCli(process.argv.slice(2), commands, processTerminal()));

@@ -117,7 +117,7 @@ export async function createDirectories(
  */
 export async function replaceData(
   directory: string,
-  kept: string,
+  oldDirectory: string,
   cluster: NewCluster,
   member: Member,
   signal: AbortSignal = NEVER,
@@ -133,10 +133,10 @@ export async function replaceData(
   try {
     await giveToOwner(temporary, directory);
     await unlock();
-    await renameDirectory(directory, kept);
+    await renameDirectory(directory, oldDirectory);
     await renameDirectory(temporary, directory);
   } catch (error) {
-    await putBack(directory, kept, temporary);
+    await putBack(directory, oldDirectory, temporary);
     throw error;
   }
   await discardLeftovers(resolve(directory));
@@ -146,10 +146,10 @@ export async function replaceData(
  * Undoes the renames, including one that took effect but failed to sync. If the old directory cannot be moved back, the
  * new one stays, so that the next start detects the interrupted recovery.
  */
-async function putBack(directory: string, kept: string, temporary: string): Promise<void> {
-  if (existsSync(kept)) {
+async function putBack(directory: string, oldDirectory: string, temporary: string): Promise<void> {
+  if (existsSync(oldDirectory)) {
     if (existsSync(directory)) await rename(directory, temporary);
-    await renameDirectory(kept, directory).catch((error: unknown) => {
+    await renameDirectory(oldDirectory, directory).catch((error: unknown) => {
       if (!existsSync(directory)) throw error;
     });
   }

@@ -75,7 +75,7 @@ export class Config {
   readonly #voting: Voting;
   readonly #campaigns: Campaigns;
   readonly #bootstrap: Bootstrap | undefined;
-  readonly #able: readonly SupportedVersions[];
+  readonly #supportedVersions: readonly SupportedVersions[];
   /** The machines with which this node would begin a cluster. */
   readonly #initial: readonly SupportedVersions[];
   /** The machine versions in which the cluster's log begins. */
@@ -103,7 +103,7 @@ export class Config {
     this.addresses = addresses;
     this.#voting = new Voting(newest, suspicions, options, output);
     this.#campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });
-    this.#able = able;
+    this.#supportedVersions = able;
     this.#initial = withoutPassive(able, passive);
     // Data without a recorded origin predates machine upgrades, so its log begins with the oldest versions.
     this.#origin = durable.machines?.origin ?? (durable.view === undefined ? undefined : oldestOf(this.#initial));
@@ -161,7 +161,7 @@ export class Config {
   }
 
   /** Whether the view has fewer than `minCopies` members. Such a view commits nothing and can only admit learners. */
-  get lacksCopies(): boolean {
+  get lacksReplicas(): boolean {
     return this.view !== undefined && this.view.members.length < this.#options.minCopies;
   }
 
@@ -190,13 +190,13 @@ export class Config {
   }
 
   /** Counts a message as proof that its sender is alive, unless the sender is a primary that cannot do its work. */
-  heard(from: Identity, message: PeerMessage, now: number): void {
+  recordContact(from: Identity, message: PeerMessage, now: number): void {
     const isPrimary = this.isPrimary(from);
     if (message.type === "heartbeat" && isPrimary) this.liveness.setImpaired(from, message.impaired);
     // A primary that asks for views is not leading; its disk may hang. Neither is one that this node cannot reach,
     // because it would ask for promises for ever.
     const mayLead = message.type !== "fetch" && this.liveness.isReached(from.id, now);
-    if (!isPrimary || mayLead) this.liveness.heard(from, now);
+    if (!isPrimary || mayLead) this.liveness.recordContact(from, now);
   }
 
   onMessage(from: Identity, message: ConfigMessage, now: number): View | undefined {
@@ -379,7 +379,7 @@ export class Config {
     if (!bootstrap.isLinked || now - this.#freshSentAt < this.#options.suspectMs) return;
     this.#freshSentAt = now;
     bootstrap.sentFresh();
-    this.#output.send(bootstrap.bootstrapper, { type: "fresh", able: this.#able }, 0);
+    this.#output.send(bootstrap.bootstrapper, { type: "fresh", able: this.#supportedVersions }, 0);
   }
 
   /**
@@ -402,7 +402,7 @@ export class Config {
   #mayBeBehind(now: number): boolean {
     const { view } = this;
     if (view === undefined) return true;
-    if (this.isPrimary()) return !this.suspicions.hearsMajority(now);
+    if (this.isPrimary()) return !this.suspicions.reachesMajority(now);
     return this.liveness.silence(primaryOf(view), now) > this.#options.suspectMs;
   }
 
@@ -448,8 +448,8 @@ export class Config {
    * still start.
    */
   #joinCluster({ clusterId, origin, view }: Genesis): void {
-    if (includesIdentity(view.members, this.self) && !canRun(this.#able, origin)) {
-      throw cannotRun(this.#able, origin, "this node is a member of a cluster whose log begins with");
+    if (includesIdentity(view.members, this.self) && !canRun(this.#supportedVersions, origin)) {
+      throw cannotRun(this.#supportedVersions, origin, "this node is a member of a cluster whose log begins with");
     }
     this.#takeClusterId(clusterId, origin);
   }

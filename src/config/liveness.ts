@@ -1,5 +1,5 @@
 /**
- * When each peer was last heard from, and the state of its connections. Everything is tracked per incarnation.
+ * When each peer last sent a message, and the state of its connections. Everything is tracked per incarnation.
  * @module
  */
 import { findById, type Identity, type Incarnation, type NodeId, sameIdentity } from "../protocol/view.ts";
@@ -8,12 +8,12 @@ interface Peer {
   /** The incarnation that was last seen, on the inbound or the outbound connection. */
   incarnation: Incarnation | undefined;
   /** When the last message of this incarnation arrived. */
-  heardAt: number | undefined;
+  lastContactAt: number | undefined;
   /** Silence before this time does not count. */
   graceFrom: number;
   /** Its address refuses connections, so its process is gone. */
   refused: boolean;
-  /** It has reported that it cannot work as primary. Its messages then do not reset `heardAt`. */
+  /** It has reported that it cannot work as primary. Its messages then do not reset `lastContactAt`. */
   impaired: boolean;
   /** For a replaced incarnation: since when its messages have been arriving while its successor is silent. */
   backSince: number | undefined;
@@ -66,10 +66,10 @@ export class Liveness {
     this.#listening.delete(id);
   }
 
-  heard(from: Identity, now: number): void {
+  recordContact(from: Identity, now: number): void {
     if (this.#hasComeBack(from, now)) this.#swapWithReplaced(from.id);
     const state = this.#observe(from);
-    if (!state.impaired) state.heardAt = now;
+    if (!state.impaired) state.lastContactAt = now;
   }
 
   setImpaired(from: Identity, impaired: boolean): void {
@@ -88,7 +88,7 @@ export class Liveness {
       if (!this.hasReturned(acceptor)) continue;
       const state = this.#peer(acceptor.id);
       state.incarnation = undefined;
-      state.heardAt = undefined;
+      state.lastContactAt = undefined;
     }
   }
 
@@ -101,14 +101,14 @@ export class Liveness {
   /** Milliseconds since the peer's last message, or since `grace` if that is later. */
   silence(node: Identity, now: number): number {
     const state = this.#stateOf(node);
-    const heardAt = state.incarnation === node.incarnation ? state.heardAt : undefined;
-    return now - Math.max(heardAt ?? this.#startedAt, state.graceFrom);
+    const lastContactAt = state.incarnation === node.incarnation ? state.lastContactAt : undefined;
+    return now - Math.max(lastContactAt ?? this.#startedAt, state.graceFrom);
   }
 
   /** When the last message of exactly this incarnation arrived; `undefined` if none has since this process started. */
-  heardAt(node: Identity): number | undefined {
+  lastContactAt(node: Identity): number | undefined {
     const state = this.#stateOf(node);
-    return state.incarnation === node.incarnation ? state.heardAt : undefined;
+    return state.incarnation === node.incarnation ? state.lastContactAt : undefined;
   }
 
   /** Whether the outbound connection is open, to any incarnation. */
@@ -160,8 +160,8 @@ export class Liveness {
   #hasComeBack({ id, incarnation }: Identity, now: number): boolean {
     const replaced = this.#replaced.get(id);
     if (replaced?.incarnation !== incarnation || this.#linked.get(id) !== incarnation) return false;
-    const { heardAt = this.#startedAt, graceFrom } = this.#peer(id);
-    if (now - Math.max(heardAt, graceFrom) <= this.#suspectMs) return false;
+    const { lastContactAt = this.#startedAt, graceFrom } = this.#peer(id);
+    if (now - Math.max(lastContactAt, graceFrom) <= this.#suspectMs) return false;
     replaced.backSince ??= now;
     return now - replaced.backSince > this.#suspectMs;
   }
@@ -192,7 +192,7 @@ export class Liveness {
     const state = this.#stateOf(peer);
     if (state.incarnation !== peer.incarnation) {
       state.incarnation = peer.incarnation;
-      state.heardAt = undefined;
+      state.lastContactAt = undefined;
       state.refused = false;
       state.impaired = false;
     }
@@ -223,7 +223,7 @@ export class Liveness {
   #unseen(): Peer {
     return {
       incarnation: undefined,
-      heardAt: undefined,
+      lastContactAt: undefined,
       graceFrom: this.#startedAt,
       refused: false,
       impaired: false,

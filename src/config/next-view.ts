@@ -114,9 +114,9 @@ function shrunkMembers(situation: Situation): readonly Member[] | undefined {
     member.id !== removed &&
     !(intent.kind === "demote" && intent.ids.includes(member.id)) &&
     !(intent.kind === "handOver" && member.id === self.id);
-  const kept = view.members.filter((member) => isCandidate(member) && !unfit.has(member.id));
+  const remaining = view.members.filter((member) => isCandidate(member) && !unfit.has(member.id));
   const acceptors = view.acceptors.filter(({ id }) => id !== removed);
-  if (kept.length >= minMembers(options, acceptors.length)) return kept;
+  if (remaining.length >= minMembers(options, acceptors.length)) return remaining;
   const candidates = view.members.filter(isCandidate);
   if (candidates.length === view.members.length) {
     // No member can be spared. Keep them all, unless the purpose was to remove an unfit one.
@@ -168,10 +168,10 @@ function takeOver(situation: Situation): View | undefined {
 function replaceReturned(
   situation: Situation,
   acceptors: readonly Member[],
-  kept: readonly Member[],
+  remaining: readonly Member[],
 ): readonly Member[] {
   return acceptors.map((acceptor) => {
-    if (kept.some((member) => sameIdentity(member, acceptor))) return acceptor;
+    if (remaining.some((member) => sameIdentity(member, acceptor))) return acceptor;
     return situation.returned.get(acceptor.id) ?? acceptor;
   });
 }

@@ -71,6 +71,6 @@ export class Renewals {
   }
 
   #isConnected(node: Identity, now: number): boolean {
-    return this.#suspicions.liveness.isLinked(node.id) && this.#suspicions.hears(node, now);
+    return this.#suspicions.liveness.isLinked(node.id) && this.#suspicions.isInContact(node, now);
   }
 }

@@ -90,7 +90,7 @@ export class Suspicions {
     if (this.#unfit.get(id)?.why !== "leaving") this.#unfit.delete(id);
   }
 
-  /** Clears all suspicions for a newer view, and gives new members and a new primary time to be heard. */
+  /** Clears all suspicions for a newer view, and gives new members and a new primary time to make contact. */
   onView(previous: View | undefined, view: View, now: number): void {
     this.#primarySuspectedSince = undefined;
     this.#unfit.clear();
@@ -129,7 +129,7 @@ export class Suspicions {
       slackMs = Math.min(slackMs, this.#options.suspectMs - this.liveness.silence(member, now));
     }
     const needsOthers = isPrimary && 2 * view.members.length <= view.acceptors.length;
-    return needsOthers && !this.hearsMajority(now + slackMs) ? 0 : slackMs;
+    return needsOthers && !this.reachesMajority(now + slackMs) ? 0 : slackMs;
   }
 
   /** Logs new suspicions, and records since when the primary has been suspected. */
@@ -162,17 +162,17 @@ export class Suspicions {
   }
 
   /** Whether this node is in touch with a majority of the acceptors. */
-  hearsMajority(now: number): boolean {
+  reachesMajority(now: number): boolean {
     const { view } = this.#newest;
-    return view !== undefined && this.hearsMajorityOf(view.acceptors, now);
+    return view !== undefined && this.reachesMajorityOf(view.acceptors, now);
   }
 
-  hearsMajorityOf(acceptors: readonly Identity[], now: number): boolean {
-    return acceptors.filter((acceptor) => this.hears(acceptor, now)).length * 2 > acceptors.length;
+  reachesMajorityOf(acceptors: readonly Identity[], now: number): boolean {
+    return acceptors.filter((acceptor) => this.isInContact(acceptor, now)).length * 2 > acceptors.length;
   }
 
   /** Whether the peer has sent a message within `suspectMs` and can be reached. True for this node itself. */
-  hears(node: Identity, now: number): boolean {
+  isInContact(node: Identity, now: number): boolean {
     if (sameIdentity(node, this.#newest.self)) return true;
     return this.liveness.silence(node, now) <= this.#options.suspectMs && this.liveness.isReached(node.id, now);
   }

@@ -71,14 +71,14 @@ export class Voting {
     return this.#newest.isAcceptor(from) && this.#newest.isAcceptor() && ballot.node === from.id;
   }
 
-  /** An acceptor that still hears its primary does not help to replace it. */
+  /** An acceptor that is still in contact with its primary does not help to replace it. */
   #sticksToPrimary(from: Identity, isStopping: boolean, now: number): boolean {
     const primary = primaryOf(this.#newest.view as View);
     if (from.id === primary.id || this.#newest.isFromDisk) return false;
-    if (sameIdentity(primary, this.#newest.self)) return this.#suspicions.hearsMajority(now) && !isStopping;
+    if (sameIdentity(primary, this.#newest.self)) return this.#suspicions.reachesMajority(now) && !isStopping;
     const { liveness } = this.#suspicions;
-    const heardAt = liveness.heardAt(primary);
-    return heardAt !== undefined && now - heardAt <= this.#options.suspectMs && liveness.isListening(primary);
+    const contactAt = liveness.lastContactAt(primary);
+    return contactAt !== undefined && now - contactAt <= this.#options.suspectMs && liveness.isListening(primary);
   }
 
   #refuse(to: Identity, ballot: Ballot, sticky: boolean): void {

@@ -288,10 +288,10 @@ function hasMethods(value: unknown, ...names: readonly string[]): boolean {
 }
 
 function textOf({ machine, where, viewstamp, error }: MachineFault): string {
-  const place = viewstamp === undefined ? "" : ` at ${viewstamp.vid}.${viewstamp.seqno}`;
+  const at = viewstamp === undefined ? "" : ` at ${viewstamp.vid}.${viewstamp.seqno}`;
   const why = error instanceof Error ? error.message : String(error);
   const advice = where === "migrate" ? MIGRATE_ADVICE : "";
-  return `machine "${machine}" failed in ${where}${place}: ${why}${lineOf(error)}${advice}`;
+  return `machine "${machine}" failed in ${where}${at}: ${why}${lineOf(error)}${advice}`;
 }
 
 /** The top stack frame of the error, which points into the machine's code. */

@@ -288,9 +288,9 @@ export class NodeRun {
 /** Nodes that start together have found each other after this many times `suspectMs`. */
 const CATCH_UP_TIMEOUTS = 10;
 
-function notCaughtUpText(reason: string, vid: number, place: string | undefined): string {
-  const files = place === undefined ? "" : ` The files are kept as ${place}/aside-*.`;
-  const where = place ?? "DIR";
+function notCaughtUpText(reason: string, vid: number, directory: string | undefined): string {
+  const files = directory === undefined ? "" : ` The files are kept as ${directory}/aside-*.`;
+  const where = directory ?? "DIR";
   const missing =
     vid === 0
       ? "no node that it reaches has a copy. It waits for one, because a cluster never restarts empty"

@@ -1,5 +1,5 @@
 /**
- * Whether a request through this node would be served. The answer comes from what the node has heard recently, so a probe
+ * Whether a request through this node would be served. The answer comes from what the node has received recently, so a probe
  * causes no traffic between nodes. It is advice for load balancers and never affects the protocol.
  * @module
  */
@@ -11,7 +11,7 @@ import type { CoreEvent } from "../rsm/events.ts";
 type Options = Pick<CoreOptions, "heartbeatMs" | "suspectMs" | "minCopies">;
 
 interface Peer {
-  heardAt: number;
+  lastContactAt: number;
   /** `refused`: nothing listens at its address. */
   link: "up" | "down" | "refused";
   /** The peer's last heartbeat reported that it cannot serve. */
@@ -30,7 +30,7 @@ export class Readiness {
   stepped(event: CoreEvent, now: number): void {
     if (event.type === "message") {
       const peer = this.#peer(event.from.id);
-      peer.heardAt = now;
+      peer.lastContactAt = now;
       if (event.message.type === "heartbeat") peer.isImpaired = event.message.impaired;
     } else if (event.type === "linkUp") this.#peer(event.peer.id).link = "up";
     else if (event.type === "linkDown") this.#peer(event.id).link = event.refused ? "refused" : "down";
@@ -44,9 +44,9 @@ export class Readiness {
     if (status.divergence?.repaired === false) return "this node computes other results than the cluster served";
     const obstacle = this.#obstacleOfRole(status, now);
     if (obstacle !== undefined) return obstacle;
-    // A backup hears only the primary, so it counts another backup unless that one's process is known to be gone.
+    // A backup gets messages only from the primary, so it counts another backup unless that one's process is known to be gone.
     const isUp = (id: NodeId): boolean =>
-      id === status.id || (status.role === "primary" ? this.#hears(id, now) : this.#peer(id).link !== "refused");
+      id === status.id || (status.role === "primary" ? this.#isInContact(id, now) : this.#peer(id).link !== "refused");
     const up = status.members.filter(({ id }) => isUp(id)).length;
     if (up < minCopies) return `a write needs ${minCopies} replicas, and this node reaches only ${up}`;
     // A backup may learn of a commit one heartbeat late.
@@ -59,24 +59,24 @@ export class Readiness {
       return "this node has not joined a cluster yet; a new cluster starts once all of its nodes are up";
     if (role === "learner") return "this node is not a member of the current view; it is catching up or was removed";
     if (role === "primary") {
-      const heard = acceptors.filter((one) => one.id === id || this.#hears(one.id, now));
-      if (heard.length * 2 <= acceptors.length) return "this node is the primary, but it cannot reach a majority";
+      const reachable = acceptors.filter((one) => one.id === id || this.#isInContact(one.id, now));
+      if (reachable.length * 2 <= acceptors.length) return "this node is the primary, but it cannot reach a majority";
       return active ? undefined : "this node is the primary, but it waits for a view change, a backup or its disk";
     }
-    if (!this.#hears(primary, now)) return `this node cannot reach the primary "${primary}"`;
+    if (!this.#isInContact(primary, now)) return `this node cannot reach the primary "${primary}"`;
     if (this.#peer(primary).isImpaired) return `the primary "${primary}" cannot reach a majority or write to its disk`;
     return active ? undefined : "a view change is in progress";
   }
 
-  #hears(id: NodeId, now: number): boolean {
-    const { heardAt, link } = this.#peer(id);
-    return link === "up" && now - heardAt <= this.#options.suspectMs;
+  #isInContact(id: NodeId, now: number): boolean {
+    const { lastContactAt, link } = this.#peer(id);
+    return link === "up" && now - lastContactAt <= this.#options.suspectMs;
   }
 
   #peer(id: NodeId): Peer {
     let peer = this.#peers.get(id);
     if (peer === undefined) {
-      peer = { heardAt: Number.NEGATIVE_INFINITY, link: "down", isImpaired: false };
+      peer = { lastContactAt: Number.NEGATIVE_INFINITY, link: "down", isImpaired: false };
       this.#peers.set(id, peer);
     }
     return peer;

@@ -341,7 +341,7 @@ export class Core {
 
   #onMessage(from: Identity, message: PeerMessage, now: number): void {
     const { config } = this;
-    config.heard(from, message, now);
+    config.recordContact(from, message, now);
     switch (message.type) {
       case "prepare":
       case "promise":

@@ -56,7 +56,7 @@ export class TickPlanner {
 
   /** `role` is `undefined` if the node is not settled for a reason that only the core knows. */
   stepped(event: CoreEvent, effects: readonly Effect[], role: RoleDeadlines | undefined, now: number): void {
-    if (role === undefined || !isRoutine(event) || effects.some(isNews)) {
+    if (role === undefined || !isRoutine(event) || effects.some(isStateChange)) {
       this.#unsettledUntil = now + this.#node.options.suspectMs;
       this.#sleepsUntil = now;
     }
@@ -93,6 +93,6 @@ function isRoutine(event: CoreEvent): boolean {
   return ROUTINE_EVENTS.has(event.type);
 }
 
-function isNews({ type }: Effect): boolean {
+function isStateChange({ type }: Effect): boolean {
   return type === "happened" || type === "announce";
 }

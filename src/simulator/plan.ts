@@ -52,7 +52,7 @@ const CLUSTER_SIZES: readonly (readonly [weight: number, nodes: number])[] = [
 ];
 
 /** The share of runs with each trait, among those that can have it. */
-const CHANCES = {
+const PROBABILITIES = {
   longFault: 0.05,
   restartInUpgrade: 0.1,
   bootstrapFault: 0.2,
@@ -91,14 +91,14 @@ export function generatePlan(random: Random, overrides: PlanOverrides = {}): Pla
     faultPhaseMs: random.pick([1500, 2500, 4000, 6000]),
     startMs: random.pick([0, 50, 1000]),
     changes,
-    isLastAdded: nodes > 3 && isMixed && random.fork("added later").chance(CHANCES.lastNodeAdded),
+    isLastAdded: nodes > 3 && isMixed && random.fork("added later").chance(PROBABILITIES.lastNodeAdded),
     restarts: isMixed,
     // With `minCopies` 1, the victim of a lasting fault could be the only member of the newest view.
     lasting: minCopies === 1 ? [] : lasting,
     distance: 0,
   };
   const distance = random.fork("distance");
-  if (!distance.chance(CHANCES.farApart)) return plan;
+  if (!distance.chance(PROBABILITIES.farApart)) return plan;
   return { ...withoutOperations(plan), distance: distance.between(0.05, 0.2), sessionTtlMs: FAR_SESSION_TTL_MS };
 }
 
@@ -118,18 +118,18 @@ export function withoutOperations(plan: Plan): Plan {
 
 function generateFaults(random: Random, newestBuild: number): string[] {
   const density = random.pick([0.1, 0.25, 0.5, 0.8]);
-  const chanceOf = (kind: string): number => {
-    if (kind === RESTARTED_IN_UPGRADE) return newestBuild > 1 ? CHANCES.restartInUpgrade : 0;
-    return kind in LONG_FAULTS ? CHANCES.longFault : density;
+  const probabilityOf = (kind: string): number => {
+    if (kind === RESTARTED_IN_UPGRADE) return newestBuild > 1 ? PROBABILITIES.restartInUpgrade : 0;
+    return kind in LONG_FAULTS ? PROBABILITIES.longFault : density;
   };
   // Each kind has its own stream, so a new kind does not change which others a seed gets.
-  const kinds = Object.keys(FAULTS).filter((kind) => random.fork(kind).chance(chanceOf(kind)));
+  const kinds = Object.keys(FAULTS).filter((kind) => random.fork(kind).chance(probabilityOf(kind)));
   if (newestBuild === 1) return kinds;
   return [...new Set([...kinds, "newer program", ...random.pick([[], ["older program"], ["left behind"]])])];
 }
 
 function generateBootstrapFault(random: Random): string | undefined {
-  return random.chance(CHANCES.bootstrapFault) ? random.pick(Object.keys(BOOTSTRAP_FAULTS)) : undefined;
+  return random.chance(PROBABILITIES.bootstrapFault) ? random.pick(Object.keys(BOOTSTRAP_FAULTS)) : undefined;
 }
 
 function generateLasting(random: Random, { lasting, faults }: PlanOverrides): string[] {
@@ -140,8 +140,8 @@ function generateLasting(random: Random, { lasting, faults }: PlanOverrides): st
 
 function generateMinCopies(random: Random, nodes: number, mustSpareNode: boolean): number {
   if (nodes < 3) return nodes;
-  if (nodes === 3 && !mustSpareNode && random.chance(CHANCES.allCopies)) return nodes;
-  return random.chance(CHANCES.unusualMinCopies) ? random.pick([1, Math.floor(nodes / 2) + 1]) : 2;
+  if (nodes === 3 && !mustSpareNode && random.chance(PROBABILITIES.allCopies)) return nodes;
+  return random.chance(PROBABILITIES.unusualMinCopies) ? random.pick([1, Math.floor(nodes / 2) + 1]) : 2;
 }
 
 /** These limits exceed what clients have open at once, but not what they use in a whole run, so a leak shows. */

@@ -23,7 +23,7 @@ import { type Outcome, type Parts, simulateSeed } from "./simulation.ts";
 import { buildsOf } from "./workload/builds.ts";
 import { setTraps } from "./workload/traps.ts";
 import { type UserSimulation, UserWorkload } from "./workload/user.ts";
-import { type Found, UserMachines } from "./workload/user-machine.ts";
+import { type ReportViolation, UserMachines } from "./workload/user-machine.ts";
 import { WatchedMachine } from "./workload/watched-machine.ts";
 import { Random } from "./world/random.ts";
 
@@ -220,13 +220,13 @@ class SeedParts {
         timeoutMs,
       }),
     workload: (now, violated) => {
-      const found: Found = (rule, text, cause) => {
+      const report: ReportViolation = (rule, text, cause) => {
         this.cause ??= cause;
         violated(rule, text);
       };
       this.now = now;
-      this.#machines = new UserMachines(this.#builds, found);
-      this.#workload = new UserWorkload(this.#simulation, this.#machines, now, found);
+      this.#machines = new UserMachines(this.#builds, report);
+      this.#workload = new UserWorkload(this.#simulation, this.#machines, now, report);
       return this.#workload;
     },
   });

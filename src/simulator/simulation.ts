@@ -56,22 +56,22 @@ const FAR_SLOWNESS = 4;
  * leaves out then returns in one further view.
  */
 const LATE_VIEWS = 1;
-/** The chance that another node restarts as a lasting fault begins. */
-const RESTART_CHANCE = 0.5;
-const GRACEFUL_CHANCE = 0.7;
-const RESTART_ALL_CHANCE = 0.3;
+/** The probability that another node restarts as a lasting fault begins. */
+const RESTART_PROBABILITY = 0.5;
+const GRACEFUL_PROBABILITY = 0.7;
+const RESTART_ALL_PROBABILITY = 0.3;
 const RESTART_MS = 100;
 /**
- * The chance of checking that views stop changing under a lasting fault. The check waits twice: to settle, and to
+ * The probability of checking that views stop changing under a lasting fault. The check waits twice: to settle, and to
  * observe.
  */
-const STABILITY_CHECK_CHANCE = 0.1;
+const STABILITY_CHECK_PROBABILITY = 0.1;
 const STABILITY_CHECK_MS = 10_000;
 const MAX_VIEWS_UNDER_LASTING_FAULT = 2;
 const QUIET_MS = 200;
 /** A long idle period exposes state that grows with each heartbeat. It is slow, so only some runs have one. */
 const LONG_QUIET_MS = 5000;
-const LONG_QUIET_CHANCE = 0.1;
+const LONG_QUIET_PROBABILITY = 0.1;
 /**
  * How much these counts vary in an idle cluster. `scheduled` includes frames in flight, so it scales with the distance.
  */
@@ -200,7 +200,7 @@ class Run {
     if (cluster.workload.ticks !== true) await this.#until(CONVERGE_MS, () => cluster.hasNoDeadlines);
     await this.#run(world.now + SETTLE_MS);
     const before = this.#sizes();
-    await this.#run(world.now + (world.random.fork("quiet").chance(LONG_QUIET_CHANCE) ? LONG_QUIET_MS : QUIET_MS));
+    await this.#run(world.now + (world.random.fork("quiet").chance(LONG_QUIET_PROBABILITY) ? LONG_QUIET_MS : QUIET_MS));
     // Clocks keep drifting, so the primary may have corrected the calendar once, with one entry.
     const hasCalendar = cluster.nodes.some(({ core }) => core?.state.calendarOffset !== undefined);
     const logSizes = Object.keys(before).filter((name) => /^(committed|entries|applied)/.test(name));
@@ -261,9 +261,9 @@ class Run {
       for (const end of ends) end();
     };
     this.#victims = victims;
-    if (this.#plan.restarts && this.#restarts.chance(RESTART_CHANCE)) this.#restartBeside(victims);
+    if (this.#plan.restarts && this.#restarts.chance(RESTART_PROBABILITY)) this.#restartBeside(victims);
     await this.#finish();
-    if (this.#restarts.chance(STABILITY_CHECK_CHANCE)) await this.#checkStable(kind);
+    if (this.#restarts.chance(STABILITY_CHECK_PROBABILITY)) await this.#checkStable(kind);
   }
 
   /** A node that cannot stay a member must not be admitted and dropped over and over. */
@@ -293,13 +293,13 @@ class Run {
     const { world, nodes } = this.#cluster;
     const random = this.#restarts;
     const other = random.pick(nodes.filter((node) => !victims.includes(node)));
-    const wanted = random.chance(RESTART_ALL_CHANCE) ? nodes : [other];
+    const wanted = random.chance(RESTART_ALL_PROBABILITY) ? nodes : [other];
     this.#restart = world.after(random.between(0, this.#plan.options.suspectMs), () => {
       const restarted = wanted.filter(({ up, autoRestart, host }) => up && autoRestart && host.proc?.paused !== true);
       const starts = restarted.map(({ host }) => host.proc);
       this.#isBack = () => restarted.every(({ up, host }, at) => up && host.proc !== starts[at]);
       if (restarted.length > 0) world.trace.count(wanted === nodes ? "all restarted beside" : "restarted beside");
-      const isGraceful = wanted !== nodes && random.chance(GRACEFUL_CHANCE);
+      const isGraceful = wanted !== nodes && random.chance(GRACEFUL_PROBABILITY);
       for (const node of restarted) {
         if (isGraceful) node.stop();
         else {

@@ -262,6 +262,6 @@ function closed(): ViewstampError {
   return new ViewstampError("Closed", "the storage is closed");
 }
 
-function wrapped(error: Error | undefined, place: string): ViewstampError | undefined {
-  return error === undefined ? undefined : asStorageError(error, place);
+function wrapped(error: Error | undefined, directory: string): ViewstampError | undefined {
+  return error === undefined ? undefined : asStorageError(error, directory);
 }

@@ -68,7 +68,7 @@ export function isUntouched({ segments, strays, snapshots, watermarks, hasNote, 
 }
 
 /** Where `recover --force` keeps the data of a directory. */
-export function keptBeforeRecovery(directory: string): string {
+export function beforeRecoveryPath(directory: string): string {
   return `${directory}.before-recovery`;
 }
 

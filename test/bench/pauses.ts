@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { copyState } from "../../src/client/admin/backup.ts";
+import { downloadState } from "../../src/client/admin/backup.ts";
 import { systemEnvironment } from "../../src/entry/environment.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
@@ -113,7 +113,7 @@ async function measure(folder: string): Promise<void> {
   const what = `${options.megabytes} MB of ${state} and ${options.sessions} sessions`;
   await phase(`start with ${what}`, () => run(join(folder, "state")));
   await phase("a copy of that for an operator", () =>
-    copyState({
+    downloadState({
       ...{ cluster: [self.url], environment: systemEnvironment, transport },
       ...{ timeoutMs: 60_000, take: async () => {} },
     }),

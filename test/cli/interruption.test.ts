@@ -10,7 +10,7 @@ import * as assert from "uvu/assert";
 import { commands } from "../../src/cli/command-list.ts";
 import { interruptible } from "../../src/cli/interruption.ts";
 import { createDirectories, replaceData } from "../../src/cli/new-data.ts";
-import { runProgram } from "../../src/cli/program.ts";
+import { runCli } from "../../src/cli/run.ts";
 import { firstView, type NewCluster } from "../../src/offline/new-cluster.ts";
 import { Child } from "../harness/child.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
@@ -106,7 +106,7 @@ interruption("dev closes its nodes at the first signal, and ends at once at the 
   process.exit = ((code: number) => exits.push(code)) as unknown as typeof exit;
   try {
     const { terminal, messages } = recordingTerminal();
-    const running = runProgram(["dev", "--port", "0"], commands, terminal);
+    const running = runCli(["dev", "--port", "0"], commands, terminal);
     await until("it takes requests", () =>
       messages.some((line) => line.endsWith("primary in view 1, serving requests")),
     );

@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import { commands } from "../../src/cli/command-list.ts";
 import { reportLongWait } from "../../src/cli/lock-wait.ts";
 import { locksJson, locksTable } from "../../src/cli/output/locks-report.ts";
-import { runProgram } from "../../src/cli/program.ts";
+import { runCli } from "../../src/cli/run.ts";
 import { type ClusterLocks, connectLocks } from "../../src/entry/locks.ts";
 import { Child } from "../harness/child.ts";
 import type { Fact } from "../harness/control.ts";
@@ -165,7 +165,7 @@ program("draws the ages anew at a terminal, also if nobody comes or goes", async
   const { isTTY } = process.stdout;
   process.stdout.isTTY = true;
   try {
-    const watching = runProgram(["locks", "--watch", "--interval-ms", "20", "--cluster", url], commands, terminal);
+    const watching = runCli(["locks", "--watch", "--interval-ms", "20", "--cluster", url], commands, terminal);
     const drawn = async (): Promise<void> => {
       while (data.filter((text) => text === "\x1b[H\x1b[2J").length < 3) {
         await new Promise((again) => setTimeout(again, 5));

@@ -8,7 +8,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { commands } from "../../src/cli/command-list.ts";
 import { dumpLines } from "../../src/cli/output/log-dump.ts";
-import { runProgram } from "../../src/cli/program.ts";
+import { runCli } from "../../src/cli/run.ts";
 import type { Piece } from "../../src/offline/survey.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
@@ -31,7 +31,7 @@ interface Ended {
 
 async function viewstamp(...args: string[]): Promise<Ended> {
   const { terminal, data, messages } = recordingTerminal();
-  const code = await runProgram(args, commands, terminal);
+  const code = await runCli(args, commands, terminal);
   return { code, data, err: messages.join("\n") };
 }
 
@@ -155,7 +155,7 @@ log("verify prints blocks as it meets them, also as JSON: a log of any length ta
   fs.open = failing as unknown as typeof realOpen;
   syncBuiltinESMExports();
   try {
-    assert.is(await runProgram(["log", "verify", directory, "--blocks", "--json"], commands, terminal), 1);
+    assert.is(await runCli(["log", "verify", directory, "--blocks", "--json"], commands, terminal), 1);
   } finally {
     fs.open = realOpen;
     syncBuiltinESMExports();

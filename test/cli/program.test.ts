@@ -9,7 +9,7 @@ import type { Command } from "../../src/cli/command.ts";
 import { UsageError } from "../../src/cli/exit-codes.ts";
 import { columns } from "../../src/cli/output/table.ts";
 import { makeStyle, wantsColor } from "../../src/cli/output/terminal.ts";
-import { runProgram } from "../../src/cli/program.ts";
+import { runCli } from "../../src/cli/run.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { VERSION } from "../../src/protocol/release.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
@@ -32,7 +32,7 @@ interface Run {
 
 async function run(args: readonly string[], commands: readonly Command[]): Promise<Run> {
   const { terminal, data, messages } = recordingTerminal();
-  const code = await runProgram(args, commands, terminal);
+  const code = await runCli(args, commands, terminal);
   return { code, data: data.join("\n"), messages: messages.join("\n") };
 }
 

@@ -20,7 +20,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { commands } from "../../src/cli/command-list.ts";
 import { createDirectories } from "../../src/cli/new-data.ts";
-import { runProgram } from "../../src/cli/program.ts";
+import { runCli } from "../../src/cli/run.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { BackupWriter } from "../../src/offline/backup.ts";
@@ -78,7 +78,7 @@ interface Ended {
 
 async function viewstamp(...args: string[]): Promise<Ended> {
   const { terminal, data, messages } = recordingTerminal();
-  const code = await runProgram(args, commands, terminal);
+  const code = await runCli(args, commands, terminal);
   return { code, out: data.join("\n"), err: messages.join("\n") };
 }
 
@@ -278,7 +278,7 @@ places("recover --force has the directory to itself until the new data is in its
     refusals.push(new Promise((resolve) => storage.open((error) => resolve(error))));
   };
   assert.is(
-    await runProgram(["recover", directory, "--force"], commands, { ...terminal, message }),
+    await runCli(["recover", directory, "--force"], commands, { ...terminal, message }),
     0,
     messages.join("\n"),
   );

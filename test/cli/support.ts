@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as assert from "uvu/assert";
 import { commands } from "../../src/cli/command-list.ts";
-import { runProgram } from "../../src/cli/program.ts";
+import { runCli } from "../../src/cli/run.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
 import { commandFor } from "../harness/program.ts";
@@ -30,7 +30,7 @@ export function viewstamp(...args: string[]): Promise<Ended> {
 /** Runs a command with exactly these environment variables. */
 export async function viewstampWith(variables: Record<string, string>, ...args: string[]): Promise<Ended> {
   const { terminal, data, messages } = recordingTerminal();
-  const ended = runProgram(args, commands, terminal, variables);
+  const ended = runCli(args, commands, terminal, variables);
   const code = await within(PROCESS_START_MS, `viewstamp ${args.join(" ")} ends`, ended);
   return { code, out: data.join("\n"), err: messages.join("\n") };
 }

@@ -2,7 +2,7 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { type CopiedState, copyState } from "../../src/client/admin/backup.ts";
+import { type DownloadedState, downloadState } from "../../src/client/admin/backup.ts";
 import type { ClientMessage, Copied, NodeStatus, ServerMessage } from "../../src/protocol/client-messages.ts";
 import { MAX_TIMEOUT_MS } from "../../src/protocol/option-checks.ts";
 import { type Node, World, watch } from "./world.ts";
@@ -59,7 +59,9 @@ function copying(world: World, cluster: readonly string[], takeMs = 0, signal?: 
   };
   return {
     taken,
-    copied: watch(copyState({ ...{ cluster, environment, transport, timeoutMs, take }, ...(signal && { signal }) })),
+    copied: watch(
+      downloadState({ ...{ cluster, environment, transport, timeoutMs, take }, ...(signal && { signal }) }),
+    ),
   };
 }
 
@@ -87,7 +89,7 @@ test("a copy comes from the primary of the newest view, one chunk at a time", as
   await world.pass(30);
   assert.equal(asked, [0, 1], "the next is asked for when the one before has been taken");
   await world.pass(100);
-  assert.equal(copied.value as CopiedState, {
+  assert.equal(copied.value as DownloadedState, {
     at: AT,
     chunks: 3,
     clusterId: "00000000000000cc",
@@ -109,7 +111,7 @@ test("a copy may take its time between chunks: the longest limit is one", async 
   const node = knowing(world, "a", () => node, 3, chunk);
   const { copied } = copying(world, [node.url], 20, undefined, MAX_TIMEOUT_MS);
   await world.pass(100);
-  assert.is((copied.value as CopiedState).chunks, 3);
+  assert.is((copied.value as DownloadedState).chunks, 3);
 });
 
 test("a primary is asked where it has answered, not where it says that it is", async () => {
@@ -124,7 +126,7 @@ test("a primary is asked where it has answered, not where it says that it is", a
     });
   const { copied } = copying(world, [a.url]);
   await world.pass(1000);
-  assert.is((copied.value as CopiedState | undefined)?.chunks, 3);
+  assert.is((copied.value as DownloadedState | undefined)?.chunks, 3);
 });
 
 test("a primary that stays busy may have been replaced: the others are asked who leads now", async () => {
@@ -142,7 +144,7 @@ test("a primary that stays busy may have been replaced: the others are asked who
   await world.pass(300);
   isReplaced = true;
   await world.pass(3000);
-  assert.is((copied.value as CopiedState | undefined)?.chunks, 3);
+  assert.is((copied.value as DownloadedState | undefined)?.chunks, 3);
 });
 
 test("a busy primary is asked again; one that refuses in the middle ends the copy", async () => {
@@ -157,7 +159,7 @@ test("a busy primary is asked again; one that refuses in the middle ends the cop
   );
   const first = copying(world, [a.url]);
   await world.pass(450);
-  assert.is((first.copied.value as CopiedState).chunks, 3);
+  assert.is((first.copied.value as DownloadedState).chunks, 3);
   const b = knowing(
     world,
     "b",
@@ -194,7 +196,7 @@ test("a copy that meets a change of views goes after the primary", async () => {
   assert.equal([copied.value, copied.error], [undefined, undefined]);
   primary = c;
   await world.pass(200);
-  assert.is((copied.value as CopiedState).chunks, 3);
+  assert.is((copied.value as DownloadedState).chunks, 3);
   assert.is(world.timers, 0);
 });
 
@@ -219,7 +221,7 @@ test("a copy says of which machine versions its state is, or is none", async () 
     );
     const { copied } = copying(world, [node.url]);
     await world.pass(100);
-    assert.is(copied.code ?? (copied.value as CopiedState).machines[0]?.version, outcome);
+    assert.is(copied.code ?? (copied.value as DownloadedState).machines[0]?.version, outcome);
     assert.is(world.timers, 0);
   }
 });

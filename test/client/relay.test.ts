@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, issueCredential, memoryStorage, startReplica } from "../../mod.ts";
 import { clusterStatus } from "../../src/client/admin/admin.ts";
-import { copyState } from "../../src/client/admin/backup.ts";
+import { downloadState } from "../../src/client/admin/backup.ts";
 import { clientHello } from "../../src/client/connection/hello.ts";
 import { systemEnvironment as environment } from "../../src/entry/environment.ts";
 import { kv } from "../../src/entry/kv.ts";
@@ -109,7 +109,7 @@ test("the primary checks a relayed client's own rights, and an operator can save
     const anonymous = await connect({ cluster: BALANCER, machine: kv, transport }).catch((error) => error);
     assert.is(anonymous.code, "Unauthorized");
     const options = { cluster: BALANCER, environment, transport, timeoutMs: 30_000, take: async () => {} };
-    assert.ok((await copyState({ ...options, credential: setup.admin })).chunks > 0);
+    assert.ok((await downloadState({ ...options, credential: setup.admin })).chunks > 0);
   } finally {
     await setup.stop();
   }

@@ -11,11 +11,11 @@ test("a burst of a replaced incarnation's old messages does not bring it back, b
   const liveness = new Liveness(0, SUSPECT_MS);
   liveness.linkUp(old);
   liveness.newView([old], [successor]);
-  liveness.heard(successor, 100);
+  liveness.recordContact(successor, 100);
   // This node was paused, and now reads everything that the old process sent before it died.
-  for (let message = 0; message < 3; message++) liveness.heard(old, 5000);
+  for (let message = 0; message < 3; message++) liveness.recordContact(old, 5000);
   assert.not(liveness.hasReturned(successor));
-  liveness.heard(old, 5000 + SUSPECT_MS + 1);
+  liveness.recordContact(old, 5000 + SUSPECT_MS + 1);
   assert.ok(liveness.hasReturned(successor));
 });
 

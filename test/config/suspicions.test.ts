@@ -63,7 +63,7 @@ function turnOf(self: string, view: string, gone = ""): number {
 test("silence for suspectMs is a suspicion, told once", () => {
   const { suspicions, told } = watcher("a", "a* b c");
   for (let now = 0; now <= 2 * suspectMs; now += 100) {
-    suspicions.liveness.heard(member("b"), now);
+    suspicions.liveness.recordContact(member("b"), now);
     suspicions.watch(now);
     assert.is(suspicions.isSuspected("c"), now > suspectMs, `at ${now}`);
   }
@@ -74,7 +74,7 @@ test("silence for suspectMs is a suspicion, told once", () => {
 test("a suspicion ends with a life sign, and is told anew", () => {
   const { suspicions, told } = watcher("a", "a* b");
   suspicions.watch(600);
-  suspicions.liveness.heard(member("b"), 650);
+  suspicions.liveness.recordContact(member("b"), 650);
   suspicions.watch(700);
   assert.not(suspicions.isAny);
   suspicions.watch(1200);
@@ -83,7 +83,7 @@ test("a suspicion ends with a life sign, and is told anew", () => {
 
 test("a backup watches its primary only", () => {
   const { suspicions } = watcher("b", "a* b c");
-  suspicions.liveness.heard(member("a"), 900);
+  suspicions.liveness.recordContact(member("a"), 900);
   suspicions.watch(1000);
   assert.not(suspicions.isAny);
 });
@@ -117,7 +117,7 @@ test("a connection outlasts views that count another life of the same node", () 
 
 test("another incarnation proves a member dead, and its life signs do not count for it", () => {
   const { suspicions, told } = watcher("a", "a* b");
-  suspicions.liveness.heard(member("b2"), 100);
+  suspicions.liveness.recordContact(member("b2"), 100);
   suspicions.watch(100);
   assert.equal(told, ["b: it has restarted with different data"]);
   assert.is(suspicions.liveness.silence(member("b"), 300), 300);
@@ -126,13 +126,13 @@ test("another incarnation proves a member dead, and its life signs do not count 
 test("a heartbeat that says it is impaired is no life sign, until the next view", () => {
   const { suspicions, enter } = watcher("b", "a* b");
   const { liveness } = suspicions;
-  liveness.heard(member("a"), 100);
+  liveness.recordContact(member("a"), 100);
   liveness.setImpaired(member("a"), true);
-  liveness.heard(member("a"), 500);
+  liveness.recordContact(member("a"), 500);
   suspicions.watch(601);
   assert.ok(suspicions.isSuspected("a"));
   enter("b* c | a", 700);
-  liveness.heard(member("a"), 800);
+  liveness.recordContact(member("a"), 800);
   assert.is(liveness.silence(member("a"), 900), 100);
 });
 
@@ -170,7 +170,7 @@ test("nobody waits for a member that is gone", () => {
 test("a primary that is heard again is not replaced", () => {
   const { suspicions } = watcher("c", "a* b c");
   suspicions.watch(501);
-  suspicions.liveness.heard(member("a"), 510);
+  suspicions.liveness.recordContact(member("a"), 510);
   suspicions.watch(520);
   assert.not(suspicions.shouldReplacePrimary(700));
   suspicions.watch(1100);
@@ -195,7 +195,7 @@ test("a new primary does not hold the silence of before against the other member
 
 test("a primary that stays does not begin to count anew", () => {
   const { suspicions, enter } = watcher("a", "a* b c");
-  suspicions.liveness.heard(member("b"), 1000);
+  suspicions.liveness.recordContact(member("b"), 1000);
   enter("a* b c", 1001);
   suspicions.watch(1002);
   assert.ok(suspicions.isSuspected("c"));
@@ -204,26 +204,26 @@ test("a primary that stays does not begin to count anew", () => {
 test("a majority is heard if more than half of the acceptors are, this node included", () => {
   const { suspicions } = watcher("a", "a* b | c d e");
   for (const id of ["c", "d2", "e"]) suspicions.liveness.linkUp(member(id));
-  assert.ok(suspicions.hearsMajority(suspectMs));
-  assert.not(suspicions.hearsMajority(suspectMs + 1));
-  suspicions.liveness.heard(member("c"), 400);
-  assert.not(suspicions.hearsMajority(600), "two of five");
-  suspicions.liveness.heard(member("d2"), 400);
-  assert.not(suspicions.hearsMajority(600), "another incarnation does not count");
-  suspicions.liveness.heard(member("e"), 400);
-  assert.ok(suspicions.hearsMajority(600));
+  assert.ok(suspicions.reachesMajority(suspectMs));
+  assert.not(suspicions.reachesMajority(suspectMs + 1));
+  suspicions.liveness.recordContact(member("c"), 400);
+  assert.not(suspicions.reachesMajority(600), "two of five");
+  suspicions.liveness.recordContact(member("d2"), 400);
+  assert.not(suspicions.reachesMajority(600), "another incarnation does not count");
+  suspicions.liveness.recordContact(member("e"), 400);
+  assert.ok(suspicions.reachesMajority(600));
   suspicions.liveness.linkDown("e", false, 100);
-  assert.ok(suspicions.hearsMajority(600), "it was reached a moment ago");
-  assert.not(suspicions.hearsMajority(601), "it could not be told anything");
+  assert.ok(suspicions.reachesMajority(600), "it was reached a moment ago");
+  assert.not(suspicions.reachesMajority(601), "it could not be told anything");
 });
 
 test("a shrink is in vain where too few are left, unless those lost have returned", () => {
   const { suspicions } = watcher("a", "a* b c");
-  suspicions.liveness.heard(member("b"), 900);
+  suspicions.liveness.recordContact(member("b"), 900);
   assert.ok(suspicions.canShrink(1000));
   suspicions.liveness.linkDown("b", true, 0);
   assert.not(suspicions.canShrink(1000));
-  for (const word of ["b2", "c2"]) suspicions.liveness.heard(member(word), 1000);
+  for (const word of ["b2", "c2"]) suspicions.liveness.recordContact(member(word), 1000);
   assert.ok(suspicions.canShrink(1000));
 });
 
@@ -240,9 +240,9 @@ test("a node can be spared if enough others are left: a backup does not count si
 test("only a leading primary forgets, only acceptors that are silent for so long and have not returned", () => {
   const forgetful = { forgetAfterMs: 10_000 };
   const { suspicions } = watcher("a", "a* b | c d e", forgetful);
-  suspicions.liveness.heard(member("c"), 5000);
+  suspicions.liveness.recordContact(member("c"), 5000);
   suspicions.liveness.linkUp(member("e2"));
-  suspicions.liveness.heard(member("e2"), 100);
+  suspicions.liveness.recordContact(member("e2"), 100);
   assert.equal(suspicions.forgettable(10_000), []);
   assert.equal(suspicions.forgettable(10_001), ["d"]);
   assert.not(suspicions.canForget(10_001), "four would be left");
@@ -257,11 +257,11 @@ test("an incarnation that was met before a view counts another has not returned 
   const { liveness } = suspicions;
   const [counted, other] = [member("c"), { id: "c", incarnation: "c-before" }];
   liveness.linkUp(other);
-  liveness.heard(other, 10);
+  liveness.recordContact(other, 10);
   assert.ok(liveness.hasReturned(counted));
   enter("a* b c", 20);
   assert.not.ok(liveness.hasReturned(counted), "it may be the older one, which the view has replaced");
-  liveness.heard(other, 30);
+  liveness.recordContact(other, 30);
   assert.ok(liveness.hasReturned(counted));
 });
 
@@ -269,11 +269,11 @@ test("what an incarnation that a view has replaced had sent is no life sign", ()
   const { suspicions, enter } = watcher("a", "a* b c");
   const { liveness } = suspicions;
   enter("a* b | c2", 20);
-  liveness.heard(member("c2"), 25);
-  liveness.heard(member("c"), 30);
+  liveness.recordContact(member("c2"), 25);
+  liveness.recordContact(member("c"), 30);
   liveness.inboundUp(member("c"));
   assert.not.ok(liveness.hasReturned(member("c2")));
-  assert.is(liveness.heardAt(member("c2")), 25);
+  assert.is(liveness.lastContactAt(member("c2")), 25);
 });
 
 test("a replaced incarnation whose data was found again is heard for itself, and as any other once a view counts it", () => {
@@ -284,8 +284,8 @@ test("a replaced incarnation whose data was found again is heard for itself, and
   liveness.linkUp(gone);
   liveness.linkDown("c", true, 0);
   liveness.linkUp(found);
-  liveness.heard(found, 30);
-  assert.is(liveness.heardAt(found), 30);
+  liveness.recordContact(found, 30);
+  assert.is(liveness.lastContactAt(found), 30);
   assert.ok(liveness.isLinked("c"));
   assert.ok(liveness.isGone(gone), "it is not what is heard there now");
   enter("a* b", 40);

@@ -12,7 +12,7 @@ import {
   startCluster,
   startReplica,
 } from "../../mod.ts";
-import { copyState } from "../../src/client/admin/backup.ts";
+import { downloadState } from "../../src/client/admin/backup.ts";
 import { systemEnvironment } from "../../src/entry/environment.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
 
@@ -81,7 +81,13 @@ test("what a copy of a state in one piece has cost is in the status", async () =
   });
   await using cluster = await startCluster({ nodes: 1, machine: slow });
   const { urls, transport } = cluster;
-  await copyState({ cluster: urls, transport, environment: systemEnvironment, timeoutMs: 5000, take: async () => {} });
+  await downloadState({
+    cluster: urls,
+    transport,
+    environment: systemEnvironment,
+    timeoutMs: 5000,
+    take: async () => {},
+  });
   const { snapshotPauseMs } = await cluster.status("a");
   assert.ok(snapshotPauseMs >= 30, `${snapshotPauseMs} ms`);
 });

@@ -1,7 +1,7 @@
 /** Nodes of the program in processes of their own, and its commands in this one. */
 import { join } from "node:path";
 import { commands } from "../../src/cli/command-list.ts";
-import { runProgram } from "../../src/cli/program.ts";
+import { runCli } from "../../src/cli/run.ts";
 import { recordingTerminal } from "../cli/recording-terminal.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
@@ -16,7 +16,7 @@ export interface Ended {
 
 export async function viewstamp(...args: string[]): Promise<Ended> {
   const { terminal, data, messages } = recordingTerminal();
-  const ended = runProgram(args, commands, terminal);
+  const ended = runCli(args, commands, terminal);
   const code = await within(PROCESS_START_MS, `viewstamp ${args.join(" ")} ends`, ended);
   return { code, out: data.join("\n"), err: messages.join("\n") };
 }

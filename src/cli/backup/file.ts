@@ -4,7 +4,7 @@
  */
 import { stat } from "node:fs/promises";
 import { basename, dirname, resolve } from "node:path";
-import { type CopiedState, copyState } from "../../client/admin/backup.ts";
+import { type DownloadedState, downloadState } from "../../client/admin/backup.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import { type Backup, BackupEncoder, BackupWriter, readBackup } from "../../offline/backup.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
@@ -21,7 +21,7 @@ export interface BackupSource extends ClusterAccess {
 }
 
 /** The file appears only once it is complete and durable. */
-export async function saveToFile(file: string, source: BackupSource, signal: AbortSignal): Promise<CopiedState> {
+export async function saveToFile(file: string, source: BackupSource, signal: AbortSignal): Promise<DownloadedState> {
   const savedAt = Date.now();
   const writer = new BackupWriter(fileDisk(dirname(resolve(file))), basename(file), systemEnvironment.randomId());
   const written = (part: (done: Done) => void): Promise<void> =>
@@ -35,7 +35,7 @@ export async function saveToFile(file: string, source: BackupSource, signal: Abo
   };
   try {
     await written((next) => writer.begin(next));
-    const copied = await copyState({ ...source, environment: systemEnvironment, take, signal });
+    const copied = await downloadState({ ...source, environment: systemEnvironment, take, signal });
     const { at, clusterId, machines } = copied;
     await written((next) => writer.finish({ clusterId, at, savedAt, machines }, next));
     return copied;
@@ -51,7 +51,7 @@ export async function saveToFile(file: string, source: BackupSource, signal: Abo
 export async function saveToStream(
   write: (bytes: Uint8Array) => void,
   source: BackupSource,
-): Promise<CopiedState & { readonly bytes: number }> {
+): Promise<DownloadedState & { readonly bytes: number }> {
   const savedAt = Date.now();
   const encoder = new BackupEncoder(systemEnvironment.randomId());
   let bytes = 0;
@@ -62,7 +62,7 @@ export async function saveToStream(
     }
   };
   const take = async (chunk: Uint8Array): Promise<void> => append(encoder.chunk(chunk));
-  const copied = await copyState({ ...source, environment: systemEnvironment, take });
+  const copied = await downloadState({ ...source, environment: systemEnvironment, take });
   const { at, clusterId, machines } = copied;
   append(encoder.end({ clusterId, at, savedAt, machines }));
   return { ...copied, bytes };

@@ -21,7 +21,7 @@ import { asStorageError, Corruption } from "../../storage/errors.ts";
 import { FILE_MODE } from "../../storage/file/calls.ts";
 import { fileDisk } from "../../storage/file/disk.ts";
 import { holderOf } from "../../storage/file/lock.ts";
-import { keptBeforeRecovery, quarantinedName } from "../../storage/names.ts";
+import { beforeRecoveryPath, quarantinedName } from "../../storage/names.ts";
 import { isOfMember } from "../../storage/stored-state.ts";
 import type { Arguments } from "../arguments.ts";
 import { builtInMachines } from "../built-in.ts";
@@ -178,8 +178,9 @@ async function createCluster(
   terminal: Terminal,
 ): Promise<number> {
   const member = memberOf(found, args);
-  const kept = keptBeforeRecovery(directory);
-  if (existsSync(kept)) throw new ViewstampError("InvalidInput", `${kept} already exists; move it away first`);
+  const oldDirectory = beforeRecoveryPath(directory);
+  if (existsSync(oldDirectory))
+    throw new ViewstampError("InvalidInput", `${oldDirectory} already exists; move it away first`);
   const namesake = builtInMachines.find((one) => isNamesake(one, found.entries));
   if (namesake !== undefined)
     terminal.message(
@@ -196,10 +197,10 @@ async function createCluster(
     );
   if (cluster.isRenumbered) terminal.message(REINDEXED_WARNING);
   else if (machine !== undefined && skip > 0 && found.entries.length > 0) terminal.message(REPLAYED_WARNING);
-  await interruptible((interrupted) => replaceData(directory, kept, cluster, member, interrupted, unlock));
+  await interruptible((interrupted) => replaceData(directory, oldDirectory, cluster, member, interrupted, unlock));
   const { clusterId } = cluster;
-  if (args.has("json")) terminal.data(JSON.stringify({ clusterId, member, kept, ...foundIn(found) }));
-  else terminal.data(`cluster ${clusterId}, with ${member.id} at ${member.url}; the old data is in ${kept}`);
+  if (args.has("json")) terminal.data(JSON.stringify({ clusterId, member, kept: oldDirectory, ...foundIn(found) }));
+  else terminal.data(`cluster ${clusterId}, with ${member.id} at ${member.url}; the old data is in ${oldDirectory}`);
   terminal.message(WHAT_NEXT);
   return exitCode.ok;
 }

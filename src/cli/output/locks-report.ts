@@ -44,7 +44,7 @@ function rowOf(info: LockInfo, state: string, queue: string): string[] {
   const { name, mode, permits, ageMs, token, clientId, owner } = info;
   const what = permits === undefined ? mode : `permit of ${permits}`;
   const number = token === undefined ? "-" : String(token);
-  return [shown(name), state, what, ageText(ageMs), number, queue, clientId, inLine(owner)];
+  return [shown(name), state, what, ageText(ageMs), number, queue, clientId, onOneLine(owner)];
 }
 
 /** A holder in one line. */
@@ -85,7 +85,7 @@ function shown(text: string): string {
 }
 
 /** Like `shown`, for the last column, where spaces are harmless. */
-export function inLine(text: string): string {
+export function onOneLine(text: string): string {
   return /^[\p{L}\p{N}\p{P}\p{S} ]*$/u.test(text) ? text : JSON.stringify(text);
 }
 

@@ -73,10 +73,10 @@ function verdictLines(directory: string, verification: Verification, style: Styl
  * incomplete.
  */
 function quarantineLines({ files, summary, asideOf }: Verification): string[] {
-  const aside = files.filter(({ state }) => state === "set aside");
-  if (aside.length === 0) return [];
-  const bytes = aside.reduce((sum, file) => sum + file.bytes, 0);
-  const what = `quarantined files (${aside.length}, ${bytes} bytes)`;
+  const quarantined = files.filter(({ state }) => state === "set aside");
+  if (quarantined.length === 0) return [];
+  const bytes = quarantined.reduce((sum, file) => sum + file.bytes, 0);
+  const what = `quarantined files (${quarantined.length}, ${bytes} bytes)`;
   if (summary?.isMember !== true) return [`${what}: keep them, because this node has not rejoined the cluster yet`];
   // Files of another cluster may be the only remaining copy of that cluster.
   const unless =

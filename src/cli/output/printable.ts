@@ -9,8 +9,8 @@ const UNSAFE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Cs}]/gu;
 const short: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 
 /** The escapes are those of JSON, so a line of JSON still parses to the same value. `kept` lists exceptions. */
-export function printable(text: string, kept = ""): string {
+export function printable(text: string, allowed = ""): string {
   return text.replace(UNSAFE, (one) =>
-    kept.includes(one) ? one : (short[one] ?? `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`),
+    allowed.includes(one) ? one : (short[one] ?? `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`),
   );
 }

@@ -21,7 +21,7 @@ import { clusterStatus, type StatusAnswer } from "./admin.ts";
 import { newestStatus } from "./newest-status.ts";
 import { type AnswerOf, isDeclined, type NodeRequest, NodeRequester } from "./node-requester.ts";
 
-export interface CopyOptions {
+export interface DownloadOptions {
   readonly cluster: ClusterAddresses;
   readonly environment: Environment;
   readonly transport: Transport;
@@ -34,7 +34,7 @@ export interface CopyOptions {
   readonly signal?: AbortSignal;
 }
 
-export interface CopiedState {
+export interface DownloadedState {
   readonly at: Viewstamp;
   readonly chunks: number;
   readonly clusterId: ClusterId;
@@ -48,7 +48,7 @@ export interface CopiedState {
  * @throws {ViewstampError} `NoQuorum` if no node answers or no primary takes requests, `Timeout`, or the primary's
  * refusal
  */
-export async function copyState(options: CopyOptions): Promise<CopiedState> {
+export async function downloadState(options: DownloadOptions): Promise<DownloadedState> {
   const { cluster, environment, transport, timeoutMs, signal } = options;
   const end = environment.now() + timeoutMs;
   let isBegun = false;
@@ -64,7 +64,7 @@ export async function copyState(options: CopyOptions): Promise<CopiedState> {
     const asked = clusterStatus(cluster, environment, transport, Math.min(left, statusMs), credential);
     const answers = await unlessAborted(asked, signal);
     try {
-      return await copyFrom(answers, { ...options, credential, take });
+      return await downloadFromPrimary(answers, { ...options, credential, take });
     } catch (error) {
       const isTransient = error instanceof ViewstampError && (error.code === "NoQuorum" || error.code === "Busy");
       // Nodes that timed out may only be far away, so they get another round with more time.
@@ -81,9 +81,9 @@ export async function copyState(options: CopyOptions): Promise<CopiedState> {
 }
 
 /** The options once a credential function has been called. */
-type Resolved = CopyOptions & { readonly credential: string | undefined };
+type Resolved = DownloadOptions & { readonly credential: string | undefined };
 
-async function copyFrom(answers: readonly StatusAnswer[], options: Resolved): Promise<CopiedState> {
+async function downloadFromPrimary(answers: readonly StatusAnswer[], options: Resolved): Promise<DownloadedState> {
   const view = newestStatus(answers.flatMap(({ status }) => status ?? []));
   const primary = view?.members.find(({ id }) => id === view.primary);
   if (view === undefined || primary === undefined) throw noPrimary(answers);
@@ -95,7 +95,7 @@ async function copyFrom(answers: readonly StatusAnswer[], options: Resolved): Pr
   const relay = answers.find(({ status }) => status === view && status.gauges !== undefined);
   const node = new NodeRequester(answered?.url ?? relay?.url ?? primary.url, { ...options, relay: true });
   try {
-    return { ...(await unlessAborted(copyOver(node, options), options.signal)), clusterId: view.clusterId };
+    return { ...(await unlessAborted(downloadOver(node, options), options.signal)), clusterId: view.clusterId };
   } finally {
     node.close();
   }
@@ -112,7 +112,7 @@ function noPrimary(answers: readonly StatusAnswer[]): ViewstampError {
   return new ViewstampError("NoQuorum", message, { data: { missing: silent.map(({ url }) => url) } });
 }
 
-type Taken = Omit<CopiedState, "clusterId">;
+type Taken = Omit<DownloadedState, "clusterId">;
 
 /** The first time limit for a status, so that one hung node does not delay the backup for long. */
 const STATUS_MS = 2000;
@@ -127,7 +127,10 @@ const MAX_REFUSALS = 5;
  * Copies the state over one connection, so the copy fails if that connection ends. The primary reports its machine versions
  * before and after. Versions only rise, so equal reports mean that no upgrade came between.
  */
-async function copyOver(node: NodeRequester, { environment, timeoutMs, take, signal }: CopyOptions): Promise<Taken> {
+async function downloadOver(
+  node: NodeRequester,
+  { environment, timeoutMs, take, signal }: DownloadOptions,
+): Promise<Taken> {
   let chunks = 0;
   let refusals = 0;
   let lastRefusal = "";

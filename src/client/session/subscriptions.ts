@@ -12,7 +12,7 @@ import type { PullOptions } from "../contract.ts";
 import { FINAL_REFUSALS, refusedError } from "../errors.ts";
 
 /** After this many heartbeats without an answer, `onTrouble` is called. A fail-over usually takes less. */
-const TROUBLE_BEATS = 4;
+const OUTAGE_BEATS = 4;
 const MIN_HEARTBEAT_MS = 20;
 const MAX_HEARTBEAT_MS = 5000;
 
@@ -162,16 +162,16 @@ export class ClientSubscriptions {
       // The first beat only sends the ping, so the silence is counted from there.
       const silentMs = waiting.silentBeats++ * this.#heartbeatMs;
       if (silentMs >= timeoutMs) this.#fail(waiting, this.#owner.timeout(what, timeoutMs));
-      else if (waiting.silentBeats === TROUBLE_BEATS) onTrouble?.(this.#owner.trouble());
+      else if (waiting.silentBeats === OUTAGE_BEATS) onTrouble?.(this.#owner.trouble());
     }
     this.#isPingDue = true;
     this.#owner.due();
   }
 
   #primaryAnswered(waiting: Waiting): void {
-    const wasInTrouble = waiting.silentBeats >= TROUBLE_BEATS;
+    const wasInOutage = waiting.silentBeats >= OUTAGE_BEATS;
     waiting.silentBeats = 0;
-    if (wasInTrouble) waiting.pull.onTrouble?.(undefined);
+    if (wasInOutage) waiting.pull.onTrouble?.(undefined);
   }
 
   #cancel(waiting: Waiting, reason: unknown): void {

@@ -235,8 +235,8 @@ function errorResponse(status: number): Json {
   return { description, ...json({ $ref: "#/components/schemas/Error" }) };
 }
 
-function parameter(place: "path" | "query" | "header", name: string, schema: Json, description: string): Json {
-  return { in: place, name, required: place === "path", schema, description };
+function parameter(location: "path" | "query" | "header", name: string, schema: Json, description: string): Json {
+  return { in: location, name, required: location === "path", schema, description };
 }
 
 function json(schema: Json): Json {

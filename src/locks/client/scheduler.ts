@@ -82,8 +82,8 @@ export class Scheduler {
     // waiters. A request without a signal must be deferred, or tasks could pass a lock around and never end the
     // iteration.
     const isLateAnyway = request.hasSignal && request.findsInUse;
-    const isAtHand = !isLateAnyway && request.names.some((name) => this.#cache.has(name));
-    if (isHeldBack && (request.isDeclined || isAtHand)) this.#deferToIterationEnd(request);
+    const isCached = !isLateAnyway && request.names.some((name) => this.#cache.has(name));
+    if (isHeldBack && (request.isDeclined || isCached)) this.#deferToIterationEnd(request);
     this.rejoin(request);
   }
 

@@ -22,7 +22,7 @@ export interface LockStep {
 }
 
 /** A granted request. `since` is the time of the grant. */
-export interface Grant extends Omit<Waiter, "keeps" | "probes" | "robsAt" | "inquires" | "group"> {
+export interface Grant extends Omit<Waiter, "wantsCaching" | "probes" | "robsAt" | "inquires" | "group"> {
   /** The fencing token. For a cached grant it is the first of a range. */
   readonly token: bigint;
   /** Whether the grant came from the queue, so that the client learns of it by a notification. */

@@ -191,7 +191,7 @@ export class Following {
     this.#learnStart(message.start);
     if (message.active) {
       this.#isViewActive = true;
-      time.heard(message.vid, message.time);
+      time.observe(message.vid, message.time);
       results.learn(
         { vid: message.vid, seqno: message.applied, hash: message.hash, runtime: this.#primaryRuntime ?? "" },
         true,

@@ -41,7 +41,7 @@ interface Receiving {
    * When a chunk last arrived or was stored. Duplicates count, because they show a slow connection rather than a lossy
    * one.
    */
-  heardAt: number;
+  progressAt: number;
   /**
    * After this much silence, the chunks are requested again. It doubles each time, because repeats clog a slow
    * connection.
@@ -120,7 +120,7 @@ export class SnapshotReceiver {
       const restoration = this.#node.state.restore(at);
       const { suspectMs: timeoutMs } = this.#node.options;
       const info = { at, chunks };
-      const progress = { waiting: [], next: 0, stored: 0, heardAt: now, timeoutMs, installing: false };
+      const progress = { waiting: [], next: 0, stored: 0, progressAt: now, timeoutMs, installing: false };
       this.#receiving = { info, restoration, isRepair: this.#node.log.contains(at), ...progress };
       // The storage abandons any snapshot that this node is saving.
       this.#node.snapshots.policy.abandoned();
@@ -133,7 +133,7 @@ export class SnapshotReceiver {
   onChunk({ at, index, bytes }: SnapshotChunk, now: number): void {
     const receiving = this.#receiving;
     if (receiving === undefined || !sameViewstamp(receiving.info.at, at)) return;
-    receiving.heardAt = now;
+    receiving.progressAt = now;
     if (index !== nextExpected(receiving) || index >= receiving.info.chunks) return;
     receiving.waiting.push(bytes);
     this.#node.scheduler.requestContinue();
@@ -169,7 +169,7 @@ export class SnapshotReceiver {
     const receiving = this.#receiving;
     // Ignore a completion that belongs to an abandoned transfer.
     if (receiving === undefined || !sameViewstamp(receiving.info.at, at) || index >= receiving.next) return;
-    receiving.heardAt = now;
+    receiving.progressAt = now;
     receiving.stored = Math.max(receiving.stored, index + 1);
     if (receiving.stored < receiving.info.chunks) {
       this.#want(receiving);
@@ -247,10 +247,10 @@ export class SnapshotReceiver {
 
   tick(now: number): void {
     const receiving = this.#receiving;
-    if (receiving === undefined || now - receiving.heardAt < receiving.timeoutMs) return;
+    if (receiving === undefined || now - receiving.progressAt < receiving.timeoutMs) return;
     // The transfer waits for this node's own disk, so more chunks would only fill the memory.
     if (receiving.stored < nextExpected(receiving) || receiving.installing) return;
-    receiving.heardAt = now;
+    receiving.progressAt = now;
     receiving.timeoutMs = backoffMs(receiving.timeoutMs, 1, {
       maxMs: MAX_TIMEOUT_SUSPECT_PERIODS * this.#node.options.suspectMs,
     });

@@ -135,9 +135,9 @@ export class Log {
   /** Drops the entries through `at`. If the log does not contain `at`, drops all of them. */
   startAfter(at: Viewstamp): void {
     const dropped = this.contains(at) ? at.seqno - this.#base.seqno : this.#entries.length;
-    const keeps = dropped < this.#entries.length;
+    const retainsAny = dropped < this.#entries.length;
     this.#entries.dropFirst(dropped);
-    this.#runs = keeps ? this.#runs.filter((run) => run.lastSeqno > at.seqno) : [];
+    this.#runs = retainsAny ? this.#runs.filter((run) => run.lastSeqno > at.seqno) : [];
     this.#base = at;
   }
 

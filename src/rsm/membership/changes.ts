@@ -103,7 +103,7 @@ export class MembershipChanges {
       config.runInstance();
       return "a view change is in progress";
     }
-    return config.suspicions.hearsMajority(now) ? undefined : "the primary cannot reach a majority of the nodes";
+    return config.suspicions.reachesMajority(now) ? undefined : "the primary cannot reach a majority of the nodes";
   }
 
   /**
@@ -115,7 +115,7 @@ export class MembershipChanges {
     const { config, options } = this.#node;
     const missing = minMembersWithout(view, id, options) - view.members.filter((member) => member.id !== id).length;
     const learners = view.acceptors.filter(
-      (node) => node.id !== id && !config.isMember(node) && config.suspicions.hears(node, now),
+      (node) => node.id !== id && !config.isMember(node) && config.suspicions.isInContact(node, now),
     );
     return missing > 0 && learners.length >= missing ? learners.map((node) => node.id) : [];
   }
@@ -136,8 +136,8 @@ export class MembershipChanges {
   #majorityProblem({ acceptors }: View, { action, id }: OperatorChange, now: number): string | undefined {
     const { suspicions } = this.#node.config;
     const rest = acceptors.filter((acceptor) => acceptor.id !== id);
-    if (action !== "remove" || suspicions.hearsMajorityOf(rest, now)) return undefined;
-    const silent = rest.filter((acceptor) => !suspicions.hears(acceptor, now)).map((acceptor) => acceptor.id);
+    if (action !== "remove" || suspicions.reachesMajorityOf(rest, now)) return undefined;
+    const silent = rest.filter((acceptor) => !suspicions.isInContact(acceptor, now)).map((acceptor) => acceptor.id);
     return `without ${id} a majority of the remaining nodes would not be up; first start or remove ${silent.join(" ")}`;
   }
 }

@@ -306,7 +306,7 @@ export class Leadership {
   /** Commits the entries that every member has on disk, the primary included. */
   advanceCommit(now: number): void {
     const { durability, config, log } = this.#node;
-    if (config.lacksCopies || durability.write < config.viewWrite) return;
+    if (config.lacksReplicas || durability.write < config.viewWrite) return;
     let through = durability.seqno;
     for (const progress of this.#progress.values()) {
       if (!progress.isLearner) through = Math.min(through, progress.acked);
@@ -551,7 +551,7 @@ export class Leadership {
     if (this.admission.blocksAppends || config.campaign !== undefined) return;
     const suspected = this.view.members.some((member) => config.suspicions.reason(member, now) !== undefined);
     // If this primary has diverged, a learner may be the only replica that can lead.
-    const waitsForLearner = config.lacksCopies || results.differs;
+    const waitsForLearner = config.lacksReplicas || results.differs;
     if (!this.isActive && !waitsForLearner && !suspected) return;
     if (this.isActive && suspected && config.suspicions.canShrink(now)) return;
     const isNeeded = !this.isActive || suspected;

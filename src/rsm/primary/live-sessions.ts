@@ -1,5 +1,5 @@
 /**
- * What the primary knows about sessions beyond the replicated state: their connections, when they were last heard, and
+ * What the primary knows about sessions beyond the replicated state: their connections, the time of their last message, and
  * their last appended request. It starts empty at each activation, so every session then has a full TTL
  * (docs/internals/replication.md).
  * @module
@@ -13,7 +13,7 @@ export class LiveSession {
   client: number | undefined;
   /** The connection that was sent the outstanding notices. */
   attachedTo: number | undefined;
-  heardAt: number;
+  lastContactAt: number;
   /** The number of the session's last request in the log, executed or not. */
   lastAppended: number;
   /** The last number that earlier views have executed. */
@@ -27,7 +27,7 @@ export class LiveSession {
 
   constructor(session: Session, now: number) {
     this.session = session;
-    this.heardAt = now;
+    this.lastContactAt = now;
     this.lastAppended = session.lastNumber;
     this.inherited = session.lastNumber;
   }
@@ -90,8 +90,8 @@ export class LiveSessions {
     this.#detach(live);
   }
 
-  heard(live: LiveSession, client: number, now: number): void {
-    live.heardAt = now;
+  recordContact(live: LiveSession, client: number, now: number): void {
+    live.lastContactAt = now;
     // Later connections have higher numbers. A late message on an older connection must not take the session back.
     if (live.client !== undefined && live.client >= client) return;
     this.#detach(live);
@@ -138,7 +138,7 @@ export class LiveSessions {
       this.#scanFrom = session.opened.seqno + 1;
       const live = this.#bySeqno.get(session.opened.seqno);
       if (live?.ending !== true) {
-        const due = (live?.heardAt ?? this.#begunAt) + session.ttlMs;
+        const due = (live?.lastContactAt ?? this.#begunAt) + session.ttlMs;
         if (due < now) return live ?? this.add(session, this.#begunAt);
         this.#earliest = Math.min(this.#earliest, due);
       }

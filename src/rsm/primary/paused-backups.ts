@@ -68,10 +68,10 @@ export class PausedBackups {
     const { config, durability, options } = this.#node;
     if (durability.seqno <= acked) return false;
     // A command or snapshot that blocks all backups silences them a moment apart, and none of them is to blame.
-    const heardWithinMs = this.#floorMs - options.heartbeatMs / 2;
+    const maxSilenceMs = this.#floorMs - options.heartbeatMs / 2;
     let ahead = 1;
     for (const other of this.#progress.values()) {
-      if (!other.isLearner && other.acked > acked && config.liveness.silence(other.peer, now) < heardWithinMs) ahead++;
+      if (!other.isLearner && other.acked > acked && config.liveness.silence(other.peer, now) < maxSilenceMs) ahead++;
     }
     return ahead >= options.minCopies && 2 * ahead > this.#view.acceptors.length;
   }

@@ -16,7 +16,7 @@ export class Primary {
   readonly serving: Serving;
   readonly clocks: ClockPoll;
   readonly #node: Components;
-  /** As of the last tick, this node has not heard from a majority, or its disk has hung, for `suspectMs`. */
+  /** As of the last tick, this node has had no contact with a majority, or its disk has hung, for `suspectMs`. */
   #isImpaired = false;
 
   constructor(node: Components, view: View, exports: StateExports, now: number) {
@@ -64,7 +64,7 @@ export class Primary {
   /** The tick comes `lateMs` after its deadline. */
   tick(now: number, lateMs: number): void {
     const { durability, options, config } = this.#node;
-    this.#isImpaired = durability.waitedMs(now) > options.suspectMs || !config.suspicions.hearsMajority(now);
+    this.#isImpaired = durability.waitedMs(now) > options.suspectMs || !config.suspicions.reachesMajority(now);
     this.leadership.tick(now, lateMs, this.#isImpaired);
     this.clocks.tick(now);
     this.serving.tick(now);

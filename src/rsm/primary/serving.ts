@@ -170,7 +170,7 @@ export class Serving {
     const live = this.#liveSession(message.session);
     if (live === undefined) return this.#unknownSession(message.session);
     if (live.ending) return SESSION_ENDING;
-    this.#live.heard(live, client, now);
+    this.#live.recordContact(live, client, now);
     if (message.number <= live.inherited) output.path("executedInEarlierView");
     const { session } = live;
     if (message.number <= session.lastNumber) return this.#replyAgain(client, message, session);
@@ -255,7 +255,7 @@ export class Serving {
     if (live === undefined) return this.#unknownSession(session);
     if (live.ending) return SESSION_ENDING;
     // The session counts as alive even if other clients' reads leave no room for the answer.
-    this.#live.heard(live, client, now);
+    this.#live.recordContact(live, client, now);
     const refusal = this.#backlogRefusal(client, 0);
     if (refusal === undefined) this.#confirmation.add({ kind: "keepAlive", client, xid, seqno: session.seqno });
     return refusal;
@@ -419,7 +419,7 @@ export class Serving {
     this.#pendingOpens--;
     const live = this.#live.add(session, now);
     if (pending === undefined) return;
-    this.#live.heard(live, pending.client, now);
+    this.#live.recordContact(live, pending.client, now);
     const { opened, ttlMs } = session;
     this.#node.output.answer(pending.client, { type: "opened", xid: pending.xid, session: opened, ttlMs });
     this.#attach(live, pending.client);

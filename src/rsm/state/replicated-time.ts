@@ -18,7 +18,7 @@ export class ReplicatedTime {
   }
 
   /** Records the time that the primary of view `vid` announced. A later view overrides it, even with a lower time. */
-  heard(vid: number, time: number): void {
+  observe(vid: number, time: number): void {
     if (vid < this.#announced.vid) return;
     this.#announced = { vid, time: vid === this.#announced.vid ? Math.max(this.#announced.time, time) : time };
   }
@@ -44,7 +44,7 @@ export class ReplicatedTime {
   at(now: number): number {
     if (this.#activation === undefined) return this.#announced.time;
     const { vid, at, time } = this.#activation;
-    this.heard(vid, Math.floor(time + (this.#clock.monotonic(now) - at)));
+    this.observe(vid, Math.floor(time + (this.#clock.monotonic(now) - at)));
     return this.#announced.time;
   }
 }

@@ -15,7 +15,7 @@ import { Instance } from "./instance.ts";
 import { watched } from "./traps.ts";
 
 /** Reports a violation. `cause` is the user's own error, if there is one. */
-export type Found = (rule: number, text: string, cause?: unknown) => void;
+export type ReportViolation = (rule: number, text: string, cause?: unknown) => void;
 
 /** One step of the log, which can be executed on any copy of the machines. */
 export interface LogStep {
@@ -51,7 +51,8 @@ const AT_ONCE = "one restored from a snapshot taken in a single step";
 /** Advice that is appended to a failure. */
 const HINTS = {
   replica: "a machine may depend only on its state, its input and ctx; keep nothing outside them",
-  kept: "keep all data in the state (no module variables, no objects shared between calls of init), change nothing after a command returns, and do not store one object in two places; for time and randomness, use ctx.now and ctx.random()",
+  external:
+    "keep all data in the state (no module variables, no objects shared between calls of init), change nothing after a command returns, and do not store one object in two places; for time and randomness, use ctx.now and ctx.random()",
   restored:
     "snapshot and restore must preserve everything that commands and queries depend on, including order; for time and randomness, use ctx.now and ctx.random()",
   overtaken:
@@ -61,7 +62,7 @@ const HINTS = {
 export class UserMachines {
   /** Oldest first. */
   readonly #builds: readonly (readonly AnyMachine[])[];
-  readonly #found: Found;
+  readonly #report: ReportViolation;
   readonly #results: Map<string, Applied> = new Map();
   readonly #replicas: Map<NodeId, Instance> = new Map();
   /** The first state that `init` returned for each machine. */
@@ -79,9 +80,9 @@ export class UserMachines {
   #last: LogStep | undefined;
   #encodedBytes = 0;
 
-  constructor(builds: readonly (readonly AnyMachine[])[], found: Found) {
+  constructor(builds: readonly (readonly AnyMachine[])[], report: ReportViolation) {
     this.#builds = builds;
-    this.#found = found;
+    this.#report = report;
     this.#replay = this.#instance();
     this.#restored = this.#instance();
   }
@@ -101,7 +102,7 @@ export class UserMachines {
 
   /** Runs machine code with the traps active. `what` describes the code for a failure. */
   run<Result>(what: () => string, code: () => Result): Result {
-    return watched((did, why) => this.#found(10, `${what()} calls ${did}, and ${why}`), code);
+    return watched((did, why) => this.#report(10, `${what()} calls ${did}, and ${why}`), code);
   }
 
   /**
@@ -157,18 +158,18 @@ export class UserMachines {
       for (const bytes of encoded) this.#encodedBytes += bytes.length;
       return encoded;
     } catch (error) {
-      this.#found(0, `taking a snapshot failed: ${String(error)}`, error);
+      this.#report(0, `taking a snapshot failed: ${String(error)}`, error);
       return [];
     }
   }
 
   changedByQuery(what: string, node: NodeId): void {
-    this.#found(10, `${what} changed the state on node ${node}; a query must not modify the state`);
+    this.#report(10, `${what} changed the state on node ${node}; a query must not modify the state`);
   }
 
   tickStalled(due: number, ticks: number): void {
     const what = `after ${ticks} ticks the deadline is still ${due}, which has passed`;
-    this.#found(15, `${what}: tick must advance or clear the deadline, or it runs forever`);
+    this.#report(15, `${what}: tick must advance or clear the deadline, or it runs forever`);
   }
 
   /**
@@ -186,7 +187,7 @@ export class UserMachines {
     this.#emptyStateResults.set(key, before);
     if (isEqual(result, before)) return;
     const differ = `returned ${replyText(result)} for an empty state, but earlier returned ${replyText(before)}`;
-    this.#found(10, `${what()} ${differ}: ${HINTS.replica}`);
+    this.#report(10, `${what()} ${differ}: ${HINTS.replica}`);
   }
 
   /**
@@ -197,7 +198,7 @@ export class UserMachines {
     const [expected, result] = [this.#replay, this.#restored].map(({ machine }) => this.run(what, () => ask(machine)));
     if (isEqual(result!, expected!)) return;
     const differ = `returned ${replyText(result!)} on ${RESTORED}, but ${replyText(expected!)} in ${REPLAY}`;
-    this.#found(10, `${what()} ${differ}: ${this.#hintFor(RESTORED)}`);
+    this.#report(10, `${what()} ${differ}: ${this.#hintFor(RESTORED)}`);
   }
 
   /** Requires that all replicas have executed the same entries. */
@@ -217,7 +218,7 @@ export class UserMachines {
       if (difference === undefined) continue;
       const { at, one, other } = difference;
       const after = this.#last === undefined ? "" : `after ${this.#last.what()} at ${this.#last.at}, `;
-      this.#found(
+      this.#report(
         10,
         `${after}machine "${machine}" differs at ${at}: ${one} on ${name}, ${other} in ${otherName}: ${this.#hintFor(name)}`,
       );
@@ -228,13 +229,13 @@ export class UserMachines {
     if (isSame(result, expected)) return;
     const on = source === RESTORED ? RESTORED : `node ${source}`;
     const differ = `returned ${textOf(result)} on ${on}, but ${textOf(expected)} in ${REPLAY}`;
-    this.#found(10, `${step.what()} at ${step.at} ${differ}: ${this.#hintFor(source)}`);
+    this.#report(10, `${step.what()} at ${step.at} ${differ}: ${this.#hintFor(source)}`);
   }
 
   #hintFor(source: string): string {
     if (source === OVERTAKEN) return HINTS.overtaken;
     if (source !== RESTORED) return HINTS.replica;
-    return this.#newest.some(({ snapshot }) => snapshot !== undefined) ? HINTS.restored : HINTS.kept;
+    return this.#newest.some(({ snapshot }) => snapshot !== undefined) ? HINTS.restored : HINTS.external;
   }
 
   #restore(): void {
@@ -277,7 +278,7 @@ export class UserMachines {
       });
       return fresh;
     } catch (error) {
-      this.#found(10, `taking and restoring a snapshot failed: ${String(error)}`, error);
+      this.#report(10, `taking and restoring a snapshot failed: ${String(error)}`, error);
       return undefined;
     }
   }
@@ -294,7 +295,7 @@ export class UserMachines {
   #checkFresh({ states }: Instance): void {
     for (const [name, state] of this.#first) {
       if (states.get(name) === state)
-        this.#found(
+        this.#report(
           10,
           `init of machine "${name}" returned the same object twice; it must create a new state for each replica`,
         );
@@ -308,7 +309,7 @@ export class UserMachines {
 
   #instance(definitions: readonly AnyMachine[] = this.#newest): Instance {
     const trace = ({ machine, where, error }: MachineFault): void =>
-      this.#found(0, `machine "${machine}" threw in ${where}: ${String(error)}`, error);
+      this.#report(0, `machine "${machine}" threw in ${where}: ${String(error)}`, error);
     const instance = this.run(beginning, () => new Instance(definitions, trace));
     this.#checkFresh(instance);
     return instance;

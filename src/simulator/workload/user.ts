@@ -10,7 +10,7 @@ import { invalidOption } from "../../protocol/option-checks.ts";
 import type { ClientProcess, Workload } from "./contract.ts";
 import { expiringClient } from "./expiring-client.ts";
 import { CallLog, RecordingCore } from "./user-calls.ts";
-import type { Found, UserMachines } from "./user-machine.ts";
+import type { ReportViolation, UserMachines } from "./user-machine.ts";
 
 /** A seeded random source that gives the same values on every runtime. */
 export interface SimulatedRandom {
@@ -90,7 +90,7 @@ export class UserWorkload implements Workload {
   readonly #history: CallLog;
   readonly #simulation: UserSimulation;
   readonly #machines: UserMachines;
-  readonly #found: Found;
+  readonly #report: ReportViolation;
   readonly #workers: Map<number, Worker> = new Map();
   /** Rounds that each client has begun. */
   readonly #begun: number[];
@@ -98,16 +98,16 @@ export class UserWorkload implements Workload {
   #concluding: "not yet" | "to do" | "begun" = "not yet";
   #isOver = false;
 
-  constructor(simulation: UserSimulation, machines: UserMachines, now: () => number, found: Found) {
+  constructor(simulation: UserSimulation, machines: UserMachines, now: () => number, report: ReportViolation) {
     this.#simulation = simulation;
     this.#machines = machines;
-    this.#found = found;
-    this.#history = new CallLog(now, (text) => found(15, text));
+    this.#report = report;
+    this.#history = new CallLog(now, (text) => report(15, text));
     this.#begun = Array.from({ length: simulation.clients }, () => 0);
     try {
       this.#notes = simulation.notes?.();
     } catch (error) {
-      found(0, `notes threw: ${error instanceof Error ? error.message : String(error)}`, error);
+      report(0, `notes threw: ${error instanceof Error ? error.message : String(error)}`, error);
     }
     this.ticks = [simulation.machines].flat().some(({ deadline }) => deadline !== undefined);
   }
@@ -221,7 +221,7 @@ export class UserWorkload implements Workload {
   }
 
   #roundFailed(number: number, round: number, error: unknown): void {
-    this.#found(0, `the workload threw in round ${round} of client ${number}: ${String(error)}`, error);
+    this.#report(0, `the workload threw in round ${round} of client ${number}: ${String(error)}`, error);
   }
 
   async #check(proc: ClientProcess): Promise<void> {
@@ -235,9 +235,9 @@ export class UserWorkload implements Workload {
     this.#history.roundBegins(proc.number);
     try {
       const result = await check?.({ state, calls, client: this.#clientOf(proc), notes: this.#notes });
-      if (result === false) this.#found(0, "the check returned false");
+      if (result === false) this.#report(0, "the check returned false");
     } catch (error) {
-      this.#found(0, `the check threw: ${error instanceof Error ? error.message : String(error)}`, error);
+      this.#report(0, `the check threw: ${error instanceof Error ? error.message : String(error)}`, error);
     }
     this.#workers.delete(proc.number);
   }
@@ -246,7 +246,7 @@ export class UserWorkload implements Workload {
     const closed = (): void => {
       // The final check may close its client.
       if (this.#concluding === "not yet")
-        this.#found(0, `the workload closed client ${number}, which later rounds need; let the simulator close it`);
+        this.#report(0, `the workload closed client ${number}, which later rounds need; let the simulator close it`);
     };
     const client = typedClient(new RecordingCore(core, number, this.#history, closed), this.#simulation.machines);
     return expiringClient(client, () => this.#isOver);

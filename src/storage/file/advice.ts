@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readlinkSync, realpathSync } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { codeIn, messageOf } from "../errors.ts";
-import { areUntouched, keptBeforeRecovery, newBeside } from "../names.ts";
+import { areUntouched, beforeRecoveryPath, newBeside } from "../names.ts";
 
 const ADVICE: Readonly<Record<string, string>> = {
   ENOSPC: "The disk is full. Free some space; viewstamp log verify lists leftover files that can be deleted",
@@ -32,15 +32,15 @@ export function unusable(directory: string, cause: unknown): ViewstampError {
  */
 export function leftByRecovery(directory: string): string | undefined {
   const target = linkedFrom(directory);
-  const kept = keptBeforeRecovery(target);
-  if (!existsSync(kept) || !mayHaveNewBeside(target)) return undefined;
+  const oldDirectory = beforeRecoveryPath(target);
+  if (!existsSync(oldDirectory) || !mayHaveNewBeside(target)) return undefined;
   const rest = `and delete ${newBeside(target)}*`;
   if (!existsSync(target))
-    return `${target} does not exist because a recovery was interrupted. Rename ${kept} to ${target}, ${rest}`;
+    return `${target} does not exist because a recovery was interrupted. Rename ${oldDirectory} to ${target}, ${rest}`;
   if (!isWithoutData(target)) return undefined;
   return (
-    `${target} holds no data because an interrupted recovery left the data in ${kept}. Delete ${target}, ` +
-    `rename ${kept} to ${target}, ${rest}. To start this node empty instead, move ${kept} elsewhere`
+    `${target} holds no data because an interrupted recovery left the data in ${oldDirectory}. Delete ${target}, ` +
+    `rename ${oldDirectory} to ${target}, ${rest}. To start this node empty instead, move ${oldDirectory} elsewhere`
   );
 }
 

@@ -14,7 +14,7 @@ export interface Owner {
   readonly pid: number;
   /** The process's start time as the kernel reports it. It distinguishes a later process with the same id. */
   readonly began: string | undefined;
-  /** The scope of `pid`: the kernel's boot id and pid namespace on Linux, otherwise the host name. */
+  /** The scope of `pid`: the kernel's boot id and pid namespace on Linux, otherwise the host name. Lock files store this key. */
   readonly home: string | undefined;
 }
 
@@ -39,11 +39,11 @@ export function nameOf({ pid, home }: Partial<Owner>): string {
   return home === ownPidScope() ? `process ${pid}` : `process ${pid} of another container or machine`;
 }
 
-let cachedPidScope: { readonly home: string | undefined } | undefined;
+let cachedPidScope: { readonly scope: string | undefined } | undefined;
 
 function ownPidScope(): string | undefined {
-  cachedPidScope ??= { home: attempt(linuxPidScope) ?? attempt(hostname) };
-  return cachedPidScope.home;
+  cachedPidScope ??= { scope: attempt(linuxPidScope) ?? attempt(hostname) };
+  return cachedPidScope.scope;
 }
 
 /** The boot id changes at each boot, and each container has its own pid namespace. */

@@ -34,7 +34,7 @@ function overdue(live: LiveSessions, now: number): number[] {
 
 test("after an activation every session has a full TTL, whether anybody asked for it or not", () => {
   const { live } = activated(3, 1000);
-  assert.is(live.get(2)?.heardAt, 1000);
+  assert.is(live.get(2)?.lastContactAt, 1000);
   assert.equal(overdue(live, 1000 + TTL), []);
   assert.equal(overdue(live, 1001 + TTL), [1, 2, 3]);
 });
@@ -42,7 +42,7 @@ test("after an activation every session has a full TTL, whether anybody asked fo
 test("a session that was heard has a TTL from then on; an ending one is not ended twice", () => {
   const { live } = activated(3, 1000);
   const second = live.get(2)!;
-  live.heard(second, 7, 1300);
+  live.recordContact(second, 7, 1300);
   assert.equal(overdue(live, 1001 + TTL), [1, 3]);
   assert.equal(overdue(live, 1300 + TTL), []);
   assert.equal(overdue(live, 1301 + TTL), [2]);
@@ -56,7 +56,7 @@ test("the number stamped last is the one executed last before the activation", (
 
 test("a session that is over, or opened before there was a table, is not there", () => {
   const { table, live } = activated(2, 1000);
-  live.heard(live.get(1)!, 7, 1000);
+  live.recordContact(live.get(1)!, 7, 1000);
   table.end({ vid: 1, seqno: 1 });
   live.remove(1);
   assert.is(live.get(1), undefined);

@@ -144,8 +144,8 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: NEXT,
-        find: "if (kept.length >= minMembers(options, acceptors.length)) return kept;",
-        replace: "if (kept.length >= 1) return kept;",
+        find: "if (remaining.length >= minMembers(options, acceptors.length)) return remaining;",
+        replace: "if (remaining.length >= 1) return remaining;",
       },
       {
         file: "src/config/suspicions.ts",
@@ -195,8 +195,8 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: VOTING,
-        find: "return heardAt !== undefined && now - heardAt <= this.#options.suspectMs && liveness.isListening(primary);",
-        replace: "return heardAt !== undefined && liveness.isListening(primary);",
+        find: "return contactAt !== undefined && now - contactAt <= this.#options.suspectMs && liveness.isListening(primary);",
+        replace: "return contactAt !== undefined && liveness.isListening(primary);",
       },
     ],
     why: "an acceptor sticks to the primary of its view for as long as there is a connection, however silent it is",
@@ -222,8 +222,8 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/config/liveness.ts",
-        find: "if (!state.impaired) state.heardAt = now;",
-        replace: "state.heardAt = now;",
+        find: "if (!state.impaired) state.lastContactAt = now;",
+        replace: "state.lastContactAt = now;",
       },
     ],
     why: "a primary whose disk hangs keeps its place",
@@ -275,8 +275,8 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: CONFIG,
-        find: "if (includesIdentity(view.members, this.self) && !canRun(this.#able, origin)) {",
-        replace: "if (includesIdentity(view.members, this.self) && this.#able.length === 0) {",
+        find: "if (includesIdentity(view.members, this.self) && !canRun(this.#supportedVersions, origin)) {",
+        replace: "if (includesIdentity(view.members, this.self) && this.#supportedVersions.length === 0) {",
       },
     ],
     why: "it was counted on with a newer program than it has by then, and stops at the first entry",

@@ -3,7 +3,7 @@
  * @module
  */
 
-import { copyState } from "../../../src/client/admin/backup.ts";
+import { downloadState } from "../../../src/client/admin/backup.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import type { Operator } from "../../../src/simulator/simulation.ts";
 import type { SimCluster } from "../../../src/simulator/world/cluster.ts";
@@ -92,7 +92,7 @@ export class BackupOperator implements Operator {
     try {
       const transport = network.transport(proc);
       const { timeoutMs } = pace;
-      const { at, machines } = await copyState({ cluster: urls, environment: proc, transport, timeoutMs, take });
+      const { at, machines } = await downloadState({ cluster: urls, environment: proc, transport, timeoutMs, take });
       trace.count("copy taken");
       trace.log("operator", `has a copy of the state at ${at.vid}.${at.seqno}`);
       const copy = { at, machines, chunks };

@@ -3,7 +3,7 @@
  * @module
  */
 
-import type { CopiedState } from "../../../src/client/admin/backup.ts";
+import type { DownloadedState } from "../../../src/client/admin/backup.ts";
 import {
   type ChunkList,
   clusterFromBackup,
@@ -28,7 +28,7 @@ import type { Question } from "../workloads/load.ts";
 
 import { MEMBERS, RestoredCluster, type RestoredData } from "./restored-cluster.ts";
 
-export interface BackupFile extends Pick<CopiedState, "at" | "machines"> {
+export interface BackupFile extends Pick<DownloadedState, "at" | "machines"> {
   readonly chunks: readonly Uint8Array[];
 }
 

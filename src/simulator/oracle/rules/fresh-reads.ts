@@ -20,8 +20,8 @@ export const freshReads: Rule = {
     return {
       asked(node, _core, client, message) {
         const isRead = message.type === "query" && message.consistency === "linearizable";
-        const isCopy = message.type === "copy" && message.next === 0;
-        if (!isRead && !isCopy) return;
+        const startsBackup = message.type === "copy" && message.next === 0;
+        if (!isRead && !startsBackup) return;
         const { committedThrough: through, newestChosen } = facts;
         const order = facts.confirmations.order();
         const key = `${node.id} ${client} ${message.xid}`;

@@ -8,7 +8,7 @@ import type { Variables } from "./option-spec.ts";
 import type { Terminal } from "./output/terminal.ts";
 
 /** Runs the CLI and resolves to its exit code. Never rejects. */
-export async function runProgram(
+export async function runCli(
   args: readonly string[],
   commands: readonly Command[],
   terminal: Terminal,
