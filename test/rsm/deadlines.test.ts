@@ -1,6 +1,7 @@
 // A settled node ticks only at its deadlines, and still notices everything as early as one that ticks every 20 ms.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { fingerprintOf } from "../../src/protocol/fingerprint.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
 import type { CoreEvent } from "../../src/rsm/events.ts";
 import { open, pathCount, replies, request, start } from "./kit.ts";
@@ -144,6 +145,24 @@ test("a sleeping primary wakes for a deadline that a command has just set", () =
     msUntil(() => log.end > seqno);
     assertWithin(log.entry(seqno + 1).time - deadline, 0, 20);
   }
+});
+
+test("a sleeping primary wakes to run a subscribed query that reads the time", () => {
+  const runs: number[] = [];
+  const query = (_body, time, _scope, _onThrown, onTimeRead) => {
+    onTimeRead();
+    runs.push(time);
+    return new Uint8Array(1);
+  };
+  const access = () => ({ needs: [], grows: false });
+  const world = new World([..."abc"], {}, undefined, {}, () => ({ ...tally(), query, access }));
+  world.until("a serves", () => world.node("a").core.isTaking);
+  settled({}, world);
+  const message = { type: "subscribe", xid: 99, known: fingerprintOf(new Uint8Array(1)), body: new Uint8Array(1) };
+  world.step("a", { type: "client", client: 1, message });
+  world.run(3000);
+  assert.ok(runs.length > 5);
+  for (let i = 2; i < runs.length; i++) assertWithin(runs[i] - runs[i - 1], 250, 275);
 });
 
 test.run();

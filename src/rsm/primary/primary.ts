@@ -75,7 +75,7 @@ export class Primary {
   }
 
   workDueAt(now: number): number {
-    return Math.min(this.leadership.workDueAt, this.serving.machineDueAt(now));
+    return Math.min(this.leadership.workDueAt, this.serving.machineDueAt(now), this.serving.subscriptionsDueAt);
   }
 
   afterExecution(now: number, mayRunSlice: boolean): void {

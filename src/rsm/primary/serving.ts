@@ -359,6 +359,10 @@ export class Serving {
     return this.#deadline.time === undefined ? Number.POSITIVE_INFINITY : now + this.#deadline.time - time.at(now);
   }
 
+  get subscriptionsDueAt(): number {
+    return this.#subscriptions.dueAt;
+  }
+
   continued(now: number): void {
     if (this.isTaking && this.#live.isScanning) this.#expireSessions(now);
   }

@@ -111,6 +111,15 @@ export class Staleness<Query extends Tracked> {
     for (const { all } of this.#machines.values()) all.forEach(this.invalidate);
   }
 
+  /** When `schedule` next has a pass to start. */
+  get nextPassTime(): number {
+    let time = this.#readingTime.size > 0 ? this.#nextTimeStep : Number.POSITIVE_INFINITY;
+    for (const queries of this.#machines.values()) {
+      if (queries.changedAt > queries.passedAt) time = Math.min(time, queries.nextPassTime);
+    }
+    return time;
+  }
+
   /** Starts the passes whose time has come. */
   schedule(now: number): void {
     if (this.#readingTime.size > 0 && now >= this.#nextTimeStep) {

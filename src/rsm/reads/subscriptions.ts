@@ -101,6 +101,11 @@ export class Subscriptions {
     return Math.min(Math.floor(this.#byClient.size * PING_INTERVAL_MS_PER_CLIENT), MAX_PING_INTERVAL_MS);
   }
 
+  /** When `advance` has work, even if nothing happens until then. */
+  get dueAt(): number {
+    return this.#groups.size === 0 ? Number.POSITIVE_INFINITY : this.#staleness.nextPassTime;
+  }
+
   /** Why there is no room for the subscription, or `undefined`. */
   refusal({ known, body }: Subscribe): string | undefined {
     const { maxPendingBytes } = this.#node.options;
