@@ -84,6 +84,8 @@ class Combination implements ReplicatedMachine {
       chain.filter(({ calendar }) => calendar).map(({ name, version }) => ({ name, version })),
     );
     this.passive = hooks.passive;
+    // Until a node knows its cluster, it lists the running machines in its hello. A peer of protocol 1 refuses a further one.
+    router.runOnly(router.running.filter(({ name }) => hooks.passive?.includes(name) !== true));
     this.#router = router;
     this.#front = intercepting?.intercept(router, () => router.find(intercepting.name)) ?? router;
     this.#interceptorName = intercepting?.name;

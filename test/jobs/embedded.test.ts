@@ -23,6 +23,12 @@ test("by itself it does not add the jobs machine, and does not report it", async
   assert.is((await replica.status()).pendingMachines, undefined);
 });
 
+test("it does not claim to run the jobs machine before it knows its cluster", async () => {
+  const options = { cluster: { a: "memory://a", b: "memory://b" }, transport: memory() };
+  await using replica = await startReplica({ ...options, id: "a", machines: embedded, storage: memoryStorage() });
+  assert.equal(await namesOf(replica), ["kv", "locks"]);
+});
+
 test("it opens data in which jobs were added, and keeps them", async () => {
   const options = { cluster: { a: "memory://a" }, transport: memory() };
   const storage = memoryStorage();
