@@ -18,7 +18,7 @@ import type { kv } from "../kv/machine.ts";
 
 /** Options of `rateLimitStore`. */
 export interface RateLimitStoreOptions {
-  /** Precedes every key. Give each limiter its own. Default `"rate-limit/"`. */
+  /** The prefix of every key. Give each limiter its own. Default `"rate-limit/"`. */
   readonly prefix?: string;
 }
 
@@ -75,7 +75,7 @@ export function rateLimitStore(
       const endsAt = windowEnds.get(key) ?? Number.POSITIVE_INFINITY;
       if (performance.now() >= endsAt) return;
       const { value, expiresInMs = 0 } = await add(key, -1);
-      // The window may also end while the call is on its way. The next one ends at least `ttlMs` later.
+      // The window may also end while the call is in flight. The next window ends at least `ttlMs` later.
       const isNextWindow = performance.now() + expiresInMs > endsAt + ttlMs / 2;
       if (value < 0 || isNextWindow) await add(key, 1);
     },

@@ -63,7 +63,7 @@ export function keyvStore(
   const errorListeners: ((error: unknown) => void)[] = [];
   let namespace: string | undefined;
   let attached: 5 | 6 | undefined;
-  /** The version of an instance whose constructor may be running. */
+  /** The Keyv version of an instance whose constructor may still be running. */
   let attaching: 5 | 6 | undefined;
 
   // The namespace is escaped so that none is a prefix of another.

@@ -16,7 +16,7 @@ import type { ClusterLocks } from "../locks/cluster-locks.ts";
 
 /** Options of `cronCoordinator`. */
 export interface CronCoordinatorOptions {
-  /** Precedes every `runOnce` key. Default `"cron/"`. */
+  /** The prefix of every `runOnce` key. Default `"cron/"`. */
   readonly prefix?: string;
 }
 
@@ -26,10 +26,13 @@ export interface CronCoordinator {
   shouldRun(key: string, ttlMs: number): Promise<boolean>;
 }
 
-/** A claim is not released when its run ends, and lasts this long at least, so that a late instance does not repeat the run. */
+/**
+ * The minimum lifetime of a claim. A claim is not released when its run ends, so that a late instance does not repeat
+ * the run.
+ */
 const MIN_CLAIM_MS = 5 * 60_000;
 
-/** The end of a key of node-cron, after the name of the task. */
+/** The part of a node-cron key that follows the task's name. */
 const SCHEDULED_TIME = /:\d{4}-\d\d-\d\dT[\d:.]+Z$/;
 
 /** Returns a coordinator for `cron.setRunCoordinator` or a task's `runCoordinator`. */

@@ -33,7 +33,7 @@ export const MAX_CREDENTIAL_LENGTH = 8192;
 const MAX_SUBJECT_LENGTH = 256;
 /** The greatest time that a `Date` can hold. */
 const MAX_TIME_MS = 8.64e15;
-/** Applies to `nbf` only, which issuers set to the present time of their own clock. */
+/** The clock tolerance. It applies only to `nbf`, which an issuer sets from its own clock. */
 const CLOCK_SKEW_SECONDS = 60;
 const ALGORITHM = "HS256";
 

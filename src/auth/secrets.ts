@@ -88,7 +88,10 @@ function split(text: string, warn: (problem: string) => void): string[] {
   });
 }
 
-/** A random secret in base64 can begin with `//`, but it has no spaces. A line that lists such a secret is no heading. */
+/**
+ * A random secret in base64 can begin with `//`, but it has no spaces. A line with such a secret must not be taken for
+ * a heading.
+ */
 function isHeading(line: string): boolean {
   const isRandom = (part: string): boolean => part.length >= MIN_SECRET_LENGTH && !/\s/.test(part);
   return UNDERLINE.test(line) || (HEADING.test(line) && !line.split(",").some((part) => isRandom(part.trim())));

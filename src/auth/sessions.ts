@@ -7,7 +7,10 @@ import { encodeValue } from "../protocol/codec/values.ts";
 import type { ClusterId, Viewstamp } from "../protocol/view.ts";
 import { MAX_SIGNATURE_BYTES, type Security } from "./security.ts";
 
-/** A client uses one session at a time. A connection remembers this many, and an older one needs its ticket again. */
+/**
+ * The most sessions that a connection remembers. A client uses one at a time, and must present the ticket of a
+ * forgotten one again.
+ */
 const MAX_SESSIONS = 64;
 
 interface Claim {
@@ -35,7 +38,7 @@ export class OwnedSessions {
     if (ticket.length <= MAX_SIGNATURE_BYTES) this.#remember(session, ticket.slice());
   }
 
-  /** Makes the session this subject's and sends the client a ticket under the current secrets. */
+  /** Assigns the session to this subject, and sends the client a ticket that is signed with the current secrets. */
   grant(cluster: ClusterId, session: Viewstamp): void {
     this.#remember(session, undefined);
     this.#sendTicket(session, this.#security.sign("session", this.#signedBytes(cluster, session)));

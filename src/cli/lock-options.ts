@@ -138,7 +138,10 @@ export async function closing(locks: ClusterLocks, work: () => Promise<number>):
   }
 }
 
-/** The cluster checks the TTL against its own range. A value that the client would not even send gets that range too. */
+/**
+ * The cluster checks the TTL against its own range. The error states that range even for a value that the client
+ * refuses to send.
+ */
 async function ttlOf(args: Arguments, access: ClusterAccess): Promise<number> {
   const text = args.text("ttl-ms", "10000");
   const ttlMs = Number(text);

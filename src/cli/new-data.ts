@@ -41,7 +41,10 @@ export function newIncarnation(): string {
   return systemEnvironment.randomId();
 }
 
-/** An eighth of all log indexes. Only data that is two years old, or a wrong clock, reaches this limit. */
+/**
+ * The largest default skip, an eighth of all log indexes. Only data that is two years old, or a wrong clock, reaches
+ * it.
+ */
 const MAX_SKIP_FOR_AGE = 2 ** 36;
 
 /**
@@ -112,8 +115,9 @@ export async function createDirectories(
 }
 
 /**
- * Writes the new data, renames the old directory to `kept`, and moves the new data into its position. An abort before
- * the renames leaves nothing behind. `unlock` releases the old directory's lock, which is a file inside that directory.
+ * Writes the new data, renames the old directory to `oldDirectory`, and moves the new data into its position. An abort
+ * before the renames leaves nothing behind. `unlock` releases the old directory's lock, which is a file inside that
+ * directory.
  */
 export async function replaceData(
   directory: string,

@@ -70,7 +70,7 @@ export function secretsOf(args: Arguments, warn?: (text: string) => void): Secre
   return secrets;
 }
 
-/** Each of these would pass as a secret, but not as the one that the other nodes have. */
+/** Each of these values would be accepted as a secret, but would differ from the secret of the other nodes. */
 function mistakeIn(secret: string): string | undefined {
   if (/^["'[].*["'\]]$|^["'][\da-f]{64}$/.test(secret)) return "has quotes or brackets around a secret; remove them";
   if (/^(export )?\w*SECRET\s*[=:]/i.test(secret)) return "has a variable name before the secret; remove it";

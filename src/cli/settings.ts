@@ -32,7 +32,8 @@ function fromEnvironment(names: readonly string[], specs: OptionSpecs, variables
     // An environment file with Windows line ends leaves a carriage return in each value.
     const text = variables[label]?.trim();
     if (!specs[name]?.environment || text === undefined) continue;
-    // An empty variable counts as unset, except where a failed substitution would leave a cluster open.
+    // An empty variable counts as unset, except where a failed shell substitution would leave the cluster without
+    // authentication.
     if (text === "" && name.startsWith("secret"))
       throw new UsageError(`${label} is set but empty; give it a value, or unset it`);
     if (text === "") continue;

@@ -14,7 +14,10 @@ import type { ClusterAccess } from "./connection.ts";
 import { type NodeDigest, type Verification, verificationOf } from "./output/verification.ts";
 
 const SESSION_TTL_MS = 10_000;
-/** A node that takes longer to confirm the request is not waited for, or the session would expire meanwhile. */
+/**
+ * A node that takes longer than this to confirm the request is left out, because the session would expire during the
+ * wait.
+ */
 const CONFIRM_MS = 2_000;
 
 /** @throws {ViewstampError} if the cluster is not serving or refuses the comparison */
@@ -37,7 +40,7 @@ export async function verifyStates(
   try {
     const { session } = await control.ask({ type: "open", ttlMs: SESSION_TTL_MS }, "opened", timeoutMs);
     const digests = peers.map(({ id, node }) => digestOf(id, node, session, timeoutMs));
-    // A node handles a connection's messages in order, so its status shows that it has the request.
+    // A node handles a connection's messages in order, so its status answer proves that it has received the request.
     await Promise.allSettled(peers.map(({ node }) => node.ask({ type: "askStatus" }, "status", CONFIRM_MS)));
     await control.ask({ type: "end", session }, "ended", timeoutMs);
     const answers = await Promise.all(digests);

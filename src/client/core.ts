@@ -59,8 +59,8 @@ export function startCore(options: ClientOptions): AdminCore {
 }
 
 /**
- * Starts a client and waits until a first node has accepted it, so that a wrong address or machine is found out early.
- * With `lazy`, it does not wait.
+ * Starts a client and waits until any node has accepted it, so that a wrong address or machine is detected early. With
+ * `lazy`, it does not wait.
  * @throws {ViewstampError} `InvalidOptions`, `Timeout` after `timeoutMs`, or why every node refused: `WrongMachine`,
  * `WrongCluster`, `WrongProtocol`
  */

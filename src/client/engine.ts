@@ -357,7 +357,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
       isPrimaryActive: this.#finder.isPrimaryActive,
       lacksLocalCluster: !this.#finder.hasConnected && this.#addresses.isLoopback,
       credentialProblem: this.#authentication.problem,
-      // A refusal by a former node may be out of date.
+      // A refusal by a node that the client has since left may be out of date.
       refusal: refusal?.url === link?.url ? refusal : undefined,
     };
   }
@@ -400,7 +400,10 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     link.send({ type: "end", xid: ending.xid, session: ending.session });
   }
 
-  /** A ticket gets no answer. It leaves together with the first keep-alive, so the connection does not look silent. */
+  /**
+   * The `ticket` message has no answer. It is sent with the first keep-alive, whose answer keeps the connection from
+   * looking silent.
+   */
   #presentTicket(link: ClientLink): void {
     this.#ticketedLink = link;
     const session = this.#ending?.session ?? this.#keeper.current?.at;

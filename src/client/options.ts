@@ -50,8 +50,9 @@ export interface ClientTuning {
   /** How many milliseconds `close` waits for the cluster to end the session. Default 1000. */
   readonly closeMs?: number;
   /**
-   * Gives the client at once, without waiting for a node, so that an application can start while its cluster is down. Calls
-   * wait for the cluster as in any outage. A wrong address, machine or credential then shows in the first call. Default `false`.
+   * Returns the client at once, without waiting for a node, so that an application can start while its cluster is down.
+   * Calls wait for the cluster as in any outage. A wrong address, machine or credential then shows in the first call.
+   * Default `false`.
    */
   readonly lazy?: boolean | undefined;
   /**
@@ -91,7 +92,8 @@ const TTL_LIMITS: { readonly min: number; readonly max: number } = { min: 50, ma
 const limits: Readonly<Record<NumberOption, { min: number; max: number; fallback: number }>> = {
   sessionTtlMs: { ...TTL_LIMITS, fallback: 10_000 },
   timeoutMs: { min: 1, max: MAX_TIMEOUT_MS, fallback: 30_000 },
-  // The cluster limits the commands beyond the last acknowledgement it has executed, which can lag by a full window.
+  // The cluster limits the commands that follow the last acknowledgement it has executed. That acknowledgement can lag
+  // by `maxOutstanding` commands.
   maxOutstanding: { min: 1, max: SESSION_DEFAULTS.maxSessionReplies / 2 - 1, fallback: 1024 },
   silenceMs: { min: 1, max: MAX_TIMEOUT_MS, fallback: 1000 },
   closeMs: { min: 0, max: MAX_TIMEOUT_MS, fallback: 1000 },

@@ -21,8 +21,8 @@ export class AddressBook {
   /** The address that each node advertised last. */
   readonly #urls: Map<NodeId, string> = new Map();
   /**
-   * Nodes with an open connection to this node. Each gets a link back, so that even a removed node learns that it was
-   * removed.
+   * Nodes with an open connection to this node. This node dials each of them, so that even a removed node learns of its
+   * removal.
    */
   readonly #inbound: Set<NodeId> = new Set();
 

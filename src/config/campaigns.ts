@@ -257,7 +257,8 @@ export class Campaigns {
     if (this.#newest.isFromDisk) return { kind: "shrink" };
     if (this.#isHandingOver && suspicions.canSpareSelf(now)) return { kind: "handOver" };
     if (this.#learner !== undefined) return { kind: "admit", learner: this.#learner };
-    // Failed members go before an operator's change, because that change may be impossible while they are in the view.
+    // Failed members are removed before an operator's change is made, because the change may be impossible while they
+    // are in the view.
     if (suspicions.isAny && suspicions.canShrink(now)) return { kind: "shrink" };
     if (this.#change?.action === "primary") return { kind: "passOn", to: this.#change.id };
     if (this.#change !== undefined) return { kind: "shrink", change: this.#change };
@@ -306,8 +307,8 @@ export class Campaigns {
 
   #isPhaseOneOver(campaign: Campaign, now: number): boolean {
     const { heartbeatMs, suspectMs } = this.#options;
-    // All clients wait while a primary is replaced or restarts, so that wait is short. A serving primary can wait for
-    // distant members.
+    // All clients wait while a primary is replaced or restarts, so the wait for promises is short then. A serving
+    // primary can afford to wait for distant members.
     const timeoutMs = this.#newest.leads ? suspectMs : 2 * heartbeatMs;
     if (now - (campaign.quorumAt ?? now) > timeoutMs) return true;
     const { base } = campaign.proposer;

@@ -49,7 +49,7 @@ export interface ConfigSetup {
   readonly options: CoreOptions;
   /** The machine versions that this build supports. */
   readonly able: readonly SupportedVersions[];
-  /** The machines of `able` that a new cluster does not begin with. */
+  /** The supported machines that a new cluster does not run at first. */
   readonly passive?: readonly string[] | undefined;
   readonly durable: DurableState;
   /** False once this node's data has been quarantined. Such a node may only join a cluster. */
@@ -193,8 +193,8 @@ export class Config {
   recordContact(from: Identity, message: PeerMessage, now: number): void {
     const isPrimary = this.isPrimary(from);
     if (message.type === "heartbeat" && isPrimary) this.liveness.setImpaired(from, message.impaired);
-    // A primary that asks for views is not leading; its disk may hang. Neither is one that this node cannot reach,
-    // because it would ask for promises for ever.
+    // A primary that asks for newer views is not leading, perhaps because its disk hangs. A primary that this node
+    // cannot reach does not count either, because it would ask for promises for ever.
     const mayLead = message.type !== "fetch" && this.liveness.isReached(from.id, now);
     if (!isPrimary || mayLead) this.liveness.recordContact(from, now);
   }
@@ -323,7 +323,10 @@ export class Config {
     return this.#decide(this.#campaigns.onAccepted(from, message), now);
   }
 
-  /** Adopts a view that this node got chosen, and sends it to the old and new acceptors once it is durable here. */
+  /**
+   * Adopts a view that was chosen in this node's campaign, and sends it to the old and new acceptors once it is durable
+   * here.
+   */
   #decide(chosen: View | undefined, now: number): View | undefined {
     if (chosen === undefined) return undefined;
     assert(chosen.vid === this.#newest.vid + 1, "a proposer decides only the view after its newest");

@@ -164,7 +164,7 @@ function takeOver(situation: Situation): View | undefined {
   });
 }
 
-/** Replaces acceptors with their new incarnations, except those in `kept`. */
+/** Replaces acceptors with their new incarnations, except those in `remaining`. */
 function replaceReturned(
   situation: Situation,
   acceptors: readonly Member[],
@@ -177,8 +177,8 @@ function replaceReturned(
 }
 
 /**
- * The acceptors without as many `silent` ones as possible. Members stay, and the rest must be an odd number of at least
- * three.
+ * The acceptors, with as many `silent` ones removed as possible. Members always stay, and the result must be an odd
+ * number of at least three.
  */
 export function forget(
   acceptors: readonly Member[],

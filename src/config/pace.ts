@@ -20,7 +20,7 @@ const MIN_WRITES = 4;
 /** A node lags in an interval if its mean is this many times the majority's, and longer by `slowNodeMs`. */
 const SLOW_FACTOR = 4;
 
-/** A member is slow once it has lagged in this many more intervals than it has kept pace in. */
+/** A member counts as slow once the intervals in which it lagged outnumber those in which it kept pace by this many. */
 const MIN_STRIKES = 4;
 
 /** A node stops being slow when it has not lagged for this many intervals. The wait doubles with each relapse. */
@@ -141,7 +141,10 @@ export class Paces {
     return found;
   }
 
-  /** Call when this node stops leading, so that the time until it leads again does not count as a snapshot's. */
+  /**
+   * Call when this node stops being the primary, so that the time until it leads again is not counted as time spent on
+   * a snapshot.
+   */
   stopLeading(): void {
     this.#savingSince = undefined;
   }
@@ -165,7 +168,8 @@ export class Paces {
     const majorityMs = means.sort((a, b) => a - b)[minMembers - 1];
     if (majorityMs === undefined) return [];
     const limitMs = Math.max(SLOW_FACTOR * majorityMs, majorityMs + this.#slowNodeMs);
-    // Each node saves its snapshots at its own times, and may lag for about as long as the primary's take.
+    // Each node saves snapshots on its own schedule. Meanwhile it may lag for about as long as a snapshot takes on the
+    // primary.
     const minStrikes = Math.max(MIN_STRIKES, (2 * this.#snapshotMs) / this.#intervalMs);
     const found: SlowNode[] = [];
     for (const [id, pace] of this.#byId) {

@@ -117,7 +117,10 @@ export class Suspicions {
     return silence > this.#options.suspectMs ? `silent for ${Math.floor(silence)} ms` : undefined;
   }
 
-  /** For how long further silence cannot make this member suspect another, or cost a primary its majority. */
+  /**
+   * How much longer the peers may stay silent before this member suspects one of them or, as primary, loses its
+   * majority.
+   */
   slackMs(now: number): number {
     const view = this.#newest.view as View;
     const { self } = this.#newest;

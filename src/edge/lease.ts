@@ -26,7 +26,7 @@ const MARGIN_PERCENT = 10;
 /** The highest `driftPercent` that a node accepts. It is assumed if a proxy has removed the header. */
 const MAX_DRIFT_PERCENT = 50;
 const RENEWALS_PER_TTL = 4;
-/** Timers may stop during a freeze, so the clock is read at least this often. */
+/** Timers may stop while a serverless function is frozen, so the clock is read at least this often. */
 const CHECK_MS = 250;
 
 /** For how much longer the lease is certain to last. The time counts from before the request left, not from its answer. */

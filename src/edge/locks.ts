@@ -66,7 +66,8 @@ export async function requestLock(
   do {
     const leaveLocalQueue =
       ifAvailable || steal ? undefined : await enterLocalQueue(settings, name, timeoutMs - elapsed(), signal);
-    // A request that never leaves has nothing to withdraw. Repeating a steal that was lost would take the lock from its holder.
+    // A request that was never sent has nothing to withdraw. A steal is not repeated: if the first one was lost, the
+    // repeat would take the lock from its holder.
     const canWithdraw = !steal && !signal?.aborted;
     const key = newKey(settings);
     let granted: Answer | undefined;

@@ -19,7 +19,9 @@ import { MAX_CALL_MS } from "./checks.ts";
 import { authorizationOf } from "./credential.ts";
 import { type Stopwatch, startStopwatch } from "./stopwatch.ts";
 
-/** What a client knows. It holds no I/O object, so requests of a Worker can share it. */
+/**
+ * The settings of an edge client. They include no I/O object, so the requests of a Cloudflare Worker can share them.
+ */
 export interface Settings {
   readonly urls: readonly string[];
   readonly credential: ClientCredential | undefined;
@@ -55,7 +57,7 @@ export interface Answer {
   readonly headers: Headers;
   /** The index of the address that answered. */
   readonly node: number;
-  /** Started before the attempt that was answered left. */
+  /** A stopwatch that was started just before the answered attempt was sent. */
   readonly sinceSent: Stopwatch;
   readonly wasRetried: boolean;
 }
@@ -68,7 +70,7 @@ interface ErrorBody {
   readonly outcomeUnknown?: boolean;
 }
 
-/** The codes that only the HTTP API has, as the other clients report the same faults. */
+/** Maps the codes that only the HTTP API has to those with which the other clients report the same faults. */
 const CODES: Readonly<Record<string, ErrorCode>> = {
   TooLarge: "InvalidInput",
   TooManyKeys: "Overloaded",
@@ -91,7 +93,8 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
   const { what, key, isCommand = false, signal, timeoutMs } = call;
   const elapsed = startStopwatch(environment);
   const first = call.node ?? Math.floor(environment.random() * urls.length);
-  // While one attempt is replaced, another one must hold the position in a lock's queue, even if one node hangs.
+  // Enough attempts that one still holds the position in a lock's queue while a second is being replaced and a third is
+  // at a hung node.
   const maxOpen = urls.length > 1 ? 3 : 2;
   const open = new Set<AbortController>();
   /** Why each address that was tried has not answered. */
@@ -105,7 +108,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
   let attempts = 0;
   let failures = 0;
   let silences = 0;
-  /** The attempts that have left and are not known to have had no effect. */
+  /** The attempts that were sent and may have taken effect. */
   let undecided = 0;
   let wasUnauthorized = false;
   let next: Timer | undefined;
@@ -141,7 +144,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
       const authorization = await authorizationOf(credential).catch((error: ViewstampError) => {
         throw errorOf(error.code, error.message, error.cause);
       });
-      // Timers are late after a freeze, and by then the cluster may have forgotten the key.
+      // Timers fire late after the function was frozen, and by then the cluster may have forgotten the idempotency key.
       if (elapsed() >= timeoutMs) timeOut();
       if (aborted.aborted) return "";
       const sinceSent = startStopwatch(environment);
@@ -182,7 +185,7 @@ export function send(settings: Settings, call: Call): Promise<Answer> {
         if (status === 200) return { ...answer, value: headers.has("viewstamp-result") ? undefined : value };
         body = Object(value);
       } catch {
-        // The answer is not from a node, but from a proxy for example.
+        // The answer does not come from a node. A proxy may have sent it, for example.
       }
       const { code, message = `HTTP status ${status}`, data } = body;
       if (status === 409 && body.refused === true && typeof code === "string") throw new MachineError(code, data);

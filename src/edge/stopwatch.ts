@@ -1,5 +1,5 @@
 /**
- * Elapsed time in a function that can be frozen.
+ * Measures elapsed time in a serverless function, which can be frozen between events.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

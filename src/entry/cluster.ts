@@ -199,7 +199,7 @@ class Cluster implements LocalCluster<ClientClose> {
     try {
       const client: ClientClose = await connect(options as ConnectManyOptions<readonly AnyMachine[]>);
       this.#clients.add(client);
-      // `close` has already run, and did not know this client.
+      // `close` ran while this client was connecting, and so did not close it.
       if (this.#closed) await client.close();
       return client;
     } finally {

@@ -53,7 +53,10 @@ function rangeError(name: Name, value: unknown, options: CoreOptions, nodes: num
   return invalidOption(name, `${name} must be ${kind} from ${min} to ${max}, not ${shownValue(value)}${note}`);
 }
 
-/** Bisects from `inside`, which fits, towards `end`. Every conflict is a bound, so the fitting values have no gaps. */
+/**
+ * Bisects from `inside`, which is a valid value, towards `end`. Every conflict between options is an upper or lower
+ * bound, so the valid values have no gaps.
+ */
 function lastFitting(inside: number, end: number, fits: (value: number) => boolean): number {
   if (fits(end)) return end;
   const middle = inside + Math.trunc((end - inside) / 2);

@@ -17,7 +17,7 @@ let scheduler: Scheduler | undefined;
  * would handle them one by one, and a timer adds 1 to 2 ms. A message channel does nearly as well as `setImmediate`.
  */
 function chooseScheduler(): Scheduler {
-  // A function of another name is a replacement, such as the mock of `node:test`, and may never call back.
+  // If the function has another name, it is a replacement such as the mock of `node:test`, and may never call back.
   if (typeof immediate === "function" && immediate.name === "setImmediate") return immediate;
   // workerd does not let requests share a channel, and the edge runtime of Next.js has a constructor that only throws.
   const isEdge = globalThis.navigator?.userAgent === "Cloudflare-Workers" || "EdgeRuntime" in globalThis;

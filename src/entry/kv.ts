@@ -54,7 +54,8 @@ export type {
   KvWatchBatch,
   KvWatchOptions,
 } from "../kv/machine.ts";
-// Named, because esbuild does not initialize a module that is reached through `export *` and also by a dynamic import.
+// The exports are listed by name, because esbuild does not initialize a module that is reached through `export *` and
+// also by a dynamic import.
 export { kv, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../kv/machine.ts";
 export type * from "../machine/definition.ts";
 export type {

@@ -17,7 +17,7 @@ const STATE_SHARE = 1 / 4;
  */
 const HEAP_BYTES_PER_ENTRY = 8 * KIB;
 
-/** Upper estimates of the memory that one of each takes. */
+/** Upper estimates of the memory of one item of each kind. */
 const CONNECTION_BYTES = 12 * KIB;
 const HANDSHAKE_BYTES = 24 * KIB;
 const SESSION_BYTES = KIB;
@@ -32,7 +32,7 @@ export function coreMemoryDefaults(heapBytes: number): Partial<CoreOptions> {
     maxRetainedReplyBytes: atMost(maxRetainedReplyBytes!, heapBytes / 16),
     maxSessions: atMost(maxSessions, heapBytes / 8 / SESSION_BYTES),
     maxSubscriptions: atMost(maxSubscriptions!, heapBytes / 8 / SUBSCRIPTION_BYTES),
-    // These two must stay above what is being replicated at once.
+    // These two limits must stay above the amount that is being replicated at one time.
     maxPendingEntries: Math.max(
       2 * DRIVER_LIMITS.maxBacklog,
       atMost(maxPendingEntries, heapBytes / 16 / PENDING_CALL_BYTES),

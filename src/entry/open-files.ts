@@ -3,7 +3,7 @@
  * @module
  */
 
-/** Named outside the import, so that a bundler for browsers does not try to resolve it. */
+/** The module's name is in a variable, so that a bundler for browsers does not try to resolve the import. */
 const fsModule: string = "node:fs";
 const LIMITS_FILE = "/proc/self/limits";
 

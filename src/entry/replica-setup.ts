@@ -150,7 +150,8 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
         maxOpenFiles,
         listed.length,
       ),
-      // Commands wait in order rather than be refused, so this stays well below the limit at which the core refuses.
+      // Commands should wait in order instead of being refused, so this limit stays well below the one at which the
+      // core refuses them.
       maxBacklog: Math.max(DRIVER_LIMITS.maxBacklog, Math.floor(core.maxPendingEntries / 5)),
       // A handshake takes three round trips: TCP, the WebSocket upgrade and the hello.
       helloMs: Math.max(DRIVER_LIMITS.helloMs, 4 * core.suspectMs),

@@ -36,7 +36,7 @@ export const MAX_ACKS = 64;
 
 /** The HTTP caller, as the node has authenticated it. */
 export interface Origin {
-  /** Empty for a caller without a credential, who may use every lease. */
+  /** Empty for a caller without a credential. Such a caller may use every lease. */
   readonly subject: string;
   readonly key?: RetryKey | undefined;
 }
@@ -61,13 +61,13 @@ export type GatewayCommand =
   | (Origin & { readonly type: "call"; readonly body: Uint8Array; readonly lease?: string | undefined })
   /** Version 2: creates a lease without a lock. */
   | (Origin & { readonly type: "create" } & Pick<LeaseRequest, "ticket" | "ttlMs" | "maxLeases">)
-  /** Repeating it is harmless. It is repeated after each notice, to collect the outcome. */
+  /** This command is idempotent. The node repeats it after each notification, to collect the outcome. */
   | LeaseRequest
   /** The caller of an `acquire` has gone. */
   | (Origin & { readonly type: "leave"; readonly ticket: string })
   | (Origin & { readonly type: "renew" | "release"; readonly lease: string });
 
-/** Runs an encoded query for a caller who may read only these names of its machine. */
+/** Runs an encoded query for a caller that may read only these names of its machine. */
 export interface GatewayQuery {
   readonly body: Uint8Array;
   readonly readable?: readonly NamePattern[] | undefined;

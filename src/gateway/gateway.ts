@@ -74,7 +74,7 @@ export class Gateway implements Executor {
 
   #applyOwn(call: Call, node: SessionId, context: EntryContext): Applied {
     const system = this.#system();
-    // The generic refusal of a machine or version that does not run is what older releases answer.
+    // The generic refusal for a machine or version that does not run is also what older releases answer.
     if (system === undefined || call.version > system.version) return this.#inner.apply(call, node, context);
     const command = this.#commandIn(call);
     if (command !== undefined) return new GatewayStep(system.state, this.#inner, context).execute(command, node);

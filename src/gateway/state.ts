@@ -48,7 +48,10 @@ type Due = readonly [time: number, kind: "lease" | "answer", id: string];
 /** The fixed limits for keys without a budget, which is all keys in version 1. */
 const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
 const MAX_SUBJECT_BYTES = 32 * 1024 * 1024;
-/** Subjects below their share may take the total to this many budgets. That takes eleven greedy subjects in a row. */
+/**
+ * Subjects below their share may exceed the budget, until the total is this many times the budget. Reaching that takes
+ * eleven greedy subjects in a row.
+ */
 const MAX_BUDGETS = 3;
 const ANSWER_OVERHEAD_BYTES = 320;
 const SLICE_BYTES = 32 * 1024;

@@ -72,7 +72,10 @@ export class GatewayStep {
     }
   }
 
-  /** Drops a reply that its caller has received. A late attempt under a key that stays is refused, and does not run. */
+  /**
+   * Drops a reply that its caller has received. If the key must stay, a late attempt under that key is refused and does
+   * not run.
+   */
   #acknowledge(subject: string, ack: AnswerAck): void {
     const answer = this.#state.answers.get(answerId({ subject, key: ack }));
     if (answer?.reply === undefined) return;
@@ -94,7 +97,7 @@ export class GatewayStep {
     if (command.type === "create") return this.#create(command);
     if (command.type === "call" && command.lease === undefined) return this.#call(command, command.body, undefined);
     const lease = this.#state.leases.get(command.lease!);
-    // The tick that ends an expired lease may be yet to come.
+    // The lease may have expired although the tick that ends it has not run yet.
     if (lease?.waiters.length !== 0 || (lease.expiresAt ?? 0) <= this.#context.now) return refused("~NoLease");
     if (lease.subject !== command.subject && lease.subject !== "" && command.subject !== "")
       return refused("~OtherSubject");
@@ -168,7 +171,7 @@ export class GatewayStep {
     return outcome.type === "ok" ? undefined : reply;
   }
 
-  /** The TTL starts again when the grant is handed out, so a long wait takes nothing from it. */
+  /** The TTL restarts when the caller collects the grant, so a long wait does not shorten the lease. */
   #collect(lease: Lease, token: bigint, origin: Origin): Uint8Array {
     const expiresAt = this.#context.now + lease.ttlMs;
     this.#state.putLease({ ...lease, waiters: [], answer: undefined, expiresAt });

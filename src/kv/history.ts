@@ -38,7 +38,7 @@ export const MAX_HISTORY_BYTES: number = 8 * 1024 * 1024;
 const BLOCK_CHANGES = 256;
 const BLOCK_BYTES = 256 * 1024;
 
-/** What a change counts in a page in addition to an entry, for its field names. */
+/** The bytes that a change adds to a page beyond those of an entry, for its field names. */
 const CHANGE_BYTES = 16;
 
 type Written = KvVersioned | KvLongText;

@@ -184,7 +184,7 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
       },
       { names: () => [] },
     ),
-    // For a watcher a key expires with its delete, so `scan` shows every key whose delete is still to come.
+    // A watcher sees an expiry as a delete. So `scan` must show an expired key until that delete has happened.
     scan: query(scanSchema, (state, wanted, ctx) => scan(storeOf(state), wanted, ctx), {
       names: ({ prefix }) => [{ prefix }],
     }),
@@ -256,7 +256,10 @@ function compareAndSet(store: Store, wanted: KvCompareAndSet, ctx: CommandContex
   return { done: true, version: ctx.viewstamp.seqno };
 }
 
-/** Nothing changes until every token and check has passed. A stale token comes first, so that a retry loop ends. */
+/**
+ * Nothing changes until every token and check has passed. Tokens are checked first, so that a writer with a stale token
+ * stops retrying.
+ */
 function transact(store: Store, { checks = [], writes = [] }: KvTransaction, ctx: CommandContext): KvTransacted {
   for (const one of writes) checkFence(store, one);
   const holds = checks.every(({ key, version }) => versionOf(key, store.find(key, ctx.now)) === version);

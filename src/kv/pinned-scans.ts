@@ -50,7 +50,7 @@ export class PinnedScans {
     this.#dropIdle(now);
     const pins = this.#pins.filter(({ prefix, overwritten }) => key.startsWith(prefix) && !overwritten.has(key));
     if (pins.length === 0) return;
-    // Unpacked, because a pack would retain its other entries too.
+    // The entry is unpacked, because a reference to its `KvPack` would retain the pack's other entries too.
     const found = this.#state.get(key);
     const entry = found && unpacked(key, found);
     const retained = entry && packed(entry.value, entry.version);

@@ -12,7 +12,7 @@ import { EntryRestoration, entrySlices, SLICE_BYTES } from "./slices.ts";
 import { type Store, storeOf } from "./state.ts";
 import type { KvState } from "./values.ts";
 
-/** What a row counts towards the size of a slice, besides its key. */
+/** The bytes that a row adds to the size of a slice, besides its key. */
 const ROW_BYTES = 48;
 
 type Table = "attributes" | "deletedFences" | "endedSessions";

@@ -138,7 +138,10 @@ export class Store {
     return this.version === 0 && this.entries.size > 0;
   }
 
-  /** The writes of version 1 are in no history, so a position before the migration must get a snapshot. */
+  /**
+   * Version 1 recorded no history of its writes. So a watcher that resumes from before the migration must get a
+   * snapshot.
+   */
   #beginHistory({ viewstamp }: Step): void {
     if (this.#lacksVersion) this.history = new History(viewstamp.seqno - 1);
   }

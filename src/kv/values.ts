@@ -65,7 +65,7 @@ export const MAX_TTL_MS: number = 100 * 365 * 24 * 3_600_000;
 /** A value of more bytes or code units is long. For a shorter one, a byte array of its own costs more than it saves. */
 export const SHORT_VALUE: number = 1024;
 
-/** What an entry counts in a page or slice, besides its key and value. */
+/** The bytes that an entry adds to a page or slice, besides its key and value. */
 const ENTRY_BYTES = 16;
 
 const TOO_LARGE = `a value may have at most ${MAX_VALUE_BYTES} bytes, or ${MAX_VALUE_BYTES / 2} characters if it is a string`;
@@ -115,7 +115,7 @@ export function versionOf(key: string, found: KvKept | undefined): number {
   return "version" in found ? found.version : unpacked(key, found).version;
 }
 
-/** What an entry counts towards the size of a page or a snapshot slice. */
+/** The bytes that an entry adds to a page or a snapshot slice. */
 export function entryBytes(key: string, value: KvValue = ""): number {
   return key.length * 2 + weightOf(value) + ENTRY_BYTES;
 }

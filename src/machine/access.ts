@@ -54,7 +54,7 @@ function declared(kind: CallKind, call: Call, { schema, names, grows, usesReserv
       ...(usesReserve && { usesReserve }),
     };
   } catch {
-    // A declaration that throws might have asked for anything.
+    // If `names` or `grows` throws, the call needs the admin right.
     return { needs: ["admin"], grows: whole.grows };
   }
 }

@@ -10,17 +10,17 @@ import type { Parts } from "./parts.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Where a function or object stands in a built-in machine. */
+/** The position of a function or object within a built-in machine's definition. */
 interface Origin {
-  /** The newest version of that machine which users' machines inherit. */
+  /** The newest version of that built-in machine that users' machines may inherit. */
   readonly inherited: Parts;
-  /** The part that stands in the same position in another version, if that version has one. */
+  /** The part at the same position in another version, if that version has one. */
   readonly partIn: (version: Parts) => unknown;
 }
 
 const origins: WeakMap<object, Origin> = new WeakMap();
 
-/** The users' machines that were written for a built-in version older than `Origin.inherited`, and that version. */
+/** Maps each user's machine that was written for a built-in version older than `Origin.inherited` to that version. */
 const pinned: WeakMap<object, Parts> = new WeakMap();
 
 /** Registers the exported version of a built-in machine. No later release may raise `inheritedVersion`. */
@@ -66,7 +66,10 @@ export function withInheritedParts(definition: Fields, define: (resolved: Fields
   return machine;
 }
 
-/** A version 2 with `previous: kv` can only have been written when `kv` was at version 1. Its successors inherit that. */
+/**
+ * A user's version 2 with `previous: kv` must have been written when `kv` was at version 1. Its later versions borrow
+ * from version 1 too.
+ */
 function pinnedBase({ previous, version }: Fields): Parts | undefined {
   const inherited = origins.get(previous as object)?.inherited;
   if (inherited === undefined) return pinned.get(previous as object);

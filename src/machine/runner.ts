@@ -115,7 +115,8 @@ export class MachineRunner {
   }
 
   get problem(): string | undefined {
-    // Only a primary asks for the deadline by itself, and asking ends the problem of a tick that is no longer due.
+    // Reading the deadline clears the reported problem of a tick that is no longer due. Only a primary reads it
+    // otherwise.
     if (this.#failures.tickDelayMs !== undefined) this.nextDeadline(0);
     return this.#failures.problem(this.name);
   }
@@ -259,7 +260,8 @@ export class MachineRunner {
   nextDeadline(calendarOffset: number | undefined): number | undefined {
     const due = this.#ownDeadline(calendarOffset);
     const delayMs = this.#failures.tickDelayMs;
-    // A command, or the failed tick itself, has cleared the deadline, so no tick would ever end the problem.
+    // A command, or the failed tick itself, has cleared the deadline. No further tick will run, so the reported problem
+    // is cleared here.
     if (due === undefined) this.#failures.succeeded("tick");
     return due !== undefined && delayMs !== undefined && due <= this.#tickedAt ? this.#tickedAt + delayMs : due;
   }
@@ -278,8 +280,8 @@ export class MachineRunner {
   readonly #calendarDeadline = (): unknown => this.#parts.calendarDeadline?.(this.#state);
 
   /**
-   * No handler runs without its date. That loses no session end: such a machine still has its first state, because the primary
-   * does not upgrade a running machine to a calendar version before the first offset.
+   * A calendar machine runs no handler before the date is known. No session end is lost by that: the machine still has
+   * its initial state, because a running machine is upgraded to a calendar version only once the date is known.
    */
   #lacksDate(calendarOffset: number | undefined): boolean {
     return this.#parts.calendar === true && calendarOffset === undefined;
@@ -401,7 +403,7 @@ export class MachineRunner {
     }
   }
 
-  /** Like `#guard`, but a failure is a problem of this node until the hook next returns. */
+  /** Like `#guard`, but `status` reports the failure until the hook next returns normally. */
   #callHook<Result>(hook: Hook, viewstamp: Viewstamp | undefined, part: () => Result): Result | undefined {
     try {
       const result = synchronous(hook, part());

@@ -75,7 +75,7 @@ export function clusterFromBackup(
   };
 }
 
-/** Of whose data a new cluster is made, and how. */
+/** The node whose data the new cluster is made from, and the options for making it. */
 export interface SalvageOptions {
   readonly clusterId: ClusterId;
   readonly found: Salvaged;
@@ -116,7 +116,7 @@ export function clusterFromSalvage(
   if (options.skip === 0)
     return done(undefined, { ...given, snapshot: snapshotAt(base, stored), entries, isRenumbered: false });
   const skip = highest - end.seqno + options.skip;
-  // Made first, because a failed execution leaves the machine in an unusable state.
+  // This is computed first, because a failed execution leaves the machine in an unusable state.
   let begun = stored;
   const lacking = errorOf(() => {
     begun ??= emptyState(machine, machines?.origin);

@@ -111,8 +111,8 @@ function listed(nameOf: ReadonlyMap<string, string>, { bytesOf }: Inventory): Fi
 }
 
 /**
- * Reads every source, because the newest need not reach furthest. Older data of the same cluster never beats an intact
- * member's.
+ * Reads every set of files, because the newest set may not have the longest log. Older data of the same cluster is
+ * never preferred to an intact member's data.
  */
 function takeFurthest(sources: readonly Source[], done: Callback<Salvaged>): void {
   let furthest: Candidate | undefined;
@@ -160,8 +160,8 @@ function lastOf({ entries, base }: Candidate): Viewstamp {
 }
 
 /**
- * An intact member holds everything committed before its view, even if that view has no entries yet. Quarantined data
- * gets no such credit, because missing entries may be why it was quarantined.
+ * An intact member holds everything committed before its view, even if that view has no entries yet. That is not
+ * assumed of quarantined data, which may have been quarantined for missing entries.
  */
 function reachOf(candidate: Candidate): Viewstamp {
   const { vid, seqno } = lastOf(candidate);

@@ -166,7 +166,7 @@ function inspect(
   const use = useOf(name, finding);
   const plain: FileReport = { name, bytes, state: use.state, blocks: 0, records: 0, entries: 0, faults: [] };
   if (name === RESULT_NAME) {
-    // A start ignores this file if it is unreadable, so it is never a fault of the data.
+    // A starting node ignores this file if it is unreadable, so that never counts as a fault of the data.
     return readResult(disk, (record) =>
       done(
         undefined,
@@ -286,7 +286,7 @@ function judgementOf(finding: Finding, files: readonly FileReport[]): Pick<Verif
   const faults = files.find(({ name }) => name === last.name)?.faults ?? [];
   const torn = faults[0]?.offset === end ? faults.at(-1) : undefined;
   const tornBytes = torn === undefined ? 0 : torn.offset + torn.bytes - end;
-  // Without a watermark, padding cannot be told from a last write that was zeroed.
+  // Without a watermark, padding cannot be distinguished from a last write that was zeroed.
   const excess = last.isPadded && hasWatermark ? tornBytes : (finding.inventory.bytesOf.get(last.name) ?? 0) - end;
   // Negative if a running node has grown the file since it was measured.
   if (excess <= 0) {

@@ -4,8 +4,8 @@
  */
 
 /**
- * The length and a 64-bit hash. Each step is a bijection, so results that differ in one byte never collide. The hash is
- * not cryptographic, and nothing that concerns rights depends on it.
+ * The result's length and a 64-bit hash of it. Each step is a bijection, so results that differ in one byte never
+ * collide. The hash is not cryptographic, and nothing that concerns rights depends on it.
  */
 export function fingerprintOf(bytes: Uint8Array): string {
   let first = 0x243f6a88;

@@ -12,7 +12,7 @@ const OBJECT_BYTES = 56;
 /** An empty Map or Set, or a byte array with its buffer. */
 const LARGE_OBJECT_BYTES = 200;
 
-/** The work of visiting one value, in the bytes that a slice counts. */
+/** The cost of visiting one value, expressed in bytes because slices of work are measured in bytes. */
 export const VISIT_WORK: number = 32;
 const STEP_WORK = 32 * 1024;
 

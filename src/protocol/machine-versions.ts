@@ -40,7 +40,10 @@ export function withoutSystem<Named extends { readonly name: string }>(machines:
   return machines.filter(({ name }) => name !== SYSTEM_MACHINE);
 }
 
-/** Leaves out the passive machines that do not run. What remains is what this build wants its cluster to run. */
+/**
+ * Leaves out the passive machines (`ReplicatedMachine.passive`) that do not run. The rest are the machines that this
+ * build wants its cluster to run.
+ */
 export function withoutPassive(
   supported: readonly SupportedVersions[],
   passive: readonly string[] = [],

@@ -285,12 +285,12 @@ export interface SnapshotChunk {
 
 /**
  * Primary of `vid` <-> member or located learner, only with the feature `resultChecks`. Each side sends it once per
- * connection, and with each heartbeat while the view is inactive or the follower differs.
+ * connection, and with each heartbeat while the view is inactive or the follower has diverged.
  */
 export interface Results {
   readonly type: "results";
   readonly vid: number;
-  /** The newest served result that the sender knows. */
+  /** The newest result that the sender knows to have been served to clients (`ServedResult`). */
   readonly served: ServedResult | undefined;
   /** The sender's own runtime. */
   readonly runtime: string;

@@ -145,7 +145,10 @@ export interface OptionRow {
   readonly defaultText?: string;
 }
 
-/** The defaults that clients check their own options against. They stand apart so that client bundles omit the table. */
+/**
+ * The defaults that clients check their own options against. They are separate so that client bundles can omit the
+ * table.
+ */
 export const SESSION_DEFAULTS = { maxSessionReplies: 4096, minSessionTtlMs: 500, maxSessionTtlMs: 600_000 } as const;
 
 const KIB = 1024;
@@ -209,7 +212,8 @@ function optionTable(): typeof CORE_OPTIONS {
       range: [KIB, MAX_FRAME_BYTES / 2],
       help: "the largest batch of log entries sent to a backup",
     },
-    // A returning peer may be sent two windows at once, and they must stay well below the driver's `maxQueuedBytes`.
+    // A peer that reconnects may be sent twice this much at once, which must stay well below the driver's
+    // `maxQueuedBytes`.
     maxInFlightBytes: {
       default: 4 * MIB,
       range: [KIB, 4 * MIB],

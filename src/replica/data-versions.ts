@@ -25,7 +25,8 @@ export function refuseData(
   if (promised.length > 0 && !canRun(supported, stillBinding(promised, supported))) {
     return cannotRun(supported, promised, "this node has promised its cluster that it can run");
   }
-  // A member counts as a replica of all future entries, so it must support the origin even while its log is empty.
+  // A member counts as a replica of all future entries, so it must support the versions that the log starts with even
+  // while its log is empty.
   const isMember = view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
   const isReplayed = snapshot === undefined && machines !== undefined && (isMember || entries.length > 0);
   if (isReplayed && !canRun(supported, origin)) return cannotRun(supported, origin, "the stored log begins with");

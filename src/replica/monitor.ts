@@ -1,5 +1,5 @@
 /**
- * What a node measures about itself, and the view of a node that its HTTP routes get.
+ * What a node measures about itself, and the interface through which its HTTP routes see the node.
  * @module
  */
 import type { Security } from "../auth/security.ts";
@@ -104,7 +104,8 @@ export class Monitor {
       { name: "certificate_expiry", value: Math.max(0, expiresAt / 1000) },
       { name: "certificate_expiring", value: Number(state !== "valid") },
     );
-    // Upgrade scripts wait until there is no problem, so a certificate that still works is only a note.
+    // Upgrade scripts wait until a node reports no problem, so a certificate that has not expired yet is reported only
+    // as a note.
     if (state === "expiring") return { ...status, gauges, notes: [...(status.notes ?? []), `${status.id}: ${text}`] };
     const trouble = [status.trouble, state === "expired" ? text : ""].filter((part) => part !== "").join("; ");
     return { ...status, gauges, trouble };

@@ -1,6 +1,6 @@
 /**
- * The pauses and the divergence of the last minutes. The core reports those of the whole process run, which are no reason to
- * warn an operator weeks later.
+ * Tracks the pauses and any divergence of the last few minutes. The core's own figures cover the whole process run, so
+ * they would still warn an operator weeks later.
  * @module
  */
 import type { NodeStatus } from "../protocol/client-messages.ts";

@@ -1,5 +1,6 @@
 /**
- * Hands served results to the storage. The node works without them, so a failure is only a warning.
+ * Gives the storage the newest result that was served to clients. The node works without that record, so a failure is
+ * only a warning.
  * @module
  */
 import type { RecordedResult } from "../protocol/results.ts";

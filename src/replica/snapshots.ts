@@ -68,8 +68,8 @@ export class Snapshots {
     };
     storage.readSnapshotChunk(at, index, (error, chunk) => {
       if (error === undefined) done(chunk);
-      // A newer snapshot may have replaced this one, or the data may be corrupt. An empty write tells which: a failed
-      // storage fails every call.
+      // A newer snapshot may have replaced this one, or the data may be corrupt. An empty write shows which, because a
+      // failed storage fails every call.
       else storage.write([], (failure) => (failure === undefined ? done(undefined) : failed(failure)));
     });
   }
@@ -180,7 +180,9 @@ class Saving {
     this.#writer.commit((error) => this.#committed(error));
   }
 
-  /** A snapshot that was abandoned too late has replaced the previous one, so the core must be notified even then. */
+  /**
+   * A snapshot that was abandoned too late has already replaced the previous one, so the core must still be notified.
+   */
   #committed(error: Error | undefined): void {
     if (error !== undefined) {
       if (!this.#isAbandoned) this.#failed(error);

@@ -36,7 +36,7 @@ export class Stepper {
   #queue: CoreEvent[] = [];
   #stepping = false;
   #isFlushScheduled = false;
-  /** Runs while the batch has only commands that can wait. */
+  /** A timer that runs while the batch holds only commands whose commit can wait. */
   #wait: Timer | undefined;
   /** The time of the first step in this event-loop iteration. */
   #iterationBegan: number | undefined;

@@ -26,7 +26,10 @@ export interface WriteBatcherOptions {
   readonly failed: (error: Error) => void;
 }
 
-/** Far more than a working disk ever holds up. It bounds memory while a disk hangs and messages keep arriving. */
+/**
+ * The most messages that may wait for the disk. A working disk never holds up nearly this many, so the limit only
+ * bounds memory while a disk hangs.
+ */
 const MAX_HELD = 100_000;
 
 export class WriteBatcher {

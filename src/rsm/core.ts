@@ -4,7 +4,8 @@
  * `config` decides the views, and the newest view gives this node its role. A primary (`primary/`) appends and replicates
  * entries. Every other node is a follower (`backup/`): a backup if it is a member of the view, and otherwise a learner.
  *
- * A backup that was away has been removed from the view. It becomes a member again in these steps:
+ * Every commit waits for all members, so the primary removes an unresponsive backup with a view change. When that node
+ * returns, it becomes a member again in these steps:
  *
  * 1. It learns the newest view from any peer, finds itself missing, and sends `join` (`membership/join-and-leave.ts`).
  * 2. The primary tracks it as a learner and probes it for the shape of its log (`primary/progress.ts`). Commits do not wait
@@ -188,7 +189,7 @@ export class Core {
     return this.#node.results.differs;
   }
 
-  /** The index of the newest served result that this node knows. */
+  /** The log index of the newest result that this node knows to have been served to clients. */
   get servedThrough(): number | undefined {
     return this.#node.results.newest?.seqno;
   }
@@ -466,7 +467,8 @@ export class Core {
       this.#follow(view, 0);
       if (includesIdentity(oldView?.members ?? [], config.self)) output.happened({ event: "removed", vid: view.vid });
       this.#joinAndLeave.joinSoon(now);
-      // No other node may know the last results that this node served. A member sends them with `located`.
+      // The other nodes may not know the last results that this node served as primary. A member would send them with
+      // `located`.
       if (hasServed && resultExchange.isEnabledAt(this.commit)) resultExchange.send(view.primary, view.vid);
     }
     this.#changes.onView(view);

@@ -1,23 +1,25 @@
 /**
- * Names the time of the core's next `tick` (docs/internals/event-loop.md). Waking up is most of a quiet node's CPU time.
- *
- * A settled node sleeps until its earliest deadline. In any other state it ticks every `tickMs`, so the many timeouts of view
- * changes and catch-up need not name a deadline. A timeout that names none is still checked within two heartbeats.
+ * Plans the time of the core's next `tick` (docs/internals/event-loop.md). Waking up is most of an idle node's CPU
+ * time. So a settled node, which is a healthy member of a serving view, sleeps until its earliest deadline. Any other
+ * node ticks every `tickMs`, so the many timeouts of view changes and catch-up need not report a deadline. A timeout
+ * that reports none is still checked within two heartbeats.
  * @module
  */
 import type { Uses } from "./components.ts";
 import type { CoreEvent, Effect } from "./events.ts";
 import type { ResultRecord } from "./results/result-record.ts";
 
-/** What a role tells the planner. All times are awake times. */
+/** What the planner asks of a role. All times are on the `AwakeClock`. */
 export interface RoleDeadlines {
   /** Asked after a tick: when the role needs the next one if nothing happens. It returns `now` unless it is settled. */
   sleepsUntil(now: number): number;
-  /** Asked after every step while the node sleeps: when the work since the last tick needs one. */
+  /**
+   * Called after every step while the node sleeps. Returns when the work that began since the last tick needs a tick.
+   */
   workDueAt?(now: number): number;
 }
 
-/** The peer and client messages of a view that serves. Any other message unsettles the node. */
+/** The routine peer and client messages of a serving view. After any other message, the node ticks at the full rate. */
 const ROUTINE_MESSAGES: ReadonlySet<string> = new Set([
   ...["heartbeat", "alive", "invoke", "invoked", "confirm", "confirmed", "askClock", "clock"],
   ...["request", "query", "keepAlive", "ping", "subscribe", "unsubscribe", "askStatus"],

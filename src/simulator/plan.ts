@@ -122,7 +122,7 @@ function generateFaults(random: Random, newestBuild: number): string[] {
     if (kind === RESTARTED_IN_UPGRADE) return newestBuild > 1 ? PROBABILITIES.restartInUpgrade : 0;
     return kind in LONG_FAULTS ? PROBABILITIES.longFault : density;
   };
-  // Each kind has its own stream, so a new kind does not change which others a seed gets.
+  // Each kind of fault has its own random stream, so adding a kind does not change which other kinds a seed gets.
   const kinds = Object.keys(FAULTS).filter((kind) => random.fork(kind).chance(probabilityOf(kind)));
   if (newestBuild === 1) return kinds;
   return [...new Set([...kinds, "newer program", ...random.pick([[], ["older program"], ["left behind"]])])];

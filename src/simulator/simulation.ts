@@ -24,7 +24,7 @@ export interface Operator {
   start(): void;
   /** Called after the faults, when the clients have finished. `until` returns false if the condition does not hold in time. */
   finish?(until: (condition: () => boolean) => Promise<boolean>): Promise<void>;
-  /** Called last, if no rule was broken. It may take the cluster apart. */
+  /** Called last, if no rule was broken. It may stop nodes and change their data. */
   conclude?(): Promise<void>;
 }
 
@@ -277,7 +277,7 @@ class Run {
       this.#stuck(`${views} views come while one node ${kind}: ${this.#cluster.views()}`);
   }
 
-  /** Up to `max` of the candidates, without all of which the cluster can still serve. */
+  /** Up to `max` of the candidates, chosen so that the cluster can serve with all of them absent. */
   #expendable(candidates: readonly SimNode[], max: number): readonly SimNode[] {
     const found: SimNode[] = [];
     for (const node of candidates)

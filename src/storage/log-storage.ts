@@ -154,8 +154,8 @@ class LogStorage implements Storage {
   #begin({ stored, segment, watermark, snapshot, nextSnapshot }: Recovered): void {
     const { disk, randomId, defer, segmentBytes = SEGMENT_BYTES, paddingBytes = 0 } = this.#options;
     const failed = (error: Error): Error => this.#fail(error);
-    // A former owner's pending writes may still arrive. In a new segment they cannot, and the old one ignores bytes
-    // after its end.
+    // A former owner's pending writes may still reach the old segment, where bytes after the recorded end are ignored.
+    // They cannot reach a new segment.
     const isClosed = disk.isSeized === true;
     const sizes = { segmentBytes, paddingBytes };
     this.#log = new LogWriter({ disk, stored, segment, isClosed, watermark, ...sizes, randomId, defer, failed });

@@ -93,7 +93,10 @@ export class LogWriter {
     return new PaddedFile(file, bytes, isPadded ? this.#options.paddingBytes : 0);
   }
 
-  /** The first release cannot read a padded segment, so there is none while a node could still go back to that release. */
+  /**
+   * Release 0.1.0 cannot read a padded segment, so no segment is padded while a node could still be rolled back to that
+   * release.
+   */
   get #mayPad(): boolean {
     const { paddingBytes, stored } = this.#options;
     const { machines } = stored.facts;
@@ -104,7 +107,7 @@ export class LogWriter {
   #next(): void {
     if (this.#isBusy || this.#failure !== undefined) return;
     const { segmentBytes, paddingBytes } = this.#options;
-    // A segment that cannot be padded ends early, once the log is in enough use for padding to pay.
+    // A segment that cannot be padded is ended early, once the log gets enough writes to benefit from padding.
     const maxBytes = !this.#segment.isPadded && this.#mayPad ? Math.min(segmentBytes, paddingBytes / 8) : segmentBytes;
     const isFull = this.#isClosed || this.#bytes - this.#segment.from >= maxBytes;
     if (this.#queue.length === 0) this.#becameIdle();

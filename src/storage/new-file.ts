@@ -6,7 +6,7 @@ import type { Callback, Disk, DiskFile } from "./disk.ts";
 import { temporaryName } from "./names.ts";
 import { inSequence, then } from "./steps.ts";
 
-/** Gives the file still open. After an error the file is closed. */
+/** Passes the file to the callback, still open. After an error the file is closed. */
 export function makeFile(disk: Disk, name: string, bytes: Uint8Array, done: Callback<DiskFile>): void {
   const temporary = temporaryName(name);
   const failed = (error: Error | undefined): void => done(error, undefined);

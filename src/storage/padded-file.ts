@@ -8,7 +8,10 @@ import type { DiskFile } from "./disk.ts";
 import { isFull } from "./exhaustion.ts";
 import { inSequence, type Step } from "./steps.ts";
 
-/** Padding doubles the bytes written, which pays only if it spares at least this many syncs their journal commit. */
+/**
+ * Padding doubles the bytes written. That is worthwhile only if it saves the journal commit of at least this many
+ * syncs.
+ */
 const MIN_APPENDS = 8;
 
 export class PaddedFile implements Pick<DiskFile, "append" | "sync" | "close"> {

@@ -200,7 +200,7 @@ class Recovery {
       watermark,
       snapshot,
       hasResult: this.#inventory.bytesOf.has(RESULT_NAME),
-      // Also above leftover snapshots that could not be removed.
+      // The new number must also exceed those of leftover snapshots that could not be removed.
       nextSnapshot: Math.max(segment.number, ...this.#inventory.snapshots) + 1,
     });
   }

@@ -32,7 +32,7 @@ export class ResultFile {
   readonly #randomId: () => string;
   #open: { readonly file: DiskFile; readonly id: FileId } | undefined;
   #isWriting = false;
-  /** Only the newest record waits for the write in progress. */
+  /** If several records arrive while a write is in progress, only the newest is written next. */
   #queued: Queued | undefined;
   #whenIdle: (() => void) | undefined;
 
@@ -72,7 +72,7 @@ export class ResultFile {
     });
   }
 
-  /** The file of an earlier process run stays until the new one is complete. */
+  /** The file from an earlier process run stays until the new file is complete. */
   #create(record: RecordedResult, done: Done): void {
     const id = fileIdOf(this.#randomId());
     const bytes = Uint8Array.from([...headOf("result", id), ...blockAround(record, id)]);

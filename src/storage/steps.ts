@@ -17,7 +17,7 @@ export function inSequence(steps: readonly Step[], done: Done): void {
   run(0);
 }
 
-/** Hands the value to `use`, or the error to `done`. */
+/** Returns a callback that passes a value to `use`, or an error to `done`. */
 export function then<T>(done: Done, use: (value: T) => void): Callback<T> {
   return (error, value) => {
     if (error === undefined) use(value as T);

@@ -22,7 +22,10 @@ const MAX_RETRY_MS = 300_000;
 export interface ScheduleOptions {
   readonly source: BackupSource;
   readonly store: BackupStore;
-  /** Only this cluster's backups count and are pruned. An empty replacement cluster must not displace its predecessor's. */
+  /**
+   * Only this cluster's backups are counted and pruned, so an empty replacement cluster cannot displace the old
+   * cluster's backups.
+   */
   readonly clusterId: string;
   readonly everyMs: number;
   readonly keep: number;

@@ -42,7 +42,7 @@ export async function runChild(command: readonly string[], options: ChildOptions
     isReported = true;
   };
   const stop = (): void => supervisor?.stop();
-  // Listening begins first: a signal must never end this process while the command runs.
+  // The signal handlers are installed first, because a signal must never end this process while the command runs.
   const stopPassing = onSignals(signalsToPass(isWindows, detached), (name) => supervisor?.pass(name));
   try {
     const child = start(command, { stdio: "inherit", env: { ...inherited(marker), ...env }, detached });
@@ -68,7 +68,8 @@ export async function runChild(command: readonly string[], options: ChildOptions
 
 function signalsToPass(isWindows: boolean, detached: boolean): readonly NodeJS.Signals[] {
   if (isWindows) return endSignals;
-  // A terminal sends these two to a whole background group, and with a handler our own write would repeat for ever.
+  // A terminal sends these two signals to a whole background group. If this process handled them, its own write would
+  // repeat for ever.
   return catchableSignals.filter((name) => detached || (name !== "SIGTTIN" && name !== "SIGTTOU"));
 }
 

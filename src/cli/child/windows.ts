@@ -35,7 +35,7 @@ export class WindowsSupervisor implements Supervisor {
   }
 
   stop(): void {
-    // After the exit the id may belong to another process.
+    // After the command has exited, its process id may belong to another process.
     if (!this.#hasExited) this.#stopping ??= this.#killTree();
   }
 

@@ -76,7 +76,7 @@ async function change(args: Arguments, terminal: Terminal): Promise<number> {
   const vid = await changeMembership({ ...access, environment: systemEnvironment, action, id, ...added, timeoutMs });
   terminal.data(args.has("json") ? JSON.stringify({ vid }) : `view ${vid}`);
   if (before === undefined || before instanceof ViewstampError) return exitCode.ok;
-  // A change with a mistyped id succeeds too, so print a warning.
+  // A change with a mistyped id succeeds too, so the command prints a warning.
   if (action === "lift" && !before.barred.includes(id)) terminal.message(`viewstamp: ${id} was not barred`);
   if (action === "remove" && !nodesIn(before).some((node) => node.id === id))
     terminal.message(`viewstamp: the cluster had no node ${id}; that id is now barred`);

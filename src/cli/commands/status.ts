@@ -74,7 +74,10 @@ async function waitUntilHealthy(args: Arguments, terminal: Terminal): Promise<As
   }
 }
 
-/** A restarted member is no problem while it catches up, but stopping the next node then could stop the cluster. */
+/**
+ * A restarted member that is catching up is not reported as a problem. But stopping the next node meanwhile could stop
+ * the cluster.
+ */
 export function reasonsToWait({ problems, members, nodes, vid }: ClusterReport): readonly string[] {
   if (problems.length > 0) return problems;
   const isCaughtUp = (id: string): boolean =>

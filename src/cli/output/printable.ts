@@ -8,7 +8,10 @@ const UNSAFE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Cs}]/gu;
 
 const short: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 
-/** The escapes are those of JSON, so a line of JSON still parses to the same value. `kept` lists exceptions. */
+/**
+ * The escapes are those of JSON, so a line of JSON still parses to the same value. The characters in `allowed` are not
+ * escaped.
+ */
 export function printable(text: string, allowed = ""): string {
   return text.replace(UNSAFE, (one) =>
     allowed.includes(one) ? one : (short[one] ?? `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`),

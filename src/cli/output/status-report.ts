@@ -118,7 +118,7 @@ function pending({ nodes, primary, members }: ClusterReport): string[] {
   const running = statuses.find(({ id }) => id === primary)?.machines;
   const names = new Set(statuses.flatMap(({ pendingMachines = [] }) => pendingMachines));
   return [...names].flatMap((name) => {
-    // A node that is still replaying its log calls a machine pending that the primary already runs.
+    // A node that is still replaying its log reports a machine as pending although the primary already runs it.
     if (running === undefined || running.some((one) => one.name === name)) return [];
     const having = statuses.filter(({ pendingMachines }) => pendingMachines?.includes(name)).map(({ id }) => id);
     const lacking = members.filter((id) => !having.includes(id));

@@ -67,7 +67,8 @@ export function makeStyle(color: boolean, introducer = "\x1b"): Style {
 }
 
 export function makeTerminal(streams: Streams, environment: Variables): Terminal {
-  // Styles write this in place of ESC. Users' text cannot contain it, so only our own colours survive the escaping.
+  // Styles write this marker in place of ESC. Users' text cannot contain the marker, so only the CLI's own colours
+  // survive the escaping.
   const introducer = randomUUID();
   const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
   const lineTo = (descriptor: 1 | 2, delivery: Delivery) => (line: string) =>

@@ -87,8 +87,8 @@ async function downloadFromPrimary(answers: readonly StatusAnswer[], options: Re
   const view = newestStatus(answers.flatMap(({ status }) => status ?? []));
   const primary = view?.members.find(({ id }) => id === view.primary);
   if (view === undefined || primary === undefined) throw noPrimary(answers);
-  // Prefer the address at which the primary answered. Otherwise use a relay; nodes that report gauges are new enough
-  // for that.
+  // Prefer the address at which the primary answered. Otherwise relay through a node that reports gauges, because older
+  // releases cannot relay.
   const answered = answers.find(
     ({ status }) => status?.id === primary.id && status.incarnation === primary.incarnation,
   );
@@ -124,8 +124,8 @@ const RETRY_MS = 100;
 const MAX_REFUSALS = 5;
 
 /**
- * Copies the state over one connection, so the copy fails if that connection ends. The primary reports its machine versions
- * before and after. Versions only rise, so equal reports mean that no upgrade came between.
+ * Downloads the state over one connection, so the download fails if that connection ends. The primary reports its
+ * machine versions before and after. Versions only rise, so equal reports mean that no upgrade came between.
  */
 async function downloadOver(
   node: NodeRequester,

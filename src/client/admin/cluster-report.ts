@@ -103,7 +103,7 @@ function problemsOf(findings: Findings): string[] {
   ];
 }
 
-/** A node that is not repaired yet says so in its `trouble`. */
+/** A node that is not repaired yet reports its divergence in `trouble`. */
 export function repairs({ diverged, nodes }: Findings): string[] {
   return diverged.flatMap(({ id, seqno, runtime, expectedRuntime, repaired }) => {
     const served = expectedRuntime === "" ? "" : ` on ${expectedRuntime}`;

@@ -79,7 +79,7 @@ export class NodeRequester implements LinkOwner {
         else if (answer.type === type || answer.type === "declined") resolve(answer as AnswerOf<Type> | Declined);
         else reject(new ViewstampError("BadMessage", `${this.url} answered with "${answer.type}"`));
       };
-      // If the look-up was still running at the last deadline, the node has not had its full time yet.
+      // If the DNS look-up was still running at the last deadline, the node has not had its full time to answer yet.
       const startDeadline = (wasResolving: boolean): void => {
         timer = this.#environment.setTimer(timeoutMs, () => {
           const { dialing } = this.#link;

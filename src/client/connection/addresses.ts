@@ -24,8 +24,8 @@ export class Addresses {
   readonly #known = new Map<string, Known>();
   readonly #given: ReadonlySet<string>;
   /**
-   * The address at which each node answered or was given. It wins over the advertised one, because a proxy may be in
-   * between.
+   * The address at which each node answered, or that the user gave for it. It takes precedence over the advertised
+   * address, because a proxy may be in between.
    */
   readonly #byId = new Map<NodeId, string>();
 
@@ -131,7 +131,9 @@ export class Addresses {
     return all.find(({ rejection }) => rejection?.code === "Unauthorized")?.rejection;
   }
 
-  /** Nodes may be restarted with other settings, so each must refuse again before the client fails again. */
+  /**
+   * Nodes may be restarted with other settings, so the client fails again only after each node has refused it again.
+   */
   forgetRejections(): void {
     for (const known of this.#known.values()) known.rejection = undefined;
   }

@@ -47,7 +47,7 @@ export class Authentication {
   readonly #nextXid: () => number;
   readonly #owner: AuthenticationOwner;
   #renewal: Renewal = { state: "idle" };
-  /** The newest credential, and when it expires on `#clock`, as far as a node has said. */
+  /** The newest credential, and its expiry on `#clock` if a node has reported one. */
   #credential: string | undefined;
   #expiresAt: number = NEVER;
   #fetchedAt = 0;
@@ -170,7 +170,7 @@ export class Authentication {
   }
 
   #fetch(): void {
-    // A call that hangs must leave time for another one before the credential expires.
+    // If this call of the credential function hangs, there must be time for another before the credential expires.
     const leftMs = this.#isBlocked ? NEVER : Math.max(MIN_FETCH_TIMEOUT_MS, this.#halfLifeMs());
     const timeoutMs = Math.min(FETCH_TIMEOUT_MS, leftMs);
     const timer = this.#environment.setTimer(timeoutMs, () => {

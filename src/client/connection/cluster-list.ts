@@ -94,8 +94,9 @@ export function canonicalUrl(url: unknown): string | undefined {
 }
 
 /**
- * Whether an address that a node advertises would take a client that was given only `wss://` addresses off TLS, as behind a
- * load balancer that terminates it. Such an address is never dialed, because the hello carries the credential.
+ * Whether dialing an advertised address would drop TLS although the client was given only `wss://` addresses. That
+ * happens behind a load balancer that terminates TLS. Such an address is never dialed, because the hello carries the
+ * credential.
  */
 export function leavesTls(given: readonly string[], advertised: string): boolean {
   const isEncrypted = (url: string): boolean => /^wss:/i.test(url);

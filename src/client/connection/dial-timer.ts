@@ -7,7 +7,9 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { Backoff, MAX_BACKOFF_MS } from "./backoff.ts";
 
-/** This many failed dials in a row wait only for `Backoff`. A fail-over needs no more. */
+/**
+ * The first this many failed dials in a row are delayed only by `Backoff`. A fail-over needs no more dials than that.
+ */
 const QUICK_DIALS = 6;
 /** A short outage is over within this many further dials. */
 const SHORT_OUTAGE_DIALS = 10;
@@ -59,7 +61,7 @@ export class DialTimer {
     this.#timer = undefined;
   }
 
-  /** The cluster has made progress, so the next problem is met without delay. */
+  /** Resets the delays, because the cluster has made progress. */
   reset(): void {
     this.backoff.reset();
     this.busyProbes = 0;

@@ -39,7 +39,10 @@ export interface LinkOwner {
 export interface LinkOptions {
   readonly url: string;
   readonly greeting: Greeting;
-  /** The limit from the dial until the owner calls `settled`. A dial that the transport bounds itself does not count. */
+  /**
+   * The time limit from the dial until the owner calls `settled`. It excludes a dial for which the transport has its
+   * own deadline.
+   */
   readonly helloMs: number;
   readonly silenceMs: number;
 }
@@ -147,7 +150,7 @@ export class ClientLink implements ConnectionHandler {
     this.#end({ kind, reason: closed.reason, rejection: undefined });
   }
 
-  /** The transport ends a dial that takes too long itself, and allows more time for a DNS look-up than this deadline does. */
+  /** The transport has its own deadline for a dial, which allows more time for a DNS look-up than this one does. */
   #awaitHello(): void {
     const { helloMs } = this.#options;
     this.#helloTimer?.cancel();

@@ -52,7 +52,10 @@ export interface CurrentNode {
    */
   readonly role: "primary" | "busy" | "deposed" | "other";
   readonly canRelay: boolean;
-  /** The client sends nothing to a node that is not the primary, so only a new connection shows whether a quiet one is alive. */
+  /**
+   * The client sends nothing to a node that is not the primary, so only a new connection shows whether that node is
+   * still alive.
+   */
   readonly mayBeDead: boolean;
 }
 
@@ -64,7 +67,10 @@ export interface Dial {
   readonly history: DialHistory;
 }
 
-/** Prefers the way to the primary, then a given address that may be a load balancer, then every address in rotation. */
+/**
+ * Prefers an address that leads to the primary, then a given address that may be a load balancer, then every address in
+ * rotation.
+ */
 export function nextDial(state: DialState): Dial {
   const { now, known, given, current, history } = state;
   let { nextKnown, nextGiven } = history;
@@ -94,7 +100,8 @@ export function wayToPrimary(state: DialState): string | undefined {
   const { now, route, primary, current, history } = state;
   if (current?.role === "busy" || current?.role === "deposed") return undefined;
   if (current !== undefined && isPrimaryOutOfReach(state)) {
-    // A primary that was reached directly before is more likely dead than out of reach.
+    // If the client has reached the primary directly before, a failed dial suggests that the primary is dead and not
+    // merely unreachable.
     const isDue = now - history.relayAskedAt >= (route === "direct" ? REDIAL_MS : RELAY_REDIAL_MS);
     // The current node may have died without closing its connection, so another address is tried after each failed dial to it.
     const hasJustFailed = state.hasDialFailed && history.lastUrl === current.url;

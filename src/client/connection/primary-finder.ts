@@ -161,7 +161,7 @@ export class PrimaryFinder implements LinkOwner {
   /** The primary has served a request. */
   progress(): void {
     const current = this.#current;
-    // The handshake may be older than the cluster, so the id comes from the cluster info.
+    // The node may have had no cluster id at the handshake, so the id is taken from the cluster info.
     this.#clusterId ??= current?.info.clusterId || undefined;
     this.#timer.reset();
     if (current?.standing !== "busy") return;
@@ -378,7 +378,8 @@ export class PrimaryFinder implements LinkOwner {
     // If the primary refuses the credential, it does not help that another node has accepted it.
     const isFinal = isUnauthorized && !this.isAtPrimary && (isPrimary || link.url === this.link?.url);
     const rejection = isFinal ? end.rejection : this.#current === undefined ? addresses.rejection() : undefined;
-    // After a refusal by a full node another one may have room. A client that is connected already needs the primary itself.
+    // After a full node has refused the client, another node may have room. That does not help a connected client,
+    // which needs the primary itself.
     const isFull = end.kind === "full" && (++timer.fullRefusals >= addresses.known.length || this.link !== undefined);
     if (isFull) timer.set(timer.fullMs());
     else if (rejection === undefined) this.#search();
@@ -401,7 +402,7 @@ export class PrimaryFinder implements LinkOwner {
     this.#owner.refusedEverywhere(error);
   }
 
-  /** Ends a link to another cluster than the one that has served this client. Returns whether it did. */
+  /** Ends the link if it leads to a cluster other than the one that has served this client. Returns whether it did. */
   #dropIfForeign(link: ClientLink, clusterId: ClusterId | undefined): boolean {
     if (clusterId === undefined || this.#clusterId === undefined || clusterId === this.#clusterId) return false;
     const reason = `${link.url} belongs to cluster ${clusterId}, but this client first connected to cluster ${this.#clusterId}; correct the addresses, or connect a new client`;
@@ -450,7 +451,7 @@ export class PrimaryFinder implements LinkOwner {
     // If the newest view names this node, that view is out of date, and the current node may be long dead.
     this.#avoidIfPrimary(link.url);
     if (info.primary === current.welcome.node.id) this.#retryDeposed();
-    // While other addresses are slow, the one node that answers at once must not get all the probes.
+    // While the dials to other addresses are slow, the one node that answers at once must not receive all the probes.
     if (this.#candidates.find("slow") !== undefined && this.#timer.backoff.isLong) this.#timer.set(REDIAL_MS);
   }
 

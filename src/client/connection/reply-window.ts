@@ -1,6 +1,7 @@
 /**
- * Limits how many calls a relayed client has in flight. A primary holds back large replies from a client that reads slowly,
- * but a relay reads at full speed and can only disconnect such a client. So the client asks for no more than a relay queues.
+ * Limits how many calls a relayed client has in flight. A primary holds back large replies from a client that reads
+ * slowly, but a relay reads at full speed and can only disconnect such a client. So the client requests no more reply
+ * bytes than a relay can queue.
  * @module
  */
 

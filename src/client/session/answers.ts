@@ -142,7 +142,8 @@ export class Answers {
       this.#keeper.lose("the cluster has ended it");
       return;
     }
-    // A skip needs no right, so the session itself belongs to another subject.
+    // A skip (the no-op for an abandoned command) needs no right. So this refusal means that the session belongs to
+    // another subject.
     if (code === "FORBIDDEN" && pending.wasSkipped) {
       this.#keeper.lose(text);
       return;

@@ -14,7 +14,7 @@ export interface HasDeadline {
   expired(): void;
 }
 
-/** A binary heap by `dueAt`; most calls are made in the order of their limits, so adding is cheap. */
+/** A binary heap ordered by `dueAt`. Most calls are added in the order of their deadlines, which is the cheap case. */
 export class Deadlines {
   readonly #environment: Environment;
   readonly #wake: () => void;
@@ -52,7 +52,7 @@ export class Deadlines {
     this.#sink(last);
   }
 
-  /** Expires everything that is due, in the order of the limits. */
+  /** Expires everything that is due, in the order of the deadlines. */
   expire(): void {
     const now = this.#environment.now();
     for (let first = this.#heap[0]; first !== undefined && first.dueAt <= now; first = this.#heap[0]) {

@@ -33,7 +33,7 @@ class Question implements Holder {
   }
 }
 
-/** The queues are cleared of abandoned questions when they hold this many beyond twice the live ones. */
+/** Abandoned questions are purged once the queues hold this many more than twice the number of live questions. */
 const MAX_ABANDONED = 64;
 
 const RENEW_AFTER = 512;

@@ -9,7 +9,10 @@ import type { Call, Holder } from "./call.ts";
 
 const NOTHING: Uint8Array = new Uint8Array(0);
 
-/** Further commands wait for replies. On a slow connection, a keep-alive behind a larger batch could arrive too late. */
+/**
+ * Beyond this limit, commands wait for earlier replies. On a slow connection, a keep-alive behind a larger batch could
+ * arrive too late.
+ */
 const MAX_BYTES_IN_FLIGHT = 512 * 1024;
 
 /** An idle client acknowledges its replies once the cluster retains this much. Less is not worth a log entry. */
@@ -74,12 +77,14 @@ export class Requests {
   #firstUnsent = 1;
   #inFlight = 0;
   #bytesInFlight = 0;
-  /** The size of the delivered replies that no request has acknowledged or will acknowledge. */
+  /** The size of the delivered replies that no request, sent or queued, acknowledges. */
   #unacknowledgedBytes = 0;
   /** The number of the last skip that was added only to acknowledge replies. */
   #acknowledgement = 0;
 
-  /** `size` without a skip that only acknowledges: the numbers that count against `maxOutstanding`. */
+  /**
+   * The commands that count against `maxOutstanding`: `size`, less a skip that was added only to acknowledge replies.
+   */
   get outstanding(): number {
     return this.size - (this.#acknowledgement >= this.#oldest ? 1 : 0);
   }

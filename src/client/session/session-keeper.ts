@@ -13,7 +13,10 @@ import { ClientSession } from "./session.ts";
 /** Timers stop while the computer is suspended. After it resumes, an expired session is noticed within this time. */
 const CHECK_EVERY_MS = 1000;
 
-/** An idle client waits this long for a command that would acknowledge its replies at no cost. */
+/**
+ * Before an idle client acknowledges its replies, it waits this long for a command that would carry the acknowledgement
+ * at no cost.
+ */
 const ACKNOWLEDGE_AFTER_MS = 250;
 
 export interface SessionKeeperOptions {

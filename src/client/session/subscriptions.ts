@@ -50,12 +50,12 @@ export class ClientSubscriptions {
   readonly #heartbeatMs: number;
   readonly #all: Map<number, Waiting> = new Map();
   readonly #unsent: Set<Waiting> = new Set();
-  /** The sent pulls without a known result. The primary answers these at once. */
+  /** The pulls that were sent without the fingerprint of an earlier result. The primary answers these at once. */
   readonly #prompt: Set<Waiting> = new Set();
   #withdrawn: number[] = [];
   #timer: Timer | undefined;
   #isPingDue = false;
-  /** Heartbeats to leave out, because the primary has many subscribers. */
+  /** How many heartbeats to skip, because a primary with many subscribers asks for fewer pings. */
   #skippedBeats = 0;
   /** The xid of the unanswered ping on this connection. */
   #ping: number | undefined;

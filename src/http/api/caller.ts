@@ -200,7 +200,7 @@ export class ApiCaller {
     }
   }
 
-  /** The subject and the idempotency key. `meaning` is what must be equal in a retry. */
+  /** The subject and the idempotency key. `meaning` describes the request, and must be the same in a retry. */
   async origin(meaning: unknown, step: number = 0): Promise<Origin> {
     const { subject, request } = this;
     const name = request.headers.get("Idempotency-Key");

@@ -44,7 +44,7 @@ export class SharedEvent implements EventHolder {
   readonly readers: Set<EventHolder> = new Set();
   /** Resolves to the event's version, or to `undefined` if the node is stopping or all readers have left. */
   readonly ready: Promise<number | undefined>;
-  /** A position that has advanced without a change. */
+  /** The stream's position has advanced although nothing under its prefix has changed. */
   progress: number | undefined;
   readonly #memory: EventMemory;
   readonly #forget: () => void;
@@ -104,7 +104,10 @@ export class SharedEvent implements EventHolder {
     for (const reader of [...this.readers]) reader.evictIfStalledSince(time);
   }
 
-  /** The size of a page is known only once it is here. A page that does not fit is dropped, and read again when it does. */
+  /**
+   * The size of a page is known only once it has arrived. A page that does not fit in memory is dropped, and read again
+   * when there is room.
+   */
   async #pullWithinMemory(core: ClientCore, call: Parameters<ClientCore["pull"]>): ReturnType<ClientCore["pull"]> {
     let wait: Promise<void> | undefined;
     // The callback keeps the page out of this function's variables, which stay alive during the wait.

@@ -9,7 +9,7 @@ const STALL_MS = 10_000;
 
 /** An event in memory, or a stream that keeps one there. */
 export interface EventHolder {
-  /** Ends each stream whose client has taken nothing of a ready event since `time`. */
+  /** Ends each stream that has an event ready, but whose client has read none of it since `time`. */
   evictIfStalledSince(time: number): void;
 }
 
@@ -26,7 +26,10 @@ export class EventMemory {
   readonly #waiting: Map<EventHolder, Waiter> = new Map();
   /** The sum of `#held`. */
   #bytes = 0;
-  /** One event may have any size and is not counted. Otherwise events that are each half collected could wait for one another. */
+  /**
+   * One event at a time may have any size and is not counted. Otherwise several half-collected events could wait for
+   * each other's memory for ever.
+   */
   #unlimited: EventHolder | undefined;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
@@ -34,7 +37,10 @@ export class EventMemory {
     this.#maxBytes = heapBytes * HEAP_SHARE;
   }
 
-  /** `isWhole` means that these bytes are all of an event. Half of the memory is kept for those, so they pass large snapshots. */
+  /**
+   * `isWhole` means that these bytes are a complete event. Half of the memory is reserved for such events, so that
+   * large snapshots do not hold them up.
+   */
   tryReserve(holder: EventHolder, bytes: number, isWhole: boolean): boolean {
     if (holder === this.#unlimited) return true;
     if (this.#bytes + bytes <= (isWhole ? this.#maxBytes : this.#maxBytes / 2)) {

@@ -42,7 +42,8 @@ const leaseSchema = v.strictObject(
 
 export async function createLease(caller: ApiCaller): Promise<Response> {
   parametersOf(caller.request, []);
-  // Leases are limited and locks need them too, so a caller who could not use one must not take any.
+  // The number of leases is limited, and locks need them too. So a caller that could not use a lease must not be able
+  // to create one.
   caller.authorizeSomeWrite("kv");
   const ttlMs = ttlOf(caller, parsed(leaseSchema, inputOf(await caller.body())).ttlMs);
   const origin = await caller.origin(["create", ttlMs]);
@@ -171,7 +172,7 @@ async function waitForLease(
         if (failure === undefined) await notified;
       } catch (error) {
         if (!(error instanceof ViewstampError)) throw error;
-        // A waiter outlasts an outage, and a burst of other waiters that were woken with it.
+        // A waiter retries through an outage, and through the overload of many waiters that are woken together.
         const isPassing = ["Timeout", "SessionExpired", "Overloaded"].includes(error.code);
         const goesOn = isPassing && isQueued && !wasLast;
         isQueued ||= error.outcomeUnknown;

@@ -54,7 +54,7 @@ export function wholeNumber(
   throw invalidInput(`${what} must be a whole number from ${min} to ${max}, not ${quoted(text)}`);
 }
 
-/** The API would take a part of a value, or its encoded form, for the value itself. */
+/** Otherwise the API would mistake a part of a value, or its encoded form, for the value itself. */
 function checkWholeAndPlain(headers: Headers): void {
   if (headers.has("Content-Range")) throw invalidInput("a body cannot be sent in parts: leave out Content-Range");
   const refuseIf = (name: string, encoded: RegExp): void => {

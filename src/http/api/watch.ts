@@ -24,7 +24,8 @@ export async function watchKeys(caller: ApiCaller): Promise<Response> {
   // A browser that reconnects repeats the URL, so the header is the newer position.
   const position = request.headers.get("Last-Event-ID") || parameters["after"];
   const after = wholeNumber("Last-Event-ID or after", position, 0, Number.MAX_SAFE_INTEGER);
-  // A refusal needs its status, so it has to come before the stream starts. No version is this high, so the answer is empty.
+  // A refusal needs an HTTP status, so the rights are tested before the stream starts. No version is this high, so the
+  // answer is empty.
   await caller.ask(kvCall("changes", { prefix, after: Number.MAX_SAFE_INTEGER }, 2));
   // The server discards the body of a HEAD response without cancelling it.
   if (request.method === "HEAD") return new Response(null, { headers: HEADERS });

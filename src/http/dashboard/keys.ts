@@ -20,7 +20,10 @@ const PREVIEW_LENGTH = 120;
 /** One request ends its page early after this many queries, or after it has read values of this total length. */
 const MAX_READS = 128;
 const MAX_READ_LENGTH = 1024 * 1024;
-/** The entries to read after a folder. The next entry probably begins another folder, which makes the rest useless. */
+/**
+ * How many entries to read after a folder. The next entry probably begins another folder, and then any further entries
+ * would be discarded.
+ */
 const ENTRIES_AFTER_FOLDER = 8;
 /** A folder's name followed by this character sorts after nearly every key in the folder. */
 const LAST_CHARACTER = "\uffff";

@@ -70,7 +70,7 @@ function askNode({ node, credential }: Caller, id: NodeId, urls: readonly string
       timer.cancel();
       resolve({ ...nodeAnswer(answer, id), at: environment.now() });
     };
-    // A probe waits longer than its time limit for a slow DNS look-up, and the page must not.
+    // A status request may exceed its time limit during a slow DNS look-up, but the page must not wait for that.
     const timer = environment.setTimer(ANSWER_TIMEOUT_MS, () =>
       done(
         failure(urls[0]!, new ViewstampError("Timeout", `${urls[0]} gave no answer within ${ANSWER_TIMEOUT_MS} ms`)),

@@ -48,7 +48,7 @@ const CALL_OPTIONS = ["signal", "timeoutMs"];
 const RUN_OPTIONS = ["key", "attempts", "backoffMs"];
 const ADD_OPTIONS = ["id", "delayMs", "at", ...RUN_OPTIONS, ...CALL_OPTIONS];
 const SCHEDULE_OPTIONS = ["queue", "data", "cron", "timeZone", "everyMs", "missed", ...RUN_OPTIONS];
-/** Until the first session tells the cluster's limit. */
+/** The assumed limit, until the first session reports the cluster's own. */
 const DEFAULT_BATCH_BYTES = 128 * 1024;
 /** How often `schedule` starts over because another client changed the schedule between its read and its write. */
 const MAX_SCHEDULE_CONFLICTS = 5;

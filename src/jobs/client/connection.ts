@@ -24,7 +24,7 @@ export function afterIteration({ timers }: JobsConnection): Promise<void> {
   return new Promise((resolve) => timers.afterIteration(resolve));
 }
 
-/** Whether a failure ends without anyone's help. */
+/** Whether a failure is temporary, so that a retry can succeed without any intervention. */
 export function isTransient(error: unknown): boolean {
   const codes = ["SessionExpired", "Timeout", "Overloaded", "CalendarNotReady"];
   return error instanceof ViewstampError && codes.includes(error.code);

@@ -56,7 +56,9 @@ export class Results {
     });
   }
 
-  /** A notice has come. Without an outcome, the result was too large for it. */
+  /**
+   * Handles the notification that a job has ended. It has no outcome if the result was too large for a notification.
+   */
   finished(job: JobRef, outcome: JobOutcome | undefined): void {
     const awaited = this.#queues.get(job.queue);
     if (awaited?.waiters.has(job.id) !== true) return;
@@ -106,7 +108,7 @@ export class Results {
     }
     for (const [index, id] of ids.entries()) {
       const answer = answers[index];
-      // A caller who came after this call was sent needs a newer answer.
+      // A caller that began to wait after this call was sent needs a newer answer.
       if (!awaited.waiters.has(id) || awaited.unsent.has(id)) continue;
       if (answer === undefined) awaited.unsent.add(id);
       else if (answer !== "followed") settle(awaited, { queue, id }, answer);

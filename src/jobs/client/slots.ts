@@ -6,7 +6,10 @@ import { Cron } from "croner";
 import { checkOption, invalidOption } from "../../protocol/option-checks.ts";
 import type { DueSchedule, Timing } from "../machine/calls.ts";
 
-/** `fire` needs a slot that is still in the future when it executes. These cover a delay of as many seconds. */
+/**
+ * `fire` needs a slot that is still in the future when the command executes. This many slots cover a delay of at least
+ * as many seconds.
+ */
 const SLOTS_AHEAD = 8;
 
 /**

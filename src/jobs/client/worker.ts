@@ -52,7 +52,10 @@ export class Worker {
   #registration: Registration | undefined;
   /** Includes the handlers of lost sessions, which still take up room. */
   #runningHandlers = 0;
-  /** The machine has something for this worker, or must learn something from it. */
+  /**
+   * Whether a `work` call is needed, because the machine has jobs for this worker or the worker has something to
+   * report.
+   */
   #isWoken = false;
   #resume: (() => void) | undefined;
   #lastRefusal: string | undefined;
@@ -119,7 +122,7 @@ export class Worker {
     }
   }
 
-  /** Only this call waits through an outage. The others name their session, so they end with it. */
+  /** Only this call waits through an outage. The other calls are bound to their session, and fail when it ends. */
   async #register(): Promise<void> {
     const { client } = this.#connection;
     const session = await client.openSession({ signal: this.#closing.signal, timeoutMs: MAX_TIMEOUT_MS });

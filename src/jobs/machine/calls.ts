@@ -172,7 +172,10 @@ export interface ScheduleInput extends ScheduleSpec {
   readonly nextAt?: number | undefined;
   /** The queue of the existing schedule of this name. The caller needs the right to that queue too. */
   readonly replaces?: string | undefined;
-  /** Promises that the existing schedule's data is no smaller, so that the call works at the quota. */
+  /**
+   * A promise that the existing schedule's data is at least as large as the new data. The call then works even at the
+   * quota.
+   */
   readonly fits?: boolean | undefined;
 }
 

@@ -97,7 +97,7 @@ export function endAttempt(step: Step, job: Job, { ok, result, error }: AttemptO
   finish(step, job, { ...job, ...stored, state: "done", holder: undefined });
 }
 
-/** The worker is gone. The job has waited long enough for that to be noticed, so it gets no backoff. */
+/** The worker is gone. The job gets no backoff, because it has already waited for the worker's session to end. */
 export function loseAttempt(step: Step, job: Job, reason: string): void {
   if (job.state === "cancelled") releaseCancelled(step, job);
   else failAttempt(step, job, reason, { state: "waiting", at: (job.holder as Holder).dueAt });

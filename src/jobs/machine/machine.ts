@@ -70,7 +70,7 @@ export type JobsCommands = {
   readonly unschedule: Command<object, ScheduleRef, boolean>;
   /** Reports a worker's outcomes, and takes further jobs. */
   readonly work: Command<object, WorkInput, WorkReply>;
-  /** Turns a slot that has come into a job, and returns whether this call moved the schedule on. */
+  /** Adds the job of a slot that is due, and returns whether this call advanced the schedule. */
   readonly fire: Command<object, FireInput, boolean>;
   /** Returns the outcomes of finished jobs, and asks for a notice about each unfinished one. */
   readonly follow: Command<object, FollowInput, readonly FollowAnswer[]>;

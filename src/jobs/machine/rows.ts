@@ -38,8 +38,9 @@ export interface Job extends Position {
   readonly addedAt: number;
   readonly slot: number | undefined;
   /**
-   * The attempt whose handler may be running. A cancelled job keeps it until the worker lets go. Until then the job
-   * blocks its key and cannot be retried or deleted, so no second handler starts beside the first.
+   * The attempt whose handler may be running. A cancelled job keeps it until the worker reports that the handler has
+   * ended. Until then the job blocks its key and cannot be retried or deleted, so no second handler starts beside the
+   * first.
    */
   readonly holder: Holder | undefined;
   readonly result: unknown;

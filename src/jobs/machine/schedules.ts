@@ -14,7 +14,7 @@ import type { Step } from "./step.ts";
 import type { JobQueue, Tables } from "./tables.ts";
 import { wakeAll, wakeForJobs } from "./waking.ts";
 
-/** So many fit into a reply beside a full batch of jobs. */
+/** This many schedules fit into a reply beside a full batch of jobs. */
 const MAX_DUE_PER_REPLY = 16;
 
 /** Returns the next slot. */
@@ -23,7 +23,8 @@ export function schedule(step: Step, input: ScheduleInput): number {
   const { name, queue, data, cron, timeZone, everyMs, missed = "once", key, attempts, backoffMs } = input;
   const dataBytes = checkData(data);
   const old = tables.schedules.get(name);
-  // Rights and the quota were checked against what the input says about the old row.
+  // The rights and the quota were checked against the input's description of the old row, so that description must be
+  // true.
   const isAsExpected = old?.queue === input.replaces && (input.fits !== true || dataBytes <= (old?.dataBytes ?? -1));
   if (!isAsExpected) throw refusal({ code: "ScheduleChanged" });
   if (old === undefined && tables.schedules.size >= MAX_SCHEDULES)
@@ -79,7 +80,7 @@ export function fire(step: Step, { name, queue, revision, slots }: FireInput): b
   if (next === undefined) return false;
 
   const isAfterGap = slot > dueAt || date - dueAt > MISSED_AFTER_MS;
-  // A new timing can have a slot that the old timing has fired.
+  // The first slot of a new timing may be one that the old timing has already fired.
   const givesJob = !(isAfterGap && row.missed === "skip") && slot > (row.lastSlot ?? -1);
   if (givesJob) insert(step, { ...row, id: `${name}@${slot}`, at: step.date, slot });
   const lastSlot = givesJob ? slot : row.lastSlot;

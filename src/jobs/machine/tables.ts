@@ -64,7 +64,7 @@ export class Tables {
   /** By `workerKey`. */
   readonly workers: VersionedMap<string, Worker> = new VersionedMap();
   readonly schedules: VersionedMap<string, Schedule> = new VersionedMap();
-  /** The live sessions that have worked or followed, and so may have missed a notice. */
+  /** The live sessions that have called `work` or `follow`, and so may have missed a notification. */
   readonly sessions: VersionedMap<SessionId, SessionIndex> = new VersionedMap();
   lastOrder = 0;
 

@@ -1,5 +1,5 @@
 /**
- * The retry loop of mirrors and registrations, which have no caller to which an error could be thrown.
+ * The retry loop of mirrors and registrations. They run in the background, so there is no caller to throw an error to.
  * @module
  */
 import { sleep } from "../../client/aborts.ts";

@@ -104,7 +104,7 @@ class Mirror implements KvMirror {
     this.#prefix = prefix;
     this.#maxStaleMs = maxStaleMs;
     this.#listeners = new Handlers(core.environment);
-    // The first snapshot is read by linearizable queries, all sent later.
+    // The queries that read the first snapshot are linearizable, and are all sent after this moment.
     this.#confirmedAt = this.#clock.earliest();
   }
 

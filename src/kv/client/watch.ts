@@ -58,7 +58,9 @@ const OPTION_NAMES = ["prefix", "after", "onProgress", ...LIVE_OPTION_NAMES];
 /** `snapshot restore` and `recover` continue the log at least twice this many indexes later, unless told otherwise. */
 const RESTORE_GAP = 2 ** 31;
 
-/** A snapshot starts over only if the primary has lost both its pin and its history. */
+/**
+ * Reading a snapshot starts over only if the primary has neither the pinned version nor the changes since that version.
+ */
 const MAX_SNAPSHOT_ATTEMPTS = 10;
 
 export function watch(
@@ -72,7 +74,7 @@ export function watch(
   const isVersion = after === undefined || (Number.isSafeInteger(after) && after >= 0);
   checkOption(isVersion, "after", "the version of a batch", after);
   checkOption(onProgress === undefined || typeof onProgress === "function", "onProgress", "a function", onProgress);
-  // Outside the client's own call stack, so that an exception in it cannot disturb the connection.
+  // The callback runs outside the client's own call stack, so that an exception from it cannot disturb the connection.
   const progressed = onProgress && ((version: number): void => void Promise.resolve(version).then(onProgress));
   const signal = options.signal ?? callOptions?.signal;
   const liveOptions = { ...options, signal, timeoutMs: options.timeoutMs ?? callOptions?.timeoutMs };
@@ -113,7 +115,8 @@ export class Watcher {
 
   async #snapshot(): Promise<KvSnapshotBatch> {
     for (let attempt = 0; attempt < MAX_SNAPSHOT_ATTEMPTS; attempt++) {
-      // Most prefixes fit one page, which needs no pin. No pin has version 0, so that asks for a new one.
+      // Most prefixes fit into one page, which needs no pinned version. Version 0 is never pinned, so asking for it
+      // pins the current version.
       const entries = await this.#readPages(attempt === 0 ? undefined : 0);
       if (entries === undefined) continue;
       const sorted = [...entries.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
@@ -181,7 +184,8 @@ export class Watcher {
     const input = { prefix: this.#prefix, after, steady: true };
     const { value, at, unchangedAt } = await this.#pull("changes", input, { known, onUnchanged });
     if (value !== undefined) return this.#completed(value as KvChanges, at);
-    // The history has moved on while the prefix was quiet. It may still reach the last index that is known to be quiet.
+    // Old history was dropped while nothing under the prefix changed. The history may still reach back to the last
+    // index at which the prefix was known to be unchanged.
     this.#position = Math.max(this.#position, unchangedAt);
     return this.#position > after ? this.#read() : undefined;
   }

@@ -106,7 +106,7 @@ export class Claim {
   settled: Promise<boolean> | undefined = undefined;
   /** Limits the wait for the answer to an `inquire`. */
   inquiryTimer: Timer | undefined = undefined;
-  /** Whether the reply to the release said that the lock had been stolen. */
+  /** Whether the reply to the release reported that the lock had been stolen. */
   wasStolen = false;
   /** Settles when the cluster has confirmed the release or cancellation. */
   returned: Promise<void> | undefined = undefined;

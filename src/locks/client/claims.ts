@@ -142,8 +142,8 @@ export class Claims implements ClaimOwner {
 
   giveBack(use: Use): Promise<void> | undefined {
     if (!use.isOver) use.end("released");
-    // A loss listener may call `release` while the use is still in its claim. In that case the release below is still
-    // due.
+    // A loss listener may call `release` while the use is still listed in its claim. The release below must still
+    // happen then.
     else if (!use.claim.uses.includes(use)) return use.claim.returned;
     return this.#leave(use);
   }

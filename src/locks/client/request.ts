@@ -54,7 +54,7 @@ export abstract class ScheduledRequest implements QueuedRequest {
   isDeferred = false;
   /** Whether this is an `ifAvailable` request that gets no lock. */
   isDeclined = false;
-  /** Whether the scheduler counts this request among those that an `ifAvailable` request must not pass. */
+  /** Whether the scheduler counts this request among those that an `ifAvailable` request must not overtake. */
   isCounted = false;
   protected readonly context: RequestContext;
   readonly #options: CommonOptions;
@@ -221,7 +221,8 @@ export abstract class ScheduledRequest implements QueuedRequest {
     const { signal, maxHoldMs } = this.#options;
     this.settle();
     if (signal?.aborted === true) {
-      // The signal is just notifying its listeners, and an earlier listener's release caused this grant.
+      // The signal has aborted and is still notifying its listeners. An earlier listener has released the lock, which
+      // caused this grant.
       this.#aborted();
       return;
     }
@@ -302,8 +303,8 @@ export class LockRequest extends ScheduledRequest implements LocalWaiter {
   }
 
   /**
-   * Moves the request behind those made while it waited, since their locks were free first. It stays ahead of any for
-   * the same lock.
+   * Moves this request behind those that were made while it waited, because their locks were free first. It stays ahead
+   * of any request for the same lock.
    */
   grantedAfterWait(use: Use): void {
     const { scheduler } = this.context;

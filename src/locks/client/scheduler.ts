@@ -78,9 +78,9 @@ export class Scheduler {
     // it must come after `isLongIteration`.
     request.isDeclined = request.isExcluded;
     if (request.canWait) this.#begun(request);
-    // A request with a signal gets a lock in use an iteration later anyway, and deferring it would let it pass earlier
-    // waiters. A request without a signal must be deferred, or tasks could pass a lock around and never end the
-    // iteration.
+    // A request with a signal is not deferred here: it gets a lock in use one iteration later anyway, and deferring
+    // would let it overtake earlier waiters. A request without a signal must be deferred, or tasks could pass a lock
+    // around and never end the iteration.
     const isLateAnyway = request.hasSignal && request.findsInUse;
     const isCached = !isLateAnyway && request.names.some((name) => this.#cache.has(name));
     if (isHeldBack && (request.isDeclined || isCached)) this.#deferToIterationEnd(request);
@@ -252,8 +252,8 @@ export class Scheduler {
   }
 
   /**
-   * Sends a request to the cluster. Its locks leave the cache, so the earlier requests for any of them are sent first,
-   * and so on for their locks.
+   * Sends a request to the cluster. Its locks leave the cache, so earlier requests for any of those locks are sent
+   * first. The same applies in turn to their locks.
    */
   #send(request: QueuedRequest, session: SessionId): void {
     this.#waiting.remove(request);

@@ -135,7 +135,10 @@ function preempt(table: LockTable, name: string, search: DependencySearch, grant
   return true;
 }
 
-/** How many of the requests that this entry grants it also preempts: all before the last `steal`. */
+/**
+ * How many of the requests that this entry grants are also preempted by it. That is every request before the last
+ * `steal`.
+ */
 function countPreempted(granted: readonly Waiter[]): number {
   return Math.max(0, granted.findLastIndex(isSteal));
 }
@@ -235,8 +238,8 @@ export function notifyStolen(name: string, preempted: readonly Grant[], at: Lock
 
 /**
  * Called when the head of the queue waits for a lock in use. If the head is an `ifAvailable` request, only it is
- * declined, because the next request may fare better. Otherwise all `ifAvailable` requests are. Returns the locks that
- * changed.
+ * declined, because the next request may still be granted. Otherwise all `ifAvailable` requests are declined. Returns
+ * the locks that changed.
  */
 function declineBlocked(table: LockTable, name: string, at: LockStep): readonly string[] {
   const queue = table.get(name).queue;

@@ -99,7 +99,10 @@ export type LockQueries2 = {
   readonly revision: Query<LockTable, undefined, number>;
 };
 
-/** The type of `locks`. A session that calls `joinFlight` also gets a `FlightNotice`, which handlers of `LockNotice` need not know. */
+/**
+ * The type of `locks`. A session that calls `joinFlight` also gets a `FlightNotice`, which handlers of `LockNotice` can
+ * ignore.
+ */
 export type LockMachine = Machine<
   "locks",
   LockTable,
@@ -131,7 +134,7 @@ function defineVersion2(): LockMachine {
   const machine = defineMachine({
     ...LOCK_MACHINE,
     previous,
-    // Version 1 does not store the revision, so until here each replica has its own.
+    // Version 1 does not store the revision, so replicas may have different values until this migration.
     migrate: (table) => Object.assign(table, { revision: 0 }),
     init: () => new LockTable(),
     commands: {
@@ -192,7 +195,8 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
           names: () => [],
           grows: ({ uses }) => uses.length > 1,
         }),
-        // A client whose `settle` is refused releases the lock and tells its holders, so the reserve spares them at the quota.
+        // A client whose `settle` is refused must take the lock from its holders. The quota's reserve prevents that
+        // when the cluster is full.
         { sessionRoom: roomAfterSettling, usesReserve: true },
       ),
       refill: command(grantIdSchema, (table, grant, ctx) => refill(table, ctx.session, grant, at(ctx)), CONTINUES),

@@ -165,7 +165,8 @@ function enqueue(table: LockTable, name: string, waiter: Waiter, at: LockStep): 
   const lock = table.get(name);
   const index = queuePosition(table, name, waiter);
   table.enter(waiter, name);
-  // Only the first waiter revokes a cached grant here. For `ifAvailable` and `steal` the caller sends the revocation.
+  // A cached grant is revoked here only for the first waiter. For `ifAvailable` and `steal`, the caller sends the
+  // revocation.
   const isFirst = lock.queue.length === 0 && !waiter.probes && !isSteal(waiter);
   const holders = isFirst ? revoke(name, lock.holders, "waiter", at) : lock.holders;
   const queue = isSteal(waiter) ? withSteal(table, name, waiter) : lock.queue.plusAt(index, waiter);
@@ -302,7 +303,7 @@ export function endSession(table: LockTable, session: SessionId, isLost: boolean
   }
   for (const group of table.groups.of(session)) table.groups.delete(session, group);
   table.leaveAll(session);
-  // The queues advance last, or a request of this session could be granted at a lock that it has yet to leave.
+  // The queues advance last. Otherwise a request of this session that is not removed yet could be granted.
   grantWaiters(table, names, at);
 }
 

@@ -26,8 +26,8 @@ export function queuePosition(table: LockTable, name: string, waiter: Waiter): n
   const lock = table.get(name);
   const { queue } = lock;
   const open = queue.slice(0, countOpen(table, name));
-  // A shared grant or permit does not count as a round. Other clients come and go while it lasts, and would overtake
-  // its client's next request forever.
+  // A shared grant or permit does not count as one of its client's requests. Other clients come and go while it lasts,
+  // and would overtake that client's next request forever.
   const exclusiveHolder = lock.holders[0]?.mode === "exclusive" ? lock.holders[0].session : undefined;
   const waiting = countWaiting(table, name, lock, waiter.session);
   // Without caching, an open shared request would hold the lock and an `ifAvailable` one would be decided, so neither

@@ -7,9 +7,12 @@ import { firstOf, sleep } from "../../client/aborts.ts";
 import type { ClientCore, LiveOptions, Pulled } from "../../client/contract.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 
-/** The nodes have no subscriptions, the machine is at version 1, or there are too many subscriptions. */
+/**
+ * Errors that mean that changes cannot be reported: the nodes lack subscriptions or have too many, or the machine is at
+ * version 1.
+ */
 const CANNOT_SUBSCRIBE: readonly string[] = ["WrongProtocol", "WrongMachine", "QuotaExceeded"];
-/** After polling for this long, it tries to subscribe again: the cluster may have been upgraded. */
+/** After polling for this long, the client tries to subscribe again, because the cluster may have been upgraded. */
 const POLLING_MS = 30_000;
 
 export interface ChangesOptions extends Pick<LiveOptions, "onTrouble"> {

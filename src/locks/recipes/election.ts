@@ -124,7 +124,7 @@ export class Election implements AsyncIterable<Leadership> {
    * election keeps trying, unless the error is one that the iteration throws.
    */
   get trouble(): unknown {
-    // A queued candidate waits through an outage without failing, so the outage comes from the client.
+    // A queued candidate waits through an outage without an error, so only the client can report the outage.
     return this.#trouble ?? (this.#isOver ? undefined : this.#host.trouble());
   }
 

@@ -69,7 +69,7 @@ export class FlightClient {
       for (let hasJoined = false; ; hasJoined = true) {
         const value = await this.#read({ name }, signal);
         if (value !== undefined) return { value };
-        // While this caller had no session, it could not learn of a failed run.
+        // While this caller had no session, a run may have failed without the caller being notified.
         if (hasJoined && !retry) {
           const text = `the session ended while singleFlight waited for ${quoted(name)}, and retry is false`;
           throw new ViewstampError("SessionExpired", text);

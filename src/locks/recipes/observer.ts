@@ -34,7 +34,9 @@ export interface Leader {
   readonly owner: string;
 }
 
-/** A client has this long to say whether it uses a cached lock. A polling observer reads every `ASKING_MS` meanwhile. */
+/**
+ * A client has this long to report whether it uses a cached lock. A polling observer reads every `ASKING_MS` meanwhile.
+ */
 const ANSWER_MS = 1000;
 const ASKING_MS = 20;
 /** The minimum time between two surveys. Each is a log entry and takes the lock out of its client's cache. */
@@ -47,7 +49,7 @@ const MIN_INTERVAL_MS = 10;
  * caller waits for the next value, and outlasts outages.
  *
  * @throws {ViewstampError} `InvalidOptions`, at once
- * @throws {TypeError} for a signal that is none, at once
+ * @throws {TypeError} if `signal` is not an `AbortSignal`, at once
  */
 export function observeLeader(
   core: ClientCore,

@@ -501,7 +501,8 @@ export class Redlock {
     const held = new ViewstampError("Timeout", `${describeLocks(names)} is held by another request`);
     if (timeoutMs <= 0) throw held;
     return this.#locks.acquireAll(names, { timeoutMs }).catch((error: unknown) => {
-      // The cluster has just said that the lock is held. Silence during a wait this short is no sign of an outage.
+      // The cluster has just reported that the lock is held. The wait is too short for a missing answer to indicate an
+      // outage.
       const isTooShort = timeoutMs < 2 * roundTripMs + REPLY_SLACK_MS;
       throw isTooShort && error instanceof ViewstampError && error.code === "Timeout" ? held : error;
     });

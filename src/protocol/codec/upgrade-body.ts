@@ -16,8 +16,8 @@ export interface UpgradeBody {
 }
 
 /**
- * Not 0, because the first release accepts only positive numbers here. It must be able to read a log with this entry, so
- * that it refuses to start for lack of the machine and does not take the log for corrupt.
+ * Marks a machine that the entry adds. It is not 0, because release 0.1.0 accepts only positive numbers here. That
+ * release must be able to decode the entry, so that it reports the missing machine instead of a corrupt log.
  */
 const ABSENT = Number.MAX_SAFE_INTEGER;
 

@@ -61,7 +61,10 @@ export class ClientGuard {
   readonly #connection: Guarded;
   /** `undefined` while the client has presented no credential. */
   #caller: Authenticated | undefined;
-  /** A keep-alive for a session without a ticket. If the core confirms it, the session exists and gets one. */
+  /**
+   * A keep-alive for a session that has no ticket. If the core confirms the keep-alive, the session exists and is given
+   * a ticket.
+   */
   #adopting: KeepAlive | undefined;
   #expiry: Timer | undefined;
   #isVerifying = false;
@@ -153,7 +156,7 @@ export class ClientGuard {
       case "askStatus":
       case "ping":
         return NOTHING;
-      // Membership changes, backups, and every message that is added later without a rule here.
+      // This covers membership changes, backups, and any message type that is added later without a rule here.
       default:
         return ADMIN;
     }

@@ -247,8 +247,8 @@ class Client implements Endpoint, Sink<ServerMessage> {
   }
 
   /**
-   * Takes the core's answers. A client that asks for more than it may leave unread is not cut off, because it would ask for
-   * the same again. A long answer without room is refused, and sent when the client retries.
+   * Takes the core's answers. A long answer that does not fit the client's unread limit is refused, and sent when the
+   * client retries. The client is not disconnected, because it would only ask for the same answers again.
    */
   push(message: ServerMessage): void {
     this.#guard?.beforeAnswer(message);

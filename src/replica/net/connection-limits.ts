@@ -16,9 +16,9 @@ export interface ConnectionLimits {
 /** Room for a hello with the longest credential or the longest address. */
 const MAX_HANDSHAKE_BYTES = 16 * 1024;
 
-/** For the runtime itself, the data directory, and the operators who are admitted when clients are not. */
+/** File descriptors reserved for the runtime, the data directory, and operators' connections beyond `maxClients`. */
 const RESERVED_FILES = 80;
-/** One connection each way, and as many again while they are replaced. */
+/** File descriptors for each peer: one connection each way, and two more while those are being replaced. */
 const FILES_PER_NODE = 4;
 /** The share of the remaining descriptors that clients cannot take from pending handshakes. */
 const PENDING_SHARE = 1 / 8;

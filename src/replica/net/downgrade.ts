@@ -70,9 +70,9 @@ export function messageFor(protocol: number, message: ServerMessage): ServerMess
     case "requestRefused":
     case "declined":
       if (REFUSALS.has(message.code)) return message;
-      // A full session table has always been OVERLOADED, at which an old client waits for room.
+      // Older releases report a full session table as OVERLOADED, which makes an old client wait for room.
       if (message.type === "declined" && message.code === "QUOTA_EXCEEDED") return { ...message, code: "OVERLOADED" };
-      // INVALID is the one code at which an old client fails the call at once and shows the text.
+      // INVALID is the only code that makes an old client fail the call at once and show the text.
       return { ...message, code: "INVALID" };
     case "status": {
       const fields = STATUS_FIELDS.map((field) => [field, message.status[field]]);

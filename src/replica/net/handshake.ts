@@ -34,8 +34,9 @@ export interface LocalNode {
 }
 
 /**
- * The machines to list in a hello to a peer. A peer of protocol 1 accepts exactly its own machines: `theirs`, if it has
- * dialed this node, and otherwise most likely those that run. Later peers learn of further machines from `located` and `fresh`.
+ * The machines to list in a hello to a peer. A peer of protocol 1 accepts only a list equal to its own. That list is
+ * `theirs` if the peer has dialed this node, and otherwise most likely the running machines. Newer peers learn of
+ * further machines from `located` and `fresh`.
  */
 export function machinesToList(
   own: LocalNode,
@@ -140,7 +141,9 @@ function refuseOldClient(own: LocalNode, theirs: ClusterId | undefined): Rejecti
   );
 }
 
-/** Nodes may differ in machines while one is added. But a peer of protocol 1 cannot leave any of its machines unused. */
+/**
+ * Nodes may have different machines while one is being added. But a peer of protocol 1 runs every machine that it has.
+ */
 function refusePeerMachines(own: LocalNode, { machines, protocol }: Hello): Rejection | undefined {
   if (newestCommon([own.machines, machines]) === undefined) return noCommonMachines(own, machines);
   const running = machinesToList(own, undefined);

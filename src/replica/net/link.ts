@@ -51,8 +51,8 @@ const MAX_RETRY_MS = 500;
 const FIRST_REJECTED_MS = 1_000;
 const MAX_REJECTED_MS = 10_000;
 /**
- * From the second one on, connections that last less than this count as failures. Otherwise two nodes that close each
- * other's connections would spin.
+ * A connection that lasts less than this counts as a failure, from the second such connection on. Otherwise two nodes
+ * that close each other's connections would redial in a tight loop.
  */
 const STEADY_MS = 1_000;
 

@@ -1,5 +1,5 @@
 /**
- * Keeps callers who are not authenticated, or who retry every second, from flooding the log.
+ * Keeps callers that are not authenticated, or that retry every second, from flooding the log.
  * @module
  */
 

@@ -121,7 +121,10 @@ export class Following {
     if (this.#hasWithheldVersions && !this.#node.readiness.withholdsVersions) this.sendLocated();
   }
 
-  /** A backup only reacts to the primary. It wakes by itself to read the wall clock, and for timeouts that name no deadline. */
+  /**
+   * A backup only reacts to the primary. It wakes by itself only to read the wall clock, and to check timeouts that
+   * have no exact deadline.
+   */
   sleepsUntil(now: number): number {
     return this.isCaughtUp ? now + 2 * this.#node.options.heartbeatMs : now;
   }
@@ -168,7 +171,8 @@ export class Following {
     if ((message.entries.at(-1)?.vid ?? 0) > this.view.vid || !this.#receiver.yieldToLog()) return;
     this.#learnStart(message.start);
     const { log, durability, options, output } = this.#node;
-    // The view goes on without a learner whose disk hangs, so its entries would fill the memory. The primary sends them again.
+    // The view does not wait for a learner, so if the learner's disk hangs, unwritten entries would fill its memory.
+    // The primary sends dropped entries again.
     if (durability.pendingBytes > 2 * options.maxPendingBytes) return;
     if (message.previous.seqno >= log.base.seqno && !log.contains(message.previous)) {
       output.path("previousMissing");
@@ -222,7 +226,7 @@ export class Following {
     } else if (message.at.seqno <= log.commit || log.contains(message.at)) {
       this.sendLocated();
     } else if (config.isMember()) {
-      // A member holds every committed entry, so this one has lost data.
+      // A member holds every committed entry and never needs a snapshot, so this member has lost data.
       output.push({ type: "setAside", reason: `entries through ${message.at.seqno} are missing from a member's log` });
     } else {
       this.#receiver.onOffer(message, now);

@@ -49,7 +49,10 @@ interface Receiving {
   timeoutMs: number;
   /** The storage is committing the complete snapshot, which can no longer be abandoned. */
   installing: boolean;
-  /** The log holds the snapshot's entry: only the state is replaced, and entries keep coming meanwhile. */
+  /**
+   * Set if the log contains the snapshot's last entry. Only the state is then replaced, and entries keep arriving
+   * meanwhile.
+   */
   readonly isRepair: boolean;
 }
 
@@ -83,7 +86,8 @@ export class SnapshotReceiver {
    * or 0.
    */
   follow(view: View, promisedSeqno: number): void {
-    // The snapshot of a repair was taken on request. Another primary has none that is as new, and must be asked for one.
+    // The snapshot for a repair was taken on request. A new primary has no snapshot that recent, and must be asked for
+    // one.
     if (view.primary !== this.#primary && this.#receiving?.isRepair === true) this.giveUp();
     this.#vid = view.vid;
     this.#primary = view.primary;
@@ -209,7 +213,7 @@ export class SnapshotReceiver {
       this.#node.output.path("receptionGivenUp");
       this.#drop();
     }
-    // A replica that has diverged still needs a snapshot, so the reason why it has none stays.
+    // A replica that has diverged still needs a snapshot, so the reason for the last failure is not cleared.
     if (this.#node.results.differs) return true;
     this.failure = "";
     this.transfersStarted = 0;

@@ -9,7 +9,9 @@ export const AGREEMENT_MS = 2000;
 /** A smaller error of the calendar is left alone, so that jitter writes no log entries. */
 export const TOLERANCE_MS = 100;
 
-/** One node's opinion of a value, such as the calendar's offset. The true opinion is within `errorMs` of `ms`. */
+/**
+ * One node's estimate of a value, such as the calendar's offset. That node's exact value is within `errorMs` of `ms`.
+ */
 export interface Reading {
   readonly ms: number;
   readonly errorMs: number;

@@ -46,7 +46,8 @@ export class ClockPoll {
     if (skewMs === undefined || !this.#isEnabled) return;
     const monotonic = wallClock.monotonic(now);
     const pollMs = POLL_HEARTBEAT_PERIODS * options.heartbeatMs;
-    // If the own clock has jumped, this host may have been suspended, and the calendar with it. All readings are then void.
+    // If this node's own clock has jumped, the host may have been suspended, which also stopped the calendar. All
+    // readings are then invalid.
     const hasJumped = Math.abs(skewMs - (this.#samples.get(config.self.id)?.ms ?? skewMs)) > TOLERANCE_MS;
     if (!hasJumped && now - this.#askedAt < options.heartbeatMs) return;
     if (hasJumped) this.#samples.clear();

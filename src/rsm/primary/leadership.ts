@@ -41,8 +41,8 @@ import { SlowNodes } from "./slow-nodes.ts";
 import { continueTransfer, resumeTransfer, startTransfer } from "./transfer.ts";
 
 /**
- * The bytes in flight to one learner. The window starts small, so that catch-up does not delay the members. It doubles every
- * `suspectMs`, because a learner never catches up while the cluster writes more than one window per round trip.
+ * The bytes in flight to one learner. The window starts small, so that catch-up does not delay the members. It doubles
+ * every `suspectMs`, because a learner could never catch up if the cluster wrote more than one window per round trip.
  */
 const LEARNER_WINDOW_BYTES = 512 * 1024;
 
@@ -76,7 +76,7 @@ export class Leadership {
   /** Since when uncommitted entries have waited without the commit index advancing. */
   #waitingSince: number | undefined;
   #committedAt = Number.NEGATIVE_INFINITY;
-  /** Since when this primary has been diverged with no member that could lead instead. */
+  /** Since when this primary's state has been known to be diverged, with no member that could lead instead. */
   #withoutSuccessorSince: number | undefined;
   #deadlock = "";
 
@@ -211,7 +211,10 @@ export class Leadership {
     return base.seqno > end || (last?.vid === this.view.vid && last.lastSeqno > end);
   }
 
-  /** Whether the follower's build can execute the log after `seqno`. A member's can, because it has promised so. */
+  /**
+   * Whether the follower's build can execute the log after `seqno`. This is always true of a member, which has durably
+   * promised to support the versions.
+   */
   #canFollow({ isLearner, connection: { supported } }: Progress, seqno: number): boolean {
     const { versions } = this.#node;
     if (!isLearner) return true;
@@ -355,7 +358,10 @@ export class Leadership {
     else this.#passOnIfDiverged(now);
   }
 
-  /** The time of the next heartbeat, or `now` while entries are uncommitted or a follower is not a healthy member. */
+  /**
+   * The time of the next heartbeat. It is `now` while entries are uncommitted, or while some follower is not a healthy
+   * member.
+   */
   sleepsUntil(now: number): number {
     if (this.#waitingSince !== undefined) return now;
     let sentAt = now;
@@ -477,7 +483,10 @@ export class Leadership {
     this.#send(progress.peer.id, this.#heartbeatMessage(now, impaired));
   }
 
-  /** The message is repeated until the view is active. A member reports its own results only once it knows that the feature is on. */
+  /**
+   * The `results` message is repeated until the view is active. A member reports its own results only once it knows
+   * that the `resultChecks` feature is on.
+   */
   #sendResultsIfDue(progress: Progress): void {
     const { resultExchange, log } = this.#node;
     if (this.isActive && progress.connection.hasSentResults) return;

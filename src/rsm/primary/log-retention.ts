@@ -18,7 +18,10 @@ export const RESUMABLE_SUSPECT_PERIODS = 120;
 /** For a learner that makes progress, the log may grow by this many times `snapshotEveryBytes`. */
 const RETAINED_SNAPSHOT_INTERVALS = 4;
 
-/** The log may also grow by this many times the snapshot bytes sent so far plus the bytes written while that snapshot was saved. */
+/**
+ * The log may also grow by this many times the sum of two sizes: the snapshot bytes sent so far, and the log written
+ * while that snapshot was saved.
+ */
 const RETAINED_PER_LOADED_BYTE = 2;
 
 /** The growth is bounded, because a learner that receives more slowly than the cluster writes would never catch up. */

@@ -58,11 +58,12 @@ export class MemoryLimits {
   /** Why the request must not be appended now, if there is a reason. */
   refusal(live: LiveSession, request: Request): Refusal | undefined {
     if (request.skip) return undefined;
-    // The client was told that this command failed, so a duplicate that arrives later must fail too.
+    // The client was notified that this command failed, so a duplicate that arrives later must fail too.
     if (live.overQuota?.has(request.number) === true) return this.#quotaExceeded();
     const refusal = this.#sessionRefusal(live, request) ?? this.#memoryRefusal(live, request);
     if (refusal?.code !== "QUOTA_EXCEEDED") return refusal;
-    // Each final refusal is remembered, so a session gets them only for its share of the numbers ahead.
+    // Each final refusal takes memory, so a session gets final refusals only for a bounded range of request numbers
+    // ahead.
     const { maxSessionReplies, maxPendingEntries } = this.#node.options;
     const share = Math.ceil(maxPendingEntries / this.#node.state.sessions.size);
     if (request.number - live.lastAppended > Math.min(maxSessionReplies, share)) return MEASURING;
@@ -98,7 +99,9 @@ export class MemoryLimits {
     return usesReserve ? this.#stateRefusal(live, WITH_RESERVE) : refusal;
   }
 
-  /** The refusal is final only once the session's earlier commands are executed, because they may add or release. */
+  /**
+   * The refusal is final only once the session's earlier commands are executed, because they may add or release items.
+   */
   #sessionRefusal({ session }: LiveSession, { body, number }: Request): Refusal | undefined {
     const { state, log } = this.#node;
     let room = state.machine.sessionRoom?.(body, session.id);

@@ -51,7 +51,8 @@ export class PausedBackups {
       const owedMs = now - Math.max(waitingSince, this.#excusedAt.get(peer.id) ?? waitingSince);
       const silentMs = Math.min(owedMs, config.liveness.silence(peer, now));
       const pace = config.paces.of(peer);
-      // A backup has the same state as the primary, so a snapshot blocks it about as long, however rare that is.
+      // A backup has the same state as the primary, so taking a snapshot can block it about as long as it blocks the
+      // primary.
       const slowestMs = Math.max(pace.slowestMs, snapshots.longestPauseMs.copy);
       const limitMs = Math.max(this.#floorMs, PACE_FACTOR * slowestMs + backup.inFlight.bytes / BYTES_PER_MS);
       if (silentMs < limitMs || limitMs >= options.suspectMs) continue;
@@ -63,11 +64,15 @@ export class PausedBackups {
     }
   }
 
-  /** Whether enough members to decide and form a view have logged more than this backup. Otherwise removing it gains nothing. */
+  /**
+   * Whether the members that have logged more than this backup are enough to decide and form a view. Otherwise removing
+   * the backup gains nothing.
+   */
   #areOthersAhead({ acked }: Progress, now: number): boolean {
     const { config, durability, options } = this.#node;
     if (durability.seqno <= acked) return false;
-    // A command or snapshot that blocks all backups silences them a moment apart, and none of them is to blame.
+    // A command or snapshot that blocks all backups makes them fall silent at slightly different times. None of them
+    // should be suspected for that.
     const maxSilenceMs = this.#floorMs - options.heartbeatMs / 2;
     let ahead = 1;
     for (const other of this.#progress.values()) {

@@ -13,7 +13,9 @@ type Dependencies = Uses<"log" | "state" | "snapshots">;
 
 interface Repair {
   readonly progress: Progress;
-  /** What was committed when the repair began. After an older snapshot the replica might diverge again at once. */
+  /**
+   * The commit index when the repair began. With a snapshot older than this, the replica might diverge again at once.
+   */
   readonly through: number;
 }
 

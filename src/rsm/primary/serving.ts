@@ -32,7 +32,10 @@ const EMPTY = new Uint8Array(0);
 /** The body of the `end` entry of an expired session. The body is empty if the client closed the session. */
 const EXPIRED = new Uint8Array([1]);
 
-/** Only the log survives a stop of all nodes. While a deadline is pending, a tick this often bounds the replicated time that is lost. */
+/**
+ * Replicated time survives a stop of all nodes only in the log. While a deadline is pending, a tick entry at this
+ * interval bounds how much time is lost.
+ */
 const TIME_CHECKPOINT_MS = 600_000;
 
 const NOT_ACCEPTING: Refusal = { code: "BUSY", text: "the primary is not accepting requests at the moment" };
@@ -69,7 +72,7 @@ export class Serving {
   #deadline: { readonly seqno: number; readonly time: number | undefined } = { seqno: -1, time: undefined };
   /** As of the last `refresh`. */
   #wasTaking = false;
-  /** Appended requests cannot commit for now, and their clients have been told so. */
+  /** Appended requests cannot commit for now, and their clients have been notified of that. */
   #isBlocked = false;
 
   constructor(node: Dependencies, leadership: Leadership, clocks: ClockPoll, exports: StateExports) {
@@ -108,7 +111,8 @@ export class Serving {
     const isBlocked = impaired || this.#leadership.isStalled(now);
     const mayAppend = this.#leadership.isActive && !isBlocked && !this.#leadership.admission.blocksAppends;
     if (mayAppend) this.#correctCalendar(now);
-    // A correction at the start of the view must be executed first, or a query could see the date from before an outage.
+    // A calendar correction at the start of the view must be executed first, or a query could see the date from before
+    // an outage.
     const isTaking = mayAppend && (this.#wasTaking || !this.#isCorrectionPending);
     if (this.#wasTaking && !isTaking) this.#cancelReads();
     if (isBlocked && !this.#isBlocked) this.#refuseUncommitted();
@@ -197,7 +201,7 @@ export class Serving {
     const { session } = live;
     const { state, options } = this.#node;
     if (!this.isTaking) return NOT_ACCEPTING;
-    // The limits are checked before the order, so that a pipeline of commands fails in one round trip.
+    // The limits are checked before the request's number, so that a pipeline of commands fails in one round trip.
     const overLimit = this.#limits.refusal(live, message);
     if (overLimit !== undefined) return overLimit;
     const invalid = message.skip ? undefined : state.machine.refusal?.(message.body);
@@ -478,7 +482,7 @@ export class Serving {
     this.#subscriptions.advance(now, this.#subscriptionTime);
   }
 
-  /** The present time, but before the machines' next deadline. `#answer` explains why. */
+  /** The current replicated time, capped just before the machines' next deadline. `#answer` explains why. */
   readonly #subscriptionTime = (now: number): number => {
     const { state, time } = this.#node;
     return Math.max(state.time, Math.min(time.at(now), (state.nextDeadline ?? Infinity) - 1));

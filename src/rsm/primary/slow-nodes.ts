@@ -61,7 +61,7 @@ export class SlowNodes {
     return slow.slice(0, Math.max(0, members.length - suspicions.minMembers)).map(({ id }) => id);
   }
 
-  /** `own` is this primary's verdict on itself, if it should leave. */
+  /** `own` is set if this primary has found itself slow and should leave the view. */
   #handOver(own: SlowNode | undefined, leaving: readonly NodeId[]): void {
     const { config, output } = this.#node;
     const [fastest] = this.#backups()

@@ -39,7 +39,7 @@ export function resumeTransfer(
   now: number,
 ): void {
   const snapshot = node.snapshots.newest;
-  // A learner that has this many chunks and still waits got its chunk count from a node that split the state
+  // If the learner has all these chunks and still waits, its chunk count came from a node that split the state
   // differently.
   if (snapshot === undefined || !sameViewstamp(snapshot.at, position.at) || position.next >= snapshot.chunks) {
     startTransfer(node, view, progress, now);

@@ -11,7 +11,10 @@ import { NameIndex } from "./name-index.ts";
 /** A query that reads the time runs again this often. */
 export const TIME_STEP_MS = 250;
 
-/** The pause that a run without a new result adds before the next pass. It is about twenty times what such a run takes. */
+/**
+ * Each run that gives no new result lengthens the pause before the next pass by this much. That is about twenty times
+ * the cost of such a run.
+ */
 const PAUSE_MS_PER_RUN = 0.2;
 const PAUSE_MS_PER_BYTE = 1 / 4096;
 const MAX_PAUSE_MS = 1000;

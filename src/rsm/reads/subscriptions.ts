@@ -26,8 +26,8 @@ const MAX_RECENT_BYTES = 8 * 1024 * 1024;
 const GROUP_BYTES = 1024;
 
 /**
- * A subscription leaves the table with each result and then returns. Only returning ones may exceed the limit by this
- * factor, so that new ones cannot displace them.
+ * A subscription leaves the table with each result, and is then sent again. Only such returning subscriptions may
+ * exceed the limit, by this factor, so that new ones cannot displace them.
  */
 const RESERVE = 1.25;
 

@@ -65,7 +65,10 @@ export class Digests {
     }
   }
 
-  /** Refuses the requests whose entry this replica will not execute: it has diverged, or a snapshot has passed it. */
+  /**
+   * Refuses the requests whose entry this replica will not execute, because the replica has diverged or a snapshot has
+   * skipped the entry.
+   */
   tick(): void {
     const { results, state } = this.#node;
     for (const [client, { asked, running }] of this.#byClient) {

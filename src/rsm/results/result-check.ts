@@ -31,14 +31,14 @@ export class ResultCheck {
   #trail: HashTrail;
   #newest: ServedResult | undefined;
   /**
-   * Results at indexes that are not executed yet: the oldest and the newest. A replica that always lags would never
-   * reach the newest alone.
+   * The oldest and the newest served result at indexes that are not executed yet. With only the newest, a replica that
+   * always lags would never check any.
    */
   #ahead: readonly Expected[] = [];
-  /** The index of this node's own record. The replay is unchecked before it. */
+  /** The log index of this node's own recorded result. The replay counts as unchecked until it reaches this index. */
   readonly #replayThrough: number;
   /**
-   * The runtime of the last served result that named one. A heartbeat's result names none until its primary has sent
+   * The runtime named by the last served result that had one. A heartbeat's result has none until its primary has sent
    * `results`.
    */
   #servedOn = "";
@@ -97,7 +97,8 @@ export class ResultCheck {
   learn(result: ServedResult, isLive: boolean): void {
     if (result.runtime !== "") this.#servedOn = result.runtime;
     const order = this.#newest === undefined ? 1 : result.vid - this.#newest.vid || result.seqno - this.#newest.seqno;
-    // A live result is compared even if it is known, because it may have been disregarded as a recorded one.
+    // A result from the active primary is compared even if it is already known, because `acceptResultsThrough` may have
+    // excused it as a recorded one.
     if (order < 0 || (order === 0 && !isLive)) return;
     if (order > 0 || this.#newest?.runtime === "") this.#newest = result;
     if (result.seqno <= this.#applied) this.#compare({ result, isLive });

@@ -1,6 +1,6 @@
 /**
- * Exports the whole state for `viewstamp backup`. An export is linearizable, and shows the state as of its start. Each
- * chunk is produced when the client asks for it.
+ * Exports the whole state for `viewstamp snapshot save`. An export is linearizable, and shows the state as of its
+ * start. Each chunk is produced when the client asks for it.
  * @module
  */
 import type { ClientMessage } from "../../protocol/client-messages.ts";

@@ -1,5 +1,5 @@
 /**
- * Takes this node's snapshots when the policy says so, and compacts the log behind them.
+ * Takes this node's snapshots when the policy calls for one, and drops the log entries that they cover.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

@@ -63,8 +63,8 @@ export class SnapshotPolicy {
   }
 
   /**
-   * A learner needs a newer snapshot. A failed one is retried by time, because the log may never grow without that
-   * learner.
+   * A learner needs a newer snapshot. After a failure, the retry is timed, because the log may never grow until that
+   * learner is admitted.
    */
   needsNewer(applied: number, now: number): void {
     if (this.#failure === "" || now < this.#nextRetryAt) return;

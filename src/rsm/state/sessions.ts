@@ -96,7 +96,7 @@ function copyOf({ opened, ttlMs, lastNumber, acknowledgedThrough, replies }: Ses
 }
 
 /**
- * Iterates onDone the sessions as they were at its creation. Copying them all at once would block, so a session is copied
+ * Iterates over the sessions as they were at its creation. Copying them all at once would block, so a session is copied
  * early only if it is about to change.
  */
 export class SessionsSnapshot implements Iterator<FrozenSession, undefined> {
@@ -152,7 +152,7 @@ export class SessionTable {
   /** The snapshots in progress. */
   readonly #snapshots: Set<SessionsSnapshot> = new Set();
   #last = 0;
-  /** The sum of `replyBytes` onDone all sessions. Code that changes a session's replies updates it. */
+  /** The sum of `replyBytes` over all sessions. Code that changes a session's replies updates it. */
   replyBytes = 0;
 
   get size(): number {

@@ -26,7 +26,10 @@ const EARLY_REST_FACTOR = 10;
 /** The memory that an entry is assumed to add besides its body. Only the primary measures the real input. */
 const ENTRY_BYTES = 256;
 
-/** A measurement that finds no unexplained growth divides the allowance by the commands it covers, and at least by this. */
+/**
+ * A measurement that finds no unexplained growth divides the allowance (the growth assumed per command) by the number
+ * of commands that it covers, and at least by this.
+ */
 const ALLOWANCE_DECAY = 8;
 
 /** Commands, and the memory that their inputs take. */
@@ -101,7 +104,8 @@ export class StateMeter {
     this.#changedAt = seqno;
     this.#unmeasured.commands++;
     this.#unmeasured.bytes += body.length + ENTRY_BYTES;
-    // The last figure stays in use meanwhile, or every upgrade would stop writes for a whole measurement.
+    // The last measurement stays in use until the new one ends. Otherwise every upgrade would stop writes for a whole
+    // measurement.
     if (kind === "upgrade") this.#restartMeasuring();
   }
 

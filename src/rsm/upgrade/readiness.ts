@@ -112,7 +112,7 @@ export class UpgradeReadiness {
       if (step.done === true) {
         this.#dryRun = undefined;
         this.#hasFailed = !step.value;
-        // The state at the end of the log may migrate although that of the snapshot does not.
+        // The state at the end of the log may migrate successfully even if the snapshot's state does not.
         if (this.#hasFailed && this.#applied < endAtStart) this.#dueAt = endAtStart;
         return;
       }

@@ -470,7 +470,7 @@ export function heal(ctx: FaultContext): void {
     node.disk.trigger(undefined);
     node.disk.unhang();
     node.host.resume();
-    // Machines with a calendar do not start until a majority of the clocks agrees.
+    // Machines with a calendar do not start until a majority of the wall clocks agree.
     node.host.synchronizeWall();
     node.host.proc?.cancelCrash();
     if (node.build < ctx.newestBuild || node.hasCorruptSnapshot) node.die("kill");

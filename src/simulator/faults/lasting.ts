@@ -42,7 +42,7 @@ export const LASTING_FAULTS: Readonly<Record<string, LastingFault>> = {
   ]),
   "stays deaf": cutting((victim, other) => [[other, victim]]),
   "stays mute": cutting((victim, other) => [[victim, other]]),
-  /** All other nodes reach both of the pair, so the cluster must work out which of the two to leave out. */
+  /** Both nodes of the pair can reach all other nodes, so the cluster must work out which of the two to leave out. */
   "stays cut off from one": (victim, ctx) => {
     const other = ctx.nodes.find((node) => node !== victim) as SimNode;
     return cutting((one, another) =>

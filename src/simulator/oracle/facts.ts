@@ -42,7 +42,7 @@ export class NodeFacts {
   core: ObservedCore | undefined;
   /** The position after the current process's last step. */
   position: Position | undefined;
-  /** A fault has changed one of its replies, and no snapshot has replaced its state since. */
+  /** A fault has changed one of this node's replies, and no snapshot has replaced its state since. */
   hasMiscomputed = false;
   #identity: Identity | undefined;
 
@@ -61,7 +61,7 @@ export class NodeFacts {
 export interface CommittedEntry {
   readonly entry: Entry;
   readonly chain: number;
-  /** The view whose primary was the first to commit it. */
+  /** The view whose primary first committed this entry. */
   readonly inView: number;
 }
 
@@ -240,7 +240,7 @@ export function ballotName(instance: number, ballot: Ballot): string {
   return `${instance}:${ballot.round}:${ballot.node}`;
 }
 
-/** Whether the disk's log through `seqno` equals the log that has this chain there. */
+/** Whether the disk's log through `seqno` has this hash chain. */
 export function holdsChain(disk: DiskModel, seqno: number, chain: number | undefined): boolean {
   const { log } = disk;
   if (seqno < log.base.seqno) return true;

@@ -8,8 +8,8 @@ import { chainOf } from "../../machine/chain.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 
 /**
- * These start at their newest version. Users do not test their upgrades, and most calls would be refused until the
- * switch.
+ * These built-in machines start at their newest version. Users do not test the built-in upgrades, and most calls would
+ * be refused until the switch.
  */
 const BUILT_IN: readonly AnyMachine[] = [kv, locks];
 

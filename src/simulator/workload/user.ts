@@ -205,7 +205,7 @@ export class UserWorkload implements Workload {
       try {
         await workload({ client, number, round: worker.round, random: own, sleep: rest, notes: this.#notes });
       } catch (error) {
-        // A replica that was restarted meanwhile may be behind the switch again.
+        // A replica that was restarted meanwhile may have to execute the upgrade again.
         const isUpgraded = wasUpgraded && starts === this.#machines.starts && this.#machines.isUpgraded;
         const expected = isUpgraded ? EXPECTED_CODES : [...EXPECTED_CODES, ...UPGRADE_CODES];
         const isExpected = error instanceof ViewstampError && expected.includes(error.code);

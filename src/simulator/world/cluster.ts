@@ -133,7 +133,7 @@ export class SimCluster {
     return this.workload.isDone && this.#lanes === 0;
   }
 
-  /** Makes every client call the cluster. The returned function says whether all have been answered. */
+  /** Makes every client call the cluster. The returned function reports whether all have been answered. */
   probe(): () => boolean {
     let waiting = 0;
     for (const client of this.clients) {

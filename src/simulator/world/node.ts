@@ -102,7 +102,7 @@ export class SimNode {
       oracle.started(this.id, proc.number);
       proc.onEnd((death) => {
         if (death === "power") this.#watermarkLost = true;
-        // The process's memory was intact. Now only the corrupt snapshot is left.
+        // The running process had an intact state in memory. Once it ends, only the corrupt snapshot is left.
         if (this.hasCorruptSnapshot) oracle.facts.node(this.id).data.lostBecause ??= "its snapshot has rotted";
         this.#corruptSnapshot = undefined;
         if (death === "power" && this.disk.lied)

@@ -73,9 +73,9 @@ export interface Polled<Data> {
 }
 
 /**
- * Calls `load` whenever `question` changes, and then every second. A listing waits ten times as long as it took, so
- * that a search through many locks takes a small share of the node's time. Listings are not polled while the tab is
- * hidden.
+ * Calls `load` whenever `question` changes, and then every second. After a listing, the pause is ten times as long as
+ * the listing took, so that a search through many locks takes a small share of the node's time. Listings are not polled
+ * while the tab is hidden.
  */
 export function usePoll<Data>(
   kind: "status" | "listing",

@@ -37,7 +37,10 @@ export function viewsPanel({ views, self }: Overview, wallMs: number): View {
 
 const beginnings = new Map<number, number>();
 
-/** Keeps the first estimate, because the delay of each answer would make the seconds flicker. */
+/**
+ * Keeps the first estimate of the time, because each answer has a different delay, which would make the seconds
+ * flicker.
+ */
 function beginningOf(vid: number, estimate: number): number {
   const known = beginnings.get(vid);
   if (known !== undefined && Math.abs(known - estimate) < 2000) return known;

@@ -23,7 +23,10 @@ import type { CachedLock, LockCache } from "./lock-cache.ts";
 import { CachePolicy } from "./policy.ts";
 import { Settlements } from "./settlements.ts";
 
-/** After a survey nothing is cached for this long, which is usually enough for the surveyor to read a complete listing. */
+/**
+ * After a survey (another client's `query`), nothing is cached for this long. That is usually enough for the other
+ * client to read a complete listing.
+ */
 const SURVEY_MS = 20;
 /** The idle timer fires this many times in `idleMs`. */
 const ROUNDS = 4;
@@ -46,7 +49,7 @@ export class CachedLocks implements LockCache {
   #trustedUntil = Number.NEGATIVE_INFINITY;
   /** Whether a full check has run in this event-loop iteration. */
   #isInIteration = false;
-  /** Whether this iteration has lasted until the next full check was due. */
+  /** Whether this event-loop iteration has lasted so long that a second full check was due. */
   #isLongIteration = false;
   #round = 0;
   /** The number of local waiters of all cached locks. */
@@ -186,7 +189,10 @@ export class CachedLocks implements LockCache {
     else this.#abandon(claim);
   }
 
-  /** An idle lock goes back at once, and a busy one after its uses. With `answer`, the cluster needs to know those uses now. */
+  /**
+   * An idle lock is released at once, and a busy one after its current uses. With `answer`, those uses must be reported
+   * to the cluster now.
+   */
   revoked(claim: Claim, { token, answer, isWanted }: Extract<LockNotice, { type: "revoke" }>): void {
     if (answer) this.#surveyEndsAt = this.#environment.now() + SURVEY_MS;
     if (claim.state === "acquiring") {
@@ -373,8 +379,8 @@ export class CachedLocks implements LockCache {
     // An early check does not postpone the time at which the iteration counts as long.
     const isDue = now >= this.#trustedUntil;
     if (this.#isInIteration && isDue) {
-      // If the time passed while a lock was held, the release gets here first. The next request must still see a long
-      // iteration.
+      // If the check fell due while a lock was held, the release runs it first. The next request must still see that
+      // the iteration is long.
       this.#isLongIteration ||= Number.isFinite(this.#trustedUntil);
       this.#trustedUntil = Math.min(until, now + CHECK_EVERY_MS);
     }

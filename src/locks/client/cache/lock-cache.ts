@@ -45,9 +45,12 @@ export interface LockCache {
 
   /** Counts a request, and returns whether it should ask the cluster for permission to cache these locks. */
   mayCache(names: readonly string[], options: CommonOptions): boolean;
-  /** The cluster has granted the claim, which has its first use. Returns whether the lock is already wanted back. */
+  /**
+   * The cluster has granted the claim, which now has its first use. Returns whether the cluster has already revoked the
+   * right to cache it.
+   */
   granted(claim: Claim): boolean;
-  /** Gives up the right to cache a claim that was wanted back at its grant. */
+  /** Gives up the right to cache a claim that was already revoked when it was granted. */
   surrender(claim: Claim): void;
   revoked(claim: Claim, notice: Extract<LockNotice, { type: "revoke" }>): void;
   /** A use of a cached claim has ended. */

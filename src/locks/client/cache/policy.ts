@@ -8,7 +8,10 @@ import type { Environment } from "../../../protocol/environment.ts";
 import { NameMap } from "../../machine/name-map.ts";
 import type { CacheLimits } from "../options.ts";
 
-/** After a useless caching, a lock is requested uncached at most this many times before the next try. */
+/**
+ * If a cached lock was revoked before any reuse, at most this many requests for it stay uncached before caching is
+ * tried again.
+ */
 const MAX_SKIPS = 64;
 
 /** History is kept for at least this many names, and for as many as the cache holds. */
@@ -23,7 +26,7 @@ interface History {
   isReleased: boolean;
   /** The number of coming requests that stay uncached because of a revocation. */
   skipsLeft: number;
-  /** The value that `skipsLeft` started from. It doubles with each useless caching. */
+  /** The value that `skipsLeft` started from. It doubles each time that the lock is revoked before any reuse. */
   skips: number;
 }
 

@@ -27,7 +27,9 @@ export const equalStates: Rule = {
   watch(facts, violated) {
     const hashes = new Map<number, Seen>();
     const snapshots = new Map<number, Seen>();
-    /** The direct digest of each state of which a snapshot was begun, by log index. */
+    /**
+     * By log index, the digest of each state of which a node began a snapshot. It is computed directly from the state.
+     */
     const digests = new Map<number, Seen>();
     /** The log index of the snapshot that a node has just restored. */
     const restored = new Map<string, number>();

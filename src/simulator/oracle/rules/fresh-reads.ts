@@ -31,7 +31,8 @@ export const freshReads: Rule = {
       answered(node, core, client, message) {
         if (message.type !== "answer" && message.type !== "copied" && message.type !== "declined") return;
         const waiting = asked.get(`${node.id} ${client} ${message.xid}`);
-        // A refusal could be for any of them. Dropping the newest holds an answer only to the oldest one's bound.
+        // A refusal could be for any of the waiting requests. Dropping the newest is lenient: the next answer need only
+        // be fresh enough for the oldest.
         const question = message.type === "declined" ? waiting?.pop() : waiting?.shift();
         if (question === undefined || question.run !== node.run || message.type === "declined") return;
         if (core.applied < question.through)

@@ -61,7 +61,8 @@ export const inSync: Rule = {
 };
 
 /**
- * Data that a fault destroyed counts as it was before, because a member may acknowledge entries and lose them later.
+ * Data that a fault destroyed is judged by its earlier contents, because a member may acknowledge entries and lose them
+ * later.
  */
 function memberWithout(facts: Facts, view: View, through: number): string | undefined {
   const missing = view.members.find((member) => !facts.holdsCommitted(member, through));

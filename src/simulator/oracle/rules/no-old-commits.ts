@@ -21,7 +21,7 @@ export const noOldCommits: Rule = {
       },
       moved(node, core) {
         if (core.activeVid === undefined || core.activeVid >= facts.newestActive || core.role !== "primary") return;
-        // The entry at its commit index must be the one that the newer view began with.
+        // The entry at this node's commit index must be the one that the newer view began with.
         const entry = entryIn(core, core.commit);
         const committed = facts.committed(core.commit);
         if (entry !== undefined && committed !== undefined && entry.vid !== committed.entry.vid)
