@@ -40,6 +40,9 @@ export interface FileStorageOptions {
  * const replica = await startReplica({ id: "a", cluster, machine: stock, storage: fileStorage("data/a"), transport });
  * ```
  */
+export function fileStorage(directory: string, options?: FileStorageOptions): Storage;
+/** This form lets `directories.map(fileStorage)` compile. */
+export function fileStorage(directory: string): Storage;
 export function fileStorage(directory: string, options?: FileStorageOptions): Storage {
   if (typeof directory !== "string" || directory === "" || directory.includes("\0"))
     throw new ViewstampError("InvalidOptions", 'fileStorage needs the path of a directory, such as "data/a"', {

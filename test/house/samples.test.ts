@@ -54,10 +54,16 @@ const planted: readonly Sample[] = [
   { place: "bad syntax", code: "const = 1;" },
 ];
 
+/** Compiles against the released versions, so it always must. */
+const released: Sample = {
+  place: "released",
+  code: 'import { fileStorage } from "viewstamp/storage/file";\nconst storages = ["a", "b"].map(fileStorage);',
+};
+
 const readme = markdownPages.flatMap((path) => samplesIn(path, readFile(path)));
 const heads = headSamples();
 // One program for all: most of its time goes into the library's own types.
-const troubles = troublesOf([...readme, ...heads, ...planted]);
+const troubles = troublesOf([...readme, ...heads, ...planted, released]);
 
 function troubled(samples: readonly Sample[]): string[] {
   return troubles.filter((trouble) => samples.some(({ place }) => trouble.startsWith(`${place}: `)));
@@ -71,6 +77,10 @@ test("every sample of the documentation compiles by itself", () => {
 test("the samples at the head of the entry points compile", () => {
   assert.ok(heads.length >= entries.length - 1);
   assert.equal(troubled(heads), []);
+});
+
+test("fileStorage can be passed to map, although it has a second parameter", () => {
+  assert.equal(troubled([released]), []);
 });
 
 test("a sample that does not compile is seen", () => {
