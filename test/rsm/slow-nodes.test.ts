@@ -178,6 +178,17 @@ test("an operator moves the primary, and all nodes stay members", () => {
   assert.equal([view(), answer(world, "a", "changed").vid], ["2: a b c*", 2]);
 });
 
+test("after a move, the new primary admits a slow learner once and then keeps it out", () => {
+  const { syncMs, write, view, move } = cluster();
+  syncMs["c"] = 100;
+  write(6000);
+  move("b");
+  write(8000);
+  assert.is(view(), "5: a b*");
+  write(30_000);
+  assert.is(view(), "5: a b*");
+});
+
 test("a move to a node that is not a member is refused", () => {
   const { world, view, move } = cluster();
   world.kill("c");

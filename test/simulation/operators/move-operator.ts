@@ -15,8 +15,9 @@ export function moveOperator(cluster: SimCluster, plan: CampaignPlan): Operator 
   const { world, network, nodes, oracle } = cluster;
   const host = new Host(world, "mover", { promises: true });
   const random = world.random.fork("moves");
+  let isFinished = false;
   const move = (): void => {
-    if (host.proc !== undefined) return;
+    if (isFinished || host.proc !== undefined) return;
     const id = random.pick([undefined, random.pick(nodes).id]);
     host.start((environment) => {
       const access = { cluster: nodes.map(({ url }) => url), environment, transport: network.transport(environment) };
@@ -41,6 +42,10 @@ export function moveOperator(cluster: SimCluster, plan: CampaignPlan): Operator 
       const moves = plan.work === "calls" ? 0 : random.pick([0, 0, 0, 0, 0, 1, 4]);
       for (let count = 0; count < moves; count++) world.after(random.between(plan.startMs, plan.faultPhaseMs), move);
     },
-    finish: async () => host.die("kill"),
+    // The fault phase ends early if the clients are done, and the checks after it expect that nobody changes the view.
+    async finish() {
+      isFinished = true;
+      host.die("kill");
+    },
   };
 }
