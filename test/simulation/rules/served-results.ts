@@ -7,7 +7,12 @@ import type { NodeFacts } from "../../../src/simulator/oracle/facts.ts";
 import type { ObservedCore } from "../../../src/simulator/oracle/observed.ts";
 import type { Rule } from "../../../src/simulator/oracle/rule.ts";
 
-const FROM_STATE: ReadonlySet<ServerMessage["type"]> = new Set(["reply", "answer", "notice", "copied", "published"]);
+const FROM_STATE: ReadonlySet<ServerMessage["type"]> = new Set(["reply", "answer", "notice", "published"]);
+
+/** All chunks of a backup show the state as of the first, so a later divergence does not affect them. */
+function readsState(message: ServerMessage): boolean {
+  return message.type === "copied" ? message.index === 0 : FROM_STATE.has(message.type);
+}
 
 export const servedResults: Rule = {
   number: 18,
@@ -20,8 +25,8 @@ export const servedResults: Rule = {
         violated(`${node.id} ${what}, and its results through ${applied} differ from those that were served`);
     };
     return {
-      answered(node, core, _client, { type }) {
-        if (FROM_STATE.has(type)) check(node, core, `sends a client "${type}"`);
+      answered(node, core, _client, message) {
+        if (readsState(message)) check(node, core, `sends a client "${message.type}"`);
       },
       saves: (node, core) => check(node, core, "saves a snapshot"),
       activated: (node, core, view) => check(node, core, `activates view ${view.vid}`),
