@@ -2,7 +2,13 @@
  * The plan of a campaign's run: the cluster, and the few traits that its workloads, machines and operators share.
  * @module
  */
-import { generatePlan, type Plan, type PlanOverrides, withoutOperations } from "../../src/simulator/plan.ts";
+import {
+  generatePlan,
+  type Plan,
+  type PlanOverrides,
+  RESTARTED_IN_UPGRADE,
+  withoutOperations,
+} from "../../src/simulator/plan.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 
 /** `calls` runs only plain calls and faults. `locks` spends most calls on locks, and `jobs` on jobs. */
@@ -42,7 +48,8 @@ const LARGE_VALUES_CHANCE = 0.02;
 const MIN_VALUES_PER_SNAPSHOT = 20;
 
 export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): CampaignPlan {
-  const plan = generatePlan(new Random(seed).fork("plan"), overrides);
+  const generated = generatePlan(new Random(seed).fork("plan"), overrides);
+  const plan = overrides.faults?.includes(RESTARTED_IN_UPGRADE) === true ? withSlowRestarts(generated) : generated;
   const random = new Random(seed).fork("campaign");
   const { work, calls = DEFAULT_CALLS } = overrides;
   const shared = { seed, work, calls, lanes: random.pick([1, 2, 4, 8, 16]) };
@@ -68,4 +75,12 @@ export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): C
       snapshotEveryBytes: Math.max(options.snapshotEveryBytes, MIN_VALUES_PER_SNAPSHOT * valueBytes),
     },
   };
+}
+
+/**
+ * A restarted node reports old versions only if it starts from a snapshot, and its dry run lasts until the primary asks.
+ * The long fault phase leaves time for an upgrade and the restarts after it.
+ */
+function withSlowRestarts(plan: Plan): Plan {
+  return { ...plan, iterationMs: 2, faultPhaseMs: 8000, options: { ...plan.options, snapshotEveryBytes: 1000 } };
 }

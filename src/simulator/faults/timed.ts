@@ -3,7 +3,8 @@
  * flight.
  * @module
  */
-import type { Genesis, PeerMessage } from "../../protocol/messages.ts";
+import { canRun } from "../../protocol/machine-versions.ts";
+import type { Genesis } from "../../protocol/messages.ts";
 import type { SimNode } from "../world/node.ts";
 import type { Random } from "../world/random.ts";
 import { allHosts, type Fault, type FaultContext, later, onMessage } from "./fault.ts";
@@ -64,14 +65,16 @@ function corruptsInTransfer(ctx: FaultContext, random: Random, injected: () => v
 /**
  * Kills a node just after it executes an upgrade, before it has saved the new state, and possibly again during the
  * replay. Each restart begins at the old version and repeats the migration dry run. For a while, its reports of the
- * newer version are lost.
+ * newer version are lost. The primary often restarts too, because it compares versions afresh only in a new view.
  */
 function restartedInUpgrade(ctx: FaultContext, random: Random, injected: () => void): boolean {
   const [node] = random.shuffle(ctx.nodes);
   if (node === undefined || ctx.newestBuild === 1) return false;
-  node.watch = ({ event }) => {
+  node.watch = (happened) => {
     // Skip the primary, because the others could not reach the upgrade without it.
-    if (event !== "upgraded" || ctx.healed || node.core?.role === "primary") return;
+    if (happened.event !== "upgraded" || ctx.healed || node.core?.role === "primary") return;
+    // A kill at every replay of the upgrade would keep the node from ever answering its primary.
+    if (!ctx.triggers.losesNothing) return;
     node.watch = undefined;
     injected();
     let at = 0;
@@ -81,14 +84,19 @@ function restartedInUpgrade(ctx: FaultContext, random: Random, injected: () => v
       later(ctx, random, at, at, () => node.start());
       at += random.between(20, 400);
     }
-    const stopDropping = ctx.triggers.lose(({ from, message }) => from === node && announcesNewerVersion(message));
-    later(ctx, random, at + 100, at + 500, stopDropping);
+    const primary = ctx.nodes.find(({ core }) => core?.role === "primary");
+    if (primary !== undefined && random.chance(0.7)) {
+      later(ctx, random, 0, 50, () => {
+        primary.die("kill");
+        primary.start();
+      });
+    }
+    const stopDropping = ctx.triggers.lose(
+      ({ from, message }) => from === node && message.type === "located" && canRun(message.able, happened.machines),
+    );
+    later(ctx, random, at + 100, at + 1500, stopDropping);
   };
   return false;
-}
-
-function announcesNewerVersion(message: PeerMessage): boolean {
-  return message.type === "located" && message.able.some(({ versions }) => versions.length > 1);
 }
 
 /** A fault that fires as the bootstrapping node is about to announce the first view. */

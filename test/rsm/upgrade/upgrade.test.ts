@@ -318,6 +318,28 @@ test("a member that has to try an upgrade once more, after a restart, does not t
   assert.is(versionAt(world, other), 2);
 });
 
+test("a new view does not go back to the old version that a replaying member has reported", () => {
+  const world = start(["a", "b"], { snapshotEveryBytes: 2000 });
+  const session = open(world, "a");
+  for (let number = 1; number <= 300; number++) request(world, "a", session, number);
+  world.run(200);
+  world.saveMs = 10_000;
+  for (const id of ["b", "a"]) {
+    replace(world, id);
+    world.until("both serve", () => ["a", "b"].some((one) => world.node(one).core.isTaking), 9000);
+  }
+  // Both die before they have stored the outcome of the upgrade, so each restarts with a dry run.
+  world.writeMs = 200;
+  world.until("one has switched", () => ["a", "b"].some((id) => versionAt(world, id) === 2), 9000);
+  for (const id of ["a", "b"]) world.kill(id);
+  world.writeMs = 1;
+  world.rehearsalSlices = 100_000;
+  world.drop = (_from, _to, message) => message.type === "located" && message.able[0]?.versions.includes(2) === true;
+  for (const id of ["a", "b"]) world.restart(id);
+  world.run(3000);
+  for (const id of ["a", "b"]) assert.equal([versionAt(world, id), upgradesIn(world, id).length], [2, 1], id);
+});
+
 test("a program without the version that the data begins with does not start on it", () => {
   const world = start(IDS);
   open(world, "a");

@@ -91,14 +91,9 @@ export const UPGRADE_MUTANTS: readonly Mutant[] = [
         find: "return isOlder(to, state.versions) ? undefined : to;",
         replace: "return to;",
       },
-      {
-        file: "src/rsm/primary/progress.ts",
-        find: "this.connection = new FollowerConnection();",
-        replace: "this.connection = Object.assign(new FollowerConnection(), { promised: this.connection.promised });",
-      },
     ],
     overrides: { nodes: 2, versions: 3, faults: ["newer program", "restarted in an upgrade"] },
-    why: "one that cannot be missed must be restarted before it has saved the new state, and not be heard once it has tried anew",
+    why: "a member must report old versions to a new view while it replays the upgrade, and its next report must be lost",
   },
   {
     name: "entries of version n replayed by n + 1 after a restart",
