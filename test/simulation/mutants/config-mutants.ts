@@ -63,7 +63,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "view with a member not of the view before",
-    rules: [3],
+    rules: [0, 3],
     patches: [
       {
         file: NEXT,
@@ -76,7 +76,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a backup admits",
-    rules: [3],
+    rules: [0, 3],
     patches: [
       {
         file: NEXT,
@@ -104,7 +104,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the primary stamps on while it waits for the learner's promise",
-    rules: [3],
+    rules: [0, 3],
     patches: [
       {
         file: ADMISSION,

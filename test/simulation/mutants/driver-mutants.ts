@@ -113,7 +113,7 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "which replies a client has is missing from the snapshot",
-    rules: [10],
+    rules: [0, 10],
     patches: [
       {
         file: "src/rsm/state/state-chunks.ts",

@@ -39,14 +39,14 @@ export const KV_MUTANTS: readonly Mutant[] = [
   mutant("a key expires late", [16], MACHINE, "undefined : now + ttlMs", "undefined : now + ttlMs + 20"),
   mutant(
     "a read runs at the time of the last executed entry",
-    [16],
+    [16, 23],
     SERVING,
     PAST_DEADLINE,
     "if (present >= 0) return answerQuery(this.#node, read, state.time);",
   ),
   mutant(
     "a read sees an expiry that the log has not reached",
-    [16],
+    [16, 23],
     SERVING,
     PAST_DEADLINE,
     "if (present >= 0) return answerQuery(this.#node, read, present);",
@@ -63,7 +63,7 @@ export const KV_MUTANTS: readonly Mutant[] = [
   mutant("one check that holds is enough for a transaction", [8], MACHINE, "checks.every(", "checks.some("),
   mutant(
     "a transaction writes although a check fails",
-    [8],
+    [8, 23],
     MACHINE,
     "if (!holds) return { done: false, version: 0 };",
     "if (!holds) return { done: false, version: 0 * transact(store, { writes }, ctx).version };",

@@ -173,7 +173,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "those who wait for a kept lock are forgotten when it goes",
-    rules: [15],
+    rules: [14, 15],
     patches: [
       {
         file: CACHE,

@@ -64,7 +64,7 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the robbed are not told when it happens",
-    rules: [7],
+    rules: [7, 14],
     patches: [
       {
         file: "src/locks/machine/granting.ts",

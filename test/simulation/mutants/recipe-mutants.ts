@@ -50,9 +50,9 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "group: for which locks it stands in line is missing from the snapshot",
-    rules: [0, 10],
+    rules: [0, 7, 10, 13, 15],
     patches: [{ file: SNAPSHOT, find: "  yield* groups;\n", replace: "" }],
-    why: "it is found when the snapshot is restored: nobody could ever let the group in, or would for ever",
+    why: "after a restore, the group is never let in, or its locks are granted apart",
   },
   {
     name: "group: it comes back from a snapshot without one of its locks",

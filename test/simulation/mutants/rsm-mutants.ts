@@ -52,8 +52,14 @@ export const RSM_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "view active before all have the log",
-    rules: [5, 8, 9, 10],
-    patches: [{ file: LEADERSHIP, find: "if (through < this.start) return;", replace: "" }],
+    rules: [4, 5, 7, 8, 9, 10],
+    patches: [
+      {
+        file: LEADERSHIP,
+        find: "if (through < this.start) return;",
+        replace: "through = Math.max(through, this.start);",
+      },
+    ],
   },
   {
     name: "view active before its log is executed",
@@ -193,7 +199,7 @@ harmless without the first, and the first is without the second`,
   },
   {
     name: "snapshot taken in two steps",
-    rules: [3, 11],
+    rules: [0, 3, 11],
     patches: [
       { file: REPLICATED, find: "this.#commit = Math.max(this.#commit, at.seqno);", replace: "" },
       {
@@ -272,7 +278,7 @@ harmless without the first, and the first is without the second`,
   },
   {
     name: "what is said in an older view is taken as said in this one",
-    rules: [2, 3, 5, 7],
+    rules: [2, 3, 5, 7, 10],
     patches: [{ file: CORE, find: "return vid === own;", replace: "return vid <= own;" }],
   },
   {

@@ -65,7 +65,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "confirmations of an earlier round counted",
-    rules: [8],
+    rules: [8, 13],
     patches: [
       {
         file: CONFIRMATION,
@@ -343,7 +343,7 @@ export const SERVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a node keeps one incarnation whatever becomes of its data",
-    rules: [1, 3, 6],
+    rules: [1, 3, 6, 15],
     patches: [
       {
         file: "src/replica/boot.ts",

@@ -93,7 +93,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a snapshot counts before it is synced",
-    rules: [11],
+    rules: [11, 15],
     patches: [{ file: "src/storage/snapshot-writer.ts", find: "          (next) => this.#sync(next),\n", replace: "" }],
   },
   {

@@ -36,7 +36,7 @@ export const SUBSCRIPTION_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     "a changed name wakes no subscription",
-    [20, 23],
+    [20, 23, 31],
     STALENESS,
     "else for (const name of names) queries.named.match(name, this.invalidate);",
     "",

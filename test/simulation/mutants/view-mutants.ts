@@ -74,7 +74,7 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "silent members are forgotten as acceptors",
-    rules: [3, 15],
+    rules: [0, 3, 15],
     patches: [
       {
         file: "src/config/next-view.ts",
