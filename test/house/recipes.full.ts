@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { format } from "node:util";
+import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startReplica } from "../../mod.ts";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
@@ -50,7 +51,7 @@ const recipes = ["getting-started", ...PAGES.map((page) => `guides/${page}`)]
 const urls = (await freePorts(5)).map((port) => `ws://127.0.0.1:${port}`);
 const runs = [];
 const crashes = [];
-process.on("unhandledRejection", (error) => crashes.push(error));
+process.on("unhandledRejection", (error) => crashes.push(format(error)));
 process.chdir(folder);
 
 async function load(code, scope = {}) {
@@ -111,7 +112,7 @@ const startClients = (url, label) =>
 const startStock = (id) => start(stock, `node ${id}`, (address) => `"${urls[Number(address.at(-2)) + 1]}"`, id);
 const expectedOf = ({ code }) => Object.entries(AFTER_OUTAGE).find(([text]) => code.includes(text))?.[1];
 
-try {
+test("every client recipe survives an outage", async () => {
   assert.is(recipes.filter(expectedOf).length, Object.keys(AFTER_OUTAGE).length);
   const node = await startNode(urls[1], "interrupted");
   const interrupted = startClients(urls[1], "interrupted");
@@ -144,12 +145,12 @@ try {
     () => format(unfinished().map(({ name, lines }) => [name, lines])),
     () => unfinished().length === 0,
   );
-  console.log(`${recipes.length} recipes survived ${OUTAGE_MS / 1000} s without a cluster`);
-} catch (error) {
-  console.error(error, crashes);
-  process.exitCode = 1;
-} finally {
+});
+
+test.after(() => {
   rmSync(folder, { recursive: true, force: true });
-  // The recipes never close their clients and nodes.
-  process.exit();
-}
+  // The recipes never close their clients and nodes. uvu prints its totals and sets the exit code before this callback runs.
+  setImmediate(() => process.exit());
+});
+
+test.run();
