@@ -318,7 +318,8 @@ program("changes the membership", async () => {
     /started with only itself in its cluster list; restart it with the full list/,
   );
   const [url, beside, added] = [await freeUrl(), await freeUrl(), await freeUrl()];
-  const how = ["--cluster", `a=${url},b=${beside}`, "--memory", "--json", "--with-parent"];
+  // The test counts views. With the default of 500 ms, a node that a busy machine starves is suspected, which adds one.
+  const how = ["--cluster", `a=${url},b=${beside}`, "--memory", "--json", "--with-parent", "--suspect-ms", "5000"];
   const node = start("serve", "--id", "a", ...how);
   start("serve", "--id", "b", ...how);
   const isActive = (wanted: number) =>
@@ -336,7 +337,7 @@ program("changes the membership", async () => {
   start("serve", "--id", "c", "--listen", added, ...how);
   await isActive(3);
   const status = await viewstamp("status", ...cluster);
-  assert.match(status.out, /view 3: members a b c, primary a, serving/);
+  assert.match(status.out, /view 3: members a b c, primary a, serving/, status.out);
   assert.match(status.out, new RegExp(`c +backup .*${added}`), "status finds nodes that were not named");
 });
 
