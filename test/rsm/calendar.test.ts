@@ -226,6 +226,16 @@ test("a snapshot carries the offset", () => {
   assert.is(world.node("c").core.state.calendarOffset, world.node("a").core.state.calendarOffset);
 });
 
+test("a primary reports `active` only when the view's first correction is executed and it accepts requests", () => {
+  const world = new World([..."abc"], {}, undefined, {}, () => replicated(withSystem(alarm, 2)));
+  const reports = [];
+  const { core, happened } = world.node("a");
+  happened.push = ({ event }) => (event === "active" ? reports.push(core.status().active) : 0);
+  world.run(2000);
+  assert.type(core.state.calendarOffset, "number");
+  assert.equal(reports, [true]);
+});
+
 test("a cluster without such a machine, or with an older release, polls no clock and logs no offset", () => {
   for (const setup of [{ machine: plain }, { level: 1 }]) {
     const { world, run, status } = cluster(setup);

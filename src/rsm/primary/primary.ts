@@ -18,6 +18,7 @@ export class Primary {
   readonly #node: Components;
   /** As of the last tick, this node has had no contact with a majority, or its disk has hung, for `suspectMs`. */
   #isImpaired = false;
+  #hasReportedActive = false;
 
   constructor(node: Components, view: View, exports: StateExports, now: number) {
     this.#node = node;
@@ -83,10 +84,14 @@ export class Primary {
     if (!leadership.isActive && !this.clocks.delaysActivation(now) && leadership.tryActivate(now)) {
       serving.activate(now);
       this.publishResult();
-      this.#node.output.happened({ event: "active", vid: leadership.view.vid });
     }
     if (mayRunSlice) serving.answerReads(now);
     serving.refresh(now, this.#isImpaired);
+    // The event promises that requests are accepted. An activated view may first have to execute a correction of the calendar.
+    if (!this.#hasReportedActive && serving.isTaking) {
+      this.#hasReportedActive = true;
+      this.#node.output.happened({ event: "active", vid: leadership.view.vid });
+    }
   }
 
   flush(now: number): void {

@@ -165,7 +165,9 @@ export class Oracle {
     if (event.type === "client") for (const hook of this.#hooks.asked) hook(node, core, event.client, event.message);
     else if (event.type === "clientGone") for (const hook of this.#hooks.gone) hook(node, event.client);
     this.#commits(node, core);
+    const isActivation = core.activeVid !== undefined && core.activeVid !== node.position?.activeVid;
     this.#moves(node, core, event);
+    if (isActivation && core.view !== undefined) this.#activated(node, core, core.view);
     if (effects.length > 0) this.#effects(node, core, effects);
   }
 
@@ -333,8 +335,6 @@ export class Oracle {
         for (const record of effect.records) for (const hook of this.#hooks.records) hook(node, core, record);
       } else if (effect.type === "saveSnapshot") {
         for (const hook of this.#hooks.saves) hook(node, core, effect.at);
-      } else if (effect.type === "happened" && effect.what.event === "active" && core.view !== undefined) {
-        this.#activated(node, core, core.view);
       }
     }
     if (answers > 0) for (const hook of this.#hooks.answeredAll) hook(node, core);

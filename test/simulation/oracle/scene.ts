@@ -267,6 +267,6 @@ export class Scene {
   activate(id: NodeId): void {
     const { view } = this.core(id);
     const vid = view?.vid ?? 0;
-    this.step(id, { activeVid: vid }, TICK, [{ type: "happened", what: { event: "active", vid } }]);
+    this.step(id, { activeVid: vid });
   }
 }
