@@ -29,7 +29,7 @@ import {
   type View,
   type Viewstamp,
 } from "../../protocol/view.ts";
-import type { Components } from "../components.ts";
+import type { Uses } from "../components.ts";
 import { noLeaderText } from "../results/texts.ts";
 import { Upgrade } from "../upgrade/upgrade.ts";
 import { Admission } from "./admission.ts";
@@ -39,6 +39,20 @@ import { Progress } from "./progress.ts";
 import { Repairs } from "./repairs.ts";
 import { SlowNodes } from "./slow-nodes.ts";
 import { continueTransfer, resumeTransfer, startTransfer } from "./transfer.ts";
+
+type Dependencies = Uses<
+  | "log"
+  | "durability"
+  | "state"
+  | "time"
+  | "snapshots"
+  | "versions"
+  | "readiness"
+  | "machinesRecord"
+  | "results"
+  | "resultExchange"
+  | "admissionBackoff"
+>;
 
 /**
  * The bytes in flight to one learner. The window starts small, so that catch-up does not delay the members. It doubles
@@ -66,7 +80,7 @@ export class Leadership {
   readonly start: number;
   readonly admission: Admission;
   readonly upgrade: Upgrade;
-  readonly #node: Components;
+  readonly #node: Dependencies;
   readonly #progress: Map<NodeId, Progress> = new Map();
   readonly #repairs: Repairs;
   readonly #pausedBackups: PausedBackups;
@@ -80,7 +94,7 @@ export class Leadership {
   #withoutSuccessorSince: number | undefined;
   #deadlock = "";
 
-  constructor(node: Components, view: View, now: number) {
+  constructor(node: Dependencies, view: View, now: number) {
     assert(view.primary === node.config.self.id, "a node leads only a view that names it as primary");
     this.#node = node;
     this.view = view;
