@@ -113,10 +113,6 @@ export class Requests {
     return this.#inFlight;
   }
 
-  get hasUnsent(): boolean {
-    return this.#firstUnsent < this.#next;
-  }
-
   add(body: Uint8Array, call: Call | undefined): void {
     this.#unacknowledgedBytes = 0;
     if (this.size === this.#ring.length) this.#grow();

@@ -247,12 +247,10 @@ export class LockTable {
     return this.#sessions.get(session)?.requests ?? 0;
   }
 
-  /** The names of the session's locks, sorted so that every replica sees the same order. */
-  namesOf(session: SessionId): string[] {
-    return [...this.eachNameOf(session)];
-  }
-
-  /** The same names one at a time, which makes looking up a long name cheap. The loop must not `enter` or `leave`. */
+  /**
+   * The names of the session's locks, sorted so that every replica sees the same order. They are yielded one at a time,
+   * which makes looking up a long name cheap. The loop must not call `enter` or `leave`.
+   */
   *eachNameOf(session: SessionId): Generator<string, void> {
     for (const [name] of this.#sessions.get(session)?.names ?? []) yield name;
   }
