@@ -104,6 +104,6 @@ export type {
   Viewstamp,
 } from "./src/protocol/view.ts";
 export type { ReplicaEvent } from "./src/replica/contract.ts";
-export type { Happening, Happening as NodeEvent } from "./src/rsm/events.ts";
+export type { NodeEvent, NodeEvent as Happening } from "./src/rsm/events.ts";
 export { memoryStorage } from "./src/storage/memory.ts";
 export { type Compare, VersionedMap } from "./src/util/versioned-map.ts";

@@ -116,7 +116,7 @@ export function clusterFromSalvage(
   if (options.skip === 0)
     return done(undefined, { ...given, snapshot: snapshotAt(base, stored), entries, isRenumbered: false });
   const skip = highest - end.seqno + options.skip;
-  // This is computed first, because a failed execution leaves the machine in an unusable state.
+  // The starting state is saved first, because a failed execution leaves the machine in an unusable state.
   let begun = stored;
   const lacking = errorOf(() => {
     begun ??= emptyState(machine, machines?.origin);

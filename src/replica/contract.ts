@@ -14,7 +14,7 @@ import type { Storage } from "../protocol/storage.ts";
 import type { Transport } from "../protocol/transport.ts";
 import type { ClusterId, NodeId, Viewstamp } from "../protocol/view.ts";
 import type { CoreSetup } from "../rsm/core.ts";
-import type { CoreEvent, Effect, Happening } from "../rsm/events.ts";
+import type { CoreEvent, Effect, NodeEvent } from "../rsm/events.ts";
 import type { ReplicatedState } from "../rsm/state/state.ts";
 import type { CoreProgress } from "./metrics.ts";
 import type { HttpRoutes } from "./monitor.ts";
@@ -139,12 +139,12 @@ export interface ReplicaSetup {
  * An event of a replica, for logs. It is plain data that can be printed as JSON, and may be ignored.
  */
 export type ReplicaEvent =
-  | Exclude<Happening, { readonly event: "upgraded" }>
+  | Exclude<NodeEvent, { readonly event: "upgraded" }>
   /**
    * An upgrade was executed, and the machines now run these versions. After a failed migration they are the old ones, and
    * a warning says why. `pauseMs` is an upper bound on how long the migration blocked this node.
    */
-  | (Extract<Happening, { readonly event: "upgraded" }> & { readonly pauseMs: number })
+  | (Extract<NodeEvent, { readonly event: "upgraded" }> & { readonly pauseMs: number })
   /** The node listens at `url`, and runs this `release` of viewstamp. */
   | { readonly event: "listening"; readonly url: string; readonly release?: string }
   /** A handshake was refused; `by` says by which side. The dialer retries with a long back-off. */

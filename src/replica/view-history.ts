@@ -3,7 +3,7 @@
  * @module
  */
 import type { NodeId } from "../protocol/view.ts";
-import type { Happening } from "../rsm/events.ts";
+import type { NodeEvent } from "../rsm/events.ts";
 
 export interface PastView {
   readonly vid: number;
@@ -18,7 +18,7 @@ const MAX_VIEWS = 100;
 export class ViewHistory {
   readonly #views: (Omit<PastView, "ageMs"> & { readonly at: number })[] = [];
 
-  record(what: Happening, now: number): void {
+  record(what: NodeEvent, now: number): void {
     if (what.event !== "view" || what.view.vid === this.#views.at(-1)?.vid) return;
     const { vid, primary, members } = what.view;
     if (this.#views.push({ vid, primary, members: members.map(({ id }) => id), at: now }) > MAX_VIEWS)

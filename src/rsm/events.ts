@@ -99,14 +99,14 @@ export type Effect =
    */
   | { readonly type: "continue"; readonly when?: "afterSending" }
   /** An event for operators. Correctness never depends on it. */
-  | { readonly type: "happened"; readonly what: Happening }
+  | { readonly type: "happened"; readonly what: NodeEvent }
   /** The core has stopped permanently, and will neither vote nor reply. */
   | { readonly type: "halt"; readonly error: ViewstampError }
   /** A graceful stop is complete. */
   | { readonly type: "stopped" };
 
 /** An event on a node, for operators. `serve --json` prints one line for each. */
-export type Happening =
+export type NodeEvent =
   /** A newer view is known. */
   | { readonly event: "view"; readonly view: View }
   /** This node is the primary of view `vid` and accepts requests. */

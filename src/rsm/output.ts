@@ -7,7 +7,7 @@ import type { RefusalCode, Request, ServerMessage } from "../protocol/client-mes
 import type { PeerMessage } from "../protocol/messages.ts";
 import type { StorageRecord } from "../protocol/storage.ts";
 import type { NodeId } from "../protocol/view.ts";
-import type { Effect, Happening } from "./events.ts";
+import type { Effect, NodeEvent } from "./events.ts";
 
 const NO_EFFECTS: readonly Effect[] = [];
 
@@ -61,7 +61,7 @@ export class Output implements ConfigOutput {
     this.#effects.push(effect);
   }
 
-  happened(what: Happening): void {
+  happened(what: NodeEvent): void {
     this.#effects.push({ type: "happened", what });
   }
 

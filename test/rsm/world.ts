@@ -11,7 +11,7 @@ import type { StorageRecord } from "../../src/protocol/storage.ts";
 import { type Identity, type Member, sameViewstamp, type Viewstamp } from "../../src/protocol/view.ts";
 import { refuseData } from "../../src/replica/data-versions.ts";
 import { Core } from "../../src/rsm/core.ts";
-import type { CoreEvent, Effect, Happening } from "../../src/rsm/events.ts";
+import type { CoreEvent, Effect, NodeEvent } from "../../src/rsm/events.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import type { SeededRandom } from "../../src/util/random.ts";
 import { Disk } from "./disk.ts";
@@ -34,7 +34,7 @@ export interface SimNode {
   writtenAt: number;
   saving: Viewstamp | undefined;
   receiving: Uint8Array[];
-  readonly happened: Happening[];
+  readonly happened: NodeEvent[];
   readonly answers: ServerMessage[];
   halted: Error | undefined;
   stopped: boolean;
