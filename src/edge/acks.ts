@@ -4,7 +4,7 @@
  * @module
  */
 
-/** The limit of a node on one request. */
+/** The most acknowledgements that a node accepts in one request. */
 const MAX_PER_REQUEST = 64;
 const MAX_PENDING = 4096;
 

@@ -44,7 +44,7 @@ export function sendLease(
   signal?: AbortSignal,
   timeoutMs: number = Math.min(ttlMs, settings.timeoutMs),
 ): Promise<Answer> {
-  // A short lease must get past a node that hangs before it expires.
+  // If a node hangs, the renewal must reach another node before a short lease expires.
   const silenceMs = Math.min(settings.silenceMs, ttlMs / 8);
   return send({ ...settings, silenceMs }, { what, method, path: `leases/${id}`, node, signal, timeoutMs });
 }

@@ -82,7 +82,7 @@ export function acquireCall({ name, mode, how, owner }: Pick<LeaseRequest, "name
   return { machine: LOCK_MACHINE.name, name: "acquire", input, version: 1 };
 }
 
-/** The lowest version of the system machine that has a command. */
+/** The lowest version of the system machine that has this command. */
 export function lowestVersionOf(command: GatewayCommand): 1 | 2 {
   const usesPlainLeases = command.type === "create" || (command.type === "call" && "lease" in command);
   const usesBudget = command.key !== undefined && ("budgetBytes" in command.key || "acks" in command.key);

@@ -22,7 +22,9 @@ const LEAVE_MS = 1_000;
 /** The deadline for the whole shutdown, because the disk or the network may hang. */
 const CLOSE_MS = 3_000;
 
-/** Returns a function that cancels `waitsForStore`. */
+/**
+ * Shuts the node down. Returns a function that stops the wait for the storage beyond the deadline (`waitsForStore`).
+ */
 export function closeDown({ environment, leave, listener, store, waitsForStore }: Closing, done: Done): () => void {
   let failure: Error | undefined;
   let mustWait = waitsForStore;

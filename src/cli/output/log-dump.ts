@@ -108,7 +108,7 @@ function textOfEntry({ kind, vid, seqno, time, session, number, body }: Entry): 
   return `entry ${vid}.${seqno}: ${kind}${whose}${which}, time ${time}, ${body.length} bytes${what ?? ""}`;
 }
 
-/** Prints enough of an input to recognise it. */
+/** Options that print just enough of an input to recognise it. */
 const SHORT = {
   breakLength: Number.POSITIVE_INFINITY,
   compact: true,

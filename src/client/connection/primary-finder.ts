@@ -448,7 +448,8 @@ export class PrimaryFinder implements LinkOwner {
     if (isPrimary || current === undefined || current.link.url === link.url || info.vid > current.info.vid)
       return this.#moveTo(link, info);
     link.drop("knows no more than another node");
-    // If the newest view names this node, that view is out of date, and the current node may be long dead.
+    // If the newest view names the probed node as the primary, that view is out of date, and the current node may be
+    // long dead.
     this.#avoidIfPrimary(link.url);
     if (info.primary === current.welcome.node.id) this.#retryDeposed();
     // While the dials to other addresses are slow, the one node that answers at once must not receive all the probes.

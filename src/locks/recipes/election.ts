@@ -15,7 +15,7 @@ import { isFinal } from "./observer.ts";
 
 /** Options of `elect`. */
 export interface ElectOptions {
-  /** Closes the election when it aborts. */
+  /** Aborting this signal closes the election. */
   readonly signal?: AbortSignal;
   /**
    * Ends each term after this many milliseconds, with `data.reason` set to `maxHoldMs`. The candidate then rejoins the

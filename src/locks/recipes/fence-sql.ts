@@ -64,7 +64,7 @@ const INTEGERS: Readonly<Record<PlaceholderStyle, string>> = {
   // Sequelize uses `$1` and `$name` for all databases.
   $1: "DECIMAL(19)",
   "?1": "INTEGER",
-  // Knex uses it for all databases.
+  // Knex uses this placeholder for all databases.
   "?": "DECIMAL(19)",
   "@name": "BIGINT",
   ":name": "DECIMAL(19)",

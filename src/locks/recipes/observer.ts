@@ -18,7 +18,7 @@ import { Changes } from "./changes.ts";
 export interface ObserveOptions {
   /** The polling interval in a cluster that cannot report changes, such as one that has not upgraded. Default 1000. */
   readonly intervalMs?: number;
-  /** Ends the iteration when it aborts. */
+  /** Aborting this signal ends the iteration. */
   readonly signal?: AbortSignal;
 }
 

@@ -120,7 +120,7 @@ export class Serving {
     this.#wasTaking = isTaking;
   }
 
-  /** A newer view has ended this one. */
+  /** Called when a newer view has replaced this one. */
   end(): void {
     this.#wasTaking = false;
     this.#node.time.end();

@@ -17,7 +17,7 @@ export interface Transmission<Message extends PeerMessage = PeerMessage> {
 }
 
 export interface Trigger {
-  /** What it waits for. */
+  /** Whether this is a message that the trigger waits for. */
   readonly matches: (transmission: Transmission) => boolean;
   /** How many matching messages pass before the trigger fires. */
   readonly skip: number;

@@ -57,7 +57,7 @@ export class SimDisk {
   fullForSnapshots = false;
   /** Syncs report success without saving anything. */
   liesAboutSync = false;
-  /** Syncs fail, and lose what they were to save. */
+  /** Syncs fail, and lose the bytes that they should have saved. */
   failsSync = false;
   #files: Map<string, Inode> = new Map();
   #durable: Map<string, Inode> = new Map();
