@@ -181,9 +181,7 @@ function grantHead(table: LockTable, name: string, count: number, granted: Grant
   const queue = lock.queue.after(count);
   // A grant is cached only if it is the sole holder and the queue is empty.
   const isAlone = lock.holders.length === 0 && count === 1 && queue.length === 0;
-  const waiters = lock.queue
-    .slice(0, count)
-    .map((waiter) => ({ ...waiter, wantsCaching: waiter.wantsCaching && isAlone }));
+  const waiters = lock.queue.slice(0, count).map((waiter) => ({ ...waiter, keeps: waiter.keeps && isAlone }));
   for (const { since } of waiters) table.waits.add(at.now - since);
   granted.batches.push([name, count]);
   const before = granted.byLock.get(name);
@@ -296,10 +294,10 @@ function declinable(lock: Lock): number {
 }
 
 export function grantOf(waiter: Waiter, at: LockStep, waited: boolean, index = 0, count = 1): Grant {
-  const { session, xid, mode, owner, permits, delayMs, wantsCaching } = waiter;
+  const { session, xid, mode, owner, permits, delayMs, keeps } = waiter;
   const part = Math.floor(TOKENS_PER_ENTRY / count);
   const token = index === 0 ? firstToken(at) : firstToken(at) + BigInt(index * part);
-  const keep = wantsCaching ? part : 0;
+  const keep = keeps ? part : 0;
   return {
     session,
     xid,

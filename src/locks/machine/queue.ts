@@ -25,7 +25,7 @@ export interface Waiter {
   /** The first request number of its `acquireAll` group; 0 for a single request. */
   readonly group: number;
   /** Whether the client wants to cache the lock. */
-  readonly wantsCaching: boolean;
+  readonly keeps: boolean;
   /** Whether this is an `ifAvailable` request, which waits only for caching clients to answer. */
   readonly probes: boolean;
   /**

@@ -132,29 +132,12 @@ function waiterOf(session: SessionId, wanted: Acquisition | GroupAcquisition, at
   const since = at.now - ageMs;
   const probes = how === "ifAvailable";
   const robsAt = how === "steal" ? at.now + STEAL_TIMEOUT_MS : 0;
-  return {
-    session,
-    xid,
-    mode,
-    since,
-    owner,
-    permits,
-    delayMs,
-    group: 0,
-    wantsCaching: keep,
-    probes,
-    robsAt,
-    inquires: false,
-  };
+  return { session, xid, mode, since, owner, permits, delayMs, group: 0, keeps: keep, probes, robsAt, inquires: false };
 }
 
 function grantNow(table: LockTable, name: string, waiter: Waiter, at: LockStep): AcquireReply {
   const lock = table.get(name);
-  const grant = grantOf(
-    waiter.wantsCaching && lock.holders.length > 0 ? { ...waiter, wantsCaching: false } : waiter,
-    at,
-    false,
-  );
+  const grant = grantOf(waiter.keeps && lock.holders.length > 0 ? { ...waiter, keeps: false } : waiter, at, false);
   table.waits.add(at.now - waiter.since);
   table.enter(waiter, name);
   table.put(name, { ...lock, holders: lock.holders.length === 0 ? [grant] : [...lock.holders, grant] });
@@ -215,7 +198,7 @@ function stealLock(table: LockTable, name: string, waiter: Waiter, at: LockStep)
     requestUsage(table, [name], at);
     return { status: "queued", isOpen: true };
   }
-  const grant = grantOf({ ...waiter, wantsCaching: waiter.wantsCaching && lock.queue.length === 0 }, at, false);
+  const grant = grantOf({ ...waiter, keeps: waiter.keeps && lock.queue.length === 0 }, at, false);
   table.enter(waiter, name);
   table.waits.add(at.now - waiter.since);
   const stolen = [...lock.stolen, ...lock.holders];

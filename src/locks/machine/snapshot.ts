@@ -23,14 +23,7 @@ type RequestRow = [
   permits: number,
   delayMs: number,
 ];
-type WaiterRow = [
-  ...RequestRow,
-  group: number,
-  wantsCaching: boolean,
-  probes: boolean,
-  robsAt: number,
-  inquires: boolean,
-];
+type WaiterRow = [...RequestRow, group: number, keeps: boolean, probes: boolean, robsAt: number, inquires: boolean];
 type GrantRow = [...RequestRow, token: bigint, waited: boolean, keep: number, asked: boolean, watched: boolean];
 type NamedRow = [session: string, xid: number];
 type DelayRow = [session: string, owner: string, since: number, token: bigint, until: number];
@@ -171,8 +164,8 @@ function bytesOf([name, holders, queue, stolen, declined]: Part): number {
 }
 
 function waiterToRow(waiter: Waiter): WaiterRow {
-  const { session, xid, mode, since, owner, permits, delayMs, group, wantsCaching, probes, robsAt, inquires } = waiter;
-  return [session, xid, mode, since, owner, permits, delayMs, group, wantsCaching, probes, robsAt, inquires];
+  const { session, xid, mode, since, owner, permits, delayMs, group, keeps, probes, robsAt, inquires } = waiter;
+  return [session, xid, mode, since, owner, permits, delayMs, group, keeps, probes, robsAt, inquires];
 }
 
 function grantToRow(grant: Grant): GrantRow {
@@ -185,8 +178,8 @@ function delayToRow({ session, owner, since, token, until }: LockDelay): DelayRo
 }
 
 function waiterFromRow(row: WaiterRow): Waiter {
-  const [session, xid, mode, since, owner, permits, delayMs, group, wantsCaching, probes, robsAt, inquires] = row;
-  return { session, xid, mode, since, owner, permits, delayMs, group, wantsCaching, probes, robsAt, inquires };
+  const [session, xid, mode, since, owner, permits, delayMs, group, keeps, probes, robsAt, inquires] = row;
+  return { session, xid, mode, since, owner, permits, delayMs, group, keeps, probes, robsAt, inquires };
 }
 
 function grantFromRow(row: GrantRow): Grant {

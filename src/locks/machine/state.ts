@@ -22,7 +22,7 @@ export interface LockStep {
 }
 
 /** A granted request. `since` is the time of the grant. */
-export interface Grant extends Omit<Waiter, "wantsCaching" | "probes" | "robsAt" | "inquires" | "group"> {
+export interface Grant extends Omit<Waiter, "keeps" | "probes" | "robsAt" | "inquires" | "group"> {
   /** The fencing token. For a cached grant it is the first of a range. */
   readonly token: bigint;
   /** Whether the grant came from the queue, so that the client learns of it by a notification. */
@@ -247,10 +247,12 @@ export class LockTable {
     return this.#sessions.get(session)?.requests ?? 0;
   }
 
-  /**
-   * The names of the session's locks, sorted so that every replica sees the same order. They are yielded one at a time,
-   * which makes looking up a long name cheap. The loop must not call `enter` or `leave`.
-   */
+  /** The names of the session's locks, sorted so that every replica sees the same order. */
+  namesOf(session: SessionId): string[] {
+    return [...this.eachNameOf(session)];
+  }
+
+  /** The same names one at a time, which makes looking up a long name cheap. The loop must not `enter` or `leave`. */
   *eachNameOf(session: SessionId): Generator<string, void> {
     for (const [name] of this.#sessions.get(session)?.names ?? []) yield name;
   }

@@ -10,7 +10,7 @@ import { acquire, release, tokenIn, tokenOf } from "./support.ts";
 function waiter(xid: number): Waiter {
   return {
     ...{ session: "1.1", xid, mode: "shared", since: 0, owner: "", permits: 0, delayMs: 0, group: 0 },
-    ...{ wantsCaching: false, probes: xid % 5 === 0, inquires: false, robsAt: xid % 9 === 0 ? 1 : 0 },
+    ...{ keeps: false, probes: xid % 5 === 0, inquires: false, robsAt: xid % 9 === 0 ? 1 : 0 },
   };
 }
 

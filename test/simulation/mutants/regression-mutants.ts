@@ -70,9 +70,8 @@ export const REGRESSION_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/locks/machine/granting.ts",
-        find: ".map((waiter) => ({ ...waiter, wantsCaching: waiter.wantsCaching && isAlone }));",
-        replace:
-          ".map((waiter, index) => ({ ...waiter, wantsCaching: waiter.wantsCaching && isAlone, share: [index, count] }));",
+        find: ".map((waiter) => ({ ...waiter, keeps: waiter.keeps && isAlone }));",
+        replace: ".map((waiter, index) => ({ ...waiter, keeps: waiter.keeps && isAlone, share: [index, count] }));",
       },
       {
         file: "src/locks/machine/granting.ts",

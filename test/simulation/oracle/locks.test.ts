@@ -143,7 +143,7 @@ twelve("a replica's own table is looked at", () => {
     keep: 0,
     asked: false,
     watched: false,
-    wantsCaching: false,
+    keeps: false,
     probes: false,
     robsAt: 0,
     inquires: false,

@@ -41,7 +41,7 @@ function watchedVersion(machine: LockMachine, violated: Violated): AnyMachine {
     inquire: watched(inquire),
   };
   const sessionEnded = (table: LockTable, session: string, ctx: SessionEndContext): void => {
-    const names = [...table.eachNameOf(session)];
+    const names = table.namesOf(session);
     machine.sessionEnded?.(table, session, ctx);
     checkAll(table, violated);
     for (const name of names) {
