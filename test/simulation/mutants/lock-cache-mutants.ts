@@ -49,7 +49,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "a notice has to be lost with its connection",
-    overrides: { work: "locks", faults: ["client cut off", "client unheard", "reset connections", "harsh network"] },
+    overrides: { work: "locks", nodes: 1, clients: 5, calls: 1200, faults: ["reset connections"], faultEveryMs: 40 },
   },
   {
     name: "that a tenure is kept is missing from the snapshot",

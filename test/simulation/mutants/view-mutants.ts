@@ -137,5 +137,6 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
       },
     ],
     why: "after a restart of all it asks for promises for ever, if nobody can reach it",
+    overrides: { nodes: 3, lasting: "stays undialed" },
   },
 ];
