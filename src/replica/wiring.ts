@@ -179,7 +179,9 @@ function makeMesh(setup: ReplicaSetup, credentials: LocalNode, outgoing: Outgoin
   const { environment, transport, limits, options, id, cluster, tap } = setup;
   const { helloMs } = limits;
   const encode = tap?.framed === undefined ? encodePeerFrames : tapped(tap);
-  const link = { environment, transport, outgoing, encode, credentials, helloMs, probeMs: options.suspectMs };
+  // Heartbeats detect a failed peer. Probes only end its dead connection, and each one wakes two idle nodes.
+  const probeMs = 2 * options.suspectMs;
+  const link = { environment, transport, outgoing, encode, credentials, helloMs, probeMs };
   return new Mesh({ self: id, listed: cluster, link, accept, emit });
 }
 

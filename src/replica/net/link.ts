@@ -43,7 +43,7 @@ export interface LinkSetup {
  * swallow messages for minutes.
  */
 export const PROBE: Uint8Array = new Uint8Array(0);
-const MAX_UNANSWERED_PROBES = 6;
+const MAX_UNANSWERED_PROBES = 3;
 
 const FIRST_RETRY_MS = 10;
 const MAX_RETRY_MS = 500;
