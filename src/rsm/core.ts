@@ -239,7 +239,7 @@ export class Core {
     const mayRunSlice = event.type === "continue" || !this.#node.scheduler.isContinuePending;
     try {
       this.#dispatch(event, now);
-      if (this.#hasOnlyQueued(event)) return this.output.drain();
+      if (this.#needsNoFollowUp(event)) return this.output.drain();
       this.#advance(now, mayRunSlice);
       if (this.#role.kind !== "idle" && (event.type === "iterationEnd" || event.type === "tick")) this.#role.flush(now);
       this.#maybeSaveSnapshot(now);
@@ -276,10 +276,14 @@ export class Core {
     return this.isTaking || this.#follower?.isViewActive === true;
   }
 
-  /** A fast path: an appended command or a queued query changes nothing else before the event-loop iteration ends. */
-  #hasOnlyQueued(event: CoreEvent): boolean {
-    if (event.type !== "client" || !this.output.isEmpty) return false;
-    return event.message.type === "request" || event.message.type === "query";
+  /**
+   * A fast path. An appended command or a queued query changes nothing else before the event-loop iteration ends, and only
+   * a tick acts on the answer to a heartbeat.
+   */
+  #needsNoFollowUp(event: CoreEvent): boolean {
+    if (!this.output.isEmpty) return false;
+    if (event.type === "message") return event.message.type === "alive";
+    return event.type === "client" && (event.message.type === "request" || event.message.type === "query");
   }
 
   #dispatch(event: CoreEvent, now: number): void {
