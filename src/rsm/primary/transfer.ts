@@ -11,6 +11,9 @@ import type { Progress } from "./progress.ts";
 
 type Dependencies = Uses<"snapshots">;
 
+/** A snapshot, and the first of its chunks that the learner lacks. */
+type Position = Pick<SnapshotWant, "at" | "next">;
+
 /** The chunks in flight to one learner. */
 const WINDOW_CHUNKS = 8;
 
@@ -35,7 +38,7 @@ export function resumeTransfer(
   node: Dependencies,
   view: View,
   progress: Progress,
-  position: { readonly at: Viewstamp; readonly next: number },
+  position: Position,
   now: number,
 ): void {
   const snapshot = node.snapshots.newest;
@@ -48,6 +51,8 @@ export function resumeTransfer(
   const { transfer } = progress.connection;
   if (transfer !== undefined && sameViewstamp(transfer.at, position.at)) {
     transfer.locatedAt = now;
+    // The learner's requests travel on its own connection, and are lost if only that one breaks.
+    if (position.next > transfer.wanted) continueTransfer(node, view, progress, position, now);
     return;
   }
   node.output.path("transferResumed");
@@ -61,7 +66,7 @@ export function continueTransfer(
   node: Dependencies,
   view: View,
   progress: Progress,
-  want: SnapshotWant,
+  want: Position,
   now: number,
 ): void {
   const { transfer } = progress;

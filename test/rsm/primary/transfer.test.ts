@@ -120,6 +120,23 @@ for (const [what, breakIt] of Object.entries(BREAKS)) {
   });
 }
 
+test("a transfer goes on at once if only the learner's own connection broke and lost its requests", () => {
+  const { world } = withoutC();
+  let chunks = 0;
+  world.drop = (from, to, { type }) => {
+    if (type === "snapshotChunk") chunks++;
+    return from === "c" && to === "a" && chunks > 2;
+  };
+  world.restart("c");
+  world.until("c has had a part of it", () => chunks > 2);
+  // By now c repeats its request only rarely.
+  world.run(4000);
+  world.drop = () => false;
+  world.step("c", { type: "linkUp", peer: world.node("a").member });
+  world.until("c is a member", () => isWhole(world), 1000);
+  assert.is(pathCount(world, "a", "snapshotOffered"), 1);
+});
+
 test("a learner that was cut off for long goes on where it was, though much was written meanwhile", () => {
   const { world, load } = withoutC();
   let chunks = 0;
