@@ -59,6 +59,8 @@ class Exchange {
   readonly #socket: Duplex;
   readonly #options: HttpOptions;
   readonly #disconnected = new AbortController();
+  /** Retained until the end, because on Node a request that is garbage-collected no longer aborts its signal. */
+  #request: Request | undefined;
   /** Set when the handler starts to read the body. */
   #chunks: AsyncIterator<Uint8Array> | undefined;
   #hasBodyStalled = false;
@@ -94,11 +96,11 @@ class Exchange {
     const { fetch, limits } = this.#options;
     const { host, target } = targetOf(this.#incoming);
     if (DOT_SEGMENT.test(target)) return failure(400, "InvalidInput", HAS_DOT_SEGMENT);
-    const request = this.#request(host, target);
-    if (request === undefined) return failure(400, "InvalidInput", "the request is not valid HTTP");
+    this.#request = this.#requestFor(host, target);
+    if (this.#request === undefined) return failure(400, "InvalidInput", "the request is not valid HTTP");
     let response: Response;
     try {
-      response = await fetch(request);
+      response = await fetch(this.#request);
     } catch {
       response = failure(500, "Internal", "the node failed to handle the request");
     }
@@ -106,7 +108,7 @@ class Exchange {
     return failure(408, "RequestTimeout", `no more of the body arrived for ${limits.idleTimeoutMs} ms: send it again`);
   }
 
-  #request(host: string, target: string): Request | undefined {
+  #requestFor(host: string, target: string): Request | undefined {
     const { method = "GET", rawHeaders } = this.#incoming;
     // Otherwise the Host header could change the path.
     if (!target.startsWith("/") || !/^[\w.:[\]-]+$/.test(host)) return undefined;

@@ -1,8 +1,7 @@
 // An idle cluster uses no more memory after an hour than before.
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { collectGarbage } from "../harness/garbage.ts";
 import { Stage } from "./scenarios/stage.ts";
 
 const HOUR_MS = 3_600_000;
@@ -10,18 +9,13 @@ const HOUR_MS = 3_600_000;
 const MAX_BYTES = 250_000;
 
 /** After all garbage is gone. */
-function collector(): () => number {
-  setFlagsFromString("--expose-gc");
-  const collect = runInNewContext("gc") as () => void;
-  return () => {
-    collect();
-    collect();
-    return process.memoryUsage().heapUsed;
-  };
+function heapBytes(): number {
+  collectGarbage();
+  collectGarbage();
+  return process.memoryUsage().heapUsed;
 }
 
 async function grownInAnHour(): Promise<number> {
-  const heapBytes = collector();
   const stage = new Stage(1, { nodes: 3 }, false);
   await stage.begin();
   // The engine itself takes its time until it keeps nothing new.

@@ -5,6 +5,7 @@ import { connect as connectTls } from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type HandshakeLimits, type ListenOptions, webSocket } from "../../transports/websocket.ts";
+import { collectGarbage } from "../harness/garbage.ts";
 import { authority } from "./certificates.ts";
 import { afterwards, cleanUp, echo, eventually, listen, type Place, pair, pattern } from "./recorder.ts";
 
@@ -206,6 +207,8 @@ for (const scheme of ["ws", "wss"]) {
     await (await raw(place)).closes();
     send("second");
     await client.says("second");
+    // The handler has dropped its request, and keeps only a listener on the signal.
+    collectGarbage();
     client.socket.destroy();
     await eventually("the cancellation", () => seen.length === 2);
   });
