@@ -24,7 +24,9 @@ test("installing from a git URL gives the library and the program", () => {
 test("npm ci in a clone warns of nothing, builds nothing, and installs Bun and Deno", () => {
   const project = new Project();
   project.run("git", ["clone", "--quiet", root, "."]);
-  assert.not.match(project.run("npm", ["ci", "--no-audit", "--no-fund", "--prefer-offline"]), /npm warn/);
+  // `npm run --silent` would pass its log level on, and hide the warnings.
+  const output = project.run("npm", ["ci", "--no-audit", "--no-fund", "--prefer-offline", "--loglevel=warn"]);
+  assert.not.match(output, /npm warn/);
   assert.not.ok(existsSync(join(project.folder, "dist")));
   assert.is(project.run("git", ["status", "--porcelain"]), "");
   for (const name of ["bun", "deno"])
