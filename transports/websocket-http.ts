@@ -88,8 +88,9 @@ class Exchange {
       if (ownsSockets) limits.awaitProgress(this.#socket);
       else limits.stopWaiting(this.#socket);
     }
-    // The rest of a refused body would block the next request on this connection. Node discards only a body that is untouched.
-    if (this.#chunks !== undefined && !this.#hasBodyStalled) while ((await this.#chunks.next()).done !== true);
+    // The rest of a refused body would block the next request on this connection, and Deno does not discard it.
+    if (this.#chunks === undefined) this.#incoming.resume();
+    else if (!this.#hasBodyStalled) while ((await this.#chunks.next()).done !== true);
   }
 
   async #respond(): Promise<Response> {

@@ -67,8 +67,7 @@ export class Api {
 
   /** The events of a stream, one for each call of `next`; `undefined` at its end. */
   async events(path: string, headers: Record<string, string> = {}) {
-    const closing = new AbortController();
-    const response = await this.open(`GET ${path}`, { headers, signal: closing.signal });
+    const response = await this.open(`GET ${path}`, { headers });
     assert.is(response.headers.get("Content-Type"), "text/event-stream");
     const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
     let buffer = "";
@@ -87,7 +86,8 @@ export class Api {
         if (fields.data !== undefined) return { id: fields.id, event: fields.event, data: JSON.parse(fields.data) };
       }
     };
-    return { next, close: () => closing.abort() };
+    // Aborting the fetch instead sometimes leaves the connection open on Deno.
+    return { next, close: () => void reader.cancel().catch(() => {}) };
   }
 }
 

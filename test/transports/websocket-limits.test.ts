@@ -191,6 +191,14 @@ for (const scheme of ["ws", "wss"]) {
     await (await raw(place, get("/"))).says("HTTP/1.1 500");
   });
 
+  test(`${scheme}: a large body that the handler ignores does not block the next request`, async () => {
+    const place = await start({}, ({ method }) => new Response(`<${method}>`));
+    const client = await raw(place, post(600_000) + "x".repeat(600_000));
+    await client.says("<POST>");
+    client.socket.write(get("/"));
+    await client.says("<GET>");
+  });
+
   test(`${scheme}: a streamed response outlives the deadline, and is cancelled when the client leaves`, async () => {
     const seen: string[] = [];
     let send = (_text: string): void => {};
