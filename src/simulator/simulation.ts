@@ -339,7 +339,9 @@ class Run {
     const isAnswered = cluster.probe();
     const { startMs } = this.#plan;
     const isOver = (): boolean => isAnswered() && cluster.isIdle && cluster.world.now > startMs;
-    const finishMs = this.#slowness * (FINISH_MS + (cluster.workload.extraMs ?? 0));
+    // Work that was scheduled while the calendar was ahead is not due until the calendar reaches that date again.
+    const leadMs = Math.max(...cluster.nodes.map(({ host }) => host.maxWallLeadMs));
+    const finishMs = this.#slowness * (FINISH_MS + (cluster.workload.extraMs ?? 0)) + leadMs;
     if (!(await this.#ended(finishMs, isOver))) this.#stuck(`${cluster.workload.open()}: ${cluster.views()}`);
   }
 

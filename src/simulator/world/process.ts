@@ -103,6 +103,11 @@ export class Host {
     if (ms < 0) this.#setBack = true;
   }
 
+  /** The furthest that the wall clock has been ahead of the true date. */
+  get maxWallLeadMs(): number {
+    return Math.max(TRUE_WALL_OFFSET, ...this.wallOffsets) - TRUE_WALL_OFFSET;
+  }
+
   /** Sets the wall clock to the true date. */
   synchronizeWall(): void {
     this.#wallOffset = TRUE_WALL_OFFSET;
