@@ -44,7 +44,7 @@ export interface Outcome {
 }
 
 const POLL_MS = 50;
-/** After the faults end, all calls must finish within this time plus the workload's `extraMs`. */
+/** The base time limit for all calls to finish after the faults end. `#finish` extends it. */
 const FINISH_MS = 60_000;
 /** After all calls have ended, all nodes must be equal members within this time. */
 const CONVERGE_MS = 60_000;
