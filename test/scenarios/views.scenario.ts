@@ -86,23 +86,19 @@ async function acceptedButNotDecided(cluster: Cluster): Promise<void> {
   await cluster.died("p0", diesWithMajority.name);
 }
 
-/** The value that p0 left behind becomes view 2; only the next view is without p0. */
+/** The value that p0 left behind becomes view 2. Then a backup takes over, admits p3 and removes p0. */
 async function isDecidedAfterAll(cluster: Cluster): Promise<void> {
-  await cluster.view("p1", "p2", "p3");
-  const adopted = ["p1", "p2", "p3"].flatMap((id) =>
-    cluster.node(id).facts.filter(({ event, vid }) => event === "view" && vid === 2),
-  );
-  assert.ok(adopted.length > 0);
-  for (const { members } of adopted) assert.equal(members, ["p0", "p1", "p2"]);
+  const { primary } = await cluster.view("p1", "p2", "p3");
+  // A takeover needs p3's vote. p1 is next in order, but p2 wins if its redial reaches p3 a heartbeat sooner.
+  const backups = primary === "p1" ? "p1* p2" : "p1 p2*";
+  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", `p0 ${backups}`, `p0 ${backups} p3`, `${backups} p3`);
 }
 
 scenario("6: a proposer dies after a majority has accepted, before it decides", four, async (cluster) => {
   await acceptedButNotDecided(cluster);
   await Promise.all(["p1", "p2"].map((id) => cluster.node(id).keepsSilentAbout("view", 3_000)));
   await cluster.restart("p3");
-  await cluster.view("p1", "p2", "p3");
   await isDecidedAfterAll(cluster);
-  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", "p0 p1* p2", "p0 p1* p2 p3", "p1* p2 p3");
 });
 
 scenario("7: what a majority has accepted survives on their disks", four, async (cluster) => {
@@ -112,7 +108,6 @@ scenario("7: what a majority has accepted survives on their disks", four, async 
   await Promise.all(["p1", "p2"].map((id) => cluster.node(id).keepsSilentAbout("active", 3_000)));
   await cluster.restart("p3");
   await isDecidedAfterAll(cluster);
-  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", "p0 p1* p2", "p0 p1* p2 p3", "p1* p2 p3");
 });
 
 test.run();
