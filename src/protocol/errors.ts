@@ -156,6 +156,14 @@ export class MachineError extends Error {
   }
 }
 
+/** Whether `error` is a `ViewstampError` with one of the codes. */
+export function hasCode<Code extends ErrorCode>(
+  error: unknown,
+  ...codes: readonly Code[]
+): error is ViewstampError & { readonly code: Code } {
+  return error instanceof ViewstampError && codes.includes(error.code as Code);
+}
+
 /** Checks an invariant. A failure stops the replica, so that it no longer votes or replies. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new ViewstampError("Internal", `broken invariant: ${message}`);

@@ -3,13 +3,14 @@
  * or a new leader neither repeats a backup nor postpones one.
  * @module
  */
+
 import { createHash } from "node:crypto";
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { sleep } from "../../client/aborts.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
 import type { BackupInfo } from "../../offline/backup.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { exitCode, exitCodeOf } from "../exit-codes.ts";
@@ -65,7 +66,7 @@ export class BackupSchedule {
         failuresInARow = 0;
       } catch (error) {
         if (signal.aborted) return;
-        const isReplaced = error instanceof ViewstampError && error.code === "WrongCluster";
+        const isReplaced = hasCode(error, "WrongCluster");
         if (isReplaced || exitCodeOf(error) === exitCode.denied) throw error;
         this.failures++;
         waitMs = Math.min(everyMs, backoffMs(MIN_RETRY_MS, failuresInARow++, { maxMs: MAX_RETRY_MS }));

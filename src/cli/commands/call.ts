@@ -2,12 +2,13 @@
  * `viewstamp call MACHINE.CALL [JSON]`: runs a command or a query of any machine, without the machine's definition.
  * @module
  */
+
 import { text as readAll } from "node:stream/consumers";
 import type { ClientCore } from "../../client/contract.ts";
 import { startCore } from "../../client/core.ts";
 import { fromJson, toJson } from "../../client/http/json.ts";
 import { systemEnvironment } from "../../entry/environment.ts";
-import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import type { Arguments } from "../arguments.ts";
 import { newestView } from "../ask-cluster.ts";
 import type { Command } from "../command.ts";
@@ -100,10 +101,6 @@ async function queryOrCommand(core: ClientCore, { machine, name, input }: Call):
 function bothRefusals(asQuery: ViewstampError, asCommand: unknown): unknown {
   if (asQuery.code !== "Forbidden" || !hasCode(asCommand, "Forbidden")) return asCommand;
   return new ViewstampError("Forbidden", `as a query: ${asQuery.message}; as a command: ${asCommand.message}`);
-}
-
-function hasCode(error: unknown, code: ViewstampError["code"]): error is ViewstampError {
-  return error instanceof ViewstampError && error.code === code;
 }
 
 async function unknownCall(access: ClusterAccess, machine: string, name: string): Promise<ViewstampError> {

@@ -6,7 +6,7 @@
 
 import type { Declined } from "../../protocol/client-messages.ts";
 import type { Environment } from "../../protocol/environment.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
 import { sameVersions } from "../../protocol/machine-versions.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
@@ -17,6 +17,7 @@ import { sleep, unlessAborted } from "../aborts.ts";
 import { credentialOnce } from "../connection/credential.ts";
 import { FINAL_REFUSALS } from "../errors.ts";
 import type { ClientCredential, ClusterAddresses } from "../options.ts";
+import { isTransient } from "../retry.ts";
 import { clusterStatus, type StatusAnswer } from "./admin.ts";
 import { newestStatus } from "./newest-status.ts";
 import { type AnswerOf, isDeclined, type NodeRequest, NodeRequester } from "./node-requester.ts";
@@ -66,15 +67,15 @@ export async function downloadState(options: DownloadOptions): Promise<Downloade
     try {
       return await downloadFromPrimary(answers, { ...options, credential, take });
     } catch (error) {
-      const isTransient = error instanceof ViewstampError && (error.code === "NoQuorum" || error.code === "Busy");
       // Nodes that timed out may only be far away, so they get another round with more time.
       const isSilent = answers.every(({ error }) => error !== undefined && error.code !== "Timeout");
-      if (isBegun || !isTransient) throw error;
+      // A timeout is the caller's own limit.
+      if (isBegun || !isTransient(error, { Timeout: false })) throw error;
       // The deadline shortened the last round, so the error of the previous round is more informative.
       if (isSilent || environment.now() + RETRY_MS > end) throw left < statusMs ? (before ?? error) : error;
       before = error;
       // A node that answered `Busy` was fast enough, so its time limit does not grow.
-      if (isTransient && error.code === "NoQuorum") failures++;
+      if (hasCode(error, "NoQuorum")) failures++;
     }
     await unlessAborted(sleep(environment, RETRY_MS, signal), signal);
   }

@@ -3,6 +3,7 @@
  * long.
  * @module
  */
+
 import type { ClientMessage, ConnectionMessage, ServerMessage } from "../../protocol/client-messages.ts";
 import { decodeHelloReply, encodeHello } from "../../protocol/codec/hello-codec.ts";
 import { decodeServerFrame, encodeClientFrames } from "../../protocol/codec/wire.ts";
@@ -10,6 +11,7 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { HelloReply, Welcome } from "../../protocol/hello.ts";
 import type { Closed, Connection, ConnectionHandler, Transport } from "../../protocol/transport.ts";
+import { isTransient } from "../retry.ts";
 import { SuspendAwareClock } from "../session/trust.ts";
 import { clientHello, type Greeting } from "./hello.ts";
 import { ioTimer } from "./io-timer.ts";
@@ -46,9 +48,6 @@ export interface LinkOptions {
   readonly helloMs: number;
   readonly silenceMs: number;
 }
-
-/** After these refusals of the handshake, the node is dialed again later. */
-const TRANSIENT_CODES: ReadonlySet<string> = new Set(["Busy", "Overloaded", "Closed", "NoQuorum", "Timeout"]);
 
 export class ClientLink implements ConnectionHandler {
   readonly url: string;
@@ -178,7 +177,8 @@ export class ClientLink implements ConnectionHandler {
     const reason = `refuses this client: ${reply.text}`;
     const error = new ViewstampError(reply.code, `${this.url} ${reason}`, { data: { url: this.url } });
     const kind = reply.code === "Overloaded" ? "full" : "rejected";
-    this.#end({ kind, reason, rejection: TRANSIENT_CODES.has(reply.code) ? undefined : error });
+    // Here `Closed` means that the node is stopping, and it may start again.
+    this.#end({ kind, reason, rejection: isTransient(error, { Closed: true }) ? undefined : error });
   }
 
   #deliver(messages: readonly ServerMessage[]): void {

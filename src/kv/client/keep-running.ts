@@ -2,17 +2,11 @@
  * The retry loop of mirrors and registrations. They run in the background, so there is no caller to throw an error to.
  * @module
  */
+
 import { sleep } from "../../client/aborts.ts";
 import type { ClientCore } from "../../client/contract.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
-import { backoffMs } from "../../util/backoff.ts";
-
-const FIRST_RETRY_MS = 100;
-const MAX_RETRY_MS = 5000;
-
-export function hasCode(error: unknown, code: ViewstampError["code"]): boolean {
-  return error instanceof ViewstampError && error.code === code;
-}
+import { MAX_RETRY_MS, retryDelayMs } from "../../client/retry.ts";
+import { hasCode, type ViewstampError } from "../../protocol/errors.ts";
 
 /** Repeats `step` until the signal aborts or the client closes. After an error it reports, backs off and goes on. */
 export async function keepRunning(
@@ -32,8 +26,7 @@ export async function keepRunning(
       if (signal.aborted || hasCode(error, "Closed")) return;
       report(error as ViewstampError);
       if (environment.now() - startedAt > MAX_RETRY_MS) failures = 0;
-      const jitter = environment.random();
-      await sleep(background, backoffMs(FIRST_RETRY_MS, failures++, { maxMs: MAX_RETRY_MS, jitter }), signal);
+      await sleep(background, retryDelayMs(environment, failures++), signal);
     }
   }
 }

@@ -2,16 +2,17 @@
  * `register` of `kv` clients: an ephemeral key that is written again whenever it is lost (docs/guides/kv.md).
  * @module
  */
+
 import { firstOf, sleep } from "../../client/aborts.ts";
 import type { CallOptions, ClientCore } from "../../client/contract.ts";
 import { Handlers } from "../../client/handlers.ts";
 import { liveQuery } from "../../client/live.ts";
 import { checkCallOptions } from "../../client/options.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { checkOption, refuseUnknown } from "../../protocol/option-checks.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { isPlainPut, type KvValue, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../values.ts";
-import { hasCode, keepRunning } from "./keep-running.ts";
+import { keepRunning } from "./keep-running.ts";
 
 /** The options of `register`. */
 export interface KvRegisterOptions {

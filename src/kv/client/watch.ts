@@ -3,16 +3,16 @@
  * (docs/guides/watch.md).
  * @module
  */
+
 import type { CallOptions, ClientCore, LiveOptions } from "../../client/contract.ts";
 import { LIVE_OPTION_NAMES, type Puller, subscription } from "../../client/live.ts";
 import { encodeReply } from "../../protocol/calls.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import { checkOption, refuseUnknown } from "../../protocol/option-checks.ts";
 import type { KvScanned } from "../calls.ts";
 import type { KvChange, KvChanges } from "../history.ts";
 import { type KvEntry, MAX_KEY_LENGTH } from "../values.ts";
-import { hasCode } from "./keep-running.ts";
 
 /** The options of `watch`. */
 export interface KvWatchOptions extends LiveOptions {
@@ -151,7 +151,7 @@ export class Watcher {
       return (await this.#pull("scan", at === undefined ? input : { ...input, at })).value as KvScanned;
     } catch (error) {
       // Nodes of 0.2.0 do not know `at`. They report that as `Forbidden` to a caller with a prefix right.
-      if (at === undefined || !(hasCode(error, "InvalidInput") || hasCode(error, "Forbidden"))) throw error;
+      if (at === undefined || !hasCode(error, "InvalidInput", "Forbidden")) throw error;
       return this.#scan(after, undefined);
     }
   }

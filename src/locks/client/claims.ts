@@ -3,10 +3,11 @@
  * arrive in any order and more than once, so each transition checks the claim's state first.
  * @module
  */
+
 import * as v from "valibot";
 import type { ClientCore, SessionChange } from "../../client/contract.ts";
 import type { Timer } from "../../protocol/environment.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import {
   type Acquisition,
@@ -244,7 +245,7 @@ export class Claims implements ClaimOwner {
 
   #onRefusal(claim: Claim, error: unknown): void {
     if (claim.state !== "acquiring") return;
-    const expired = error instanceof ViewstampError && error.code === "SessionExpired";
+    const expired = hasCode(error, "SessionExpired");
     if (!expired) {
       this.#fail(claim, refusalOf(error, claim.name));
       return;

@@ -1,13 +1,14 @@
 /**
  * Sends the lock client's commands in order, a bounded number at a time. A command is retried until it is done or its
- * session ends.
+ * session ends. Every lock command is idempotent within its session.
  * @module
  */
 
 import { Backoff } from "../../client/connection/backoff.ts";
 import type { ClientCore } from "../../client/contract.ts";
+import { isTransient } from "../../client/retry.ts";
 import type { Timer } from "../../protocol/environment.ts";
-import { type ErrorCode, ViewstampError } from "../../protocol/errors.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { OrderedList } from "./ordered-list.ts";
@@ -16,9 +17,6 @@ type LockCommand = "acquire" | "acquireAll" | "cancel" | "inquire" | "refill" | 
 
 /** Further commands wait here. Reaching the core's `maxOutstanding` would be an error, and other calls share that limit. */
 const MAX_IN_FLIGHT = 256;
-
-/** The errors after which a command is retried. Every lock command is idempotent within its session. */
-const TRANSIENT_CODES: readonly ErrorCode[] = ["Busy", "NoQuorum", "Overloaded", "Timeout"];
 
 /** No other client can have the lock until these commands are done or the session ends. */
 const RELEASING_COMMANDS: readonly LockCommand[] = ["cancel", "release", "settle"];
@@ -125,11 +123,6 @@ export class CommandQueue {
       this.#send();
     });
   }
-}
-
-/** Whether a retry may succeed. */
-export function isTransient(error: unknown): boolean {
-  return error instanceof ViewstampError && TRANSIENT_CODES.includes(error.code);
 }
 
 /**

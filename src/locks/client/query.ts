@@ -3,11 +3,13 @@
  * They release their idle locks and report the others.
  * @module
  */
+
 import * as v from "valibot";
 import { sleep } from "../../client/aborts.ts";
 import type { CallOptions, ClientCore, QueryOptions } from "../../client/contract.ts";
 import { checkQueryOptions } from "../../client/options.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { isTransient } from "../../client/retry.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import {
   bytesOfGrant,
@@ -190,7 +192,7 @@ class Survey {
         const page = v.parse(pageSchema, reply);
         return this.#names === undefined ? page : onlyOf(from.name, page);
       } catch (error) {
-        const isTooLong = error instanceof ViewstampError && error.code === "MachineFailed";
+        const isTooLong = hasCode(error, "MachineFailed");
         if (!isTooLong || this.#limit === 1) throw error;
         this.#limit /= 2;
       }
@@ -207,8 +209,8 @@ class Survey {
       try {
         return await call();
       } catch (error) {
-        const isTransient = error instanceof ViewstampError && error.code === "Overloaded";
-        if (!isTransient || this.#core.environment.now() >= end) throw error;
+        // A timeout is the caller's own limit.
+        if (!isTransient(error, { Timeout: false }) || this.#core.environment.now() >= end) throw error;
         await this.#pause(MIN_PAUSE_MS);
       }
     }
@@ -222,7 +224,7 @@ class Survey {
         break;
       } catch (error) {
         // A survey is idempotent, so it can be repeated in a new session.
-        if (!(error instanceof ViewstampError && error.code === "SessionExpired")) throw error;
+        if (!hasCode(error, "SessionExpired")) throw error;
       }
     }
     this.#answersUntil = this.#core.environment.now() + ANSWER_MS;

@@ -7,6 +7,7 @@
 
 import { Backoff } from "../../client/connection/backoff.ts";
 import type { ClientCore } from "../../client/contract.ts";
+import { isTransient } from "../../client/retry.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
@@ -15,7 +16,6 @@ import { NameSet } from "../machine/name-map.ts";
 import type { LockCache } from "./cache/lock-cache.ts";
 import type { Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
-import { isTransient } from "./command-queue.ts";
 import { closedError } from "./errors.ts";
 import { NameCounts } from "./name-counts.ts";
 import { type QueuedRequest, RequestQueue } from "./queue.ts";

@@ -2,10 +2,12 @@
  * One caller's exchange with the cluster for `singleFlight`: look for a result, join the flight, run or wait, leave.
  * @module
  */
+
 import { offAbort, onAbort, sleep, unlessAborted } from "../../client/aborts.ts";
 import type { ClientCore } from "../../client/contract.ts";
+import { isTransient } from "../../client/retry.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
-import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { closedError, lossOf, quoted } from "../client/errors.ts";
@@ -42,9 +44,6 @@ interface Membership {
   /** Aborts when the session is lost or the client closes. */
   readonly lost: AbortSignal;
 }
-
-/** Errors after which a command is sent again. The commands are idempotent. */
-const TRANSIENT_CODES: readonly string[] = ["Timeout", "Overloaded", "Unauthorized"];
 
 export class FlightClient {
   readonly #core: ClientCore;
@@ -105,7 +104,7 @@ export class FlightClient {
         outcome = await this.#run(member, spec, state.token);
       return outcome;
     } catch (error) {
-      if (error instanceof ViewstampError && error.code === "SessionExpired") return undefined;
+      if (hasCode(error, "SessionExpired")) return undefined;
       throw error;
     } finally {
       stopWatching();
@@ -160,7 +159,8 @@ export class FlightClient {
       try {
         return await this.#core.execute("locks", command, { ...request, ...input }, { session });
       } catch (error) {
-        if (!(error instanceof ViewstampError && TRANSIENT_CODES.includes(error.code))) throw error;
+        // The commands are idempotent, and an expired credential may be renewed while the session lasts.
+        if (!isTransient(error, { Unauthorized: true })) throw error;
         await sleep(this.#core.environment, backoffMs(10, attempts, { maxMs: 1000 }), this.#ended);
       }
     }

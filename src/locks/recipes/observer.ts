@@ -6,7 +6,7 @@
 import * as v from "valibot";
 import { firstOf, type LinkedSignal, sleep } from "../../client/aborts.ts";
 import type { ClientCore } from "../../client/contract.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode } from "../../protocol/errors.ts";
 import { checkNumber, MAX_TIMEOUT_MS, refuseUnknown } from "../../protocol/option-checks.ts";
 import { isDenied } from "../client/errors.ts";
 import { withJson } from "../client/inspect.ts";
@@ -161,18 +161,14 @@ class Observer {
 
 /** Whether a retry cannot help. All other errors are retried. */
 function isPermanent(error: unknown): boolean {
-  return isFinal(error) || hasCode(error, ["InvalidInput", "UnknownCommand", "WrongMachine"]);
+  return isFinal(error) || hasCode(error, "InvalidInput", "UnknownCommand", "WrongMachine");
 }
 
 /** Whether the error ends an election or an observer: the cluster refuses this client, or is a different cluster. */
 export function isFinal(error: unknown): boolean {
-  return isDenied(error) || hasCode(error, ["WrongCluster", "WrongProtocol"]);
+  return isDenied(error) || hasCode(error, "WrongCluster", "WrongProtocol");
 }
 
 function isOver(error: unknown): boolean {
-  return hasCode(error, ["Closed"]);
-}
-
-function hasCode(error: unknown, codes: readonly string[]): boolean {
-  return error instanceof ViewstampError && codes.includes(error.code);
+  return hasCode(error, "Closed");
 }

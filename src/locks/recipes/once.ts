@@ -5,7 +5,7 @@
 
 import type { ClientCore } from "../../client/contract.ts";
 import { SuspendAwareClock, Trust } from "../../client/session/trust.ts";
-import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { checkNumber, refuseUnknown } from "../../protocol/option-checks.ts";
 import { quoted } from "../client/errors.ts";
 import { checkKey, readCallback } from "../client/options.ts";
@@ -81,7 +81,7 @@ async function claimed(
         const text = `the cluster already stores its maximum of ${limit} runOnce keys; wait for some to expire, and use a smaller ttlMs`;
         throw new ViewstampError("Overloaded", text, { cause: error });
       }
-      if (!(error instanceof ViewstampError && error.code === "SessionExpired")) throw error;
+      if (!hasCode(error, "SessionExpired")) throw error;
     }
   }
 }

@@ -5,7 +5,7 @@
 
 import { type CheckedController, checkedController } from "../../client/checked-signal.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import {
   checkNumber,
   checkOption,
@@ -504,7 +504,7 @@ export class Redlock {
       // The cluster has just reported that the lock is held. The wait is too short for a missing answer to indicate an
       // outage.
       const isTooShort = timeoutMs < 2 * roundTripMs + REPLY_SLACK_MS;
-      throw isTooShort && error instanceof ViewstampError && error.code === "Timeout" ? held : error;
+      throw isTooShort && hasCode(error, "Timeout") ? held : error;
     });
   }
 }
@@ -546,7 +546,7 @@ function asExecutionError(error: unknown): Error {
 
 /** A timeout has a cause whenever the cluster was the reason. */
 function isContention(error: unknown): error is ViewstampError {
-  return error instanceof ViewstampError && error.code === "Timeout" && error.cause === undefined;
+  return hasCode(error, "Timeout") && error.cause === undefined;
 }
 
 function contentionError(timeout: ViewstampError, resources: readonly string[]): ExecutionError {
