@@ -26,6 +26,7 @@ export const FEATURE_LEVELS = {
   handOver: 2,
   plainLeases: 2,
   answerBudget: 2,
+  commit: 3,
 } as const;
 
 export type Feature = keyof typeof FEATURE_LEVELS;
