@@ -34,6 +34,7 @@ import {
 } from "./options.ts";
 import type { Resolve } from "./session/call.ts";
 import { outcomeOf } from "./session/outcome.ts";
+import { tracing } from "./tracing.ts";
 
 type NoticeHandler = (notice: unknown, session: SessionId) => void;
 
@@ -124,7 +125,7 @@ class PromiseClient implements AdminCore, EngineObserver {
   }
 
   execute(machine: string, command: string, input: unknown, options: CommandOptions = {}): Promise<unknown> {
-    return new Promise((resolve, reject) => {
+    return traced(machine, command, input, (resolve, reject) => {
       checkCommandOptions(options);
       const body = this.#encode(machine, command, input);
       const what = `${machine}.${command}`;
@@ -134,7 +135,7 @@ class PromiseClient implements AdminCore, EngineObserver {
   }
 
   ask(machine: string, query: string, input: unknown, options: QueryOptions = {}): Promise<unknown> {
-    return new Promise((resolve, reject) => {
+    return traced(machine, query, input, (resolve, reject) => {
       checkQueryOptions(options);
       const { consistency = "linearizable" } = options;
       const body = this.#encode(machine, query, input);
@@ -221,6 +222,15 @@ class PromiseClient implements AdminCore, EngineObserver {
     // replies.
     void Promise.resolve().then(() => this.#noticeHandlers.get(notice.machine)?.call(notice.value, session));
   }
+}
+
+function traced(
+  machine: string,
+  name: string,
+  input: unknown,
+  send: (resolve: (value: unknown) => void, reject: (error: unknown) => void) => void,
+): Promise<unknown> {
+  return tracing.tracer?.call(machine, name, input, () => new Promise(send)) ?? new Promise(send);
 }
 
 /** A notification that cannot be decoded has no known recipient, so it is dropped. The connection stays open. */

@@ -3,6 +3,7 @@
  * @module
  */
 import type { ClientCore } from "../../client/contract.ts";
+import { tracing } from "../../client/tracing.ts";
 import { CachedLocks } from "./cache/cached-locks.ts";
 import { callingUnder, type Ending, endingAfterSteal, requested } from "./callback.ts";
 import type { Use } from "./claim.ts";
@@ -371,7 +372,8 @@ export class LockClient {
     const { names: wanted, ...common } = spec;
     const give = (uses?: readonly Use[]): void => granted(uses === undefined ? undefined : new HeldLocks(uses));
     if (wanted.length > 1) {
-      this.#context.scheduler.join(new GroupRequest(spec, this.#context, { granted: give, failed, isCallback }));
+      const outcome = traced<readonly Use[]>(wanted, spec.mode, { granted: give, failed, isCallback });
+      this.#context.scheduler.join(new GroupRequest(spec, this.#context, outcome));
       return;
     }
     // A group of one is an ordinary request, which can wait for a cached lock locally.
@@ -390,7 +392,7 @@ export class LockClient {
   #give(use: Use | undefined, spec: LockSpec, outcome: Outcome): void {
     const { scheduler, environment } = this.#context;
     if (use === undefined) {
-      scheduler.join(new LockRequest(spec, this.#context, outcome));
+      scheduler.join(new LockRequest(spec, this.#context, traced([spec.name], spec.mode, outcome)));
       return;
     }
     const position = scheduler.nextPosition();
@@ -406,6 +408,23 @@ export class LockClient {
       scheduler.joinAgain(request);
     });
   }
+}
+
+/** Begins the span of a wait, which the returned outcome ends. */
+function traced<Given>(names: readonly string[], mode: string, outcome: Outcome<Given>): Outcome<Given> {
+  const wait = tracing.tracer?.lockWait(names, mode);
+  if (wait === undefined) return outcome;
+  return {
+    isCallback: outcome.isCallback,
+    granted(given) {
+      wait.end(given === undefined ? "unavailable" : "granted");
+      outcome.granted(given);
+    },
+    failed(error) {
+      wait.end("failed", error);
+      outcome.failed(error);
+    },
+  };
 }
 
 /** Whether the options allow the request to take a cached lock at once. */
