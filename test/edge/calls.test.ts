@@ -93,10 +93,8 @@ test("a machine is called by its type, with every kind of value", async () => {
   const refusal = await calls.add(-3).catch((error) => error);
   assert.instance(refusal, MachineError);
   assert.equal([refusal.code, refusal.data], ["LockLost", { have: 2n }]);
-  // @ts-expect-error the input is a number
   assert.is((await failure(calls.add("1"), "InvalidInput")).outcomeUnknown, false);
   assert.is((await failure(calls.crash(), "MachineFailed")).outcomeUnknown, true);
-  // @ts-expect-error there is no such call
   await failure(calls.missing(), "UnknownCommand");
   await failure(client.machine<typeof stock>("stock", { version: 2 }).add(1), "WrongMachine");
 });

@@ -17,7 +17,9 @@ export async function checkConsumer(plan: Plan, folder: string): Promise<void> {
     copyFileSync(join(root, "test/package", file), join(home, file));
   const files = ["types.mts", "types.cts"];
   for (const file of files) writeFileSync(join(home, file), importAll(home));
-  writeFileSync(join(home, "tsconfig.json"), JSON.stringify({ compilerOptions: usersOptions, files }));
+  cpSync(join(root, "test/types"), join(home, "types"), { recursive: true });
+  const config = { compilerOptions: usersOptions, files, include: ["types"] };
+  writeFileSync(join(home, "tsconfig.json"), JSON.stringify(config));
   const types: Job = {
     name: "consumer types",
     command: tool("typescript/bin/tsc", "-p", home),
@@ -76,6 +78,7 @@ const usersOptions = {
   types: [],
   strict: true,
   exactOptionalPropertyTypes: true,
+  allowImportingTsExtensions: true,
   noEmit: true,
   skipLibCheck: false,
 };

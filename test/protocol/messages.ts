@@ -1,4 +1,4 @@
-/** Random messages of every type; the tables are typed so that no type can be forgotten. */
+/** Random messages of every type; wire.test.ts compares these tables with the codec's. */
 import fc from "fast-check";
 import type { ClientMessage, ConnectionMessage, ServerMessage } from "../../src/protocol/client-messages.ts";
 import { type EntryFields, makeEntry } from "../../src/protocol/codec/entry-codec.ts";
@@ -127,7 +127,9 @@ const located = record({
 const vidOnly = record({ vid: count });
 const accepted = anyView.chain((value) => record({ ballot, value: fc.constant(value) }));
 
-const peerMessages: OneOfEach<PeerMessage> = {
+export const peerMessages: OneOfEach<PeerMessage> = {
+  askClock: record({ vid: count, askedAt: fc.maxSafeInteger() }),
+  clock: record({ vid: count, askedAt: fc.maxSafeInteger(), wallNow: fc.maxSafeInteger() }),
   prepare: record({ view: anyView, ballot }),
   promise: fc
     .record({ instance: positive, ballot, accepted: fc.option(accepted, { nil: undefined }) })
@@ -184,7 +186,7 @@ const peerMessages: OneOfEach<PeerMessage> = {
 
 const xidOnly = record({ xid: count });
 
-const clientMessages: OneOfEach<ClientMessage | ConnectionMessage> = {
+export const clientMessages: OneOfEach<ClientMessage | ConnectionMessage> = {
   authenticate: record({ xid: count, credential: text }),
   sessionTicket: record({ session: viewstamp, ticket: bytes }),
   request: record({ session: viewstamp, number: positive, acknowledgedThrough: count, skip: flag, body: bytes }),
@@ -249,7 +251,7 @@ const status = record({
   machines: fc.array(record({ name, version: positive, able: fc.array(positive, { maxLength: 3 }) }), { maxLength: 3 }),
 });
 
-const serverMessages: OneOfEach<ServerMessage> = {
+export const serverMessages: OneOfEach<ServerMessage> = {
   reply: record({ session: viewstamp, number: count, body: bytes }),
   requestRefused: record({ session: viewstamp, number: count, ...refusal }),
   declined: record({ xid: count, ...refusal }),

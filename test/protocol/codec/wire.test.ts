@@ -22,10 +22,31 @@ import {
   encodeServerFrame,
   encodeServerFrames,
 } from "../../../src/protocol/codec/wire.ts";
+import { clientCodecs, serverCodecs } from "../../../src/protocol/codec/wire-client.ts";
+import { peerCodecs } from "../../../src/protocol/codec/wire-peer.ts";
 import type { Invoke, PeerMessage } from "../../../src/protocol/messages.ts";
 import type { Member, View } from "../../../src/protocol/view.ts";
 import { badMessageOf, damaged, differenceOf, onlyBadMessage } from "../arbitraries.ts";
-import { anyClientMessage, anyEntry, anyHello, anyHelloReply, anyPeerMessage, anyServerMessage } from "../messages.ts";
+import {
+  anyClientMessage,
+  anyEntry,
+  anyHello,
+  anyHelloReply,
+  anyPeerMessage,
+  anyServerMessage,
+  clientMessages,
+  peerMessages,
+  serverMessages,
+} from "../messages.ts";
+
+const samples = suite("the generated messages");
+
+samples("cover every type that the codec knows", () => {
+  const typesOf = (...tables: object[]) => tables.map((table) => Object.keys(table).sort());
+  assert.equal(typesOf(peerMessages, clientMessages, serverMessages), typesOf(peerCodecs, clientCodecs, serverCodecs));
+});
+
+samples.run();
 
 interface Direction<M> {
   readonly name: string;

@@ -1,0 +1,20 @@
+import * as v from "valibot";
+import { command, defineMachine } from "viewstamp";
+import { edgeClient } from "viewstamp/edge";
+import { compiles, type Same, yes } from "./support.ts";
+
+compiles("a machine is called by its type", async () => {
+  const stock = defineMachine({
+    name: "stock",
+    version: 1,
+    init: () => ({ count: 0 }),
+    commands: { add: command(v.number(), (state, by) => (state.count += by)) },
+  });
+  const calls = edgeClient({ cluster: "a:1" }).machine<typeof stock>("stock");
+  const count = await calls.add(2);
+  yes<Same<typeof count, number>>();
+  // @ts-expect-error: the input is a number
+  await calls.add("1");
+  // @ts-expect-error: there is no such call
+  await calls.missing();
+});

@@ -1,0 +1,31 @@
+import { connectJobs } from "viewstamp/jobs";
+import { compiles, type Same, yes } from "./support.ts";
+
+compiles("each queue has its own data and result", async () => {
+  const jobs = await connectJobs<{ mail: { to: string }; sweep: undefined }, { mail: number }>({ cluster: "a:1" });
+  const { id } = await jobs.add("mail", { to: "ann" });
+  const [sent, swept] = [await jobs.result("mail", id), await jobs.result("sweep", id)];
+  yes<Same<typeof sent, number>>();
+  yes<Same<typeof swept, unknown>>();
+  const job = await jobs.get("mail", id);
+  yes<Same<NonNullable<typeof job>["data"], { to: string }>>();
+  jobs.work("mail", async ({ data }) => {
+    yes<Same<typeof data, { to: string }>>();
+    return data.to.length;
+  });
+  await jobs.schedule("nightly", { queue: "sweep", cron: "0 3 * * *" });
+  // @ts-expect-error: there is no such queue
+  await jobs.add("male", { to: "ann" });
+  // @ts-expect-error: the address is a string
+  await jobs.add("mail", { to: 1 });
+  // @ts-expect-error: the result is a number
+  jobs.work("mail", () => "sent");
+  // @ts-expect-error: this queue's jobs need data
+  await jobs.schedule("digest", { queue: "mail", everyMs: 1000 });
+});
+
+compiles("without declared queues, any name and data are accepted", async () => {
+  const jobs = await connectJobs({ cluster: "a:1" });
+  await jobs.add("anything", 1);
+  jobs.work("anything", ({ data }) => data.any.member);
+});
