@@ -6,6 +6,7 @@
 interface Builtins {
   readonly crypto: typeof import("node:crypto");
   readonly dns: typeof import("node:dns");
+  readonly fs: typeof import("node:fs");
   readonly http: typeof import("node:http");
   readonly net: typeof import("node:net");
   readonly tls: typeof import("node:tls");

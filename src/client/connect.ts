@@ -95,6 +95,7 @@ export interface TypedClientOptions extends ClientTuning {
   readonly cluster: ClusterAddresses;
   readonly transport: Transport;
   readonly environment: Environment;
+  readonly warn?: (text: string) => void;
 }
 
 /** Options of a client of one machine. */
@@ -107,7 +108,7 @@ export interface MachinesClientOptions<Of extends readonly AnyMachine[]> extends
   readonly machines: Of;
 }
 
-const optionNames = ["cluster", "transport", "environment", "machine", "machines", ...TUNING_NAMES];
+const optionNames = ["cluster", "transport", "environment", "warn", "machine", "machines", ...TUNING_NAMES];
 
 /**
  * Connects a typed client; resolves once a node has accepted it.
@@ -139,10 +140,15 @@ export async function connectClient(
 
 /**
  * Wraps a core in an object with a method for each call. With several machines, the methods are grouped by machine
- * name.
+ * name. A client that shares its core has a `close` of its own.
  */
-export function typedClient(core: ClientCore, machines: AnyMachine | readonly AnyMachine[]): ClientMembers {
-  return isMachine(machines) ? clientOfOne(core, machines) : clientOfMany(core, machines);
+export function typedClient(
+  core: ClientCore,
+  machines: AnyMachine | readonly AnyMachine[],
+  close: () => Promise<void> = () => core.close(),
+): ClientMembers {
+  const members = new Members(core, close);
+  return isMachine(machines) ? clientOfOne(core, members, machines) : clientOfMany(core, members, machines);
 }
 
 function checkMachines(machine: unknown, machines: unknown): readonly AnyMachine[] {
@@ -166,8 +172,10 @@ function checkMachines(machine: unknown, machines: unknown): readonly AnyMachine
 /** The members that all typed clients share. Machines may not use their names. */
 class Members implements ClientMembers {
   readonly #core: ClientCore;
+  readonly #close: () => Promise<void>;
 
-  constructor(core: ClientCore) {
+  constructor(core: ClientCore, close: () => Promise<void>) {
+    this.#close = close;
     this.#core = core;
   }
 
@@ -184,25 +192,25 @@ class Members implements ClientMembers {
   }
 
   close(): Promise<void> {
-    return this.#core.close();
+    return this.#close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.#core.close();
+    return this.#close();
   }
 }
 
 type NoticeHandler = (notice: unknown, session: SessionId) => void;
 
-function clientOfOne(core: ClientCore, machine: AnyMachine): ClientMembers {
+function clientOfOne(core: ClientCore, members: Members, machine: AnyMachine): ClientMembers {
   const onNotice = (handler: NoticeHandler): (() => void) => core.onNotice(machine.name, handler);
-  return Object.freeze(Object.assign(new Members(core), callsOf(core, machine), { onNotice }));
+  return Object.freeze(Object.assign(members, callsOf(core, machine), { onNotice }));
 }
 
-function clientOfMany(core: ClientCore, machines: readonly AnyMachine[]): ClientMembers {
+function clientOfMany(core: ClientCore, members: Members, machines: readonly AnyMachine[]): ClientMembers {
   const onNotice = (name: string, handler: NoticeHandler): (() => void) => core.onNotice(name, handler);
   const calls = machines.map((machine) => [machine.name, Object.freeze(callsOf(core, machine))] as const);
-  return Object.freeze(Object.assign(new Members(core), Object.fromEntries(calls), { onNotice }));
+  return Object.freeze(Object.assign(members, Object.fromEntries(calls), { onNotice }));
 }
 
 type UntypedCaller = (input: unknown, options?: QueryOptions) => Promise<unknown>;

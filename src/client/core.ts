@@ -25,10 +25,10 @@ import { Handlers } from "./handlers.ts";
 import {
   type CalledMachine,
   type ClientOptions,
-  type ClientSettings,
   checkCallOptions,
   checkCommandOptions,
   checkQueryOptions,
+  MAX_SLOTS,
   settingsOf,
   TUNING_NAMES,
 } from "./options.ts";
@@ -38,7 +38,16 @@ import { tracing } from "./tracing.ts";
 
 type NoticeHandler = (notice: unknown, session: SessionId) => void;
 
-const optionNames = ["cluster", "transport", "environment", "machines", ...TUNING_NAMES];
+const optionNames = [
+  "cluster",
+  "transport",
+  "environment",
+  "machines",
+  "requiredMachines",
+  "machinesWithReserve",
+  "warn",
+  ...TUNING_NAMES,
+];
 
 /** A client core that can also send an operator's commands. */
 export interface AdminCore extends ClientCore {
@@ -56,7 +65,8 @@ export function startCore(options: ClientOptions): AdminCore {
   refuseUnknown(options, optionNames, "a client");
   const { transport } = options;
   checkOption(typeof transport?.dial === "function", "transport", "a transport such as webSocket()", transport);
-  return new PromiseClient(options, settingsOf(options.cluster, options));
+  const settings = settingsOf(options.cluster, options);
+  return new PromiseClient(options, settings.timeoutMs, (observer) => new Engine(options, settings, observer));
 }
 
 /**
@@ -77,21 +87,45 @@ export async function connectCore(options: ClientOptions): Promise<ClientCore> {
   }
 }
 
-class PromiseClient implements AdminCore, EngineObserver {
+/** What carries out a client's calls: the `Engine`, or the machines in memory of `openTest`. */
+export type CallEngine = Pick<
+  Engine,
+  | "start"
+  | "session"
+  | "opened"
+  | "trouble"
+  | "unanswered"
+  | "begin"
+  | "connect"
+  | "openSession"
+  | "execute"
+  | "query"
+  | "pull"
+  | "change"
+  | "close"
+>;
+
+export class PromiseClient implements AdminCore, EngineObserver {
   readonly environment: Environment;
-  readonly #engine: Engine;
+  readonly #engine: CallEngine;
+  readonly #machinesWithReserve: readonly string[];
   readonly #sessionHandlers: Handlers<[SessionChange]>;
   readonly #noticeHandlers = new Map<string, Handlers<[unknown, SessionId]>>();
   readonly #machines: ReadonlyMap<string, CalledMachine>;
   readonly #timeoutMs: number;
   #closing: Promise<void> | undefined;
 
-  constructor(options: ClientOptions, settings: ClientSettings) {
+  constructor(
+    options: Pick<ClientOptions, "environment" | "machines" | "machinesWithReserve">,
+    timeoutMs: number,
+    makeEngine: (observer: EngineObserver) => CallEngine,
+  ) {
     this.environment = options.environment;
     this.#machines = new Map(options.machines.map((machine) => [machine.name, machine]));
-    this.#timeoutMs = settings.timeoutMs;
+    this.#timeoutMs = timeoutMs;
+    this.#machinesWithReserve = options.machinesWithReserve ?? [];
     this.#sessionHandlers = new Handlers(options.environment);
-    this.#engine = new Engine(options, settings, this);
+    this.#engine = makeEngine(this);
     this.#engine.start();
   }
 
@@ -119,7 +153,8 @@ class PromiseClient implements AdminCore, EngineObserver {
     return new Promise((resolve, reject) => {
       checkCallOptions(options);
       const opened = (): void => resolve(this.#engine.opened as LiveSession);
-      const call = this.#engine.begin("opening a session", options, opened, reject);
+      const slots = this.#machinesWithReserve.length > 0 ? MAX_SLOTS : undefined;
+      const call = this.#engine.begin("opening a session", options, opened, reject, slots);
       if (call !== undefined) this.#engine.openSession(call);
     });
   }
@@ -129,8 +164,10 @@ class PromiseClient implements AdminCore, EngineObserver {
       checkCommandOptions(options);
       const body = this.#encode(machine, command, input);
       const what = `${machine}.${command}`;
-      const call = this.#engine.begin(what, options, this.#resolver(machine, what, true, resolve), reject);
-      if (call !== undefined) this.#engine.execute(call, body, options.session);
+      const { session } = options;
+      const slots = session !== undefined && this.#machinesWithReserve.includes(machine) ? MAX_SLOTS : undefined;
+      const call = this.#engine.begin(what, options, this.#resolver(machine, what, true, resolve), reject, slots);
+      if (call !== undefined) this.#engine.execute(call, body, session, slots);
     });
   }
 

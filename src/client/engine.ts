@@ -20,7 +20,7 @@ import { Addresses } from "./connection/addresses.ts";
 import { Authentication, type AuthenticationOwner } from "./connection/authentication.ts";
 import { SendPause } from "./connection/backoff.ts";
 import type { ClientLink } from "./connection/link.ts";
-import { OutageWatch } from "./connection/outage-watch.ts";
+import { type OutageWatch, watchOutages } from "./connection/outage-watch.ts";
 import { PrimaryFinder, type PrimaryFinderOwner } from "./connection/primary-finder.ts";
 import { ReplyWindow } from "./connection/reply-window.ts";
 import { SilenceLimit } from "./connection/silence-limit.ts";
@@ -92,7 +92,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   #ticketedLink: ClientLink | undefined;
 
   constructor(options: ClientOptions, settings: ClientSettings, observer: EngineObserver) {
-    const { environment, machines, transport } = options;
+    const { environment, requiredMachines: machines = options.machines, transport } = options;
     const { addresses, sessionTtlMs: ttlMs, silenceMs } = settings;
     this.#environment = environment;
     this.#settings = settings;
@@ -126,7 +126,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     });
     this.#pause = new SendPause(environment, () => this.#tryAgain());
     this.#send = (message) => this.#finder.link?.send(message);
-    this.#outages = options.onTrouble && new OutageWatch(environment, () => this.trouble, options.onTrouble);
+    this.#outages = watchOutages(options, () => this.trouble);
   }
 
   start(): void {
@@ -148,13 +148,19 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     return this.#keeper.live?.ttlMs;
   }
 
-  /** Begins a call, or rejects it at once. */
-  begin(what: string, options: CallOptions, resolve: Resolve, reject: (reason: unknown) => void): Call | undefined {
+  /** Begins a call, or rejects it at once. `slots` replaces `maxOutstanding` for this call. */
+  begin(
+    what: string,
+    options: CallOptions,
+    resolve: Resolve,
+    reject: (reason: unknown) => void,
+    slots: number = this.#settings.maxOutstanding,
+  ): Call | undefined {
     const { signal, timeoutMs = this.#settings.timeoutMs } = options;
     this.#keeper.check();
     if (signal?.aborted === true) reject(signal.reason);
     else if (this.#closed) reject(closedError(false));
-    else if (this.#deadlines.size >= this.#settings.maxOutstanding) reject(this.#overloaded());
+    else if (this.#deadlines.size >= slots) reject(this.#overloaded());
     else {
       const call = new Call(what, this.#environment.now(), timeoutMs, signal, this, resolve, reject);
       this.#deadlines.add(call);
@@ -181,16 +187,21 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   }
 
   /** With `session`, the command runs only in that session. */
-  execute(call: Call, body: Uint8Array, session: SessionId | undefined): void {
+  execute(
+    call: Call,
+    body: Uint8Array,
+    session: SessionId | undefined,
+    slots: number = this.#settings.maxOutstanding,
+  ): void {
     if (this.#isTooLarge(call, body)) return;
     if (session !== undefined && session !== this.#keeper.live?.id) {
       call.failed(expiredError(session, "it expired before the call was sent", false));
       return;
     }
     const { requests, at } = this.#keeper.want();
-    if (requests.outstanding >= this.#settings.maxOutstanding) {
+    if (requests.outstanding >= slots) {
       if (at === undefined) requests.dropAbandoned();
-      if (requests.outstanding >= this.#settings.maxOutstanding) {
+      if (requests.outstanding >= slots) {
         call.failed(this.#overloaded());
         return;
       }

@@ -57,7 +57,7 @@ export interface ClientTuning {
   readonly lazy?: boolean | undefined;
   /**
    * Called with the cause when the cluster has not been serving this client for 2 s, also during the first connection.
-   * Called with `undefined` when the cluster serves again.
+   * Called with `undefined` when the cluster serves again. Default: one line on the console for an outage of 10 s.
    */
   readonly onTrouble?: ((trouble: ViewstampError | undefined) => void) | undefined;
 }
@@ -74,8 +74,14 @@ export interface ClientOptions extends ClientTuning {
   readonly cluster: ClusterAddresses;
   readonly transport: Transport;
   readonly environment: Environment;
-  /** The machines that the client calls. A node that lacks one of them refuses the client. */
+  /** The machines that the client calls. */
   readonly machines: readonly CalledMachine[];
+  /** A node that lacks one of these refuses the client. Default: `machines`. */
+  readonly requiredMachines?: readonly MachineVersion[];
+  /** Commands to these machines that name their session may pass `maxOutstanding`, up to `MAX_SLOTS`. So may opening one. */
+  readonly machinesWithReserve?: readonly string[];
+  /** Reports a long outage if there is no `onTrouble`. */
+  readonly warn?: (text: string) => void;
 }
 
 /** The validated options, with every default filled in. */
@@ -89,12 +95,16 @@ export const MAX_CREDENTIAL_LENGTH = 8192;
 /** The widest range of session TTLs that nodes can be configured with. The cluster checks its own range. */
 const TTL_LIMITS: { readonly min: number; readonly max: number } = { min: 50, max: 24 * 60 * 60 * 1000 };
 
+/**
+ * The most calls in progress. The cluster limits the commands that follow the last acknowledgement it has executed, and
+ * that acknowledgement can lag by as many commands.
+ */
+export const MAX_SLOTS: number = SESSION_DEFAULTS.maxSessionReplies / 2 - 1;
+
 const limits: Readonly<Record<NumberOption, { min: number; max: number; fallback: number }>> = {
   sessionTtlMs: { ...TTL_LIMITS, fallback: 10_000 },
   timeoutMs: { min: 1, max: MAX_TIMEOUT_MS, fallback: 30_000 },
-  // The cluster limits the commands that follow the last acknowledgement it has executed. That acknowledgement can lag
-  // by `maxOutstanding` commands.
-  maxOutstanding: { min: 1, max: SESSION_DEFAULTS.maxSessionReplies / 2 - 1, fallback: 1024 },
+  maxOutstanding: { min: 1, max: MAX_SLOTS, fallback: 1024 },
   silenceMs: { min: 1, max: MAX_TIMEOUT_MS, fallback: 1000 },
   closeMs: { min: 0, max: MAX_TIMEOUT_MS, fallback: 1000 },
 };

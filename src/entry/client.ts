@@ -24,7 +24,7 @@ import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../clien
 import type { AnyMachine } from "../machine/definition.ts";
 import { refuseUnknown } from "../protocol/option-checks.ts";
 import type { Transport } from "../protocol/transport.ts";
-import { systemEnvironment } from "./environment.ts";
+import { systemEnvironment, warn } from "./environment.ts";
 
 /** The options that every form of `connect` takes. */
 export interface ClusterConnection extends ClientTuning {
@@ -70,7 +70,12 @@ export function connect<const Of extends readonly AnyMachine[]>(
 ): Promise<MachinesClient<Of>>;
 export async function connect(options: ClusterConnection): Promise<ClientMembers> {
   refuseUnknown(options, optionNames, "connect");
-  const complete = { ...options, transport: options.transport ?? webSocketDialer(), environment: systemEnvironment };
+  const complete = {
+    ...options,
+    transport: options.transport ?? webSocketDialer(),
+    environment: systemEnvironment,
+    warn,
+  };
   return connectClient(complete as MachineClientOptions<AnyMachine>);
 }
 

@@ -67,3 +67,8 @@ function afterIteration(callback: () => void): void {
  * ```
  */
 export const systemEnvironment: Environment = { ...systemClock, afterIteration };
+
+/** Reports on the console what the application has given no handler for. */
+export function warn(text: string): void {
+  console.error(`viewstamp: ${text}`);
+}

@@ -24,7 +24,7 @@ import { ClusterLocks } from "../locks/cluster-locks.ts";
 import { LOCK_MACHINE } from "../locks/machine/messages.ts";
 import { refuseUnknown } from "../protocol/option-checks.ts";
 import type { Transport } from "../protocol/transport.ts";
-import { systemEnvironment } from "./environment.ts";
+import { systemEnvironment, warn } from "./environment.ts";
 
 /** Options of `connectLocks`. Times are milliseconds. */
 export interface ConnectLocksOptions extends ClientTuning, LockClientOptions {
@@ -63,7 +63,7 @@ export async function connectLocks(options: ConnectLocksOptions): Promise<Cluste
   const machines = [LOCK_MACHINE];
   const environment = systemEnvironment;
   const end = environment.now() + settingsOf(rest.cluster, rest).timeoutMs;
-  const core = await connectCore({ ...rest, transport, environment, machines });
+  const core = await connectCore({ ...rest, transport, environment, machines, warn });
   try {
     // Waiting for a lock has no time limit by default, so a cluster that does not serve is reported here.
     if (options.lazy !== true) await core.openSession({ timeoutMs: Math.max(1, end - environment.now()) });

@@ -16,6 +16,8 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   kv: ["protocol", "machine", "client"],
   gateway: ["protocol", "machine", "locks"],
   jobs: ["protocol", "machine", "client"],
+  app: ["protocol", "machine", "client", "gateway", "locks", "kv", "jobs"],
+  testing: ["protocol", "machine", "client", "gateway", "locks", "kv", "jobs", "app"],
   auth: ["protocol"],
   adapters: ["protocol", "client", "locks", "kv"],
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],

@@ -13,7 +13,7 @@ const outsideCore = [
   /^mod\.ts$/,
   /^transports\//,
   /^src\/kv\/client\//,
-  /^src\/(adapters|auth|cli|client|edge|entry|http|offline|replica|simulator|storage)\//,
+  /^src\/(adapters|app|auth|cli|client|edge|entry|http|offline|replica|simulator|storage|testing)\//,
   /^src\/jobs\/client\//,
   /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,
 ];

@@ -23,6 +23,7 @@ async function bundle(contents, platform, outfile) {
 
 const forNodes = /node_modules\/(@hono|hono|jose)\/|websocket-listener|ws-server|page\.generated/;
 const clients = [
+  'export * from "viewstamp/app";',
   'export * from "viewstamp/client";',
   'export * from "viewstamp/locks";',
   'export * from "viewstamp/locks/redlock";',

@@ -1,32 +1,48 @@
 /**
- * Reports outages to the `onTrouble` option of a client.
+ * Reports outages to the `onTrouble` option of a client, or else on the console.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import { Handlers } from "../handlers.ts";
-import type { ClientTuning } from "../options.ts";
+import type { ClientOptions, ClientTuning } from "../options.ts";
 
 /** A fail-over takes less time than this, so it is not reported. */
 const REPORT_AFTER_MS = 2000;
 const CHECK_EVERY_MS = 500;
+const WARN_AFTER_MS = 10_000;
+
+/** `cause` returns the reason why calls are not being answered, if there is one. */
+export function watchOutages(
+  { environment, onTrouble, warn }: ClientOptions,
+  cause: () => ViewstampError | undefined,
+): OutageWatch | undefined {
+  if (onTrouble !== undefined) return new OutageWatch(environment, cause, REPORT_AFTER_MS, onTrouble);
+  if (warn === undefined) return undefined;
+  return new OutageWatch(environment, cause, WARN_AFTER_MS, (trouble) => {
+    if (trouble !== undefined)
+      warn(`still waiting for the cluster after ${WARN_AFTER_MS / 1000} s: ${trouble.message}`);
+  });
+}
 
 export class OutageWatch {
   readonly #environment: Environment;
   readonly #cause: () => ViewstampError | undefined;
+  readonly #afterMs: number;
   readonly #handlers: Handlers<[ViewstampError | undefined]>;
   #timer: Timer | undefined;
   /** The consecutive checks that found a problem. Checks are counted and not timed, so a pause of this process adds only one. */
   #failedChecks = 0;
 
-  /** `cause` returns the reason why calls are not being answered, if there is one. */
   constructor(
     environment: Environment,
     cause: () => ViewstampError | undefined,
+    afterMs: number,
     onTrouble: NonNullable<ClientTuning["onTrouble"]>,
   ) {
     this.#environment = environment;
     this.#cause = cause;
+    this.#afterMs = afterMs;
     this.#handlers = new Handlers(environment);
     this.#handlers.add(onTrouble);
     this.#check();
@@ -46,11 +62,11 @@ export class OutageWatch {
     this.#timer = this.#environment.setTimer(CHECK_EVERY_MS, () => this.#check(), true);
     const cause = this.#cause();
     if (cause === undefined) this.#recovered();
-    else if (this.#failedChecks++ * CHECK_EVERY_MS === REPORT_AFTER_MS) this.#handlers.call(cause);
+    else if (this.#failedChecks++ * CHECK_EVERY_MS === this.#afterMs) this.#handlers.call(cause);
   }
 
   #recovered(): void {
-    const wasReported = this.#failedChecks * CHECK_EVERY_MS > REPORT_AFTER_MS;
+    const wasReported = this.#failedChecks * CHECK_EVERY_MS > this.#afterMs;
     this.#failedChecks = 0;
     if (wasReported) this.#handlers.call(undefined);
   }

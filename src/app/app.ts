@@ -1,0 +1,143 @@
+/**
+ * The handle that `open` returns: the clients of all machines, on one connection and one session.
+ * @module
+ */
+import { type MachineClient, typedClient } from "../client/connect.ts";
+import type { ClientCore } from "../client/contract.ts";
+import type { CalledMachine } from "../client/options.ts";
+import { JobClient } from "../jobs/client/client.ts";
+import type { UntypedQueues } from "../jobs/client/types.ts";
+import { viewstampJobs } from "../jobs/machine/machine.ts";
+import { kv } from "../kv/machine.ts";
+import type { LockClientOptions } from "../locks/client/options.ts";
+import { ClusterLocks } from "../locks/cluster-locks.ts";
+import { LOCK_MACHINE } from "../locks/machine/messages.ts";
+import { isMachine } from "../machine/define.ts";
+import type { AnyMachine } from "../machine/definition.ts";
+import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { checkNumber, checkOption, invalidOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
+
+/** The options of `app.close`. */
+export interface CloseOptions {
+  /** How many milliseconds running jobs get to finish. Default 8000, because Docker kills a process after 10 s. */
+  readonly graceMs?: number | undefined;
+}
+
+/**
+ * Locks, keys, jobs and your own machines. They share one session, which only `app.close` ends: the `close` methods of
+ * the parts do nothing. `Queues` maps each queue's name to the type of its data, and `Returns` to what its handlers return.
+ */
+export interface App<
+  Queues extends object = UntypedQueues,
+  Returns extends object = Record<never, never>,
+  Machines extends readonly AnyMachine[] = readonly [],
+> {
+  /** Whether this process runs a node of the cluster. */
+  readonly role: "node" | "client";
+  /** Locks, semaphores, elections, `runOnce` and `singleFlight`. */
+  readonly locks: ClusterLocks;
+  /** The key-value store. */
+  readonly kv: MachineClient<typeof kv>;
+  /** Job queues and schedules. */
+  readonly jobs: JobClient<Queues, Returns>;
+  /** A typed client for each of the `machines`, by name. */
+  readonly machines: { readonly [One in Machines[number] as One["name"]]: MachineClient<One> };
+  /**
+   * Lets running jobs finish within `graceMs`, hands back the rest, releases all locks, and stops the node if there is
+   * one. Other calls in progress reject with `Closed`. A second call waits for the first.
+   */
+  close(options?: CloseOptions): Promise<void>;
+  /** The same as `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** The node in this process, as `close` sees it. */
+export interface OwnNode {
+  /** Called before the workers drain. */
+  draining?(graceMs: number): void;
+  /** Called after the session has ended. */
+  stop(remainingGraceMs: number): Promise<void>;
+}
+
+export interface AppSetup {
+  readonly machines: readonly AnyMachine[];
+  readonly lockOptions: LockClientOptions;
+  readonly node: OwnNode | undefined;
+  readonly defaultGraceMs: number;
+}
+
+export const DEFAULT_GRACE_MS = 8000;
+
+/** Every closing handle holds this lock, shared, until its session ends. A stopping node waits for the holders. */
+export const DRAINING_LOCK = "~viewstamp/draining";
+
+/** Their clients release locks and report outcomes, and bound how many such commands they have in progress. */
+export function machinesWithReserve(): readonly string[] {
+  return [LOCK_MACHINE.name, viewstampJobs.name, SYSTEM_MACHINE];
+}
+
+/**
+ * The built-in machines and the user's.
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function calledMachines(own: readonly AnyMachine[]): readonly CalledMachine[] {
+  checkOption(Array.isArray(own) && own.every(isMachine), "machines", "an array of results of defineMachine", own);
+  const all: CalledMachine[] = [LOCK_MACHINE, kv, viewstampJobs];
+  for (const machine of own) {
+    if (all.some(({ name }) => name === machine.name)) {
+      const text = `there are two machines named "${machine.name}"; list each of your own once, and no built-in one`;
+      throw invalidOption("machines", text);
+    }
+    all.push(machine);
+  }
+  return all;
+}
+
+/** Takes ownership of the core. The setup has been validated. */
+export function appOn(core: ClientCore, { machines, lockOptions, node, defaultGraceMs }: AppSetup): App {
+  const { environment } = core;
+  const clientOf = <Of extends AnyMachine>(machine: Of) => typedClient(core, machine, stayOpen) as MachineClient<Of>;
+  const locks = new ClusterLocks(core, lockOptions);
+  const jobs = new JobClient(clientOf(viewstampJobs), environment);
+  const closeLocks = takeClose(locks);
+  const closeJobs = takeClose(jobs);
+
+  const shutDown = async (graceMs: number): Promise<void> => {
+    const end = environment.now() + graceMs;
+    node?.draining?.(graceMs);
+    // A credential may lack the right to the lock. Nodes then do not wait for this handle.
+    if (core.session !== undefined) locks.acquire(DRAINING_LOCK, { mode: "shared" }).catch(() => {});
+    await closeJobs();
+    // This also closes the core.
+    await closeLocks();
+    await node?.stop(Math.max(0, end - environment.now()));
+  };
+  let closed: Promise<void> | undefined;
+  const close = async (options: CloseOptions = {}): Promise<void> => {
+    // `process.once("SIGTERM", app.close)` passes the signal's name.
+    if (typeof options !== "string") refuseUnknown(options, ["graceMs"], "close");
+    const { graceMs = defaultGraceMs } = options;
+    checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
+    closed ??= shutDown(graceMs);
+    await closed;
+  };
+
+  return {
+    role: node === undefined ? "client" : "node",
+    locks,
+    kv: clientOf(kv),
+    jobs,
+    machines: Object.fromEntries(machines.map((machine) => [machine.name, clientOf(machine)])),
+    close,
+    [Symbol.asyncDispose]: () => close(),
+  };
+}
+
+async function stayOpen(): Promise<void> {}
+
+/** Disables a part's `close` and returns the original. Libraries close the clients that they are given. */
+function takeClose<Part extends { close(): Promise<void> }>(part: Part): Part["close"] {
+  const close = part.close.bind(part);
+  part.close = stayOpen;
+  return close;
+}

@@ -1,0 +1,25 @@
+/**
+ * The credential that an application signs for itself when it has the cluster's secret. It uses Web Crypto, because
+ * `jose` must stay out of clients' bundles.
+ * @module
+ */
+
+/** Long enough for clocks that differ by minutes. The client renews it. */
+const LIFETIME_SECONDS = 3600;
+
+export async function appCredential(secret: string, wallNow: number): Promise<string> {
+  const encoder = new TextEncoder();
+  const claims = { sub: "~app", rights: ["admin"], exp: Math.floor(wallNow / 1000) + LIFETIME_SECONDS };
+  const signed = [{ alg: "HS256" }, claims].map((part) => base64Url(encoder.encode(JSON.stringify(part)))).join(".");
+  const key = await crypto.subtle.importKey("raw", encoder.encode(secret), { name: "HMAC", hash: "SHA-256" }, false, [
+    "sign",
+  ]);
+  return `${signed}.${base64Url(new Uint8Array(await crypto.subtle.sign("HMAC", key, encoder.encode(signed))))}`;
+}
+
+function base64Url(bytes: Uint8Array): string {
+  return btoa(String.fromCharCode(...bytes))
+    .replaceAll("+", "-")
+    .replaceAll("/", "_")
+    .replaceAll("=", "");
+}

@@ -1,0 +1,70 @@
+/**
+ * Builds the handle of `open` from a client's options.
+ * @module
+ */
+import { webSocketDialer } from "../../transports/websocket-dialer.ts";
+import { type App, appOn, calledMachines, DEFAULT_GRACE_MS, machinesWithReserve, type OwnNode } from "../app/app.ts";
+import { appCredential } from "../auth/app-credential.ts";
+import { parseSecrets } from "../auth/secrets.ts";
+import { startCore } from "../client/core.ts";
+import { type ClientTuning, type ClusterAddresses, MAX_SLOTS, TUNING_NAMES } from "../client/options.ts";
+import { type LockClientOptions, readClientOptions } from "../locks/client/options.ts";
+import type { AnyMachine } from "../machine/definition.ts";
+import { checkWhole, invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
+import type { Transport } from "../protocol/transport.ts";
+import { systemEnvironment, warn } from "./environment.ts";
+
+/** The options of `open` that a client takes. Times are milliseconds. */
+export interface AppOptions<Machines extends readonly AnyMachine[] = readonly AnyMachine[]>
+  extends Omit<ClientTuning, "lazy">,
+    LockClientOptions {
+  /** The addresses of the nodes. Default: `VIEWSTAMP_CLUSTER`. */
+  readonly cluster?: ClusterAddresses | undefined;
+  /** Your own machines. Each gets a typed client in `app.machines`. */
+  readonly machines?: Machines | undefined;
+  /**
+   * The cluster's secret. Without a `credential`, the application signs its own, with every right. Never ship it to a
+   * browser. Default: `VIEWSTAMP_SECRET` or `VIEWSTAMP_SECRET_FILE`.
+   */
+  readonly secret?: string | readonly string[] | undefined;
+  /** The network transport. Default: WebSockets, with the files that `VIEWSTAMP_TLS_CA`, `_CERT` and `_KEY` name. */
+  readonly transport?: Transport | undefined;
+}
+
+export const APP_OPTION_NAMES: readonly string[] = [
+  ...["cluster", "machines", "secret", "transport", "owner", "cache"],
+  ...TUNING_NAMES.filter((name) => name !== "lazy"),
+];
+
+/** The lock client has at most 256 commands in progress, and each worker one. */
+const MIN_RESERVED_SLOTS = 511;
+
+/**
+ * Returns at once; calls wait for the cluster. It reads no environment variable.
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export function startApp(options: AppOptions, node?: OwnNode): App {
+  refuseUnknown(options, APP_OPTION_NAMES, "open");
+  const { cluster, machines = [], secret, transport = webSocketDialer(), owner = "", cache = {}, ...tuning } = options;
+  if (cluster === undefined)
+    throw invalidOption(
+      "cluster",
+      'pass the addresses of the nodes as { cluster: "ws://host:7001" }, or set VIEWSTAMP_CLUSTER',
+    );
+  if (tuning.maxOutstanding !== undefined)
+    checkWhole("maxOutstanding", tuning.maxOutstanding, 1, MAX_SLOTS - MIN_RESERVED_SLOTS);
+  readClientOptions({ owner, cache });
+  const secrets = secret === undefined ? undefined : parseSecrets(secret);
+  const core = startCore({
+    ...tuning,
+    credential: tuning.credential ?? (secrets && (() => appCredential(secrets[0], systemEnvironment.wallNow()))),
+    cluster,
+    transport,
+    environment: systemEnvironment,
+    machines: calledMachines(machines),
+    requiredMachines: [],
+    machinesWithReserve: machinesWithReserve(),
+    warn,
+  });
+  return appOn(core, { machines, lockOptions: { owner, cache }, node, defaultGraceMs: DEFAULT_GRACE_MS });
+}

@@ -1,0 +1,48 @@
+/**
+ * `open` for a process that is only a client. It has none of a node's code, so it suits bundles and browsers.
+ *
+ * @example
+ * ```ts
+ * import { open } from "viewstamp/app";
+ *
+ * await using app = await open({ cluster: "ws://a:7001,ws://b:7001,ws://c:7001" });
+ * await app.locks.request("invoice/42", () => app.kv.put({ key: "invoice/42", value: "paid" }));
+ * ```
+ * @module
+ */
+import { webSocketDialer } from "../../transports/websocket-dialer.ts";
+import type { App } from "../app/app.ts";
+import type { UntypedQueues } from "../jobs/client/types.ts";
+import type { AnyMachine } from "../machine/definition.ts";
+import { invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
+import { APP_OPTION_NAMES, type AppOptions, startApp } from "./app-client.ts";
+import { tlsFromEnvironment, withEnvironment } from "./app-environment.ts";
+
+/**
+ * Opens a client of a cluster. It resolves without waiting for a node, and its calls wait as in any outage. The handle
+ * keeps the process alive until it is closed.
+ *
+ * @example
+ * ```ts
+ * const app = await open<{ mail: { to: string } }>(); // from VIEWSTAMP_CLUSTER
+ * await app.jobs.add("mail", { to: "ada@example.com" });
+ * ```
+ *
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export async function open<
+  Queues extends object = UntypedQueues,
+  Returns extends object = Record<never, never>,
+  const Machines extends readonly AnyMachine[] = readonly [],
+>(options: AppOptions<Machines> = {}): Promise<App<Queues, Returns, Machines>> {
+  if ("data" in Object(options))
+    throw invalidOption("data", '"viewstamp/app" cannot run a node; to use data, import open from "viewstamp"');
+  refuseUnknown(options, APP_OPTION_NAMES, "open");
+  const tls = options.transport === undefined ? await tlsFromEnvironment() : undefined;
+  const app = startApp({ ...(await withEnvironment(options)), ...(tls && { transport: webSocketDialer({ tls }) }) });
+  return app as unknown as App<Queues, Returns, Machines>;
+}
+
+export type { App, CloseOptions } from "../app/app.ts";
+export { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
+export type { AppOptions } from "./app-client.ts";
