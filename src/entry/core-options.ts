@@ -17,13 +17,17 @@ export const CORE_NAMES = Object.keys(CORE_OPTIONS) as Name[];
 const FRAME_OVERHEAD_BYTES = 16 * 1024;
 
 /** @throws {ViewstampError} `InvalidOptions` */
-export function coreOptionsOf(given: { readonly [Option in Name]?: unknown }, nodes: number): CoreOptions {
+export function coreOptionsOf(
+  given: { readonly [Option in Name]?: unknown },
+  nodes: number,
+  heapBytes: number = heapLimitBytes(),
+): CoreOptions {
   const names = CORE_NAMES.filter((name) => given[name] !== undefined);
   const valid = names.filter((name) => isInRange(name, given[name]));
   const chosen: Partial<CoreOptions> = Object.fromEntries(valid.map((name) => [name, given[name]]));
   const options: CoreOptions = {
     ...CORE_DEFAULTS,
-    ...coreMemoryDefaults(heapLimitBytes()),
+    ...coreMemoryDefaults(heapBytes),
     minCopies: Math.min(CORE_DEFAULTS.minCopies, nodes),
     keepsMajority: given.minCopies === undefined,
     minSuspectMs: chosen.suspectMs ?? CORE_DEFAULTS.minSuspectMs,

@@ -13,6 +13,10 @@ export interface Host {
   /** Doubts about the text of the secret. */
   readonly warnings?: readonly string[];
   readonly maxOpenFiles?: number | undefined;
+  /** The memory that the node divides into shares, if that is less than the heap limit. */
+  readonly heapBytes?: number | undefined;
+  /** See `NodeStatus.thread`. */
+  readonly thread?: string | undefined;
 }
 
 /**

@@ -3,19 +3,19 @@
  * gets a share of the heap limit for long-lived objects.
  * @module
  */
+import { HEAP_SHARES } from "../protocol/heap-shares.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../protocol/options.ts";
 import { DRIVER_LIMITS, type DriverLimits } from "../replica/contract.ts";
 
 const KIB = 1024;
 
-/** A learner that loads a snapshot, and a migration dry run, each hold a second copy of the state. */
-const STATE_SHARE = 1 / 4;
+const { lasting, bursts, buffers } = HEAP_SHARES;
 
-/**
- * A log entry takes about 400 bytes of heap besides its encoding, and the log retains two snapshot intervals. This
- * keeps the log near a tenth of the heap.
- */
-const HEAP_BYTES_PER_ENTRY = 8 * KIB;
+/** A log entry takes about 0.4 KiB of heap besides its encoding, and the log retains two snapshot intervals. */
+const HEAP_BYTES_PER_ENTRY = (2 * 0.4 * KIB) / lasting.log;
+
+/** `maxPendingBytes` applies separately to queued commands, appended commands, reads, local reads and subscriptions. */
+const PENDING_KINDS = 5;
 
 /** Upper estimates of the memory of one item of each kind. */
 const CONNECTION_BYTES = 12 * KIB;
@@ -27,17 +27,20 @@ const PENDING_CALL_BYTES = KIB;
 export function coreMemoryDefaults(heapBytes: number): Partial<CoreOptions> {
   const { maxRetainedReplyBytes, maxSessions, maxSubscriptions, maxPendingEntries, maxPendingBytes } = CORE_DEFAULTS;
   return {
-    maxStateBytes: Math.floor(heapBytes * STATE_SHARE),
+    maxStateBytes: Math.floor(heapBytes * lasting.state),
     snapshotEveryEntries: Math.ceil(heapBytes / HEAP_BYTES_PER_ENTRY),
-    maxRetainedReplyBytes: atMost(maxRetainedReplyBytes!, heapBytes / 16),
-    maxSessions: atMost(maxSessions, heapBytes / 8 / SESSION_BYTES),
-    maxSubscriptions: atMost(maxSubscriptions!, heapBytes / 8 / SUBSCRIPTION_BYTES),
+    maxRetainedReplyBytes: atMost(maxRetainedReplyBytes!, heapBytes * buffers.retainedReplies),
+    maxSessions: atMost(maxSessions, (heapBytes * lasting.sessions) / SESSION_BYTES),
+    maxSubscriptions: atMost(maxSubscriptions!, (heapBytes * lasting.subscriptions) / SUBSCRIPTION_BYTES),
     // These two limits must stay above the amount that is being replicated at one time.
     maxPendingEntries: Math.max(
       2 * DRIVER_LIMITS.maxBacklog,
-      atMost(maxPendingEntries, heapBytes / 16 / PENDING_CALL_BYTES),
+      atMost(maxPendingEntries, (heapBytes * lasting.pendingCalls) / PENDING_CALL_BYTES),
     ),
-    maxPendingBytes: Math.max(CORE_DEFAULTS.maxInFlightBytes, atMost(maxPendingBytes, heapBytes / 32)),
+    maxPendingBytes: Math.max(
+      CORE_DEFAULTS.maxInFlightBytes,
+      atMost(maxPendingBytes, (heapBytes * buffers.pendingBodies) / PENDING_KINDS),
+    ),
   };
 }
 
@@ -46,9 +49,9 @@ export function driverMemoryDefaults(
 ): Pick<DriverLimits, "maxClients" | "maxPendingHandshakes" | "maxUnreadBytes"> {
   const { maxClients, maxPendingHandshakes, maxUnreadBytes, maxQueuedBytes } = DRIVER_LIMITS;
   return {
-    maxClients: atMost(maxClients, heapBytes / 8 / CONNECTION_BYTES),
-    maxPendingHandshakes: atMost(maxPendingHandshakes, heapBytes / 8 / HANDSHAKE_BYTES),
-    maxUnreadBytes: Math.max(maxQueuedBytes, atMost(maxUnreadBytes, heapBytes / 8)),
+    maxClients: atMost(maxClients, (heapBytes * lasting.connections) / CONNECTION_BYTES),
+    maxPendingHandshakes: atMost(maxPendingHandshakes, (heapBytes * bursts.handshakes) / HANDSHAKE_BYTES),
+    maxUnreadBytes: Math.max(maxQueuedBytes, atMost(maxUnreadBytes, heapBytes * buffers.unreadData)),
   };
 }
 

@@ -104,7 +104,10 @@ const CLUSTER_EXAMPLE = '{ a: "ws://host:7001", … }';
  * Everything a replica needs, defaults filled in.
  * @throws {ViewstampError} `InvalidOptions`
  */
-export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host = {}): ReplicaSetup {
+export function setupOf(
+  given: ReplicaOptions,
+  { security, maxOpenFiles, heapBytes = heapLimitBytes(), thread }: Host = {},
+): ReplicaSetup {
   const options = withStandardAddresses(given);
   checkShape(options);
   if (options.secret !== undefined && security === undefined)
@@ -119,8 +122,7 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
   const all = checkMachines(machines ?? (machine as AnyMachine));
   const passive = passiveMachines(all);
   const listed = Object.entries(cluster).map(([id, url]): Address => ({ id, url }));
-  const core = coreOptionsOf(options, listed.length);
-  const heapBytes = heapLimitBytes();
+  const core = coreOptionsOf(options, listed.length, heapBytes);
   const defaults = driverMemoryDefaults(heapBytes);
   const trace = (fault: MachineFault): void => notifyObserver(observer, { event: "warning", text: textOf(fault) });
   return {
@@ -159,6 +161,7 @@ export function setupOf(given: ReplicaOptions, { security, maxOpenFiles }: Host 
     security,
     environment: systemEnvironment,
     runtime: runtimeName(),
+    thread,
     makeCoreFactory: realCoreFactory,
     observer,
     tap: undefined,

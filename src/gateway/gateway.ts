@@ -44,7 +44,7 @@ export class Gateway implements Executor {
   access(kind: CallKind, call: Call | undefined): CallAccess {
     if (call?.machine !== SYSTEM_MACHINE) return this.#inner.access(kind, call);
     const command = this.#commandIn(call);
-    return { needs: ["admin"], grows: command !== undefined && this.#grows(command) };
+    return { needs: ["admin"], ...(command === undefined ? { grows: false } : this.#growthOf(command)) };
   }
 
   refusal(call: Call | undefined): string | undefined {
@@ -92,11 +92,16 @@ export class Gateway implements Executor {
   }
 
   /** A repeated request never counts as growth: even at the quota a retry gets its stored answer, and a waiter its grant. */
-  #grows(command: GatewayCommand): boolean {
+  #growthOf(command: GatewayCommand): Pick<CallAccess, "grows" | "reserve" | "addsTo"> {
     const state = this.#system()?.state;
-    if (command.key !== undefined && state?.answers.has(answerId(command)) === true) return false;
-    if (command.type === "call") return this.#inner.access("command", tryDecodeCall(command.body)).grows;
-    return (command.type === "acquire" || command.type === "create") && state?.leases.has(command.ticket) !== true;
+    if (command.key !== undefined && state?.answers.has(answerId(command)) === true) return { grows: false };
+    if (command.type === "call") {
+      const { grows, reserve, addsTo } = this.#inner.access("command", tryDecodeCall(command.body));
+      return { grows, ...(reserve && { reserve }), ...(addsTo && { addsTo }) };
+    }
+    const grows =
+      (command.type === "acquire" || command.type === "create") && state?.leases.has(command.ticket) !== true;
+    return grows ? { grows, reserve: "lockRequests" } : { grows };
   }
 
   /** A call of version 1 with a field of version 2 is invalid, as it is for nodes that have only version 1. */

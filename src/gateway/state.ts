@@ -54,6 +54,8 @@ const MAX_SUBJECT_BYTES = 32 * 1024 * 1024;
  */
 const MAX_BUDGETS = 3;
 const ANSWER_OVERHEAD_BYTES = 320;
+/** What an answer takes beyond its weight. The weight decides replies, so it cannot change. */
+const ANSWER_INDEX_BYTES = 320;
 const SLICE_BYTES = 32 * 1024;
 
 export class GatewayState {
@@ -65,12 +67,22 @@ export class GatewayState {
   readonly #awaited: Map<SessionId, Set<string>> = new Map();
   readonly #subjectBytes: Map<string, number> = new Map();
   #answerBytes = 0;
+  #leaseBytes = 0;
   /** Cached, because the deadline is read after every step. */
   #next: Due | undefined;
 
   /** The record that expires first. */
   get next(): Due | undefined {
     return this.#next;
+  }
+
+  get leaseBytes(): number {
+    return this.#leaseBytes;
+  }
+
+  /** The estimated memory of the whole state. */
+  get bytes(): number {
+    return this.#leaseBytes + this.#answerBytes + this.answers.size * ANSWER_INDEX_BYTES;
   }
 
   leaseOf(session: SessionId): Lease | undefined {
@@ -95,6 +107,7 @@ export class GatewayState {
     const { id, session, waiters, expiresAt } = lease;
     this.deleteLease(id);
     this.leases.set(id, lease);
+    this.#leaseBytes += memoryOf(lease);
     this.#leaseIds.set(session, id);
     for (const waiter of waiters)
       this.#awaited.set(waiter.session, (this.#awaited.get(waiter.session) ?? new Set<string>()).add(id));
@@ -105,6 +118,7 @@ export class GatewayState {
     const lease = this.leases.get(id);
     if (lease === undefined) return;
     this.leases.delete(id);
+    this.#leaseBytes -= memoryOf(lease);
     this.#leaseIds.delete(lease.session);
     for (const { session } of lease.waiters) {
       const ids = this.#awaited.get(session);
@@ -157,6 +171,10 @@ function compareDue([time, kind, id]: Due, [otherTime, otherKind, otherId]: Due)
   if (time !== otherTime) return time - otherTime;
   if (kind !== otherKind) return kind < otherKind ? -1 : 1;
   return id < otherId ? -1 : id > otherId ? 1 : 0;
+}
+
+function memoryOf({ id, subject, waiters }: Lease): number {
+  return 640 + 2 * (id.length + subject.length) + 200 * waiters.length;
 }
 
 function weightOf({ id, reply }: Answer): number {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { withAccount } from "../machine/account.ts";
 import { defineMachine } from "../machine/define.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { InterceptingMachine, Running } from "../machine/interceptor.ts";
@@ -37,7 +38,7 @@ function systemAt(version: number): AnyMachine {
     commands: {},
     deadline: (state) => state.next?.[0],
     tick: () => {},
-    snapshot: slicesOf,
+    snapshot: withAccount(slicesOf, { bytes: (state) => state.bytes, lockBytes: (state) => state.leaseBytes }),
     restore: restoration,
     ...(version > 1 && { previous: systemAt(version - 1), migrate: (state: object) => state as GatewayState }),
   });

@@ -34,13 +34,13 @@ export function accessOf(kind: CallKind, call: Call, versions: readonly Parts[])
   const valid = each.filter(({ invalid }) => invalid === undefined);
   if (valid.length <= 1) return valid[0] ?? first;
   return {
+    ...valid.at(-1),
     needs: valid.flatMap(({ needs }) => needs),
     grows: valid.some(({ grows }) => grows),
-    ...(valid.every(({ usesReserve }) => usesReserve) && { usesReserve: true }),
   };
 }
 
-function declared(kind: CallKind, call: Call, { schema, names, grows, usesReserve }: Handler<never>): CallAccess {
+function declared(kind: CallKind, call: Call, { schema, names, grows, reserve, addsJobs }: Handler<never>): CallAccess {
   const whole = wholeMachine(kind, call.machine);
   try {
     const parsed = parseInput(schema, call.input);
@@ -48,10 +48,12 @@ function declared(kind: CallKind, call: Call, { schema, names, grows, usesReserv
       const text = issueText(`${call.machine}.${call.name}`, parsed.issue).slice(0, MAX_ISSUE_LENGTH);
       return { ...whole, invalid: { machine: call.machine, text } };
     }
+    const needs = names === undefined ? whole.needs : names(parsed.value).map((one) => needOf(kind, call.machine, one));
     return {
-      needs: names === undefined ? whole.needs : names(parsed.value).map((one) => needOf(kind, call.machine, one)),
+      needs,
       grows: whole.grows && (typeof grows === "function" ? grows(parsed.value) : grows) !== false,
-      ...(usesReserve && { usesReserve }),
+      ...(reserve && { reserve }),
+      ...(addsJobs && { addsTo: needs.flatMap((need) => (need === "admin" ? [] : need.name)) }),
     };
   } catch {
     // If `names` or `grows` throws, the call needs the admin right.

@@ -3,6 +3,7 @@
  * change without a new machine version.
  * @module
  */
+import type { Reserve } from "../protocol/access.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Command, CommandContext } from "./definition.ts";
 
@@ -12,8 +13,10 @@ export interface Hints<State> {
   readonly canWait?: (state: State, input: unknown) => boolean;
   /** See `ReplicatedMachine.sessionRoom`. */
   readonly sessionRoom?: (state: State, input: unknown, session: SessionId) => number | undefined;
-  /** See `CallAccess.usesReserve`. */
-  readonly usesReserve?: true;
+  /** See `CallAccess.reserve`. */
+  readonly reserve?: Reserve;
+  /** The command adds jobs to the queues in its `names`. See `CallAccess.addsTo`. */
+  readonly addsJobs?: true;
 }
 
 export function withHints<State, Input, Output, Parsed>(

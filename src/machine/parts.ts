@@ -2,8 +2,10 @@
  * A machine's parts as the runner sees them: the state is any object, and inputs are `unknown`.
  * @module
  */
+
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
+import type { Account } from "./account.ts";
 import type {
   AnyMachine,
   CommandContext,
@@ -71,7 +73,7 @@ export interface Parts extends Omit<AnyMachine, Typed> {
   readonly tick?: (state: object, ctx: StepContext) => void;
   readonly gauges?: (state: object, ctx: QueryContext) => readonly Gauge[];
   readonly changedNames?: (state: object, after: number) => readonly string[] | undefined;
-  readonly snapshot?: (state: object) => Iterator<unknown>;
+  readonly snapshot?: ((state: object) => Iterator<unknown>) & { readonly account?: Account<object> };
   readonly migrate?: (state: object) => object;
 }
 

@@ -17,7 +17,6 @@ import type {
   ReplicatedMachine,
   SupportedVersions,
 } from "../protocol/machine.ts";
-import type { Measured } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { compareIds } from "../protocol/view.ts";
 import type { CallKind } from "./access.ts";
@@ -25,6 +24,7 @@ import { isMachine } from "./define.ts";
 import type { AnyMachine } from "./definition.ts";
 import { digester } from "./digest.ts";
 import { type Executor, isIntercepting, tryDecodeCall } from "./interceptor.ts";
+import { CombinedMemory } from "./memory.ts";
 import type { MachineHooks } from "./parts.ts";
 import { Router } from "./router.ts";
 import { MachineRunner } from "./runner.ts";
@@ -73,8 +73,7 @@ class Combination implements ReplicatedMachine {
   /** The interceptor if there is one, and otherwise the router. */
   readonly #front: Executor;
   readonly #interceptorName: string | undefined;
-  /** The size of each machine's state at its last measurement. It is only reported, and never affects execution. */
-  readonly #measuredBytes: Map<string, number> = new Map();
+  readonly memory: CombinedMemory;
 
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
     const router = new Router(machines.map((machine) => new MachineRunner(machine, hooks)));
@@ -87,6 +86,7 @@ class Combination implements ReplicatedMachine {
     // Until a node knows its cluster, it lists the running machines in its hello. A peer of protocol 1 refuses a further one.
     router.runOnly(router.running.filter(({ name }) => hooks.passive?.includes(name) !== true));
     this.#router = router;
+    this.memory = new CombinedMemory(router);
     this.#front = intercepting?.intercept(router, () => router.find(intercepting.name)) ?? router;
     this.#interceptorName = intercepting?.name;
   }
@@ -181,24 +181,11 @@ class Combination implements ReplicatedMachine {
   }
 
   gauges(now: number = 0, calendarOffset?: number): readonly Gauge[] {
-    const sizes = [...this.#measuredBytes].map(([name, value]) => ({ name: `${name}.state_bytes`, value }));
+    const sizes = this.memory
+      .machines()
+      .filter(({ machine }) => machine !== this.#interceptorName)
+      .map(({ machine, bytes }) => ({ name: `${machine}.state_bytes`, value: bytes }));
     return [...sizes, ...this.#router.running.flatMap((runner) => runner.gauges(now, calendarOffset))];
-  }
-
-  *measure(): Generator<Measured, undefined, undefined> {
-    for (const runner of this.#router.running) {
-      try {
-        let bytes = 0;
-        for (const step of runner.measure()) {
-          bytes += step.bytes;
-          yield step;
-        }
-        if (runner.name !== this.#interceptorName) this.#measuredBytes.set(runner.name, bytes);
-      } catch {
-        // A state that cannot be measured cannot be saved either, and the failed snapshot is reported.
-      }
-    }
-    return undefined;
   }
 
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {

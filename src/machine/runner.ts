@@ -10,6 +10,7 @@ import { type Measured, measureValue } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import { queryContext } from "./access.ts";
+import type { Account } from "./account.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine, StateRestoration } from "./definition.ts";
 import { exceptionOf } from "./exception.ts";
@@ -144,6 +145,18 @@ export class MachineRunner {
     return this.#guard("gauges", undefined, named) ?? [];
   }
 
+  get account(): Account<object> | undefined {
+    return this.#parts.snapshot?.account;
+  }
+
+  #drop(keepBytes: number, context: EntryContext): readonly Notice[] {
+    const drop = this.account?.drop;
+    if (drop === undefined) return [];
+    const step = this.#step.begin(context, this.#dateAt(context), "");
+    this.#guard("drop", context.viewstamp, () => drop(this.#state, keepBytes, step));
+    return step.end();
+  }
+
   /** Measures the values that a snapshot would hold. @throws whatever the machine's `snapshot` throws */
   *measure(): Generator<Measured, undefined, undefined> {
     const values = this.#parts.snapshot?.(this.#state) ?? [this.#state].values();
@@ -248,6 +261,7 @@ export class MachineRunner {
 
   /** A tick entry reaches every machine, so this does nothing unless the deadline of this machine has passed. */
   tick(context: EntryContext): readonly Notice[] {
+    if (context.keepBytes !== undefined) return this.#drop(context.keepBytes, context);
     const due = this.#ownDeadline(context.calendarOffset);
     if (due === undefined || due > context.now) return [];
     const step = this.#step.begin(context, this.#dateAt(context), "");

@@ -15,14 +15,19 @@ export interface NamePattern {
 /** One right that a call needs. */
 export type Need = "admin" | (NamePattern & { readonly machine: string; readonly mode: "read" | "write" });
 
+/** See `RESERVES`. */
+export type Reserve = "lockData" | "lockRequests" | "heldLocks";
+
 /** What a command or query needs before it may run. */
 export interface CallAccess {
   /** The caller must have all of these rights. */
   readonly needs: readonly Need[];
   /** Whether the call can make the state larger. */
   readonly grows: boolean;
-  /** Whether the call records something that its client already holds, and so may exceed the quota by a small reserve. */
-  readonly usesReserve?: true;
+  /** The locks' reserve above the quota, if the call may use it. */
+  readonly reserve?: Reserve | undefined;
+  /** The queues whose backlog the call lengthens. Such a call is refused before the quota is reached. */
+  readonly addsTo?: readonly string[] | undefined;
   /**
    * Set if the schema refuses the input. The names that the call touches are then unknown, so `needs` is the whole machine.
    * The text comes from the schema library, so it must never enter the replicated state.

@@ -10,6 +10,8 @@ import type { NodeId, Viewstamp } from "./view.ts";
 /** A command. Retried with the same number it runs once and gets the same reply. */
 export interface Request {
   readonly type: "request";
+  /** As in `Query`. It decides which queues a refusal may name. */
+  readonly scope?: ReadScope | undefined;
   readonly session: Viewstamp;
   /** Consecutive from 1 within the session. Requests execute in this order. */
   readonly number: number;
@@ -363,6 +365,12 @@ export interface NodeStatus {
   readonly machines: readonly { readonly name: string; readonly version: number; readonly able: readonly number[] }[];
   /** Usage figures and their limits. Nodes of wire protocol 1 do not report this or the fields below. */
   readonly gauges?: readonly Gauge[] | undefined;
+  /** The memory of each machine, and then of the largest queues that the caller may read; each with the largest first. */
+  readonly memory?:
+    | readonly { readonly machine: string; readonly queue?: string | undefined; readonly bytes: number }[]
+    | undefined;
+  /** For a node inside an application: `"own thread"`, or `"main thread: "` and the reason. */
+  readonly thread?: string | undefined;
   /** The release of viewstamp that the node runs, such as `"0.3.0"`. Absent before that release. */
   readonly release?: string | undefined;
   /** Remarks that are not problems, such as a wall clock that is off or a certificate that expires soon. Absent if there are none. */

@@ -11,7 +11,8 @@ import type { Viewstamp } from "./view.ts";
  * - `command`: a machine command of a session; the body is the client's bytes, unchanged.
  * - `skip`: stands for a request that its client abandoned, so that later requests of the session can run.
  * - `end`: ends a session, because its client closed it or its TTL expired.
- * - `tick`: a machine's deadline is due. A tick with a body first sets the calendar's offset to that value.
+ * - `tick`: a machine's deadline is due. A body that is a number first sets the calendar's offset. With the body
+ *   `{ keepBytes }` the tick instead makes finished jobs give up memory.
  * - `upgrade`: switches to newer machine versions; the body lists the old and the new versions.
  */
 export type EntryKind = "open" | "command" | "skip" | "end" | "tick" | "upgrade";

@@ -22,6 +22,38 @@ export interface Measured {
   readonly bytes: number;
   /** What the step cost, comparable to the bytes of an executed entry. */
   readonly work: number;
+  /** Whether the values count towards the locks' reserve. */
+  readonly isLocks?: boolean;
+}
+
+/** Sums over machines. */
+export interface Counted {
+  /** What counts towards the quota: everything but `droppableBytes`. */
+  readonly bytes: number;
+  /** The part of `bytes` that locks and leases take. */
+  readonly lockBytes: number;
+  /** The part of `bytes` that unfinished jobs take. */
+  readonly backlogBytes: number;
+  /** What a tick with `keepBytes` can free. */
+  readonly droppableBytes: number;
+}
+
+/** The memory of a machine, or of one of its queues. */
+export interface MemoryUse {
+  readonly machine: string;
+  readonly queue?: string | undefined;
+  readonly bytes: number;
+}
+
+/** The memory of the running machines. No method throws or changes the state. */
+export interface MachineMemory {
+  /** The current figures of the machines that count their own memory. */
+  counted(): Counted;
+  /** Measures the other machines in steps; entries may be executed meanwhile. */
+  measure(): Iterator<Measured>;
+  backlogOf(queue: string): number;
+  /** All machines and then the largest queues, each with the largest first. */
+  uses(): readonly MemoryUse[];
 }
 
 /**

@@ -4,7 +4,7 @@
  * @module
  */
 import type { CallAccess, ReadScope } from "./access.ts";
-import type { Measured } from "./machine-memory.ts";
+import type { MachineMemory } from "./machine-memory.ts";
 import type { SessionId } from "./session.ts";
 import type { Viewstamp } from "./view.ts";
 
@@ -15,6 +15,8 @@ export interface EntryContext {
   readonly viewstamp: Viewstamp;
   /** The date is `now` plus this. `undefined` until the log has a first offset. */
   readonly calendarOffset?: number | undefined;
+  /** Set in a tick that makes room: how much the machines may keep of what they can drop. */
+  readonly keepBytes?: number | undefined;
 }
 
 /** A message from the machine to a session. */
@@ -145,11 +147,8 @@ export interface ReplicatedMachine {
   problem?(): string | undefined;
   /** The machines' figures, each named `MACHINE.NAME`. Never throws, changes nothing. */
   gauges(now?: number, calendarOffset?: number): readonly Gauge[];
-  /**
-   * Measures the memory of the state in steps; entries may be executed meanwhile. Never throws, changes nothing.
-   * Without it the state counts as empty.
-   */
-  measure?(): Iterator<Measured>;
+  /** Without it the state counts as empty. */
+  readonly memory?: MachineMemory | undefined;
   /** Releases what the session held. `isLost` means that it expired instead of being closed. */
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
   /** Replicated time has reached the machine's next deadline. */

@@ -130,6 +130,8 @@ export interface ReplicaSetup {
   readonly environment: Environment;
   /** Named in `status`: `"node 20.20.2"`. */
   readonly runtime: string;
+  /** See `NodeStatus.thread`. */
+  readonly thread?: string | undefined;
   readonly makeCoreFactory: MakeCoreFactory;
   readonly observer: ((event: ReplicaEvent) => void) | undefined;
   readonly tap: Tap | undefined;

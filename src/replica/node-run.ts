@@ -2,11 +2,13 @@
  * One run of a node: it opens its data, listens, starts its core, and finally closes everything.
  * @module
  */
+
 import { webAccessOf } from "../auth/web-access.ts";
 import type { CallAccess } from "../protocol/access.ts";
 import type { AskStatus, NodeStatus, Query, ServerMessage } from "../protocol/client-messages.ts";
 import type { Timer } from "../protocol/environment.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
+import { HEAP_SHARES } from "../protocol/heap-shares.ts";
 import type { Rejection } from "../protocol/hello.ts";
 import type { ReplicatedMachine } from "../protocol/machine.ts";
 import type { Done } from "../protocol/storage.ts";
@@ -139,7 +141,7 @@ export class NodeRun {
     const options: ListenOptions = {
       handshake: handshakeLimits(this.#setup.limits),
       spareClients: () => this.#components?.clients.spare ?? 0,
-      maxBufferedBytes: this.#setup.limits.heapBytes / 8,
+      maxBufferedBytes: this.#setup.limits.heapBytes * HEAP_SHARES.buffers.socketBuffers,
       fetch: this.#owner.fetch,
       admitsOrigin: webAccessOf(this.#setup).admitsOrigin,
       warn: (text) => this.#owner.emit({ event: "warning", text }),

@@ -212,7 +212,7 @@ function makeRelay(
 }
 
 function makeClients(
-  { limits, options, security, environment }: ReplicaSetup,
+  { limits, options, security, environment, thread }: ReplicaSetup,
   core: CoreLike,
   machine: ReplicatedMachine,
   mesh: Mesh,
@@ -232,7 +232,7 @@ function makeClients(
       guard,
       anonymousPeers,
       relayed: () => relay.count,
-      completed: (status) => monitor.completed(status),
+      completed: (status) => monitor.completed(thread === undefined ? status : { ...status, thread }),
       recent: () => monitor.recent.at(environment.now()),
       httpRequests: () => monitor.httpRequests,
       news: core.news(),

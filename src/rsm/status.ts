@@ -2,15 +2,18 @@
  * Builds a node's `status`, and the cluster info (`news`) that it sends to clients.
  * @module
  */
+
 import type { Config } from "../config/config.ts";
 import type { ClusterInfo, NodeStatus } from "../protocol/client-messages.ts";
 import type { Gauge } from "../protocol/machine.ts";
+import type { MemoryUse } from "../protocol/machine-memory.ts";
 import { versionOf, versionsOf, withoutPassive, withoutSystem } from "../protocol/machine-versions.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import { primaryOf } from "../protocol/view.ts";
 import type { SnapshotReceiver } from "./backup/snapshot-receiver.ts";
 import type { Components } from "./components.ts";
 import { divergedText } from "./results/texts.ts";
+import { roomForJobs, roomForLocks, type Usage } from "./state/quota.ts";
 
 /** Send this only once the view is durable. The cluster id is then durable too, because it was written first. */
 export function clusterInfoOf(
@@ -35,6 +38,7 @@ export function statusOf(
 ): NodeStatus {
   const { config, log, state } = node;
   const { view, self } = config;
+  const memory = state.machine.memory?.uses();
   const pending = withoutSystem(withoutPassive(state.machine.supported, state.machine.passive)).filter(
     ({ name }) => versionOf(state.versions, name) === 0,
   );
@@ -65,22 +69,39 @@ export function statusOf(
       able: versionsOf(node.state.machine.supported, running.name),
     })),
     ...(pending.length > 0 && { pendingMachines: pending.map(({ name }) => name) }),
-    gauges: gaugesOf(node, now),
+    gauges: gaugesOf(node, now, memory ?? []),
+    ...(memory && { memory }),
     ...(node.results.divergence && { divergence: node.results.divergence }),
   };
 }
 
-function gaugesOf({ state, options, meter, config, results, time }: Components, now: number): readonly Gauge[] {
+function gaugesOf(
+  { state, options, meter, config, results, time }: Components,
+  now: number,
+  uses: readonly MemoryUse[],
+): readonly Gauge[] {
   const { sessions, machine } = state;
+  const backlogs = uses.map(({ queue }) => (queue === undefined ? 0 : machine.memory!.backlogOf(queue)));
   return [
     { name: "sessions", value: sessions.size, limit: options.maxSessions },
-    ...(meter.bytes === undefined
-      ? []
-      : [{ name: "state_bytes", value: meter.bytes, limit: meter.quota(config.view) }]),
+    ...quotaGauges(meter.usage(config.view), Math.max(0, ...backlogs)),
     { name: "retained_reply_bytes", value: sessions.replyBytes, limit: options.maxRetainedReplyBytes },
     { name: "diverged", value: results.differs ? 1 : 0 },
     { name: "divergences", value: results.divergence?.count ?? 0 },
     ...machine.gauges(Math.max(state.time, time.at(now)), state.calendarOffset),
+  ];
+}
+
+function quotaGauges(usage: Usage | undefined, longestBacklogBytes: number): Gauge[] {
+  if (usage === undefined) return [];
+  const { quota, bytes, lockBytes, backlogBytes, droppableBytes } = usage;
+  const within = (name: string, value: number, room: number): Gauge[] =>
+    value === 0 ? [] : [{ name, value, limit: Math.max(0, Math.ceil(value + room)) }];
+  return [
+    { name: "state_bytes", value: bytes, limit: quota },
+    ...within("lock_bytes", lockBytes, roomForLocks(usage, "lockRequests")),
+    ...within("backlog_bytes", backlogBytes, roomForJobs(usage, longestBacklogBytes)),
+    { name: "droppable_bytes", value: droppableBytes },
   ];
 }
 

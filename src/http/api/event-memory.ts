@@ -2,8 +2,8 @@
  * Bounds the memory of the events that a node's watch streams are collecting or sending (docs/internals/http-gateway.md).
  * @module
  */
+import { HEAP_SHARES } from "../../protocol/heap-shares.ts";
 
-const HEAP_SHARE = 1 / 16;
 /** A full socket buffer takes this long to drain at about 150 kB a second. */
 const STALL_MS = 10_000;
 
@@ -34,7 +34,7 @@ export class EventMemory {
   #checkedAt = Number.NEGATIVE_INFINITY;
 
   constructor(heapBytes: number) {
-    this.#maxBytes = heapBytes * HEAP_SHARE;
+    this.#maxBytes = heapBytes * HEAP_SHARES.bursts.httpEvents;
   }
 
   /**

@@ -2,9 +2,10 @@
  * Bounds the memory of the API requests that are in progress on one node (docs/reference/limits.md).
  * @module
  */
-import { ViewstampError } from "../../protocol/errors.ts";
 
-const HEAP_SHARE = 1 / 8;
+import { ViewstampError } from "../../protocol/errors.ts";
+import { HEAP_SHARES } from "../../protocol/heap-shares.ts";
+
 /** An estimate for the objects of one request. An idle event stream, the largest kind, takes about this much. */
 export const REQUEST_BYTES: number = 24 * 1024;
 /** A body is held as bytes, as text, as a parsed value and as an encoded call. */
@@ -15,7 +16,7 @@ export class RequestMemory {
   #bytes = 0;
 
   constructor(heapBytes: number) {
-    this.#maxBytes = Math.floor(heapBytes * HEAP_SHARE);
+    this.#maxBytes = Math.floor(heapBytes * HEAP_SHARES.bursts.httpRequests);
   }
 
   /** @throws {ViewstampError} `Overloaded` */

@@ -139,8 +139,14 @@ function defineVersion2(): LockMachine {
     init: () => new LockTable(),
     commands: {
       ...previous.commands,
-      joinFlight: command(joinSchema, (table, join, ctx) => table.flights.join(join, ctx), { names }),
-      finishFlight: command(finishSchema, (table, finish, ctx) => table.flights.finish(finish, ctx), { names }),
+      joinFlight: withHints(
+        command(joinSchema, (table: LockTable, join, ctx) => table.flights.join(join, ctx), { names }),
+        { reserve: "lockData" },
+      ),
+      finishFlight: withHints(
+        command(finishSchema, (table: LockTable, finish, ctx) => table.flights.finish(finish, ctx), { names }),
+        { reserve: "lockData" },
+      ),
       leaveFlight: command(leaveSchema, (table, leave, ctx) => table.flights.leave(leave, ctx), RELEASES),
     },
     queries: {
@@ -183,11 +189,14 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         command(acquisitionSchema, (table: LockTable, wanted, ctx) => acquire(table, ctx.session, wanted, at(ctx)), {
           names: ({ name, how }) => [how === "steal" ? { admin: true } : shownName(name)],
         }),
-        { canWait: willQueue },
+        { canWait: willQueue, reserve: "lockRequests" },
       ),
-      acquireAll: command(groupAcquisitionSchema, (table, all, ctx) => acquireAll(table, ctx.session, all, at(ctx)), {
-        names: ({ names }) => names.map(shownName),
-      }),
+      acquireAll: withHints(
+        command(groupAcquisitionSchema, (table: LockTable, all, ctx) => acquireAll(table, ctx.session, all, at(ctx)), {
+          names: ({ names }) => names.map(shownName),
+        }),
+        { reserve: "lockRequests" },
+      ),
       release: command(grantIdSchema, (table, grant, ctx) => release(table, ctx.session, grant, at(ctx)), RELEASES),
       cancel: command(requestSchema, (table, request, ctx) => cancel(table, ctx.session, request, at(ctx)), RELEASES),
       settle: withHints(
@@ -197,7 +206,7 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         }),
         // A client whose `settle` is refused must take the lock from its holders. The quota's reserve prevents that
         // when the cluster is full.
-        { sessionRoom: roomAfterSettling, usesReserve: true },
+        { sessionRoom: roomAfterSettling, reserve: "heldLocks" },
       ),
       refill: command(grantIdSchema, (table, grant, ctx) => refill(table, ctx.session, grant, at(ctx)), CONTINUES),
       survey: command(surveySchema, (table, grants, ctx) => survey(table, grants, at(ctx)), {
@@ -210,7 +219,12 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         (table, request, ctx) => inquire(table, ctx.session, request, at(ctx)),
         CONTINUES,
       ),
-      once: command(onceSchema, (table, claim, ctx) => table.once.claim(claim, ctx.now), { names: ({ key }) => [key] }),
+      once: withHints(
+        command(onceSchema, (table: LockTable, claim, ctx) => table.once.claim(claim, ctx.now), {
+          names: ({ key }) => [key],
+        }),
+        { reserve: "lockData" },
+      ),
     },
     queries: {
       list: query(cursorSchema, listPage, {

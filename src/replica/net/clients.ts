@@ -2,6 +2,7 @@
  * The clients of this node. Their messages are checked and passed to the core, and its answers and cluster info go back to them.
  * @module
  */
+
 import type { Principal } from "../../auth/credentials.ts";
 import type {
   Answer,
@@ -17,6 +18,7 @@ import type {
 import { decodeClientFrame, encodeServerFrames } from "../../protocol/codec/wire.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { type Hello, PROTOCOL_NEWEST, type Rejection } from "../../protocol/hello.ts";
+import { readableStatus } from "../../protocol/memory-uses.ts";
 import { VERSION } from "../../protocol/release.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
@@ -252,7 +254,10 @@ class Client implements Endpoint, Sink<ServerMessage> {
    */
   push(message: ServerMessage): void {
     this.#guard?.beforeAnswer(message);
-    if (message.type === "status") return this.send(this.#clients.completed(message), STATUS_BYTES);
+    if (message.type === "status") {
+      const status = readableStatus(message.status, this.#guard?.scope);
+      return this.send(this.#clients.completed({ ...message, status }), STATUS_BYTES);
+    }
     if (message.type === "declined") this.#subscriptions.answered(message.xid);
     if (message.type === "published") {
       this.#revokeIfExpired();
@@ -287,10 +292,11 @@ class Client implements Endpoint, Sink<ServerMessage> {
     if (message.type === "ping") this.#revokeIfExpired();
     const refusal = message.type === "unsubscribe" ? undefined : (this.#checkLimits(message) ?? guard?.check(message));
     if (refusal !== undefined) return this.#refuse(message, refusal);
-    if (message.type === "request" || message.type === "end")
-      return this.#options.intake.offer(this.number, message) ? undefined : this.#refuse(message, TOO_MANY_WAITING);
     const scope = guard?.scope;
-    const checked = isRead(message) && scope !== undefined ? { ...message, scope } : message;
+    const checked =
+      scope !== undefined && (message.type === "request" || isRead(message)) ? { ...message, scope } : message;
+    if (checked.type === "request" || checked.type === "end")
+      return this.#options.intake.offer(this.number, checked) ? undefined : this.#refuse(message, TOO_MANY_WAITING);
     this.#subscriptions.passed(message);
     this.#options.accept({ type: "client", client: this.number, message: checked });
   }

@@ -4,11 +4,15 @@
  * go on.
  * @module
  */
+import type { CallAccess } from "../../protocol/access.ts";
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
-import { measureEncoded } from "../../protocol/machine-memory.ts";
+import { RESERVES } from "../../protocol/heap-shares.ts";
+import { type MemoryUse, measureEncoded } from "../../protocol/machine-memory.ts";
+import { isReadable, largestUseText } from "../../protocol/memory-uses.ts";
 import { Queue } from "../../util/queue.ts";
 import type { Uses } from "../components.ts";
+import { maxDroppableBytes, roomForJobs, roomForLocks, type Usage } from "../state/quota.ts";
 import { retainedBytes } from "../state/sessions.ts";
 import type { Growth } from "../state/state-meter.ts";
 import type { LiveSession } from "./live-sessions.ts";
@@ -38,9 +42,6 @@ const SESSION_MAYBE_FULL: Refusal = {
   text: "the session may be near the machine's limit for one client, so its earlier commands must finish first",
 };
 
-/** Commands that use the reserve (`CallAccess.usesReserve`) are accepted up to this multiple of the quota. */
-const WITH_RESERVE = 9 / 8;
-
 export class MemoryLimits {
   readonly #node: Dependencies;
   /** The commands that are appended and not yet executed. */
@@ -50,6 +51,10 @@ export class MemoryLimits {
   /** The first command that this view appended. `#inputs` does not cover earlier ones. */
   #firstSeqno: number | undefined;
   #expectedReplyBytes = 0;
+  /** The last tick with which this view has made room. */
+  #dropSeqno = 0;
+  /** Listing the uses visits every queue, so refusals share the list while the usage stays the same. */
+  #uses: { readonly usage: Usage | undefined; readonly list: readonly MemoryUse[] } = { usage: undefined, list: [] };
 
   constructor(node: Dependencies) {
     this.#node = node;
@@ -59,7 +64,8 @@ export class MemoryLimits {
   refusal(live: LiveSession, request: Request): Refusal | undefined {
     if (request.skip) return undefined;
     // The client was notified that this command failed, so a duplicate that arrives later must fail too.
-    if (live.overQuota?.has(request.number) === true) return this.#quotaExceeded();
+    if (live.overQuota?.has(request.number) === true)
+      return this.#quotaExceeded(request, this.#node.state.machine.access("command", request.body));
     const refusal = this.#sessionRefusal(live, request) ?? this.#memoryRefusal(live, request);
     if (refusal?.code !== "QUOTA_EXCEEDED") return refusal;
     // Each final refusal takes memory, so a session gets final refusals only for a bounded range of request numbers
@@ -91,12 +97,50 @@ export class MemoryLimits {
     this.#expectedReplyBytes = Math.max(reply?.length ?? 0, this.#expectedReplyBytes * REPLY_DECAY);
   }
 
+  /**
+   * The `keepBytes` of a tick that must be appended now, if finished jobs take too much. One such tick is in flight at a
+   * time, unless they fall behind; then one follows every other entry.
+   */
+  takeDrop(): number | undefined {
+    const { meter, config, state, log } = this.#node;
+    const usage = meter.usage(config.view);
+    if (usage === undefined) return undefined;
+    const maxBytes = maxDroppableBytes(usage);
+    const excess = usage.droppableBytes - maxBytes;
+    const reserve = usage.quota * RESERVES.droppable;
+    if (excess <= 0) return undefined;
+    if (this.#dropSeqno > state.appliedSeqno && (excess < reserve || this.#dropSeqno === log.end)) return undefined;
+    this.#dropSeqno = log.end + 1;
+    // Dropping a little more than the excess saves an entry for each job that finishes next.
+    return Math.floor(maxBytes - reserve / 4);
+  }
+
   #memoryRefusal(live: LiveSession, request: Request): Refusal | undefined {
-    const refusal = this.#stateRefusal(live, 1) ?? this.#replyRefusal(live, request);
-    if (refusal === undefined) return undefined;
-    const { grows, usesReserve } = this.#node.state.machine.access("command", request.body);
-    if (!grows) return undefined;
-    return usesReserve ? this.#stateRefusal(live, WITH_RESERVE) : refusal;
+    const { meter, config, state, options } = this.#node;
+    const usage = meter.usage(config.view);
+    const growth = meter.growth(this.#pending);
+    const overReplies = this.#replyRefusal(live, request);
+    // No command has less room than a job for the longest queue. Below that, the input need not be decoded.
+    const fitsAny = usage ? growth < roomForJobs(usage, usage.backlogBytes) : options.maxStateBytes === undefined;
+    if (fitsAny && overReplies === undefined) return undefined;
+    const access = state.machine.access("command", request.body);
+    if (!access.grows) return undefined;
+    if (fitsAny || (usage !== undefined && growth < this.#roomFor(access, usage)))
+      return access.reserve === "heldLocks" ? undefined : overReplies;
+    meter.hurry();
+    // The estimate of the growth may be too high, so it only makes the client wait.
+    if (usage === undefined || this.#roomFor(access, usage) > 0) return MEASURING;
+    // The session's last command may have been a delete that made room. A backlog is counted and needs no measurement,
+    // and waiting for one would hold up the handlers that share the session.
+    const isBacklog = access.addsTo !== undefined && 2 * usage.backlogBytes > usage.bytes;
+    return isBacklog || meter.through >= live.lastCommandAt ? this.#quotaExceeded(request, access) : MEASURING;
+  }
+
+  #roomFor({ reserve, addsTo = [] }: CallAccess, usage: Usage): number {
+    if (reserve !== undefined) return roomForLocks(usage, reserve);
+    if (addsTo.length === 0) return usage.quota - usage.bytes;
+    const { memory } = this.#node.state.machine;
+    return roomForJobs(usage, Math.max(...addsTo.map((queue) => memory?.backlogOf(queue) ?? 0)));
   }
 
   /**
@@ -114,22 +158,19 @@ export class MemoryLimits {
     return room < 0 ? SESSION_MAYBE_FULL : undefined;
   }
 
-  /** Only a measurement gives a final refusal. An estimate may be too high, so it only makes the client wait. */
-  #stateRefusal(live: LiveSession, factor: number): Refusal | undefined {
-    const { meter, config } = this.#node;
-    const quota = meter.quota(config.view);
-    if (quota === undefined) return undefined;
-    if (meter.bytes === undefined) return MEASURING;
-    if (meter.bytes + meter.growth(this.#pending) < factor * quota) return undefined;
-    // The session's own last command may have been a delete that made room.
-    return meter.bytes >= factor * quota && meter.through >= live.lastCommandAt ? this.#quotaExceeded() : MEASURING;
-  }
-
-  #quotaExceeded(): Refusal {
-    const { meter, config } = this.#node;
-    const text =
-      `the cluster's state has reached its quota of ${meter.quota(config.view)} bytes, and this command could make ` +
-      "it larger; delete data, or raise maxStateBytes (--max-state-bytes) and the heap limit on every node";
+  #quotaExceeded({ scope }: Request, { needs, reserve, addsTo }: CallAccess): Refusal {
+    const { meter, config, state } = this.#node;
+    const usage = meter.usage(config.view);
+    if (this.#uses.usage !== usage) this.#uses = { usage, list: state.machine.memory?.uses() ?? [] };
+    // A node calls as an administrator for its HTTP callers, whose rights are unknown here.
+    const readable = needs.includes("admin") ? () => (addsTo ?? []).map((name) => ({ name, isPrefix: false })) : scope;
+    const largest = largestUseText(this.#uses.list.filter((use) => isReadable(use, readable)));
+    const quota = `quota of ${meter.quota(config.view)} bytes`;
+    const cause =
+      addsTo !== undefined && usage !== undefined && usage.bytes < usage.quota
+        ? `the backlog of jobs has reached its part of the ${quota}: ${largest}; run or cancel jobs`
+        : `the cluster's state has reached its ${quota}${reserve ? " and the locks' reserve" : ""}: ${largest}; delete data`;
+    const text = `${cause}, or raise maxStateBytes (--max-state-bytes) and the heap limit on every node`;
     return { code: "QUOTA_EXCEEDED", text };
   }
 

@@ -110,7 +110,10 @@ export class Serving {
   refresh(now: number, impaired: boolean): void {
     const isBlocked = impaired || this.#leadership.isStalled(now);
     const mayAppend = this.#leadership.isActive && !isBlocked && !this.#leadership.admission.blocksAppends;
-    if (mayAppend) this.#correctCalendar(now);
+    if (mayAppend) {
+      this.#correctCalendar(now);
+      this.#makeRoom(now);
+    }
     // A calendar correction at the start of the view must be executed first, or a query could see the date from before
     // an outage.
     const isTaking = mayAppend && (this.#wasTaking || !this.#isCorrectionPending);
@@ -547,6 +550,12 @@ export class Serving {
   #correctCalendar(now: number): void {
     const offset = this.#isCorrectionPending ? undefined : this.#clocks.takeCorrection(now);
     if (offset !== undefined) this.#calendarSeqno = this.#append("tick", encodeValue(offset), now).seqno;
+  }
+
+  /** Older releases cannot read this tick. Only machine versions that they lack have anything to drop. */
+  #makeRoom(now: number): void {
+    const keepBytes = this.#limits.takeDrop();
+    if (keepBytes !== undefined) this.#append("tick", encodeValue({ keepBytes }), now);
   }
 
   #appendTickIfDue(now: number): void {

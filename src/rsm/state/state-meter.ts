@@ -1,14 +1,17 @@
 /**
- * Tracks how much memory the machines' state takes. Machines declare nothing about their size, so every node measures
- * its state from time to time, in slices. Between measurements each command is assumed to keep its whole input.
+ * Tracks how much memory the machines' state takes. Most machines declare nothing about their size, so every node measures
+ * them from time to time, in slices. Between measurements each command is assumed to keep its whole input.
  * Execution never consults these figures.
  * @module
  */
+
 import type { Entry } from "../../protocol/entry.ts";
-import { type Measured, VISIT_WORK } from "../../protocol/machine-memory.ts";
+import { RESERVES } from "../../protocol/heap-shares.ts";
+import { type Counted, type Measured, VISIT_WORK } from "../../protocol/machine-memory.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
 import type { Slice } from "../scheduler.ts";
+import type { Usage } from "./quota.ts";
 import type { ReplicatedState } from "./state.ts";
 
 /** A routine measurement waits this many times as long as the last one took, and at least `MIN_REST_MS`. */
@@ -44,7 +47,10 @@ interface Measurement {
   readonly through: number;
   /** The part of `#unmeasured` that this measurement covers. */
   readonly covers: Growth;
+  /** What the machines that are not measured had counted at the start. */
+  readonly countedBytes: number;
   bytes: number;
+  lockBytes: number;
   work: number;
 }
 
@@ -53,6 +59,9 @@ export class StateMeter {
   readonly #ownQuota: number | undefined;
   readonly #peerQuotas: Map<NodeId, number> = new Map();
   #last: Measurement | undefined;
+  /** Cached until the next entry or measurement. */
+  #usage: Usage | undefined;
+  #isAwaited = false;
   #running: Measurement | undefined;
   /** Whether the state has changed only by commands since the last measurement. */
   #isComparable = false;
@@ -70,9 +79,30 @@ export class StateMeter {
     this.#allowance = options.maxBodyBytes;
   }
 
-  /** The result of the last measurement; `undefined` before the first. */
-  get bytes(): number | undefined {
-    return this.#last?.bytes;
+  /** The last measurement plus the machines' own counts; `undefined` without a quota, and before the first measurement. */
+  usage(view: View | undefined): Usage | undefined {
+    const last = this.#last;
+    const quota = this.quota(view);
+    if (last === undefined || quota === undefined) return undefined;
+    if (this.#usage?.quota === quota) return this.#usage;
+    const { bytes, lockBytes, backlogBytes, droppableBytes } = this.#counted();
+    this.#usage = {
+      quota,
+      bytes: bytes + last.bytes,
+      lockBytes: lockBytes + last.lockBytes,
+      backlogBytes,
+      droppableBytes,
+    };
+    return this.#usage;
+  }
+
+  #counted(): Counted {
+    return this.#state.machine.memory?.counted() ?? { bytes: 0, lockBytes: 0, backlogBytes: 0, droppableBytes: 0 };
+  }
+
+  /** A command was delayed or refused, so the next measurement is urgent. */
+  hurry(): void {
+    this.#isAwaited = true;
   }
 
   /** The last measurement reflects every entry through this seqno. */
@@ -102,6 +132,7 @@ export class StateMeter {
   executed({ kind, seqno, body }: Entry): void {
     if (kind === "open" || kind === "skip") return;
     this.#changedAt = seqno;
+    this.#usage = undefined;
     this.#unmeasured.commands++;
     this.#unmeasured.bytes += body.length + ENTRY_BYTES;
     // The last measurement stays in use until the new one ends. Otherwise every upgrade would stop writes for a whole
@@ -140,6 +171,7 @@ export class StateMeter {
         return false;
       }
       running.bytes += step.value.bytes;
+      if (step.value.isLocks === true) running.lockBytes += step.value.bytes;
       running.work += step.value.work;
       slice.add(step.value.work);
     }
@@ -154,27 +186,34 @@ export class StateMeter {
     const restedMs = now - last.startedAt - tookMs;
     if (restedMs >= Math.max(MIN_REST_MS, REST_FACTOR * tookMs)) return true;
     if (enforced === undefined || restedMs < tookMs - QUICK_MS) return false;
-    const isNearQuota = last.bytes + 2 * this.growth({ commands: 0, bytes: 0 }) >= enforced;
-    if (isNearQuota) return true;
+    const room = enforced - totalOf(last);
+    // Locks go on in a full cluster, and must not keep its primary measuring all the time.
+    const margin = room > 0 ? room : enforced * RESERVES.lockRequests;
+    if (this.#isAwaited || 2 * this.growth({ commands: 0, bytes: 0 }) >= margin) return true;
     const isRested = restedMs >= EARLY_REST_FACTOR * (tookMs - QUICK_MS);
-    return isRested && this.#unmeasured.commands >= MIN_COMMANDS + last.work / VISIT_WORK;
+    return isRested && (room <= 0 || this.#unmeasured.commands >= MIN_COMMANDS + last.work / VISIT_WORK);
   }
 
   #begin(startedAt: number): Measurement {
     const { machine, applied } = this.#state;
     const covers = { ...this.#unmeasured };
-    return { steps: machine.measure?.(), startedAt, through: applied.seqno, covers, bytes: 0, work: 0 };
+    const steps = machine.memory?.measure();
+    const countedBytes = this.#counted().bytes;
+    this.#isAwaited = false;
+    return { steps, startedAt, through: applied.seqno, covers, countedBytes, bytes: 0, lockBytes: 0, work: 0 };
   }
 
   #finish(done: Measurement): void {
     const { commands, bytes } = done.covers;
-    if (this.#last !== undefined && this.#isComparable) this.#learn(done.bytes - this.#last.bytes - bytes, commands);
+    if (this.#last !== undefined && this.#isComparable)
+      this.#learn(totalOf(done) - totalOf(this.#last) - bytes, commands);
     // A first measurement derives the allowance from the whole history. Otherwise a restarted node would assume the
     // largest size for every command.
-    else this.#learn(Math.min(done.bytes, this.#allowance * done.through), done.through);
+    else this.#learn(Math.min(totalOf(done), this.#allowance * done.through), done.through);
     this.#unmeasured.commands -= commands;
     this.#unmeasured.bytes -= bytes;
     this.#last = done;
+    this.#usage = undefined;
     this.#running = undefined;
     this.#tookMs = undefined;
     this.#isComparable = true;
@@ -185,4 +224,8 @@ export class StateMeter {
     const decayed = this.#allowance / Math.max(ALLOWANCE_DECAY, commands);
     this.#allowance = Math.floor(Math.max(unexplainedBytes / commands, decayed));
   }
+}
+
+function totalOf({ bytes, countedBytes }: Measurement): number {
+  return bytes + countedBytes;
 }

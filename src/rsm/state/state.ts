@@ -118,7 +118,6 @@ export class ReplicatedState {
     assert(entry.seqno === this.#applied.seqno + 1, "entries are executed in order, each once");
     this.#applied = { vid: entry.vid, seqno: entry.seqno };
     this.#time = Math.max(this.#time, entry.time);
-    if (entry.kind === "tick" && entry.body.length > 0) this.#calendarOffset = offsetOf(entry);
     const context = { now: this.#time, viewstamp: this.#applied, calendarOffset: this.#calendarOffset };
     const result = this.#execute(entry, context, outcomes);
     this.#hash = extendHash(this.#hash, entry, result.reply ?? EMPTY);
@@ -189,10 +188,22 @@ export class ReplicatedState {
         return { ...NOTHING, notices: this.machine.endSession(session.id, entry.body.length > 0, context) };
       }
       case "tick":
-        return { ...NOTHING, notices: this.machine.tick(context) };
+        return { ...NOTHING, notices: this.machine.tick(this.#tickContext(entry, context)) };
       case "upgrade":
         return this.#upgrade(entry, outcomes.find(({ seqno }) => seqno === entry.seqno)?.isMigrated);
     }
+  }
+
+  #tickContext({ body }: Entry, context: EntryContext): EntryContext {
+    if (body.length === 0) return context;
+    const value = decodeValue(body) as number | { readonly keepBytes: number };
+    if (typeof value === "object") {
+      assert(value.keepBytes >= 0, "a tick that makes room says how much to keep");
+      return { ...context, keepBytes: value.keepBytes };
+    }
+    assert(Number.isFinite(value), "the body of a tick is the calendar's offset");
+    this.#calendarOffset = value;
+    return { ...context, calendarOffset: value };
   }
 
   #executeRequest(entry: Entry, context: EntryContext): AppliedEntry {
@@ -228,12 +239,6 @@ export class ReplicatedState {
   #run(entry: Entry, session: SessionId, context: EntryContext): Applied {
     return entry.kind === "skip" ? { reply: EMPTY, notices: [] } : this.machine.apply(entry.body, session, context);
   }
-}
-
-function offsetOf(tick: Entry): number {
-  const offset = decodeValue(tick.body);
-  assert(typeof offset === "number" && Number.isFinite(offset), "the body of a tick is the calendar's offset");
-  return offset;
 }
 
 function ttlOf(entry: Entry): number {

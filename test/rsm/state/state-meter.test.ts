@@ -12,9 +12,12 @@ function measured(seqno: number) {
   const state = {
     applied: { seqno },
     machine: {
-      *measure() {
-        self.measurements++;
-        yield { bytes: self.bytes, work: 32 };
+      memory: {
+        counted: () => ({ bytes: 0 }),
+        *measure() {
+          self.measurements++;
+          yield { bytes: self.bytes, work: 32 };
+        },
       },
     },
   };
@@ -24,7 +27,7 @@ function measured(seqno: number) {
     for (let done = 0; done < count; done++)
       meter.executed({ kind, seqno: ++state.applied.seqno, body: new Uint8Array(20) });
   };
-  const hasRoomFor = (commands: number) => meter.bytes + meter.growth({ commands, bytes: 0 }) < QUOTA;
+  const hasRoomFor = (commands: number) => meter.usage().bytes + meter.growth({ commands, bytes: 0 }) < QUOTA;
   advance(0);
   return Object.assign(self, { meter, advance, execute, hasRoomFor });
 }
@@ -58,7 +61,7 @@ test("writes go on after an upgrade, and the migrated state is measured at once"
   node.bytes = 150e6;
   assert.ok(node.hasRoomFor(1));
   node.advance(1);
-  assert.is(node.meter.bytes, 150e6);
+  assert.is(node.meter.usage().bytes, 150e6);
   assert.ok(node.hasRoomFor(100_000), "the migration's growth is not expected of commands");
 });
 

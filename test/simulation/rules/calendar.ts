@@ -21,7 +21,9 @@ export function majorityDate(hostOf: (id: string) => Host | undefined): Rule {
         for (let seqno = before.end + 1; seqno <= log.end; seqno++) {
           const entry = log.entry(seqno);
           if (entry?.kind !== "tick" || entry.body.length === 0) continue;
-          const offset = entry.time + (decodeValue(entry.body) as number) - (facts.now?.() ?? 0);
+          const body = decodeValue(entry.body);
+          if (typeof body !== "number") continue;
+          const offset = entry.time + body - (facts.now?.() ?? 0);
           const backing = view.acceptors.filter(({ id }) =>
             hostOf(id)?.wallOffsets.some((shown) => Math.abs(shown - offset) <= SLACK_MS),
           );

@@ -1,0 +1,27 @@
+/**
+ * A built-in machine's running count of its memory. The quota uses it instead of measuring what `snapshot` yields.
+ * @module
+ */
+import type { StepContext } from "./definition.ts";
+
+/** All figures are upper estimates. The primary reads them after every entry, so only `parts` may take a loop. */
+export interface Account<State> {
+  /** The whole state, with its indexes. */
+  readonly bytes: (state: State) => number;
+  /** The part of `bytes` that counts towards the locks' reserve. */
+  readonly lockBytes?: (state: State) => number;
+  /** The unfinished jobs of one queue, or of all. */
+  readonly backlogBytes?: (state: State, queue?: string) => number;
+  readonly parts?: (state: State) => Iterable<readonly [queue: string, bytes: number]>;
+  /** The part of `bytes` that `drop` can free. Execution depends on it, so a change needs a new machine version. */
+  readonly droppableBytes?: (state: State) => number;
+  /** Frees one batch, and stops when `droppableBytes` is at most `keepBytes`. Every replica runs it at the same entry. */
+  readonly drop?: (state: State, keepBytes: number, ctx: StepContext) => void;
+}
+
+type Snapshot<State> = (state: State) => Iterator<unknown>;
+
+/** The account travels with the `snapshot` function, so a machine that borrows one gets both. */
+export function withAccount<State>(snapshot: Snapshot<State>, account: Account<NoInfer<State>>): Snapshot<State> {
+  return Object.assign((state: State) => snapshot(state), { account });
+}

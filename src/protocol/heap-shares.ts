@@ -1,0 +1,48 @@
+/**
+ * How a node divides its memory (docs/reference/limits.md). Every default that depends on the heap limit comes from here.
+ * @module
+ */
+
+/** Room above the quota, as parts of the quota. The three reserves of the locks overlap, so they cost only the largest. */
+export const RESERVES = {
+  /** `runOnce` claims and single flights. They outlive their callers, so they must leave room for locks. */
+  lockData: 1 / 16,
+  /** Lock requests and leases. */
+  lockRequests: 1 / 8,
+  /** Records of locks that clients already hold. */
+  heldLocks: 3 / 16,
+  /** The newest finished jobs, so that results still reach their callers on a full cluster. */
+  droppable: 1 / 32,
+} as const;
+
+/** Parts of the heap limit. */
+export const HEAP_SHARES = {
+  /** These add up to 0.84, and can all be full at once. */
+  lasting: {
+    state: 1 / 4,
+    reserves: 7 / 128,
+    log: 1 / 10,
+    connections: 1 / 8,
+    sessions: 1 / 8,
+    subscriptions: 1 / 8,
+    pendingCalls: 1 / 16,
+  },
+  /** These add up to 0.44. Any one fits beside the lasting shares; several need room that those leave unused. */
+  bursts: {
+    handshakes: 1 / 8,
+    /** Sockets before their upgrade, and idle HTTP connections. The listener derives this from `socketBuffers`. */
+    idleSockets: 1 / 8,
+    httpRequests: 1 / 8,
+    httpEvents: 1 / 16,
+  },
+  /**
+   * These add up to 0.47, and can be full beside all others: they lie outside the heap, and the heap limit is at most
+   * half of the memory.
+   */
+  buffers: {
+    retainedReplies: 1 / 16,
+    pendingBodies: 5 / 32,
+    unreadData: 1 / 8,
+    socketBuffers: 1 / 8,
+  },
+} as const;

@@ -1,0 +1,33 @@
+/**
+ * Reports of what takes the room. The name of a queue is its users' data, so it is shown only to callers that may read it.
+ * @module
+ */
+import { covers, type ReadScope } from "./access.ts";
+import type { NodeStatus } from "./client-messages.ts";
+import type { MemoryUse } from "./machine-memory.ts";
+import { SYSTEM_MACHINE } from "./machine-versions.ts";
+
+export function isReadable({ machine, queue }: MemoryUse, scope: ReadScope | undefined): boolean {
+  if (queue === undefined || scope === undefined) return true;
+  return scope(machine).some((granted) => covers(granted, { name: queue, isPrefix: false }));
+}
+
+export function readableStatus(status: NodeStatus, scope: ReadScope | undefined): NodeStatus {
+  return status.memory ? { ...status, memory: status.memory.filter((use) => isReadable(use, scope)) } : status;
+}
+
+/** Names the largest machine and its largest queue. `uses` has the largest first. */
+export function largestUseText(uses: readonly MemoryUse[]): string {
+  const [largest] = uses;
+  if (largest === undefined) return "";
+  const part = uses.find(({ machine, queue }) => machine === largest.machine && queue !== undefined);
+  const name =
+    largest.machine === SYSTEM_MACHINE ? "the HTTP API (leases and stored answers)" : `machine ${largest.machine}`;
+  const queue =
+    part === undefined ? "" : `, of which queue ${JSON.stringify(part.queue)} takes ${sizeText(part.bytes)}`;
+  return `${name} takes ${sizeText(largest.bytes)}${queue}`;
+}
+
+export function sizeText(bytes: number): string {
+  return bytes < 2 ** 20 ? `${Math.round(bytes / 1024)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
+}
