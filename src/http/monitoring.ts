@@ -2,8 +2,11 @@
  * Probes, status and metrics (docs/reference/metrics.md).
  * @module
  */
+
 import { Hono } from "hono";
+import { readScope } from "../auth/rights.ts";
 import { ViewstampError } from "../protocol/errors.ts";
+import { readableStatus } from "../protocol/memory-uses.ts";
 import type { HttpNode, Inspection } from "../replica/monitor.ts";
 import { authenticate } from "./authentication.ts";
 import { metricsOf } from "./metrics.ts";
@@ -14,10 +17,10 @@ const NOT_RUNNING = "this node is starting or stopping";
 export function monitoringRoutes(node: HttpNode): Hono {
   // Any valid credential will do, whatever its rights: status and metrics contain no key, lock name or value.
   const inspectFor = async (request: Request): Promise<Inspection> => {
-    await authenticate(node, request);
+    const principal = await authenticate(node, request);
     const inspection = await node.inspect();
     if (inspection === undefined) throw new ViewstampError("Closed", `${NOT_RUNNING}: try again, or ask another node`);
-    return inspection;
+    return { ...inspection, status: readableStatus(inspection.status, principal && readScope(principal.rights)) };
   };
   const app = new Hono();
   // Load balancers differ in their default method: HAProxy sends OPTIONS.

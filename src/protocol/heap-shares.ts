@@ -2,9 +2,12 @@
  * How a node divides its memory (docs/reference/limits.md). Every default that depends on the heap limit comes from here.
  * @module
  */
+import type { Reserve } from "./access.ts";
+
+type Shares<Name extends string> = Readonly<Record<Name, number>>;
 
 /** Room above the quota, as parts of the quota. The three reserves of the locks overlap, so they cost only the largest. */
-export const RESERVES = {
+export const RESERVES: Shares<Reserve | "droppable"> = {
   /** `runOnce` claims and single flights. They outlive their callers, so they must leave room for locks. */
   lockData: 1 / 16,
   /** Lock requests and leases. */
@@ -13,10 +16,16 @@ export const RESERVES = {
   heldLocks: 3 / 16,
   /** The newest finished jobs, so that results still reach their callers on a full cluster. */
   droppable: 1 / 32,
-} as const;
+};
 
 /** Parts of the heap limit. */
-export const HEAP_SHARES = {
+export const HEAP_SHARES: {
+  readonly lasting: Shares<
+    "state" | "reserves" | "log" | "connections" | "sessions" | "subscriptions" | "pendingCalls"
+  >;
+  readonly bursts: Shares<"handshakes" | "idleSockets" | "httpRequests" | "httpEvents">;
+  readonly buffers: Shares<"retainedReplies" | "pendingBodies" | "unreadData" | "socketBuffers">;
+} = {
   /** These add up to 0.84, and can all be full at once. */
   lasting: {
     state: 1 / 4,
@@ -45,4 +54,4 @@ export const HEAP_SHARES = {
     unreadData: 1 / 8,
     socketBuffers: 1 / 8,
   },
-} as const;
+};

@@ -1,9 +1,11 @@
 // The limits and defaults that the manual states are those of the code. To check one more, add a line to its page below.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/entry/memory-defaults.ts";
 import { RETAINED_MS } from "../../src/jobs/machine/limits.ts";
 import { semaphoreName } from "../../src/locks/machine/names.ts";
+import { HEAP_SHARES } from "../../src/protocol/heap-shares.ts";
 import { CORE_OPTIONS, CORE_DEFAULTS as core } from "../../src/protocol/options.ts";
 import { DRIVER_LIMITS as driver } from "../../src/replica/contract.ts";
 import { constantsOf, disagreements, figuresIn, plainText, read, says } from "./figures.ts";
@@ -45,7 +47,7 @@ const CLAIMS = {
     says`| driftPercent | ${core.driftPercent} |`,
     says`| minSessionTtlMs, maxSessionTtlMs | ${core.minSessionTtlMs}, ${core.maxSessionTtlMs} |`,
     says`| snapshotEveryBytes | ${core.snapshotEveryBytes} |`,
-    says`| snapshotEveryEntries | one per ${memory("HEAP_BYTES_PER_ENTRY")} of`,
+    says`| snapshotEveryEntries | one per ${HEAP_BYTES / small.snapshotEveryEntries} of`,
     says`| maxInvokeBytes, maxInFlightBytes | ${core.maxInvokeBytes}, ${core.maxInFlightBytes} |`,
     says`| onTrouble | none | …after ${src("client/connection/outage-watch")("REPORT_AFTER_MS")} without`,
     says`| sessionTtlMs | ${clientDefault("sessionTtlMs")} |`,
@@ -63,7 +65,7 @@ const CLAIMS = {
     says`| idleTimeoutMs | ${webSocket("idleTimeoutMs")} |`,
   ],
   "reference/limits": [
-    says`| maxStateBytes | ${memory("STATE_SHARE")} of the heap limit |`,
+    says`| maxStateBytes | ${shareOf("maxStateBytes")} of the heap limit |`,
     says`| maxSessions | ${core.maxSessions} |`,
     says`| maxSubscriptions | ${core.maxSubscriptions} |`,
     says`| maxClients | ${driver.maxClients}, …|…have ${src("replica/net/clients")("OPERATOR_CONNECTIONS")} extra`,
@@ -81,8 +83,8 @@ const CLAIMS = {
     says`(maxPendingEntries) | ${memory("PENDING_CALL_BYTES")} each | ${shareOf("maxPendingEntries", "PENDING_CALL_BYTES")}, and at least ${tiny.maxPendingEntries} calls`,
     says`(maxPendingBytes) |…| ${shareOf("maxPendingBytes")}, and at least ${tiny.maxPendingBytes} |`,
     says`| their bytes | ${shareOf("maxUnreadBytes")}, from ${tiny.maxUnreadBytes} to ${driver.maxUnreadBytes} |`,
-    says`| HTTP requests in progress…: ${requestMemory("REQUEST_BYTES")} each, and ${requestMemory("BODY_COPIES")} times the body | ${requestMemory("HEAP_SHARE")} |`,
-    says`| events that HTTP watches… | ${src("http/api/event-memory")("HEAP_SHARE")}, and`,
+    says`| HTTP requests in progress…: ${requestMemory("REQUEST_BYTES")} each, and ${requestMemory("BODY_COPIES")} times the body | ${HEAP_SHARES.bursts.httpRequests} |`,
+    says`| events that HTTP watches… | ${HEAP_SHARES.bursts.httpEvents}, and`,
     says`| a kv key | ${kv("MAX_KEY_LENGTH")} UTF-16`,
     says`| a kv value | ${kv("MAX_VALUE_BYTES")}, or ${kv("MAX_VALUE_BYTES") / 2} characters`,
     says`| a lock name or runOnce key | ${locks("MAX_NAME_LENGTH")} UTF-16 units; ${locks("MAX_NAME_LENGTH") - semaphoreName("").length} for`,

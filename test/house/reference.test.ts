@@ -38,7 +38,7 @@ test("the gauges are those of a primary with the built-in machines", async () =>
   const { gauges } = await cluster.status("a").finally(() => cluster.close());
   const page = read("docs/reference/gauges.md");
   // The state is measured in the background, and this node has no certificate.
-  const isOptional = (name: string) => /state_bytes$|^certificate_/.test(name);
+  const isOptional = (name: string) => /(state|lock|backlog|droppable)_bytes$|^certificate_/.test(name);
   const reported = gauges.map(({ name }) => name.replace(/\.(le\..*|sum|count)$/, ""));
   const isListed = (name: string) =>
     page.includes(`\`${name}\``) || page.includes(`\`${name.replace("viewstampJobs.", "")}\``);

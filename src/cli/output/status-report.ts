@@ -2,6 +2,7 @@
  * The output of `viewstamp status`.
  * @module
  */
+
 import {
   type ClusterReport,
   clusters,
@@ -14,6 +15,7 @@ import {
   whyNoView,
 } from "../../client/admin/cluster-report.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
+import { largestUseText, sizeText } from "../../protocol/memory-uses.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { columns } from "./table.ts";
 import type { Style } from "./terminal.ts";
@@ -30,6 +32,10 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
     ...head,
     style.dim(header),
     ...rows,
+    ...memory(report),
+    ...report.nodes.flatMap(({ id, status }) =>
+      status?.thread ? `${id}: inside an application, ${status.thread}` : [],
+    ),
     ...pauses(report, style),
     ...reasons(report),
     ...anonymous(report).map((line) => style.yellow(line)),
@@ -46,6 +52,21 @@ function headline(report: ClusterReport, style: Style): string {
   if (missing !== undefined) return missing.isFailure ? style.red(missing.text) : style.yellow(missing.text);
   const state = report.serving ? style.green("serving") : style.red("not serving");
   return `${style.bold(`view ${report.vid}`)}: ${membersText(report)}, ${state}`;
+}
+
+/** A state below this part of its quota is not worth a line. */
+const NOTABLE_SHARE = 1 / 100;
+
+function memory({ nodes, primary }: ClusterReport): string[] {
+  const { gauges = [], memory: uses = [] } = nodes.find(({ id }) => id === primary)?.status ?? {};
+  const quota = gauges.find(({ name }) => name === "state_bytes")?.limit;
+  const total = uses.reduce((sum, { queue, bytes }) => (queue === undefined ? sum + bytes : sum), 0);
+  const dropped = gauges.find(({ name }) => name === "viewstampJobs.dropped")?.value ?? 0;
+  const isNotable = quota !== undefined && total >= quota * NOTABLE_SHARE;
+  return [
+    ...(isNotable ? [`state: ${sizeText(total)} of ${sizeText(quota)}; ${largestUseText(uses)}`] : []),
+    ...(dropped > 0 ? [`finished jobs that gave up their data and results to make room: ${dropped}`] : []),
+  ];
 }
 
 function anonymous({ nodes }: ClusterReport): string[] {
@@ -105,7 +126,6 @@ function machines({ nodes, primary, members }: ClusterReport): string[] {
       const newest = own.find((one) => one.name === name)?.able.at(-1) ?? version;
       return newest > version ? [{ id, newest }] : [];
     });
-    if (version === 1 && newer.length === 0) return [];
     const could = newer.map(({ id, newest }) => `${id} supports version ${newest}`);
     const couldAll = members.every((id) => newer.some((one) => one.id === id));
     return [[`machine ${name}: version ${version}`, ...could].join(", "), ...(couldAll ? WHY_NOT_UPGRADED : [])];

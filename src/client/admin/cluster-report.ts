@@ -2,8 +2,10 @@
  * Combines the answers of many nodes into one report with the cluster's problems, for the CLI and the dashboard.
  * @module
  */
+
 import type { NodeStatus, SlowNode } from "../../protocol/client-messages.ts";
 import type { ErrorCode } from "../../protocol/errors.ts";
+import { largestUseText } from "../../protocol/memory-uses.ts";
 import type { Divergence } from "../../protocol/results.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { StatusAnswer } from "./admin.ts";
@@ -67,7 +69,10 @@ export function reportOf(nodes: readonly NodeAnswer[]): ClusterReport {
       ({ role, active, vid, clusterId }) =>
         role === "primary" && active && vid === newest?.vid && clusterId === newest.clusterId,
     ),
-    notes: [...new Set(statuses.flatMap(({ notes = [] }) => notes))],
+    notes: [
+      ...new Set(statuses.flatMap(({ notes = [] }) => notes)),
+      ...jobNotes(statuses.find(({ id }) => id === newest?.primary)),
+    ],
     vid: newest?.vid ?? 0,
     primary: newest?.primary,
     members: ids(newest?.members),
@@ -179,17 +184,30 @@ const atLimit: Readonly<Record<string, string>> = {
   sessions: "new sessions are refused; close idle clients or raise --max-sessions",
   subscriptions: "new watches and live queries are refused; end unused ones or raise --max-subscriptions",
   state_bytes: "writes that grow the state are refused; delete data, or raise --max-state-bytes and the heap limit",
+  backlog_bytes: "new jobs are refused; add workers, or cancel jobs",
+  lock_bytes: "new locks and leases are refused; release some, or delete other data",
   retained_reply_bytes: "new commands wait until clients acknowledge their replies; see --max-retained-reply-bytes",
   clients: "new clients are refused; close idle clients, or raise --max-clients and the open file limit",
   "locks.once_claims": "new runOnce keys are refused until older claims expire",
 };
+
+/** For a gauge of the quota, a clause that says what takes the room. */
+export function causeText(gauge: string, status: NodeStatus | undefined): string {
+  const isOfQuota = ["state_bytes", "backlog_bytes", "lock_bytes"].includes(gauge);
+  return isOfQuota && status?.memory?.length ? `; ${largestUseText(status.memory)}` : "";
+}
+
+function jobNotes(primary: NodeStatus | undefined): string[] {
+  const count = primary?.gauges?.find(({ name }) => name === "viewstampJobs.need_newer_worker")?.value ?? 0;
+  return count === 0 ? [] : [`jobs that wait for a worker of a newer release: ${count}`];
+}
 
 export function limitsReached({ nodes }: Findings): string[] {
   return nodes.flatMap(({ id, status }) =>
     (status?.gauges ?? []).flatMap(({ name, value, limit }) => {
       if (limit === undefined || value < limit) return [];
       const effect = Object.hasOwn(atLimit, name) ? `: ${atLimit[name]}` : "";
-      return [`${id}: ${name} is at its limit (${value} of ${limit})${effect}`];
+      return [`${id}: ${name} is at its limit (${value} of ${limit})${effect}${causeText(name, status)}`];
     }),
   );
 }

@@ -3,6 +3,7 @@
  * changes.
  * @module
  */
+
 import type { Principal } from "../../auth/credentials.ts";
 import { forbiddenText, missingRight, readScope } from "../../auth/rights.ts";
 import type { ClientCore } from "../../client/contract.ts";
@@ -12,6 +13,7 @@ import { outcomeOf } from "../../client/session/outcome.ts";
 import type { Need } from "../../protocol/access.ts";
 import { encodeCall } from "../../protocol/calls.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
+import { readableStatus } from "../../protocol/memory-uses.ts";
 import type { HttpNode, Inspection } from "../../replica/monitor.ts";
 import { authenticate } from "../authentication.ts";
 
@@ -61,7 +63,10 @@ export class Caller {
   async inspect(): Promise<Inspection> {
     const inspection = await this.node.inspect();
     if (inspection === undefined) throw notRunning();
-    return inspection;
+    return {
+      ...inspection,
+      status: readableStatus(inspection.status, this.principal && readScope(this.principal.rights)),
+    };
   }
 
   /** The running version of a machine, or 0 if the cluster does not run it. */

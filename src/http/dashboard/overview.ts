@@ -3,7 +3,7 @@
  * @module
  */
 import { clusterStatus } from "../../client/admin/admin.ts";
-import { nodeAnswer, reportOf } from "../../client/admin/cluster-report.ts";
+import { causeText, nodeAnswer, reportOf } from "../../client/admin/cluster-report.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { compareIds, type NodeId } from "../../protocol/view.ts";
@@ -87,10 +87,13 @@ function askNode({ node, credential }: Caller, id: NodeId, urls: readonly string
   });
 }
 
-function warningsOf({ id, gauges = [], anonymous = [] }: NodeStatus): string[] {
+function warningsOf(status: NodeStatus): string[] {
+  const { id, gauges = [], anonymous = [] } = status;
   const nearLimits = gauges.flatMap(({ name, value, limit }) =>
     limit !== undefined && value < limit && value >= NEAR_LIMIT * limit
-      ? [`${id}: ${name} is at ${Math.floor((100 * value) / limit)}% of its limit (${value} of ${limit})`]
+      ? [
+          `${id}: ${name} is at ${Math.floor((100 * value) / limit)}% of its limit (${value} of ${limit})${causeText(name, status)}`,
+        ]
       : [],
   );
   const unproven = anonymous.length === 0 ? [] : [`${id}: connected without proof: ${anonymous.join(", ")}`];

@@ -197,6 +197,7 @@ export class Serving {
       message,
     );
     this.#limits.appended(live, entry);
+    this.#makeRoom(now);
     return undefined;
   }
 
