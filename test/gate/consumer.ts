@@ -60,7 +60,9 @@ function install(tarball: string, home: string): void {
   });
   if (status !== 0) throw new Error(`tar could not unpack ${tarball}: ${stderr}`);
   const { packages } = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8"));
-  for (const path of Object.keys(packages).filter((path) => path !== "" && packages[path].dev !== true))
+  const required = Object.keys(packages).filter((path) => path !== "" && packages[path].dev !== true);
+  // `viewstamp/otel` cannot be imported without its optional peer.
+  for (const path of [...required, "node_modules/@opentelemetry/api"])
     cpSync(join(root, path), join(home, path), { recursive: true });
 }
 

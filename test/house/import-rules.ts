@@ -61,6 +61,7 @@ function whyNotPackage(path: string, { specifier }: Import, dependencies: readon
   if (specifier.startsWith("node:")) return "";
   // The dashboard's page is bundled with its libraries before it is published.
   if (path.startsWith("src/http/dashboard/page/") && /^(preact|uplot)(\/|$)/.test(specifier)) return "";
+  if (specifier === "@opentelemetry/api" && path === "src/entry/otel.ts") return "";
   if (specifier === "@verrou/core" && path === "src/adapters/verrou.ts") return "";
   if (!dependencies.some((name) => specifier === name || specifier.startsWith(`${name}/`)))
     return "not in dependencies";

@@ -10,6 +10,7 @@ import { Project } from "./project.ts";
 const project = new Project();
 const { version, exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const TOOLS = [
+  "@opentelemetry/api@1",
   "next@15",
   "react@19",
   "react-dom@19",

@@ -4,6 +4,7 @@
  */
 import type { ClientCore } from "../../client/contract.ts";
 import { tracing } from "../../client/tracing.ts";
+import { shownName } from "../machine/names.ts";
 import { CachedLocks } from "./cache/cached-locks.ts";
 import { callingUnder, type Ending, endingAfterSteal, requested } from "./callback.ts";
 import type { Use } from "./claim.ts";
@@ -412,7 +413,7 @@ export class LockClient {
 
 /** Begins the span of a wait, which the returned outcome ends. */
 function traced<Given>(names: readonly string[], mode: string, outcome: Outcome<Given>): Outcome<Given> {
-  const wait = tracing.tracer?.lockWait(names, mode);
+  const wait = tracing.tracer?.lockWait(names.map(shownName), mode);
   if (wait === undefined) return outcome;
   return {
     isCallback: outcome.isCallback,
