@@ -118,7 +118,7 @@ reports("names the members that a new machine waits for", () => {
     reportLines(reportOf([answer("a", a), answer("b", { role: "primary", ...b })]), plain)[3];
   assert.is(lineFor(has, {}), "machine notes: not added yet; restart b with it");
   assert.match(lineFor(has, has)!, "machine notes: not added yet; all members have it");
-  assert.is(lineFor(has, { machines: [{ name: "notes", version: 1, able: [1] }] }), "");
+  assert.is(lineFor(has, { machines: [{ name: "notes", version: 1, able: [1] }] }), "machine notes: version 1");
 });
 
 reports("says for how long a state in one piece has stopped a node", () => {
