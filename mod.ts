@@ -21,6 +21,7 @@
  * @module
  */
 
+export type { App, CloseOptions } from "./src/app/app.ts";
 export { type CredentialOptions, issueCredential } from "./src/auth/credentials.ts";
 export { generateSecret } from "./src/auth/secrets.ts";
 export { type CheckedController, checkedController } from "./src/client/checked-signal.ts";
@@ -52,6 +53,8 @@ export {
   type LocalMachinesClusterOptions,
   startCluster,
 } from "./src/entry/cluster.ts";
+export { open } from "./src/entry/open.ts";
+export type { AppNode, OpenOptions } from "./src/entry/open-options.ts";
 export { type Replica, type ReplicaOptions, startReplica } from "./src/entry/replica.ts";
 export { dateOf } from "./src/machine/calendar.ts";
 export { combine } from "./src/machine/combine.ts";

@@ -12,10 +12,15 @@ process.chdir(root);
 const { bin, dependencies, peerDependencies } = readJson("package.json");
 const entriesOf = (sources) => Object.fromEntries(sources.map((source) => [outputOf(source), source]));
 const publicEntries = entriesOf(Object.values(readJson("deno.json").exports));
-const serverOnly = entriesOf(["./transports/websocket-listener.ts", "./transports/builtin.ts"]);
+const serverOnly = entriesOf([
+  "./transports/websocket-listener.ts",
+  "./transports/builtin.ts",
+  "./src/host/open-app.ts",
+]);
 const browserShims = {
   "vendor/web-socket": "./scripts/shims/web-socket.js",
   "vendor/no-builtin": "./scripts/shims/no-builtin.js",
+  "vendor/no-host": "./scripts/shims/no-host.js",
   "vendor/no-listener": "./scripts/shims/no-listener.js",
 };
 
@@ -30,6 +35,9 @@ const byRuntime = {
     onResolve({ filter: /^ws$/ }, () => ({ path: "#ws-server", external: true }));
     onResolve({ filter: /\/builtin\.ts$/ }, ({ kind }) =>
       kind === "entry-point" ? undefined : { path: "#builtin", external: true },
+    );
+    onResolve({ filter: /\/open-app\.ts$/ }, ({ kind }) =>
+      kind === "dynamic-import" ? { path: "#host", external: true } : undefined,
     );
     onResolve({ filter: /\/websocket-listener\.ts$/ }, ({ kind }) =>
       kind === "dynamic-import" ? { path: "#listener", external: true } : undefined,
@@ -52,12 +60,14 @@ function ownCode(entryPoints, bundled = []) {
   };
 }
 
+const OWN_URL = 'require("node:url").pathToFileURL(__filename).href';
+
 /** esbuild splits only ES modules. Entry points must share their classes, so each split file is converted afterwards. */
 async function buildCommonJs(options) {
   const { outputFiles } = await build({ ...modules, ...options, outExtension: { ".js": ".cjs" }, write: false });
   for (const { path, text } of outputFiles) {
     const licences = Object.entries(ESM_ONLY).filter(([name]) => text.includes(`node_modules/${name}/`));
-    const { code } = await transform(text, {
+    const { code } = await transform(text.replaceAll("import.meta.url", OWN_URL), {
       format: "cjs",
       platform: "node",
       // Jest refuses `import()` unless it is configured for ES modules.
@@ -96,12 +106,13 @@ function filesIn(folder) {
 
 rmSync("dist", { recursive: true, force: true });
 // Listing these moves their code out of mod.js into files of their own, which a client's bundler can drop whole.
-const nodeEntries = entriesOf(["./src/entry/replica.ts", "./src/entry/cluster.ts"]);
+const nodeEntries = entriesOf(["./src/entry/replica.ts", "./src/entry/cluster.ts", "./src/entry/open.ts"]);
 const esmEntries = {
   ...publicEntries,
   ...nodeEntries,
   ...serverOnly,
   ...browserShims,
+  ...entriesOf(["./src/host/viewstamp-thread.ts"]),
   "entry/cli": "./src/cli/main.ts",
 };
 await Promise.all([

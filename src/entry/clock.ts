@@ -47,3 +47,7 @@ export const systemClock: Omit<Environment, "afterIteration"> = {
   random: () => Math.random(),
   randomId,
 };
+
+export function wait(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimer(ms, resolve));
+}

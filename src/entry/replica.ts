@@ -17,8 +17,9 @@ import { exposureWarning } from "../auth/exposure.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
 import type { NodeId } from "../protocol/view.ts";
-import { launch } from "../replica/replica.ts";
-import { loadHost } from "./host.ts";
+import type { ReplicaSetup } from "../replica/contract.ts";
+import { type Replica as Launched, launch } from "../replica/replica.ts";
+import { type Host, loadHost } from "./host.ts";
 import { type ReplicaOptions, setupOf } from "./replica-setup.ts";
 import { checkRuntimeForNode } from "./runtime.ts";
 
@@ -60,17 +61,8 @@ export interface Replica extends AsyncDisposable {
 export async function startReplica(options: ReplicaOptions): Promise<Replica> {
   const host = await loadHost(options);
   const setup = setupOf(options, host);
-  checkRuntimeForNode(setup.listen);
   const { httpRoutes } = await import("../http/app.ts");
-  const replica = await launch({ ...setup, http: httpRoutes }, options.signal);
-  for (const text of host.warnings ?? []) replica.emit({ event: "warning", text });
-  const exposure = exposureWarning(replica.url, setup.security, setup.transport.sharesServer);
-  if (exposure !== undefined) replica.emit({ event: "warning", text: exposure });
-  if (setup.cluster.length === 2)
-    replica.emit({
-      event: "warning",
-      text: "two nodes have no fault tolerance, because the majority of two is two: use three",
-    });
+  const replica = await launchReplica({ ...setup, http: httpRoutes }, host, options.signal);
   const stop = (): Promise<void> => replica.stop();
   return {
     id: replica.id,
@@ -83,6 +75,21 @@ export async function startReplica(options: ReplicaOptions): Promise<Replica> {
     stop,
     [Symbol.asyncDispose]: stop,
   };
+}
+
+/** Starts a node, and warns of what is unwise in its setup. */
+export async function launchReplica(setup: ReplicaSetup, host: Host, signal?: AbortSignal): Promise<Launched> {
+  checkRuntimeForNode(setup.listen);
+  const replica = await launch(setup, signal);
+  for (const text of host.warnings ?? []) replica.emit({ event: "warning", text });
+  const exposure = exposureWarning(replica.url, setup.security, setup.transport.sharesServer);
+  if (exposure !== undefined) replica.emit({ event: "warning", text: exposure });
+  if (setup.cluster.length === 2)
+    replica.emit({
+      event: "warning",
+      text: "two nodes have no fault tolerance, because the majority of two is two: use three",
+    });
+  return replica;
 }
 
 export type { NodeStatus } from "../protocol/client-messages.ts";

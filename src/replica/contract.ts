@@ -12,7 +12,7 @@ import type { PeerMessage } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { Storage } from "../protocol/storage.ts";
 import type { Transport } from "../protocol/transport.ts";
-import type { ClusterId, NodeId, Viewstamp } from "../protocol/view.ts";
+import type { ClusterId, NodeId, View, Viewstamp } from "../protocol/view.ts";
 import type { CoreSetup } from "../rsm/core.ts";
 import type { CoreEvent, Effect, NodeEvent } from "../rsm/events.ts";
 import type { ReplicatedState } from "../rsm/state/state.ts";
@@ -40,6 +40,7 @@ export interface CoreLike extends CoreProgress {
    */
   clusterId(mustBeDurable: boolean): ClusterId | undefined;
   news(): ClusterInfo;
+  readonly config?: { readonly view: View | undefined };
   readonly state?: Pick<ReplicatedState, "sessions" | "applied" | "versions">;
 }
 

@@ -7,7 +7,7 @@ import { webAccessOf } from "../auth/web-access.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { VERSION } from "../protocol/release.ts";
-import type { ListenOptions } from "../protocol/transport.ts";
+import type { Connection, ConnectionHandler, ListenOptions } from "../protocol/transport.ts";
 import type { NodeId } from "../protocol/view.ts";
 import { notifyObserver, type ReplicaEvent, type ReplicaSetup } from "./contract.ts";
 import type { HttpNode, Inspection } from "./monitor.ts";
@@ -87,6 +87,11 @@ export class Replica implements RunOwner {
         else reject(new ViewstampError("Closed", `replica "${this.id}" is not running: start it again`));
       });
     });
+  }
+
+  /** Takes a connection as if the listener had accepted it. */
+  accept(connection: Connection): ConnectionHandler {
+    return this.#run.accept(connection);
   }
 
   listening(url: string): void {

@@ -164,6 +164,7 @@ function localNodeOf(
   return {
     self,
     machines: machine.supported,
+    acceptors: () => core.config?.view?.acceptors ?? [],
     running: () => machine.versions,
     options: { minCopies, maxBodyBytes, driftPercent },
     maxStateBytes,

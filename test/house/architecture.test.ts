@@ -71,7 +71,13 @@ const page = "src/http/dashboard/page/main.ts";
 
 function entries(sources: readonly Source[]): string[] {
   const programs = sources.map(({ path }) => path).filter((path) => /^src\/entry\/[^/]+$/.test(path));
-  return [...exported.map((path) => path.replace("./", "")), ...programs, "src/cli/main.ts", page];
+  return [
+    ...exported.map((path) => path.replace("./", "")),
+    ...programs,
+    "src/cli/main.ts",
+    "src/host/viewstamp-thread.ts",
+    page,
+  ];
 }
 
 life("are none: every file is reached from an entry point", () => {

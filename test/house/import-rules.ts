@@ -29,9 +29,10 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
 /** Folders that may import everything except the listed ones. */
 const exceptFor: Readonly<Record<string, readonly string[]>> = {
   entry: ["cli"],
+  host: ["cli"],
   cli: [],
   "mod.ts": ["cli"],
-  simulator: ["entry", "cli", "transports"],
+  simulator: ["entry", "host", "cli", "transports"],
 };
 
 const sockets = ["ws", "isomorphic-ws"];

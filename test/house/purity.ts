@@ -13,13 +13,13 @@ const outsideCore = [
   /^mod\.ts$/,
   /^transports\//,
   /^src\/kv\/client\//,
-  /^src\/(adapters|app|auth|cli|client|edge|entry|http|offline|replica|simulator|storage|testing)\//,
+  /^src\/(adapters|app|auth|cli|client|edge|entry|host|http|offline|replica|simulator|storage|testing)\//,
   /^src\/jobs\/client\//,
   /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,
 ];
 
 /** Where the name of a runtime may be written at all. */
-const hands = [/^transports\/builtin/, /^transports\/websocket/, /^src\/storage\/file/, /^src\/(entry|cli)\//];
+const hands = [/^transports\/builtin/, /^transports\/websocket/, /^src\/storage\/file/, /^src\/(entry|host|cli)\//];
 
 const impureNames = new Set([
   "Date",

@@ -24,6 +24,8 @@ export interface LocalNode {
   readonly machines: readonly SupportedVersions[];
   /** The machines that run here now; all of `machines` until the node knows its cluster. */
   running?(): readonly MachineVersion[];
+  /** The acceptors of the newest view that it knows. */
+  acceptors?(): readonly Member[];
   readonly options: AgreedOptions;
   /** This node's quota on state, which may differ between nodes. */
   readonly maxStateBytes?: number | undefined;
@@ -80,6 +82,7 @@ export function refusePeer(own: LocalNode, hello: Hello): Rejection | undefined 
     refuseProtocol(hello) ??
     refuseOwnName(own, hello.node.id) ??
     refuseCluster(own, hello.clusterId) ??
+    refuseCopy(own, hello.node) ??
     refusePeerMachines(own, hello) ??
     refuseOptions(own, hello.options)
   );
@@ -128,6 +131,20 @@ export function refuseCluster(own: LocalNode, theirs: ClusterId | undefined): Re
     "WrongCluster",
     `node "${own.self.id}" belongs to cluster ${ours}, the other side to cluster ${theirs}: correct the addresses; ` +
       "to move a node to another cluster, start it with an empty data directory",
+  );
+}
+
+/**
+ * Copies of a single node's directory can take different ids, and each then decides views alone under the same cluster
+ * id. A node must hear only one of them. Also checked on open connections, like the cluster.
+ */
+export function refuseCopy(own: LocalNode, peer: Member): Rejection | undefined {
+  const original = own.acceptors?.().find(({ id, incarnation }) => incarnation === peer.incarnation && id !== peer.id);
+  if (original === undefined) return undefined;
+  return rejection(
+    "WrongCluster",
+    `the data of node ${quoted(peer.id)} is a copy of that of "${original.id}", or the reverse: ` +
+      "keep one, and start the other nodes on empty directories",
   );
 }
 

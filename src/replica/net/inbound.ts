@@ -13,7 +13,15 @@ import type { Hello, Rejection, Welcome } from "../../protocol/hello.ts";
 import type { Connection, ConnectionHandler } from "../../protocol/transport.ts";
 import type { ClusterId, Member } from "../../protocol/view.ts";
 import { rejectionFor } from "./downgrade.ts";
-import { type LocalNode, refuseClient, refuseCluster, refusePeer, rejection, welcome } from "./handshake.ts";
+import {
+  type LocalNode,
+  refuseClient,
+  refuseCluster,
+  refuseCopy,
+  refusePeer,
+  rejection,
+  welcome,
+} from "./handshake.ts";
 import { LogLimiter } from "./log-limiter.ts";
 import { isDialerProof, noProof, withListenerProof, wrongProof } from "./peer-proof.ts";
 
@@ -115,6 +123,7 @@ class InboundConnection implements ConnectionHandler, ConnectionControl {
   #expected: (frame: Uint8Array) => void = (frame) => this.#onHello(frame);
   /** The cluster that the hello named. */
   #clusterId: ClusterId | undefined;
+  #peer: Member | undefined;
   #isPending = true;
   #over = false;
 
@@ -160,7 +169,8 @@ class InboundConnection implements ConnectionHandler, ConnectionControl {
 
   /** This node may have joined a different cluster since the handshake. */
   #forward(endpoint: Endpoint, frame: Uint8Array): void {
-    const refusal = refuseCluster(this.#listener.options.credentials, this.#clusterId);
+    const { credentials } = this.#listener.options;
+    const refusal = refuseCluster(credentials, this.#clusterId) ?? (this.#peer && refuseCopy(credentials, this.#peer));
     if (refusal === undefined) endpoint.received(frame);
     else this.cutOff(refusal.text);
   }
@@ -229,6 +239,7 @@ class InboundConnection implements ConnectionHandler, ConnectionControl {
   #accepted(hello: Hello): void {
     this.#endHandshake();
     this.#clusterId = hello.clusterId;
+    this.#peer = hello.node;
     this.#connection.handshakeDone?.();
   }
 

@@ -69,6 +69,19 @@ export function holderOf(directory: string, done: Callback<string>, times: LockT
   if (found !== undefined) judge(found, times, done);
 }
 
+/** Frees the directory of a thread that has ended. Its lock names this process, and would count as held. */
+export function removeLocksOfThread(directory: string, thread: number): void {
+  const { pid, home } = thisProcess();
+  try {
+    for (const { path, text } of locksIn(directory)) {
+      const owner = ownerIn(text);
+      if (owner.pid === pid && owner.home === home && owner.thread === thread) remove(path);
+    }
+  } catch {
+    // The next attempt to lock the directory reports what is wrong with it.
+  }
+}
+
 function attempt(
   directory: string,
   times: LockTimes,

@@ -8,6 +8,7 @@
 import { readFileSync, readlinkSync } from "node:fs";
 import { hostname } from "node:os";
 import process from "node:process";
+import { threadId } from "node:worker_threads";
 import { codeIn } from "../errors.ts";
 
 export interface Owner {
@@ -16,13 +17,20 @@ export interface Owner {
   readonly began: string | undefined;
   /** The scope of `pid`: the kernel's boot id and pid namespace on Linux, otherwise the host name. Lock files store this key. */
   readonly home: string | undefined;
+  /** Absent in the main thread. */
+  readonly thread?: number;
 }
 
 /** `unknown`: the owner may be running where this process cannot see it. */
 export type Verdict = "alive" | "dead" | "unknown";
 
 export function thisProcess(): Owner {
-  return { pid: process.pid, began: startTimeOf(process.pid), home: ownPidScope() };
+  return {
+    pid: process.pid,
+    began: startTimeOf(process.pid),
+    home: ownPidScope(),
+    ...(threadId > 0 && { thread: threadId }),
+  };
 }
 
 export function verdictOn({ pid, began, home }: Partial<Owner>): Verdict {

@@ -1,0 +1,45 @@
+/**
+ * The options of `open`, and what it returns beyond a client's handle.
+ * @module
+ */
+import type { WebSocketOptions } from "../../transports/websocket-options.ts";
+import type { AnyMachine } from "../machine/definition.ts";
+import type { TuningOptions } from "../protocol/options.ts";
+import type { ReplicaEvent } from "../replica/contract.ts";
+import type { AppOptions } from "./app-client.ts";
+import type { Replica, ReplicaOptions } from "./replica.ts";
+
+/** Options of `open`. One that is not given comes from its variable of `viewstamp serve`, such as `VIEWSTAMP_DATA`. */
+export interface OpenOptions<Machines extends readonly AnyMachine[] = readonly AnyMachine[]>
+  extends AppOptions<Machines>,
+    Partial<TuningOptions>,
+    Pick<ReplicaOptions, "advertise" | "allowAnonymous" | "maxClients">,
+    Pick<WebSocketOptions, "tls" | "origins" | "server" | "idleTimeoutMs"> {
+  /** The directory of this process's node. It is created if it is missing. */
+  readonly data?: string | undefined;
+  /** This process's id in `cluster`. Default: the id stored in `data`, then the host's name. */
+  readonly id?: string | undefined;
+  /**
+   * The address to listen at, or only a port, which a single node opens on 127.0.0.1. Default: the node's address in
+   * `cluster`; a single node opens no port.
+   */
+  readonly listen?: string | number | undefined;
+  /**
+   * The module that exports `machines`, which the node's thread imports: `new URL("./stock.js", import.meta.url)`.
+   * Without it, a node with `machines` runs in the main thread.
+   */
+  readonly machinesUrl?: { readonly href: string } | string | undefined;
+  /**
+   * How many milliseconds to wait for another process to leave `data`, before `open` fails with `DataInUse`.
+   * @default 15_000
+   */
+  readonly dataWaitMs?: number | undefined;
+  /** Receives the node's events. Default: warnings and refused peers go to the console. */
+  readonly observer?: ((event: ReplicaEvent) => void) | undefined;
+}
+
+/** The node that `open` runs in this process. */
+export interface AppNode extends Pick<Replica, "id" | "stopped" | "status"> {
+  /** The address that the node listens at, or `undefined` if it has no port. */
+  readonly url: string | undefined;
+}

@@ -1,0 +1,43 @@
+/**
+ * Keeps a stopping node up while other copies drain, so that they can still record what their jobs did. Every stopping
+ * node waits: two that each saw a node to spare would end the majority together.
+ * @module
+ */
+import { DRAINING_LOCK } from "../app/app.ts";
+import { type AppOptions, startApp } from "../entry/app-client.ts";
+import { systemClock, wait } from "../entry/clock.ts";
+import type { RunningNode } from "./contract.ts";
+
+/** Copies that are stopped together get their signals, and take the lock, within this time. */
+const SKEW_MS = 500;
+const POLL_MS = 50;
+/** A cluster that is silent for this many times `suspectMs` has lost its majority, and cannot help a draining copy. */
+const SILENT_TIMEOUTS = 3;
+
+export async function waitForDrainingCopies(
+  node: RunningNode,
+  client: AppOptions,
+  graceMs: number,
+  suspectMs: number,
+): Promise<void> {
+  if (node.url === undefined || graceMs < 1) return;
+  const began = systemClock.now();
+  const leftMs = (): number => began + graceMs - systemClock.now();
+  const app = startApp({ ...client, onTrouble: () => {} });
+  try {
+    while (leftMs() >= 1) {
+      // A copy that drains has a session.
+      if ((await node.status()).sessions === 0) return;
+      const timeoutMs = Math.max(1, Math.min(leftMs(), SILENT_TIMEOUTS * suspectMs));
+      const { held } = await app.locks.query({ names: [DRAINING_LOCK], showsKept: true, timeoutMs });
+      const isDone = held.length === 0 && systemClock.now() - began >= SKEW_MS;
+      // The last pause lets the other stopping nodes get the same answer.
+      await wait(Math.max(0, Math.min(leftMs(), isDone ? 2 * POLL_MS : POLL_MS)));
+      if (isDone) return;
+    }
+  } catch {
+    // The node or its cluster is gone.
+  } finally {
+    await app.close({ graceMs: 0 });
+  }
+}

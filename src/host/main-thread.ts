@@ -1,0 +1,26 @@
+/**
+ * Runs the node of `open` beside the application, where no thread can.
+ * @module
+ */
+import { invalidOption } from "../protocol/option-checks.ts";
+import { Channel } from "./channel.ts";
+import type { NodeSettings, RunningNode } from "./contract.ts";
+import { machinesIn } from "./machines.ts";
+import { type NodeParts, startNode } from "./node.ts";
+
+export async function startInMainThread(settings: NodeSettings, parts: NodeParts): Promise<RunningNode | undefined> {
+  const given = parts.machines;
+  const loaded = await machinesIn(settings.modules).catch((cause: Error) => {
+    // A bundle has the machines, but not their module.
+    if (given.length > 0) return [];
+    throw invalidOption("machinesUrl", `machinesUrl could not be loaded: ${cause.message}`);
+  });
+  const machines = [...given, ...loaded.filter(({ name }) => !given.some((one) => one.name === name))];
+  // A hanging disk must not block the application.
+  const node = await startNode({ ...settings, inlineSync: false }, { ...parts, machines });
+  if (node === undefined) return undefined;
+  const near: Channel = new Channel((message) => void Promise.resolve().then(() => far.receive(message)));
+  const far: Channel = new Channel((message) => void Promise.resolve().then(() => near.receive(message)), node.accept);
+  void node.stopped.then((error) => near.close(error));
+  return { ...node, dial: (handler) => near.dial(handler) };
+}

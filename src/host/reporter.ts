@@ -1,0 +1,36 @@
+/**
+ * Passes a node's events to the application, or those that need attention to the console.
+ * @module
+ */
+
+import { systemClock } from "../entry/clock.ts";
+import { warn } from "../entry/environment.ts";
+import { notifyObserver, type ReplicaEvent } from "../replica/contract.ts";
+import { LogLimiter } from "../replica/net/log-limiter.ts";
+
+type Observer = (event: ReplicaEvent) => void;
+
+export function reporterOf(observer: Observer | undefined): Observer {
+  if (observer !== undefined) return (event) => notifyObserver(observer, event);
+  const limiter = new LogLimiter();
+  return (event) => {
+    const problem = problemIn(event);
+    const text = problem && limiter.admit(problem, systemClock.now());
+    // The text may come from a peer.
+    if (text !== undefined) warn(text.replace(/\p{Cc}/gu, " "));
+  };
+}
+
+function problemIn(event: ReplicaEvent): string | undefined {
+  switch (event.event) {
+    case "warning":
+    case "tooOld":
+      return event.text;
+    case "rejected":
+      return `${event.by === "us" ? "refused" : "refused by"} ${event.who}: ${event.text}`;
+    case "setAside":
+      return `this node has quarantined its data: ${event.reason}`;
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Completes the options of `open` from the environment, and checks those that the node does not check itself.
+ * @module
+ */
+import { existsSync, realpathSync } from "node:fs";
+import { hostname } from "node:os";
+import { basename, dirname, join, resolve } from "node:path";
+import { pathToFileURL } from "node:url";
+import { addressesOf, type GivenAddress, normalizeAddress } from "../client/connection/cluster-list.ts";
+import { APP_OPTION_NAMES } from "../entry/app-client.ts";
+import { tlsFromEnvironment, variable, withEnvironment } from "../entry/app-environment.ts";
+import { CORE_NAMES } from "../entry/core-options.ts";
+import { heapLimitBytes } from "../entry/heap-limit.ts";
+import type { OpenOptions } from "../entry/open-options.ts";
+import {
+  checkNumber,
+  checkOption,
+  checkWhole,
+  invalidOption,
+  MAX_TIMEOUT_MS,
+  refuseUnknown,
+} from "../protocol/option-checks.ts";
+import { kebab } from "../util/spelling.ts";
+import type { NodeSettings } from "./contract.ts";
+
+/** Longer than a previous process takes to close with the default grace. */
+export const DATA_WAIT_MS = 15_000;
+/** The rest is the application's, whether the two share a heap or only a container. */
+const NODE_HEAP_SHARE = 1 / 2;
+
+const TEXT_NAMES = ["data", "id", "listen", "advertise"] as const;
+const NUMBER_NAMES = [...CORE_NAMES, "maxClients", "idleTimeoutMs", "dataWaitMs"] as const;
+export const SOCKET_NAMES = ["tls", "origins", "server", "idleTimeoutMs"] as const;
+const OTHER_NAMES = ["machinesUrl", "allowAnonymous", "observer"];
+
+/** @throws {ViewstampError} `InvalidOptions` */
+export async function completed(given: OpenOptions): Promise<OpenOptions> {
+  const names = [...new Set([...TEXT_NAMES, ...APP_OPTION_NAMES, ...OTHER_NAMES, ...SOCKET_NAMES, ...NUMBER_NAMES])];
+  refuseUnknown(given, names, "open");
+  const [socketOption] = Object.keys(picked(given, SOCKET_NAMES));
+  if (given.transport !== undefined && socketOption !== undefined)
+    throw invalidOption(socketOption, `with transport, pass ${socketOption} to webSocket() instead`);
+  // Ignoring the file could leave the node without its secret.
+  if (variable("config") !== undefined)
+    throw invalidOption("config", "open reads no config file: unset VIEWSTAMP_CONFIG, and use options or variables");
+  const options: OpenOptions = await withEnvironment({
+    ...Object.fromEntries(TEXT_NAMES.map((name) => [name, variable(name)])),
+    ...Object.fromEntries(NUMBER_NAMES.map((name) => [name, numberVariable(kebab(name))])),
+    machinesUrl: variable("machine"),
+    allowAnonymous: booleanVariable("allow-anonymous"),
+    origins: variable("origins")?.match(/[^\s,;"']+/g) ?? [],
+    tls: given.tls ?? (await tlsFromEnvironment()),
+    ...picked(given, names),
+  });
+  const { data, cluster, observer } = options;
+  if (data === undefined && cluster === undefined)
+    throw invalidOption(
+      "data",
+      'open needs { data: "./data" } to run a node in this process, or { cluster: "ws://host:7001" } to connect to ' +
+        "one; VIEWSTAMP_DATA and VIEWSTAMP_CLUSTER set them too",
+    );
+  checkOption(observer === undefined || typeof observer === "function", "observer", "a function", observer);
+  return options;
+}
+
+/** @throws {ViewstampError} `InvalidOptions` */
+export function nodeSettingsOf(options: OpenOptions): NodeSettings {
+  const { data, id, advertise, origins = [], idleTimeoutMs, machines = [], machinesUrl } = options;
+  checkOption(typeof data === "string" && /^[^\0]+$/.test(data), "data", "the path of a directory", data);
+  const isId = id === undefined || (typeof id === "string" && /^[\w.-]{1,64}$/.test(id));
+  checkOption(isId, "id", '1 to 64 letters, digits, ".", "_" or "-"', id);
+  const cluster = options.cluster === undefined ? undefined : addressesOf(options.cluster, options.transport);
+  if (options.server !== undefined && cluster === undefined && options.listen === undefined)
+    throw invalidOption(
+      "listen",
+      'server needs the address of the node on it, as in listen: "ws://host:8080/viewstamp"',
+    );
+  return {
+    data: realPathOf(resolve(data)),
+    dataWaitMs: checkNumber("dataWaitMs", options.dataWaitMs ?? DATA_WAIT_MS, 0, MAX_TIMEOUT_MS),
+    cluster,
+    id,
+    hostId: cluster === undefined || id !== undefined ? "" : hostIdIn(cluster),
+    listen: listenOf(options),
+    advertise,
+    origins,
+    idleTimeoutMs,
+    inlineSync: !booleanVariable("no-inline-sync"),
+    heapBytes: Math.floor(heapLimitBytes() * NODE_HEAP_SHARE),
+    modules: machinesUrl === undefined ? [] : [moduleUrlOf(machinesUrl)],
+    machines: machines.map(({ name, version }) => ({ name, version })),
+    replica: picked(options, [...CORE_NAMES, "maxClients", "secret", "allowAnonymous"]) as NodeSettings["replica"],
+  };
+}
+
+/** Those of the named options that are set. */
+export function picked(options: OpenOptions, names: readonly string[]): OpenOptions {
+  return Object.fromEntries(
+    Object.entries(options).filter(([name, value]) => names.includes(name) && value !== undefined),
+  );
+}
+
+function listenOf({ listen }: OpenOptions): NodeSettings["listen"] {
+  if (listen === undefined) return undefined;
+  if (typeof listen === "string" && !/^\d+$/.test(listen)) return normalizeAddress(listen, "listen");
+  return checkWhole("listen", typeof listen === "string" ? Number(listen) : listen, 0, 65_535);
+}
+
+/** Some systems report the host's name with its domain. */
+function hostIdIn(cluster: readonly GivenAddress[]): string {
+  const name = hostname();
+  return [name, name.split(".")[0]].find((one) => cluster.some(({ id }) => id === one)) ?? name;
+}
+
+function moduleUrlOf(given: NonNullable<OpenOptions["machinesUrl"]>): string {
+  const text = typeof given === "string" ? given : given?.href;
+  checkOption(typeof text === "string", "machinesUrl", "the URL or the path of a module", given);
+  // A single letter before the colon is a drive.
+  return /^[a-z]{2,}:/.test(text) ? text : pathToFileURL(resolve(text)).href;
+}
+
+/** One spelling for a directory, which may not exist yet. */
+function realPathOf(path: string): string {
+  if (existsSync(path)) return realpathSync(path);
+  return dirname(path) === path ? path : join(realPathOf(dirname(path)), basename(path));
+}
+
+/** Other text stays as it is, so that the option's own check shows it. */
+function numberVariable(option: string): number | string | undefined {
+  const text = variable(option);
+  return Number.isNaN(Number(text)) ? text : Number(text);
+}
+
+function booleanVariable(option: string): boolean {
+  const text = variable(option) ?? "0";
+  if (/^(1|true|yes|on)$/i.test(text)) return true;
+  checkOption(/^(0|false|no|off)$/i.test(text), option, "true or false", text);
+  return false;
+}

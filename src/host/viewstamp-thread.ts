@@ -1,0 +1,77 @@
+/**
+ * The program of a node's thread. Its name is one that no file beside an application's bundle has.
+ * @module
+ */
+import { type MessagePort, parentPort, workerData } from "node:worker_threads";
+import { type TlsOptions, webSocket } from "../../transports/websocket.ts";
+import type { AnyMachine } from "../machine/definition.ts";
+import { ViewstampError } from "../protocol/errors.ts";
+import { VERSION } from "../protocol/release.ts";
+import { brokenInvariant } from "../replica/failures.ts";
+import { Channel } from "./channel.ts";
+import type { FromThread, ThreadStart, ToThread } from "./contract.ts";
+import { machinesIn } from "./machines.ts";
+import { type StartedNode, startNode } from "./node.ts";
+
+const port = parentPort as MessagePort;
+const { viewstampRelease, settings, tls: firstTls } = workerData as ThreadStart;
+let tls = firstTls;
+
+function post(message: FromThread): void {
+  port.postMessage(message);
+}
+
+async function load(): Promise<AnyMachine[]> {
+  if (viewstampRelease !== VERSION) throw new Error(`the installed files are of viewstamp ${VERSION}`);
+  const machines = await machinesIn(settings.modules);
+  for (const { name, version } of settings.machines) {
+    if (!machines.some((one) => one.name === name && one.version === version))
+      throw new Error(`machinesUrl does not export version ${version} of the machine "${name}"`);
+  }
+  return machines;
+}
+
+async function run(machines: readonly AnyMachine[]): Promise<ViewstampError | undefined> {
+  post({ type: "loaded" });
+  const { origins, idleTimeoutMs } = settings;
+  const node = await startNode(settings, {
+    machines,
+    transport: webSocket({ origins, idleTimeoutMs, tls: tls && (() => tls as TlsOptions) }),
+    observer: (event) => post({ type: "event", event }),
+    thread: "own thread",
+  });
+  if (node !== undefined) serve(node);
+  return node?.stopped;
+}
+
+function serve({ id, url, advertised, accept, status, stop }: StartedNode): void {
+  const channel = new Channel(post, accept);
+  port.on("message", (message: ToThread) => {
+    if (!("type" in message)) return channel.receive(message);
+    switch (message.type) {
+      case "tls":
+        tls = message.tls;
+        return;
+      case "askStatus":
+        return void status()
+          .catch(() => undefined)
+          .then((answer) => post({ type: "status", xid: message.xid, status: answer }));
+      case "stop":
+        return void stop();
+      default:
+        return channel.receive(message);
+    }
+  });
+  post({ type: "started", address: { id, url, advertised } });
+}
+
+function end(error: ViewstampError | undefined): void {
+  post({ type: "ended", error: error && { code: error.code, message: error.message, data: error.data } });
+}
+
+// A typed error, such as an invalid machine, would be the same in the main thread.
+load().then(
+  (machines) => run(machines).catch(brokenInvariant).then(end),
+  (error) =>
+    error instanceof ViewstampError ? end(error) : post({ type: "unusable", reason: String(error?.message ?? error) }),
+);
