@@ -45,6 +45,7 @@ export type {
   SessionChange,
 } from "./src/client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "./src/client/options.ts";
+export type { Commit, Committed } from "./src/commit/types.ts";
 export { type ClusterConnection, type ConnectManyOptions, type ConnectOptions, connect } from "./src/entry/client.ts";
 export {
   type LocalCluster,

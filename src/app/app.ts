@@ -3,8 +3,10 @@
  * @module
  */
 import { type MachineClient, typedClient } from "../client/connect.ts";
-import type { ClientCore } from "../client/contract.ts";
+import type { CallOptions, ClientCore } from "../client/contract.ts";
 import type { CalledMachine } from "../client/options.ts";
+import { commit } from "../commit/client.ts";
+import type { Commit, Committed } from "../commit/types.ts";
 import { JobClient } from "../jobs/client/client.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import { viewstampJobs } from "../jobs/machine/machine.ts";
@@ -42,6 +44,11 @@ export interface App<
   readonly jobs: JobClient<Queues, Returns>;
   /** A typed client for each of the `machines`, by name. */
   readonly machines: { readonly [One in Machines[number] as One["name"]]: MachineClient<One> };
+  /**
+   * Writes keys, adds jobs and releases locks in one log entry, all or nothing.
+   * @throws {ViewstampError} `Fenced` if a lock in `holding` is no longer held
+   */
+  commit(commit: Commit<Queues>, options?: CallOptions): Promise<Committed>;
   /**
    * Lets running jobs finish within `graceMs`, hands back the rest, releases all locks, and stops the node if there is
    * one. Other calls in progress reject with `Closed`. A second call waits for the first.
@@ -128,6 +135,7 @@ export function appOn(core: ClientCore, { machines, lockOptions, node, defaultGr
     kv: clientOf(kv),
     jobs,
     machines: Object.fromEntries(machines.map((machine) => [machine.name, clientOf(machine)])),
+    commit: (request, options) => commit(core, request, options),
     close,
     [Symbol.asyncDispose]: () => close(),
   };

@@ -8,6 +8,7 @@ import type { Change, Published, Thrown } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { MachineError, ViewstampError } from "../protocol/errors.ts";
 import { fingerprintOf } from "../protocol/fingerprint.ts";
+import { FEATURE_LEVELS, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type {
@@ -37,6 +38,9 @@ import { outcomeOf } from "./session/outcome.ts";
 import { tracing } from "./tracing.ts";
 
 type NoticeHandler = (notice: unknown, session: SessionId) => void;
+
+/** Every client can commit, without listing the system machine. */
+const COMMITS: CalledMachine = { name: SYSTEM_MACHINE, version: FEATURE_LEVELS.commit };
 
 const optionNames = [
   "cluster",
@@ -121,7 +125,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
     makeEngine: (observer: EngineObserver) => CallEngine,
   ) {
     this.environment = options.environment;
-    this.#machines = new Map(options.machines.map((machine) => [machine.name, machine]));
+    this.#machines = new Map([COMMITS, ...options.machines].map((machine) => [machine.name, machine]));
     this.#timeoutMs = timeoutMs;
     this.#machinesWithReserve = options.machinesWithReserve ?? [];
     this.#sessionHandlers = new Handlers(options.environment);

@@ -40,19 +40,29 @@ function methods(methodNamed: (call: string) => Method): object {
 
 function methodOf(settings: Settings, machine: string, call: string, about: EdgeMachineOptions<AnyMachine>): Method {
   const query = about.version === undefined ? "" : `?version=${about.version}`;
-  return async (input, options = {}) => {
-    checkOptions(options, ["signal", "timeoutMs"], "a call");
-    const body = input === undefined ? "" : JSON.stringify(toJson(input, "input"));
-    const answer = await send(settings, {
-      what: `${machine}.${call}`,
-      method: "POST",
-      path: `machines/${machine}/${encodeURIComponent(call)}${query}`,
-      body: () => body,
-      key: newKey(settings),
-      isCommand: !about.queries?.includes(call),
-      timeoutMs: options.timeoutMs ?? settings.timeoutMs,
-      signal: options.signal,
-    });
-    return answer.value;
-  };
+  const path = `machines/${machine}/${encodeURIComponent(call)}${query}`;
+  return (input, options) => post(settings, `${machine}.${call}`, path, !about.queries?.includes(call), input, options);
+}
+
+export async function post(
+  settings: Settings,
+  what: string,
+  path: string,
+  isCommand: boolean,
+  input: unknown,
+  options: CallOptions = {},
+): Promise<unknown> {
+  checkOptions(options, ["signal", "timeoutMs"], "a call");
+  const body = input === undefined ? "" : JSON.stringify(toJson(input, "input"));
+  const answer = await send(settings, {
+    what,
+    method: "POST",
+    path,
+    body: () => body,
+    key: newKey(settings),
+    isCommand,
+    timeoutMs: options.timeoutMs ?? settings.timeoutMs,
+    signal: options.signal,
+  });
+  return answer.value;
 }

@@ -21,6 +21,15 @@ export interface Lease {
   readonly ttlMs: number;
 }
 
+interface HeldLease {
+  readonly id: string;
+  /** Stops holding the lease if this commit releases it, or may have. Never rejects. */
+  releaseWith(commit: Promise<{ readonly done: boolean }>): Promise<unknown>;
+}
+
+/** The lease behind each lock object. Its id is a capability, so it is no property of the lock. */
+export const heldLeases: WeakMap<object, HeldLease> = new WeakMap();
+
 /** The holder gives up this much of the TTL early, because timers fire late and a Worker's clock is behind. */
 const MARGIN_PERCENT = 10;
 /** The highest `driftPercent` that a node accepts. It is assumed if a proxy has removed the header. */
@@ -59,12 +68,13 @@ export async function hold<T>(
   const { environment } = settings;
   const { what, name, mode, token, ttlMs } = lease;
   const age = startStopwatch(environment);
-  /** Aborts when the lock is lost or the callback has ended. Its reason is what `assertHeld` throws. */
+  /** Aborts when the lock is lost or released. Its reason is what `assertHeld` throws. */
   const over = new AbortController();
   let timer: Timer | undefined;
   let isRenewing = false;
   /** Why the last renewal failed. */
   let cause: unknown;
+  let releasing: Promise<unknown> | undefined;
 
   const lossOf = (reason: string, text: string): ViewstampError =>
     new ViewstampError("LockLost", `${what} is lost: ${text}`, { cause, data: withJson({ reason, name, token }) });
@@ -74,6 +84,7 @@ export async function hold<T>(
     over.abort(error);
     controller.abort(error);
   };
+  const markReleased = (): void => over.abort(lossOf("released", "it was released"));
   const check = (): void => {
     if (trustedMs(lease, confirmed) <= 0) lose(lossOf("session", "the cluster did not renew its lease in time"));
   };
@@ -85,7 +96,11 @@ export async function hold<T>(
   const renew = async (): Promise<void> => {
     assertHeld();
     const answer = await sendLease(settings, "PUT", lease, confirmed.node, over.signal, ttlMs);
-    if (answer.refusal !== undefined) lose(endedError());
+    if (answer.refusal !== undefined) {
+      // The holder's own commit may have ended the lease, which is no loss.
+      await releasing;
+      lose(endedError());
+    }
     assertHeld();
     if (answer.sinceSent() < confirmed.sinceSent()) confirmed = answer;
     cause = undefined;
@@ -119,21 +134,31 @@ export async function hold<T>(
     check();
     // A lost lock is left to expire, because its callback may need the margin to stop.
     if (over.signal.aborted) return false;
-    over.abort(lossOf("released", "it was released"));
+    markReleased();
     const answer = await sendLease(settings, "DELETE", lease, confirmed.node).catch(() => undefined);
     // After a retry, the refusal may be due to the earlier attempt.
     return answer?.refusal !== undefined && !answer.wasRetried;
   };
 
+  heldLeases.set(lock, {
+    id: lease.id,
+    releaseWith: (commit) =>
+      (releasing = commit.then(
+        ({ done }) => done && markReleased(),
+        (error) => Object(error).outcomeUnknown !== false && void finish(),
+      )),
+  });
+
   let result: Awaited<T>;
   try {
     result = await new Promise<Awaited<T>>((resolve, reject) => {
-      over.signal.addEventListener("abort", () => reject(over.signal.reason));
+      lock.signal.addEventListener("abort", () => reject(over.signal.reason));
       tick();
       assertHeld();
       Promise.resolve(callback(lock)).then(resolve, reject);
     });
-    assertHeld();
+    check();
+    lock.signal.throwIfAborted();
   } catch (error) {
     await finish();
     throw error;

@@ -7,6 +7,7 @@ import type { Caller } from "../client/connect.ts";
 import type { ClusterAddresses } from "../client/connection/cluster-list.ts";
 import type { CallOptions } from "../client/contract.ts";
 import type { ClientCredential } from "../client/options.ts";
+import type { Commit, Committed } from "../commit/types.ts";
 import type { AddOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
 import type { Added, JobInfo } from "../jobs/machine/calls.ts";
 import type { KvCommands, KvQueries } from "../kv/calls.ts";
@@ -101,6 +102,11 @@ export interface EdgeClient<Queues extends object = UntypedQueues> {
   readonly kv: EdgeKv;
   /** The job queues. */
   readonly jobs: EdgeJobs<Queues>;
+  /**
+   * Writes keys, adds jobs and releases locks, all or nothing.
+   * @throws {ViewstampError} `Fenced` if a lock in `holding` is no longer held
+   */
+  commit(commit: Commit<Queues>, options?: CallOptions): Promise<Committed>;
   /**
    * The calls of a machine. Import only the machine's type, so that its code stays out of the bundle.
    *

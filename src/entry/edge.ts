@@ -14,6 +14,7 @@ import { addressesOf, normalizeAddress } from "../client/connection/cluster-list
 import { PendingAcks } from "../edge/acks.ts";
 import { kvCalls, machineCalls } from "../edge/calls.ts";
 import { checkOptions } from "../edge/checks.ts";
+import { commit } from "../edge/commit.ts";
 import { jobCalls } from "../edge/jobs.ts";
 import { type LockCallback, requestLock } from "../edge/locks.ts";
 import type { Settings } from "../edge/send.ts";
@@ -54,7 +55,13 @@ export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeC
       ? requestLock(settings, name, {}, second)
       : requestLock(settings, name, second ?? {}, third);
   const machine = machineCalls.bind(undefined, settings);
-  return { locks: { request }, kv: kvCalls(settings), jobs: jobCalls(settings), machine } as EdgeClient<Queues>;
+  return {
+    locks: { request },
+    kv: kvCalls(settings),
+    jobs: jobCalls(settings),
+    commit: commit.bind(undefined, settings),
+    machine,
+  } as EdgeClient<Queues>;
 }
 
 /** Looks `fetch` up at each call, because frameworks and test tools replace it. */
@@ -66,6 +73,7 @@ export type { Caller } from "../client/connect.ts";
 export type { ClusterAddresses } from "../client/connection/cluster-list.ts";
 export type { CallOptions } from "../client/contract.ts";
 export type { ClientCredential } from "../client/options.ts";
+export type { Commit, Committed } from "../commit/types.ts";
 export type * from "../edge/types.ts";
 export type { AddOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
 export type { Added, JobInfo, JobState } from "../jobs/machine/calls.ts";

@@ -4,7 +4,7 @@
  */
 import { webSocket } from "../../transports/websocket.ts";
 import { canonicalUrl, normalizeAddress, parseNamedCluster } from "../client/connection/cluster-list.ts";
-import { withSystem } from "../gateway/system.ts";
+import { withJobsIfNeeded, withSystem } from "../gateway/system.ts";
 import { viewstampJobs } from "../jobs/machine/machine.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { MachineFault } from "../machine/parts.ts";
@@ -119,7 +119,7 @@ export function setupOf(
   checkDialed(options, transport);
   if ((machine === undefined) === (machines === undefined))
     throw invalidOption("machine", "give exactly one of the options machine and machines");
-  const all = checkMachines(machines ?? (machine as AnyMachine));
+  const all = withJobsIfNeeded(checkMachines(machines ?? (machine as AnyMachine)));
   const passive = passiveMachines(all);
   const listed = Object.entries(cluster).map(([id, url]): Address => ({ id, url }));
   const core = coreOptionsOf(options, listed.length, heapBytes);

@@ -59,6 +59,13 @@ export interface LeaseRequest extends Origin {
 export type GatewayCommand =
   /** Runs an encoded command in a session that ends with it, or (version 2) in the session of a lease. */
   | (Origin & { readonly type: "call"; readonly body: Uint8Array; readonly lease?: string | undefined })
+  /** Version 3: runs an encoded commit if these leases last, and with `release` ends them if it is done. */
+  | (Origin & {
+      readonly type: "commit";
+      readonly body: Uint8Array;
+      readonly holding: readonly string[];
+      readonly release: boolean;
+    })
   /** Version 2: creates a lease without a lock. */
   | (Origin & { readonly type: "create" } & Pick<LeaseRequest, "ticket" | "ttlMs" | "maxLeases">)
   /** This command is idempotent. The node repeats it after each notification, to collect the outcome. */
@@ -83,7 +90,8 @@ export function acquireCall({ name, mode, how, owner }: Pick<LeaseRequest, "name
 }
 
 /** The lowest version of the system machine that has this command. */
-export function lowestVersionOf(command: GatewayCommand): 1 | 2 {
+export function lowestVersionOf(command: GatewayCommand): 1 | 2 | 3 {
+  if (command.type === "commit") return 3;
   const usesPlainLeases = command.type === "create" || (command.type === "call" && "lease" in command);
   const usesBudget = command.key !== undefined && ("budgetBytes" in command.key || "acks" in command.key);
   return usesPlainLeases || usesBudget ? 2 : 1;
@@ -92,7 +100,7 @@ export function lowestVersionOf(command: GatewayCommand): 1 | 2 {
 /** The system machine as a node's own client calls it. */
 export const GATEWAY_MACHINE: MachineVersion & { readonly client: ClientParts } = {
   name: SYSTEM_MACHINE,
-  version: 2,
+  version: 3,
   client: { lowestVersion: (_, input) => ({ version: lowestVersionOf(input as GatewayCommand), input }) },
 };
 
@@ -101,7 +109,7 @@ export const GATEWAY_CALL = "gateway";
 
 /** The codes of the gateway's own refusals. The prefix separates them from those of the machine that was called. */
 export type GatewayRefusal =
-  `~${"KeyReused" | "Acknowledged" | "TooManyKeys" | "TooManyLeases" | "NoLease" | "OtherSubject"}`;
+  `~${"KeyReused" | "Acknowledged" | "TooManyKeys" | "TooManyLeases" | "NoLease" | "LeaseNotHeld" | "OtherSubject"}`;
 
 export interface GatewaySchemas {
   readonly command: v.GenericSchema<GatewayCommand>;
@@ -124,6 +132,7 @@ export function gatewaySchemas(): GatewaySchemas {
   const origin = { subject: text, key: v.optional(key) };
   const command = v.variant("type", [
     v.strictObject({ type: v.literal("call"), ...origin, body, lease: v.optional(text) }),
+    v.strictObject({ type: v.literal("commit"), ...origin, body, holding: v.array(text), release: v.boolean() }),
     v.strictObject({ type: v.literal("create"), ...origin, ticket: text, ttlMs: count, maxLeases: count }),
     v.strictObject({
       type: v.literal("acquire"),

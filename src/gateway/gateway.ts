@@ -4,6 +4,7 @@
  * @module
  */
 import * as v from "valibot";
+import { isCommit } from "../commit/executor.ts";
 import type { CallKind } from "../machine/access.ts";
 import { type Executor, type QueryRequest, type Running, tryDecodeCall } from "../machine/interceptor.ts";
 import type { CallAccess } from "../protocol/access.ts";
@@ -42,14 +43,14 @@ export class Gateway implements Executor {
 
   /** A node checks its caller's rights itself, and then sends the gateway call as an administrator. */
   access(kind: CallKind, call: Call | undefined): CallAccess {
-    if (call?.machine !== SYSTEM_MACHINE) return this.#inner.access(kind, call);
+    if (call?.machine !== SYSTEM_MACHINE || isCommit(call)) return this.#inner.access(kind, call);
     const command = this.#commandIn(call);
     return { needs: ["admin"], ...(command === undefined ? { grows: false } : this.#growthOf(command)) };
   }
 
   refusal(call: Call | undefined): string | undefined {
     const command = isGatewayCall(call) ? this.#commandIn(call) : undefined;
-    return this.#inner.refusal(command?.type === "call" ? tryDecodeCall(command.body) : call);
+    return this.#inner.refusal(command !== undefined && "body" in command ? tryDecodeCall(command.body) : call);
   }
 
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
@@ -95,7 +96,7 @@ export class Gateway implements Executor {
   #growthOf(command: GatewayCommand): Pick<CallAccess, "grows" | "reserve" | "addsTo"> {
     const state = this.#system()?.state;
     if (command.key !== undefined && state?.answers.has(answerId(command)) === true) return { grows: false };
-    if (command.type === "call") {
+    if ("body" in command) {
       const { grows, reserve, addsTo } = this.#inner.access("command", tryDecodeCall(command.body));
       return { grows, ...(reserve && { reserve }), ...(addsTo && { addsTo }) };
     }

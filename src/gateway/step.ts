@@ -96,11 +96,10 @@ export class GatewayStep {
     if (command.type === "acquire") return this.#acquire(command, node);
     if (command.type === "create") return this.#create(command);
     if (command.type === "call" && command.lease === undefined) return this.#call(command, command.body, undefined);
-    const lease = this.#state.leases.get(command.lease!);
-    // The lease may have expired although the tick that ends it has not run yet.
-    if (lease?.waiters.length !== 0 || (lease.expiresAt ?? 0) <= this.#context.now) return refused("~NoLease");
-    if (lease.subject !== command.subject && lease.subject !== "" && command.subject !== "")
-      return refused("~OtherSubject");
+    if (command.type === "commit") return this.#commit(command);
+    const lease = this.#held(command.lease!);
+    if (lease === undefined) return refused("~NoLease");
+    if (!mayUse(command, lease)) return refused("~OtherSubject");
     if (command.type === "call") return this.#call(command, command.body, lease);
     if (command.type === "release") {
       this.#end(lease.id, false);
@@ -108,6 +107,24 @@ export class GatewayStep {
     }
     this.#state.putLease({ ...lease, expiresAt: this.#context.now + lease.ttlMs });
     return ok({ token: lease.token, ttlMs: lease.ttlMs });
+  }
+
+  /** A lease may have expired although the tick that ends it has not run yet. */
+  #held(id: string): Lease | undefined {
+    const lease = this.#state.leases.get(id);
+    return lease?.waiters.length === 0 && (lease.expiresAt ?? 0) > this.#context.now ? lease : undefined;
+  }
+
+  /** A steal ends a lease in the same entry, so a lease that lasts still holds its lock. */
+  #commit(command: Extract<GatewayCommand, { readonly type: "commit" }>): Uint8Array {
+    for (const id of command.holding) {
+      const lease = this.#held(id);
+      if (lease === undefined) return refused("~LeaseNotHeld");
+      if (!mayUse(command, lease)) return refused("~OtherSubject");
+    }
+    const reply = this.#call(command, command.body, undefined);
+    if (command.release && isDone(reply)) for (const id of command.holding) this.#end(id, false);
+    return reply;
   }
 
   /** Without a lease the command runs in a session named after this entry, so callers share no session. */
@@ -242,6 +259,15 @@ export class GatewayStep {
     this.#state.putAnswer(answer);
     return reply;
   }
+}
+
+function mayUse({ subject }: Origin, lease: Lease): boolean {
+  return lease.subject === subject || lease.subject === "" || subject === "";
+}
+
+function isDone(reply: Uint8Array): boolean {
+  const outcome = decodeReply(reply);
+  return outcome.type === "ok" && Object(outcome.value).done === true;
 }
 
 /** Whether the command's handler was called. If not, the key stays unused. */

@@ -4,7 +4,10 @@
  * @module
  */
 
+import { CommitExecutor } from "../commit/executor.ts";
+import { viewstampJobs } from "../jobs/machine/machine.ts";
 import { withAccount } from "../machine/account.ts";
+import { chainOf } from "../machine/chain.ts";
 import { defineMachine } from "../machine/define.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { InterceptingMachine, Running } from "../machine/interceptor.ts";
@@ -23,9 +26,17 @@ export function withSystem(
 ): readonly AnyMachine[] {
   const system: InterceptingMachine = Object.freeze({
     ...renamed(systemAt(level)),
-    intercept: (inner, own) => new Gateway(inner, own as () => Running<GatewayState> | undefined),
+    intercept: (inner, own) =>
+      new Gateway(new CommitExecutor(inner, () => own()?.version ?? 0), own as () => Running<GatewayState> | undefined),
   } satisfies InterceptingMachine);
-  return [...checkMachines(machines), system];
+  return [...withJobsIfNeeded(checkMachines(machines)), system];
+}
+
+/** Adds the jobs machine if a machine, in any of its versions, declares queues. */
+export function withJobsIfNeeded(machines: readonly AnyMachine[]): readonly AnyMachine[] {
+  const isNeeded = machines.flatMap(chainOf).some(({ queues }) => queues !== undefined);
+  const isListed = machines.some(({ name }) => name === viewstampJobs.name);
+  return isNeeded && !isListed ? checkMachines([...machines, viewstampJobs]) : machines;
 }
 
 /** Every version has the same state and snapshot format. A later version only adds to what the state may hold. */

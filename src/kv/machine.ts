@@ -7,6 +7,7 @@ import { builtIn } from "../machine/built-in.ts";
 import { command, defineMachine, query } from "../machine/define.ts";
 import type { CommandContext, Machine, QueryContext, Touched, VersionedInput } from "../machine/definition.ts";
 import { withShortcut } from "../machine/input.ts";
+import { type Operations, withOperations } from "../machine/participants.ts";
 import { encodeValue } from "../protocol/codec/values.ts";
 import { VersionedMap } from "../util/versioned-map.ts";
 import type {
@@ -77,7 +78,11 @@ const putSchema: v.GenericSchema<KvPut> = withShortcut(
 const deleteSchema: v.GenericSchema<KvDelete> = v.strictObject({ key, delete: v.literal(true), fence });
 const writeSchema = v.lazy((write) => ("delete" in Object(write) ? deleteSchema : putSchema));
 const compareSchema: v.GenericSchema<KvCompareAndSet> = v.strictObject({ key, version, value: v.optional(value) });
-const transactionSchema: v.GenericSchema<KvTransaction> = v.strictObject({
+type Field<Name extends keyof KvTransaction> = v.OptionalSchema<
+  v.GenericSchema<NonNullable<KvTransaction[Name]>>,
+  undefined
+>;
+export const transactionFields: { readonly checks: Field<"checks">; readonly writes: Field<"writes"> } = {
   checks: v.optional(v.pipe(v.array(v.strictObject({ key, version })), v.maxLength(MAX_BATCH))),
   writes: v.optional(
     v.pipe(
@@ -89,7 +94,8 @@ const transactionSchema: v.GenericSchema<KvTransaction> = v.strictObject({
       ),
     ),
   ),
-});
+};
+const transactionSchema: v.GenericSchema<KvTransaction> = v.strictObject(transactionFields);
 const incrementSchema: v.GenericSchema<KvIncrement> = v.strictObject({
   key,
   by: v.optional(v.pipe(v.number(), v.safeInteger())),
@@ -146,11 +152,13 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
       names: (wanted) => [wanted.key],
       grows: (wanted) => wanted.value !== undefined,
     }),
-    transact: command(transactionSchema, (state, transaction, ctx) => transact(storeOf(state), transaction, ctx), {
-      names: touchedBy,
-      // A fenced delete of a missing key stores its token.
-      grows: ({ writes = [] }) => writes.some((one) => !("delete" in one) || one.fence !== undefined),
-    }),
+    transact: withOperations(
+      command(transactionSchema, (state: KvState, transaction, ctx) => transact(storeOf(state), transaction, ctx), {
+        names: touchedBy,
+        grows: transactionGrows,
+      }),
+      operationsOf,
+    ),
     increment: command(incrementSchema, (state, wanted, ctx) => increment(storeOf(state), wanted, ctx), {
       names: (wanted) => [wanted.key],
     }),
@@ -227,6 +235,15 @@ function lowestVersion(name: string, input: unknown): VersionedInput {
 
 function touchedBy({ checks = [], writes = [] }: KvTransaction): readonly Touched[] {
   return [...checks.map((check): Touched => ({ name: check.key, mode: "read" })), ...writes.map((one) => one.key)];
+}
+
+/** A fenced delete of a missing key stores its token. */
+export function transactionGrows({ writes = [] }: KvTransaction): boolean {
+  return writes.some((one) => !("delete" in one) || one.fence !== undefined);
+}
+
+function operationsOf(state: KvState): Operations["kv"] {
+  return { transact: (transaction: KvTransaction, ctx) => transact(storeOf(state), transaction, ctx).done };
 }
 
 function checkFence(store: Store, { key, fence: token }: KvPut | KvDelete): void {

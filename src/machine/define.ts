@@ -11,6 +11,7 @@ import type {
   Command,
   CommandContext,
   CommandDeclaration,
+  JobAdder,
   Machine,
   MachineDefinition,
   NoCalls,
@@ -50,11 +51,12 @@ import { hasStatefulPattern, isValibot } from "./valibot-inspection.ts";
  */
 export function command<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed>,
-  handler: (state: State, input: Parsed, ctx: CommandContext) => Synchronous<Output>,
+  handler: (state: State, input: Parsed, ctx: CommandContext & JobAdder) => Synchronous<Output>,
   declaration: CommandDeclaration<NoInfer<Parsed>> = {},
 ): Command<State, Input, Output, Parsed> {
   checkCall("command", schema, handler);
-  const run = (state: State, input: Parsed, ctx: CommandContext): Output => handler(state, input, ctx) as Output;
+  const run = (state: State, input: Parsed, ctx: CommandContext): Output =>
+    handler(state, input, ctx as CommandContext & JobAdder) as Output;
   return Object.freeze(
     Object.assign(run, checkedDeclaration("command", declaration), { kind: "command" as const, schema }),
   );
@@ -123,7 +125,19 @@ export function defineMachine<
   return withInheritedParts(given, frozenMachine) as Machine<Name, State, Commands, Queries, Notice>;
 }
 
-function frozenMachine(definition: Unchecked): AnyMachine {
+/** Jobs have dates, so a machine that adds them must wait for the calendar as the jobs machine does. */
+function withQueues(definition: Unchecked): Unchecked {
+  const { name, queues, calendar = true } = definition;
+  if (queues === undefined) return definition;
+  const isName = (queue: unknown): boolean => typeof queue === "string" && queue !== "";
+  const of = `machine "${String(name)}"`;
+  demand(Array.isArray(queues) && queues.every(isName), `queues of ${of} must be a list of queue names`);
+  demand(calendar !== false, `${of} has queues, which need the calendar; remove calendar: false`);
+  return { ...definition, calendar, queues: Object.freeze([...new Set(queues)]) };
+}
+
+function frozenMachine(given: Unchecked): AnyMachine {
+  const definition = withQueues(given);
   checkDefinition(definition);
   const [commands, queries] = ["commands", "queries"].map((kind) => Object.freeze({ ...(definition[kind] as object) }));
   return Object.freeze({ ...definition, kind: "machine", commands, queries }) as AnyMachine;
@@ -151,6 +165,7 @@ const fields: ReadonlySet<PropertyKey> = new Set([
   "previous",
   "client",
   "calendar",
+  "queues",
   ...optionalFunctions,
 ]);
 

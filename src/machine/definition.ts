@@ -69,6 +69,31 @@ export interface CommandContext extends StepContext {
   readonly session: SessionId;
 }
 
+/** What the context of a command or tick has besides. It is a type of its own, so that a test's context may omit it. */
+export interface JobAdder {
+  /**
+   * Adds a job if, and only if, this command or tick succeeds. The definition must list the queue in `queues`. The options
+   * are those of `jobs.add`. A throw does not undo changes of the state, so call this before making them.
+   * @throws {MachineError} if the job exceeds a limit
+   */
+  addJob(
+    queue: string,
+    data: unknown,
+    options?: {
+      readonly id?: string | undefined;
+      readonly key?: string | undefined;
+      readonly delayMs?: number | undefined;
+      readonly at?: number | undefined;
+      readonly attempts?: number | undefined;
+      readonly backoffMs?: number | undefined;
+      readonly priority?: number | undefined;
+      readonly group?: string | undefined;
+      readonly timeLimitMs?: number | undefined;
+      readonly debounce?: { readonly id: string; readonly ms: number; readonly maxMs?: number | undefined } | undefined;
+    },
+  ): void;
+}
+
 /** The context of `sessionEnded`. */
 export interface SessionEndContext extends StepContext {
   /** True if the session expired. False if its client closed it, and so no longer acts under it. */
@@ -225,6 +250,11 @@ export interface MachineParts<State, Notice, Previous> {
    * @default false
    */
   readonly calendar?: boolean;
+  /**
+   * The queues to which `ctx.addJob` may add. This implies `calendar`, and makes the nodes run the jobs machine. Changing
+   * the list, or the `grows` of a command that adds jobs, needs a new machine version.
+   */
+  readonly queues?: readonly string[];
   /** Like `deadline`, but returns a date. A machine may have both, and `tick` runs when either is reached. Needs `calendar`. */
   readonly calendarDeadline?: (state: State) => number | undefined;
   /**
@@ -333,6 +363,8 @@ export interface AnyMachine {
   readonly deadline?: (state: never) => number | undefined;
   /** Whether the handlers get `ctx.date`. */
   readonly calendar?: boolean;
+  /** The queues to which it may add jobs. */
+  readonly queues?: readonly string[];
   /** Returns the date at which `tick` is due. */
   readonly calendarDeadline?: (state: never) => number | undefined;
   /** Called when the deadline is reached. */
@@ -376,7 +408,7 @@ export type MachineDefinition<
 
 /** The fields of a definition, before its names are checked. */
 export interface MachineDefinitionFields<Name extends string, State, Commands, Queries, Notice, Previous>
-  extends Omit<MachineParts<NoInfer<State>, Notice, Previous>, "init"> {
+  extends Omit<MachineParts<NoInfer<State>, Notice, Previous>, "init" | "tick"> {
   /** An identifier, unique in the cluster: with several machines it is a member of the client. */
   readonly name: Name;
   /**
@@ -387,6 +419,8 @@ export interface MachineDefinitionFields<Name extends string, State, Commands, Q
   readonly init: () => Synchronous<State>;
   /** The calls that change the state. Each is executed once, in the same order on every replica. */
   readonly commands: Commands;
+  /** Called when the deadline is reached. It must advance or clear the deadline; see `MachineParts.tick`. */
+  readonly tick?: (state: NoInfer<State>, ctx: StepContext & JobAdder) => void;
   /** The calls that only read the state. */
   readonly queries?: Queries;
 }

@@ -8,6 +8,7 @@ import type { Applied, EntryContext, Exception, Notice } from "../protocol/machi
 import type { SessionId } from "../protocol/session.ts";
 import type { CallKind } from "./access.ts";
 import type { AnyMachine } from "./definition.ts";
+import type { Participants } from "./participants.ts";
 
 /** The arguments of `ReplicatedMachine.query`, apart from the call. */
 export interface QueryRequest {
@@ -38,7 +39,7 @@ export interface Running<State = object> {
 /** A machine with an interceptor. `replicated` accepts at most one. */
 export interface InterceptingMachine extends AnyMachine {
   /** Wraps the executor of all machines. `own` returns `undefined` until the cluster runs this machine. */
-  readonly intercept: (inner: Executor, own: () => Running | undefined) => Executor;
+  readonly intercept: (inner: Executor & Participants, own: () => Running | undefined) => Executor;
 }
 
 export function isIntercepting(machine: AnyMachine): machine is InterceptingMachine {

@@ -48,6 +48,8 @@ export interface MachineHooks {
 export interface Handler<Context> extends CommandDeclaration<unknown>, Hints<object> {
   (state: object, input: unknown, ctx: Context): unknown;
   readonly schema: Schema;
+  /** See `withOperations`. */
+  readonly operations?: (state: object) => unknown;
 }
 
 type Typed =

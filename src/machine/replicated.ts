@@ -27,7 +27,6 @@ import { type Executor, isIntercepting, tryDecodeCall } from "./interceptor.ts";
 import { CombinedMemory } from "./memory.ts";
 import type { MachineHooks } from "./parts.ts";
 import { Router } from "./router.ts";
-import { MachineRunner } from "./runner.ts";
 import { abandon, chunksOf, SnapshotRestoration, type StateStream } from "./snapshot.ts";
 
 /**
@@ -76,7 +75,7 @@ class Combination implements ReplicatedMachine {
   readonly memory: CombinedMemory;
 
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
-    const router = new Router(machines.map((machine) => new MachineRunner(machine, hooks)));
+    const router = new Router(machines, hooks);
     const intercepting = machines.find(isIntercepting);
     this.supported = router.running.map(({ name, versions }) => ({ name, versions }));
     this.calendarVersions = router.running.flatMap(({ chain }) =>

@@ -8,20 +8,23 @@ import type { Applied, EntryContext, MachineVersion, Notice } from "../protocol/
 import { versionOf } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { accessOf, type CallKind } from "./access.ts";
+import type { AnyMachine } from "./definition.ts";
 import { asynchronousIssue, issueText } from "./input.ts";
 import type { Executor, QueryRequest } from "./interceptor.ts";
-import type { Parts } from "./parts.ts";
-import type { MachineRunner } from "./runner.ts";
+import { CARRIERS, type Operations, type Participant, type Participants } from "./participants.ts";
+import type { MachineHooks, Parts } from "./parts.ts";
+import { MachineRunner } from "./runner.ts";
 
 const NO_CALL = encodeReply({ type: "failed", code: "InvalidInput", text: "the bytes are no call of a machine" });
 
-export class Router implements Executor {
+export class Router implements Executor, Participants {
   /** Every machine of this build by name, including those that the cluster has not added yet. */
   readonly all: ReadonlyMap<string, MachineRunner>;
   #running: readonly MachineRunner[];
 
-  /** `runners` must be sorted by name, so that every replica runs them in the same order. */
-  constructor(runners: readonly MachineRunner[]) {
+  /** `machines` must be sorted by name, so that every replica runs them in the same order. */
+  constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
+    const runners = machines.map((machine) => new MachineRunner(machine, hooks, this));
     this.all = new Map(runners.map((runner) => [runner.name, runner]));
     this.#running = runners;
   }
@@ -39,6 +42,10 @@ export class Router implements Executor {
   find(name: string): MachineRunner | undefined {
     for (const runner of this.#running) if (runner.name === name) return runner;
     return undefined;
+  }
+
+  participant<Name extends keyof Operations>(name: Name): Participant<Name> | undefined {
+    return this.find(name)?.participant(CARRIERS[name]);
   }
 
   apply(call: Call | undefined, session: SessionId, context: EntryContext): Applied {

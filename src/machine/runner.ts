@@ -3,7 +3,7 @@
  * @module
  */
 
-import { type Call, encodeAnswer, encodeNotice, encodeReply } from "../protocol/calls.ts";
+import { type Call, encodeAnswer, encodeNotice, encodeReply, isOkReply } from "../protocol/calls.ts";
 import { assert, MachineError, ViewstampError } from "../protocol/errors.ts";
 import type { Applied, EntryContext, Exception, Gauge, Notice } from "../protocol/machine.ts";
 import { type Measured, measureValue } from "../protocol/machine-memory.ts";
@@ -17,6 +17,8 @@ import { exceptionOf } from "./exception.ts";
 import { type Hook, HookFailures } from "./hook-failures.ts";
 import { issueText, parseInput, parseNewInput, replicatedIssueText } from "./input.ts";
 import type { QueryRequest } from "./interceptor.ts";
+import { isBacklogFull, JobOutbox } from "./job-outbox.ts";
+import type { Operations, Participant, Participants } from "./participants.ts";
 import { type Handler, isThenable, type MachineFault, type MachineHooks, type Parts } from "./parts.ts";
 import { copying, emptyState, encodedState, isState, restorationOf, stateOf, watchSnapshot } from "./state.ts";
 import { ReusableContext } from "./step-context.ts";
@@ -25,13 +27,13 @@ import { mayReachPromise } from "./valibot-inspection.ts";
 const DEFAULT_MAX_REPLY_BYTES = 256 * 1024;
 
 /** Replies are hashed, so this text and that of every other reply in this file is part of the format. */
-const FAILED = encodeReply({
+export const FAILED: Uint8Array = encodeReply({
   type: "failed",
   code: "MachineFailed",
   text: "the machine threw something other than a MachineError: each replica's observer is told what",
 });
 
-const NO_DATE = encodeReply({
+export const NO_DATE: Uint8Array = encodeReply({
   type: "failed",
   code: "CalendarNotReady",
   text: "the cluster has not agreed on the date yet; if this lasts, see the notes of viewstamp status",
@@ -47,6 +49,7 @@ export class MachineRunner {
   readonly maybeAsynchronous: ReadonlySet<string>;
   /** The definition of the running version. */
   #parts: Parts;
+  readonly #others: Participants;
   readonly #step: ReusableContext;
   readonly #trace: ((fault: MachineFault) => void) | undefined;
   readonly #maxReplyBytes: number;
@@ -58,7 +61,8 @@ export class MachineRunner {
   #thrown: Exception | undefined;
 
   /** @throws {ViewstampError} `InvalidOptions` if there is no usable empty state */
-  constructor(machine: AnyMachine, hooks: MachineHooks) {
+  constructor(machine: AnyMachine, hooks: MachineHooks, others: Participants) {
+    this.#others = others;
     this.name = machine.name;
     this.chain = chainOf(machine);
     this.versions = this.chain.map(({ version }) => version);
@@ -88,10 +92,32 @@ export class MachineRunner {
     if (call === undefined) return { reply: unknownCall("command", this.#parts, name), notices: [] };
     if (this.#lacksDate(context.calendarOffset)) return { reply: NO_DATE, notices: [] };
     const step = this.#step.begin(context, this.#dateAt(context), session);
-    const reply = this.#run(call, name, input, step, context.viewstamp);
-    const notices = step.end();
+    const outbox = this.#openOutbox();
+    const reply = this.#run(call, name, input, step, context.viewstamp, outbox);
+    const own = step.end();
+    const notices = outbox !== undefined && isOkReply(reply) ? outbox.insert(context, own) : own;
     return this.#thrown === undefined ? { reply, notices } : { reply, notices, thrown: this.#thrown };
   }
+
+  #openOutbox(): JobOutbox | undefined {
+    const { queues } = this.#parts;
+    return queues && this.#step.collectJobsIn(new JobOutbox(this.#others, queues));
+  }
+
+  /** `undefined` unless the running version has a built-in handler for this command. */
+  participant<Name extends keyof Operations>(carrier: string): Participant<Name> | undefined {
+    const operations = this.#parts.commands[carrier]?.operations?.(this.#state) as Operations[Name] | undefined;
+    return operations && { operations, step: this.#takePart };
+  }
+
+  readonly #takePart: Participant<never>["step"] = (session, context, notices, change) => {
+    const step = this.#step.begin(context, this.#dateAt(context), session);
+    try {
+      return change(step);
+    } finally {
+      for (const notice of step.end()) notices.push(notice);
+    }
+  };
 
   ask({ name, input, version }: Call, request: QueryRequest): Uint8Array {
     const { now, scope, onThrown, onTimeRead } = request;
@@ -116,6 +142,8 @@ export class MachineRunner {
   }
 
   get problem(): string | undefined {
+    if (this.#areTicksHeld())
+      return `the ticks of machine "${this.name}" wait until its queues have fewer unfinished jobs; start more workers`;
     // Reading the deadline clears the reported problem of a tick that is no longer due. Only a primary reads it
     // otherwise.
     if (this.#failures.tickDelayMs !== undefined) this.nextDeadline(0);
@@ -266,8 +294,11 @@ export class MachineRunner {
     if (due === undefined || due > context.now) return [];
     const step = this.#step.begin(context, this.#dateAt(context), "");
     this.#tickedAt = context.now;
+    const outbox = this.#openOutbox();
     this.#callHook("tick", context.viewstamp, () => this.#parts.tick?.(this.#state, step));
-    return step.end();
+    const own = step.end();
+    const hasSucceeded = this.#failures.tickDelayMs === undefined;
+    return outbox !== undefined && hasSucceeded ? outbox.insert(context, own) : own;
   }
 
   /** When the primary should append a tick. While `tick` throws that is later than the deadline, or the log would fill. */
@@ -282,11 +313,17 @@ export class MachineRunner {
 
   /** The earlier of the machine's two deadlines, in replicated time. */
   #ownDeadline(calendarOffset: number | undefined): number | undefined {
-    if (this.#parts.tick === undefined || this.#lacksDate(calendarOffset)) return undefined;
+    if (this.#parts.tick === undefined || this.#lacksDate(calendarOffset) || this.#areTicksHeld()) return undefined;
     const due = finiteOrNever(this.#callHook("deadline", undefined, this.#deadline));
     const date = this.#parts.calendarDeadline && this.#callHook("calendarDeadline", undefined, this.#calendarDeadline);
     const first = Math.min(due, finiteOrNever(date) - (calendarOffset ?? 0));
     return first === Number.POSITIVE_INFINITY ? undefined : first;
+  }
+
+  /** Ticks pass the quota. One that failed halfway for lack of room would lose its jobs, so it waits instead. */
+  #areTicksHeld(): boolean {
+    const { queues, tick } = this.#parts;
+    return queues !== undefined && tick !== undefined && isBacklogFull(this.#others, queues);
   }
 
   readonly #deadline = (): unknown => this.#parts.deadline?.(this.#state);
@@ -358,6 +395,7 @@ export class MachineRunner {
     input: unknown,
     ctx: Context,
     viewstamp: Viewstamp | undefined,
+    outbox?: JobOutbox,
   ): Uint8Array {
     this.#thrown = undefined;
     try {
@@ -368,6 +406,8 @@ export class MachineRunner {
         const text = isLogged ? replicatedIssueText(what, call.schema, parsed.issue) : issueText(what, parsed.issue);
         return encodeReply({ type: "failed", code: "InvalidInput", text });
       }
+      if (outbox !== undefined)
+        outbox.passesQuota = (typeof call.grows === "function" ? call.grows(parsed.value) : call.grows) === false;
       const value = call(this.#state, parsed.value, ctx);
       if (isThenable(value))
         throw new TypeError(

@@ -7,19 +7,22 @@ import { ViewstampError } from "../protocol/errors.ts";
 import type { EntryContext, Notice } from "../protocol/machine.ts";
 import { parseSessionId, type SessionId } from "../protocol/session.ts";
 import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
-import type { CommandContext, SessionEndContext } from "./definition.ts";
+import type { CommandContext, JobAdder, SessionEndContext } from "./definition.ts";
+import type { JobOutbox } from "./job-outbox.ts";
 
 const NO_NOTICES: readonly Notice[] = [];
 
-export class ReusableContext implements CommandContext, SessionEndContext {
+export class ReusableContext implements CommandContext, JobAdder, SessionEndContext {
   now = 0;
   date: number | undefined;
   viewstamp: Viewstamp = ORIGIN;
   session: SessionId = "";
   isLost = false;
-  /** `random` and `notify` are bound, so that a handler can destructure its context. */
+  /** The functions are bound, so that a handler can destructure its context. */
   readonly random: () => number;
   readonly notify: (session: SessionId, value: unknown) => void;
+  readonly addJob: JobAdder["addJob"];
+  #outbox: JobOutbox | undefined;
   #isActive = false;
   #notices: Notice[] | undefined;
   #random: Sfc32 | undefined;
@@ -29,6 +32,12 @@ export class ReusableContext implements CommandContext, SessionEndContext {
       this.#check();
       this.#random ??= new Sfc32(this.viewstamp);
       return this.#random.next();
+    };
+    this.addJob = (queue, data, options) => {
+      this.#check();
+      if (this.#outbox === undefined)
+        throw new TypeError("addJob works in the commands and ticks of a machine whose definition has queues");
+      this.#outbox.add(queue, data, options);
     };
     this.notify = (session, value) => {
       this.#check();
@@ -51,12 +60,19 @@ export class ReusableContext implements CommandContext, SessionEndContext {
     return this;
   }
 
+  /** Allows `addJob` until the end of this entry. */
+  collectJobsIn(outbox: JobOutbox): JobOutbox {
+    this.#outbox = outbox;
+    return outbox;
+  }
+
   /** Returns the notices of this entry. The context is invalid until the next `begin`. */
   end(): readonly Notice[] {
     const notices = this.#notices ?? NO_NOTICES;
     this.#isActive = false;
     this.#notices = undefined;
     this.#random = undefined;
+    this.#outbox = undefined;
     return notices;
   }
 

@@ -104,6 +104,11 @@ export function encodeAnswer(value: unknown): Uint8Array {
   return encodeShortLived([OK, value]);
 }
 
+/** Whether an encoded reply is a value. */
+export function isOkReply(bytes: Uint8Array): boolean {
+  return decodeFirstItems(bytes, 1)[0] === OK;
+}
+
 /** @throws {ViewstampError} `BadMessage` */
 export function decodeReply(bytes: Uint8Array): CallReply {
   const list = decodeList(bytes, "reply");

@@ -15,6 +15,8 @@ export interface EntryContext {
   readonly viewstamp: Viewstamp;
   /** The date is `now` plus this. `undefined` until the log has a first offset. */
   readonly calendarOffset?: number | undefined;
+  /** Called with each job that a user's machine adds. No reply shows those, yet replicas must agree on them. */
+  readonly onEffect?: (encoded: Uint8Array) => void;
   /** Set in a tick that makes room: how much the machines may keep of what they can drop. */
   readonly keepBytes?: number | undefined;
 }

@@ -14,16 +14,17 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   client: ["protocol", "machine"],
   locks: ["protocol", "machine", "client"],
   kv: ["protocol", "machine", "client"],
-  gateway: ["protocol", "machine", "locks"],
-  jobs: ["protocol", "machine", "client"],
-  app: ["protocol", "machine", "client", "gateway", "locks", "kv", "jobs"],
+  commit: ["protocol", "machine", "client", "locks", "kv", "jobs"],
+  gateway: ["protocol", "machine", "locks", "jobs", "commit"],
+  jobs: ["protocol", "machine", "client", "commit"],
+  app: ["protocol", "machine", "client", "commit", "gateway", "locks", "kv", "jobs"],
   testing: ["protocol", "machine", "client", "gateway", "locks", "kv", "jobs", "app"],
   auth: ["protocol"],
   adapters: ["protocol", "client", "locks", "kv"],
   replica: ["protocol", "paxos", "config", "rsm", "machine", "storage", "auth"],
-  http: ["protocol", "machine", "gateway", "client", "locks", "kv", "jobs", "auth", "replica"],
+  http: ["protocol", "machine", "gateway", "commit", "client", "locks", "kv", "jobs", "auth", "replica"],
   offline: ["protocol", "rsm", "storage"],
-  edge: ["protocol", "machine", "client", "kv", "jobs", "locks"],
+  edge: ["protocol", "machine", "client", "kv", "jobs", "locks", "commit"],
 };
 
 /** Folders that may import everything except the listed ones. */

@@ -7,6 +7,7 @@ import { expiredText, type Principal } from "../../auth/credentials.ts";
 import { forbiddenText, invalidInputText, missingRight, quoted, type Right, readScope } from "../../auth/rights.ts";
 import type { ClientCore } from "../../client/contract.ts";
 import { toBase64 } from "../../client/http/json.ts";
+import { errorOf as commitErrorOf } from "../../commit/calls.ts";
 import { GATEWAY_CALL, type GatewayCommand, type GatewayRefusal, type Origin } from "../../gateway/calls.ts";
 import type { CallKind } from "../../machine/access.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
@@ -104,7 +105,7 @@ export class ApiCaller {
    * @throws {ViewstampError} `Unauthorized`, `Forbidden`, `InvalidInput`, `UnknownCommand`
    */
   authorize(kind: CallKind, { machine, name, input, version }: Call): Uint8Array {
-    this.machine(machine);
+    if (machine !== SYSTEM_MACHINE) this.machine(machine);
     const body = encodeCall(machine, name, input, version);
     const { maxBodyBytes } = this.node.options;
     if (body.length > maxBodyBytes)
@@ -228,9 +229,14 @@ export class ApiCaller {
     try {
       return await pending;
     } catch (error) {
-      if (error instanceof ViewstampError) throw reworded(error, `${machine}.${name}`);
+      const isCommit = machine === SYSTEM_MACHINE;
+      if (error instanceof ViewstampError) throw reworded(error, isCommit ? name : `${machine}.${name}`);
       if (!(error instanceof MachineError)) throw error;
-      throw gatewayError(error.code as GatewayRefusal) ?? this.machine(machine).client?.errorOf?.(error) ?? error;
+      throw (
+        gatewayError(error.code as GatewayRefusal) ??
+        (isCommit ? commitErrorOf(error) : this.machine(machine).client?.errorOf?.(error)) ??
+        error
+      );
     }
   }
 

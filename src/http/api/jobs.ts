@@ -19,10 +19,15 @@ export async function addJob(caller: ApiCaller, rest: string): Promise<Response>
   const unknown = Object.keys(body).find((field) => !FIELDS.includes(field));
   if (unknown !== undefined)
     throw invalidInput(`a job has no field ${quoted(unknown)}: put it in data. The fields are ${FIELDS.join(", ")}`);
-  const { at } = body as { readonly at?: unknown };
+  const input = withDate({ ...body, queue });
+  return Response.json(await caller.execute({ machine: viewstampJobs.name, name: "add", input, version: 1 }));
+}
+
+/** The job with its `at` in milliseconds. */
+export function withDate(job: object): object {
+  const { at } = job as { readonly at?: unknown };
   const date = typeof at === "string" ? parseDate(at) : at instanceof Date ? at.getTime() : at;
   if (typeof at === "string" && date === undefined)
     throw invalidInput(`at must be a date with a time zone, such as "2030-01-31T09:00:00Z", not ${quoted(at)}`);
-  const input = { ...body, queue, at: date };
-  return Response.json(await caller.execute({ machine: viewstampJobs.name, name: "add", input, version: 1 }));
+  return { ...job, at: date };
 }

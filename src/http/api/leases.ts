@@ -116,7 +116,7 @@ function newLease({ node: { environment, options } }: ApiCaller): Pick<LeaseRequ
   return { ticket: environment.randomId() + environment.randomId(), maxLeases: options.maxSessions };
 }
 
-function parsed<Schema extends v.GenericSchema>(schema: Schema, body: unknown = {}): v.InferOutput<Schema> {
+export function parsed<Schema extends v.GenericSchema>(schema: Schema, body: unknown = {}): v.InferOutput<Schema> {
   const result = v.safeParse(schema, Array.isArray(body) ? null : body);
   if (result.success) return result.output;
   const [issue] = result.issues;

@@ -17,6 +17,7 @@ const DRIFT = {
     schema: { type: "number" },
   },
 };
+const VALUE = { oneOf: [TEXT, object({ $bytes: TEXT })] };
 const VALUE_CONTENT = {
   "text/plain": { schema: TEXT },
   "application/octet-stream": { schema: { type: "string", format: "binary" } },
@@ -46,7 +47,7 @@ export function openApi(): Json {
       securitySchemes: { credential: { type: "http", scheme: "bearer", bearerFormat: "JWT" } },
       schemas: {
         Error: object({ code: TEXT, message: TEXT }, { outcomeUnknown: FLAG, refused: FLAG, data: ANY_VALUE }),
-        Entry: object({ key: TEXT, value: { oneOf: [TEXT, object({ $bytes: TEXT })] }, version: WHOLE }),
+        Entry: object({ key: TEXT, value: VALUE, version: WHOLE }),
       },
       responses: Object.fromEntries(statuses.map((status) => [`Error${status}`, errorResponse(status)])),
     },
@@ -162,13 +163,30 @@ function jobPaths(): Json {
     attempts: { ...WHOLE, minimum: 1, default: 3 },
     backoffMs: { ...WHOLE, default: 1000, description: "The first delay between attempts. It doubles." },
   };
+  const added = object({ id: TEXT, added: FLAG });
+  const list = (items: Json, description: string): Json => ({ type: "array", items, maxItems: 1000, description });
+  const write = object({ key: TEXT }, { value: VALUE, delete: FLAG, ttlMs: WHOLE, fence: object({ $bigint: TOKEN }) });
+  const commit = {
+    holding: list(TEXT, "Ids of leases. If one has ended, the commit is refused with Fenced."),
+    checks: list(object({ key: TEXT, version: WHOLE }), "The versions that keys must have; 0 for a missing key."),
+    writes: list(write, "Each has a value, or delete: true."),
+    jobs: list(object({ queue: TEXT }, fields), "Jobs to add."),
+    release: { ...FLAG, default: false, description: "Ends the leases in holding if the commit is done." },
+  };
   return {
+    "/v1/commit": {
+      post: operation("commit", "Write keys, add jobs and end leases atomically", [...WRITE_ERRORS, 409, 413, 507], {
+        parameters: retryParameters(),
+        requestBody: json({ type: "object", properties: commit, additionalProperties: false }),
+        ok: json(object({ done: FLAG, version: WHOLE, jobs: list(added, "Empty if a check failed.") })),
+      }),
+    },
     "/v1/jobs/{queue}": {
       parameters: [parameter("path", "queue", TEXT, "The queue's name. It may contain slashes.")],
       post: operation("addJob", "Add a job", [...WRITE_ERRORS, 413, 507], {
         parameters: retryParameters(),
         requestBody: json({ type: "object", properties: fields, additionalProperties: false }),
-        ok: json(object({ id: TEXT, added: FLAG })),
+        ok: json(added),
       }),
     },
   };

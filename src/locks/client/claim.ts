@@ -75,6 +75,10 @@ export interface ClaimOwner {
   setTimer(ms: number, callback: () => void): Timer;
   /** Releases a use. Returns a promise if the cluster must confirm the release before others can have the lock. */
   giveBack(use: Use): Promise<void> | undefined;
+  /** Takes a claim out of the cache, so that it gets no further use. */
+  uncache(claim: Claim): void;
+  /** Ends the only use of a claim whose grant a commit has released. */
+  releasedByCommit(use: Use): void;
 }
 
 /** One request at the cluster, and the grant that it becomes. */

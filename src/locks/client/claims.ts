@@ -149,6 +149,17 @@ export class Claims implements ClaimOwner {
     return this.#leave(use);
   }
 
+  uncache({ cacheEntry }: Claim): void {
+    if (cacheEntry !== undefined) this.#cache.withdraw(cacheEntry);
+  }
+
+  releasedByCommit(use: Use): void {
+    if (use.isOver) return;
+    use.end("released");
+    use.claim.uses = [];
+    this.#table.forget(use.claim);
+  }
+
   /** Notifies the holder before the lock is released, so that the holder knows before the next one starts. */
   overdue(use: Use): void {
     if (use.isOver) return;

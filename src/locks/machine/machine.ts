@@ -9,7 +9,9 @@ import { command, defineMachine, query } from "../../machine/define.ts";
 import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../machine/definition.ts";
 import { withHints } from "../../machine/hints.ts";
 import { withShortcut } from "../../machine/input.ts";
+import { type Operations, withOperations } from "../../machine/participants.ts";
 import { outstandingNotices, refill, roomAfterSettling, settle, survey } from "./cached-grants.ts";
+import { grantHeld, releaseAll } from "./commit.ts";
 import { isGrantId, isPlainAcquisition } from "./fast-validation.ts";
 import type { FlightFinish, FlightJoin, FlightLeave, FlightLookup, FlightStatus } from "./flight-messages.ts";
 import { finishSchema, joinSchema, leaveSchema, lookupSchema } from "./flight-schemas.ts";
@@ -197,7 +199,10 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         }),
         { reserve: "lockRequests" },
       ),
-      release: command(grantIdSchema, (table, grant, ctx) => release(table, ctx.session, grant, at(ctx)), RELEASES),
+      release: withOperations(
+        command(grantIdSchema, (table: LockTable, grant, ctx) => release(table, ctx.session, grant, at(ctx)), RELEASES),
+        operationsOf,
+      ),
       cancel: command(requestSchema, (table, request, ctx) => cancel(table, ctx.session, request, at(ctx)), RELEASES),
       settle: withHints(
         command(settlementSchema, (table: LockTable, grant, ctx) => settle(table, ctx.session, grant, at(ctx)), {
@@ -250,6 +255,13 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
     snapshot: sliceTable,
     restore: restoreTable,
   });
+}
+
+function operationsOf(table: LockTable): Operations["locks"] {
+  return {
+    isHeld: (holding) => grantHeld(table, holding) !== undefined,
+    release: (holdings, ctx) => releaseAll(table, holdings, at(ctx)),
+  };
 }
 
 function earlier(one: number | undefined, other: number | undefined): number | undefined {

@@ -222,6 +222,14 @@ export function release(table: LockTable, session: SessionId, grant: GrantId, at
   return stolen === lock.stolen ? "held" : "stolen";
 }
 
+/** Removes a holder. The caller advances the queue. */
+export function removeGrant(table: LockTable, name: string, grant: Grant, at: LockStep): void {
+  const lock = table.get(name);
+  recordHold(table, grant, at);
+  table.leave(grant.session, name);
+  table.put(name, { ...lock, holders: except(lock.holders, (one) => one === grant) });
+}
+
 /** The cluster cannot tell how long a cached lock was in use. */
 function recordHold(table: LockTable, ended: Grant | undefined, at: LockStep): void {
   if (ended?.keep === 0) table.holds.add(at.now - ended.since);

@@ -118,11 +118,20 @@ export class ReplicatedState {
     assert(entry.seqno === this.#applied.seqno + 1, "entries are executed in order, each once");
     this.#applied = { vid: entry.vid, seqno: entry.seqno };
     this.#time = Math.max(this.#time, entry.time);
-    const context = { now: this.#time, viewstamp: this.#applied, calendarOffset: this.#calendarOffset };
+    const context = {
+      now: this.#time,
+      viewstamp: this.#applied,
+      calendarOffset: this.#calendarOffset,
+      onEffect: this.#hashEffect,
+    };
     const result = this.#execute(entry, context, outcomes);
     this.#hash = extendHash(this.#hash, entry, result.reply ?? EMPTY);
     return result;
   }
+
+  readonly #hashEffect = (encoded: Uint8Array): void => {
+    this.#hash = extendHash(this.#hash, this.#applied, encoded);
+  };
 
   /** Runs a query at the time of the last entry, unless `time` is given. */
   query(

@@ -6,9 +6,9 @@
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { MachineFault } from "../../machine/parts.ts";
 import { decodeNotice, decodeReply } from "../../protocol/calls.ts";
-import { encodeValue } from "../../protocol/codec/values.ts";
+import { decodeValue, encodeValue } from "../../protocol/codec/values.ts";
 import type { Applied, ReplicatedMachine } from "../../protocol/machine.ts";
-import { versionsText } from "../../protocol/machine-versions.ts";
+import { isOlder, versionsText } from "../../protocol/machine-versions.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { differenceOf, shown } from "./difference.ts";
 import { Instance } from "./instance.ts";
@@ -17,13 +17,18 @@ import { watched } from "./traps.ts";
 /** Reports a violation. `cause` is the user's own error, if there is one. */
 export type ReportViolation = (rule: number, text: string, cause?: unknown) => void;
 
+export interface StepResult extends Applied {
+  /** The encoded jobs that the step has added. */
+  readonly jobs?: readonly Uint8Array[];
+}
+
 /** One step of the log, which can be executed on any copy of the machines. */
 export interface LogStep {
   /** Identifies the step, and is the same on every replica. */
   readonly key: string;
   readonly at: string;
   readonly what: () => string;
-  readonly take: (machine: ReplicatedMachine) => Applied;
+  readonly take: (machine: ReplicatedMachine) => StepResult;
 }
 
 /** A snapshot of which only the first chunk was read, and a complete one from the same moment. */
@@ -63,7 +68,7 @@ export class UserMachines {
   /** Oldest first. */
   readonly #builds: readonly (readonly AnyMachine[])[];
   readonly #report: ReportViolation;
-  readonly #results: Map<string, Applied> = new Map();
+  readonly #results: Map<string, StepResult> = new Map();
   readonly #replicas: Map<NodeId, Instance> = new Map();
   /** The first state that `init` returned for each machine. */
   readonly #first: Map<string, object> = new Map();
@@ -120,14 +125,11 @@ export class UserMachines {
   get isUpgraded(): boolean {
     if (this.#builds.length === 1) return true;
     const all = [this.#replay, ...this.#replicas.values()];
-    const newest = this.#newest.map(({ version }) => version);
-    return (
-      this.#hasBegun && all.every(({ machine }) => newest.every((one, at) => machine.versions[at]?.version === one))
-    );
+    return this.#hasBegun && all.every(({ machine }) => !isOlder(machine.versions, this.#newest));
   }
 
   /** A replica has executed a step. The first replica to do so makes the reference copies execute it too. */
-  took(node: NodeId, step: LogStep, result: Applied): void {
+  took(node: NodeId, step: LogStep, result: StepResult): void {
     const before = this.#results.get(step.key);
     if (before !== undefined) return this.#compareResults(step, node, result, before);
     this.#steps++;
@@ -225,7 +227,7 @@ export class UserMachines {
     }
   }
 
-  #compareResults(step: LogStep, source: string, result: Applied, expected: Applied): void {
+  #compareResults(step: LogStep, source: string, result: StepResult, expected: StepResult): void {
     if (isSame(result, expected)) return;
     const on = source === RESTORED ? RESTORED : `node ${source}`;
     const differ = `returned ${textOf(result)} on ${on}, but ${textOf(expected)} in ${REPLAY}`;
@@ -326,7 +328,8 @@ function snapshotting(): string {
   return "snapshot or restore";
 }
 
-function isSame(one: Applied, other: Applied): boolean {
+function isSame(one: StepResult, other: StepResult): boolean {
+  if (!areEqual(one.jobs ?? [], other.jobs ?? [])) return false;
   if (!isEqual(one.reply, other.reply) || one.notices.length !== other.notices.length) return false;
   return one.notices.every((notice, index) => {
     const twin = other.notices[index];
@@ -334,8 +337,9 @@ function isSame(one: Applied, other: Applied): boolean {
   });
 }
 
-function textOf({ reply, notices }: Applied): string {
+function textOf({ reply, notices, jobs = [] }: StepResult): string {
   const result = notices.map(({ session, body }) => `${shown(decodeNotice(body).value)} to ${session}`);
+  for (const job of jobs) result.push(`the job ${shown(decodeValue(job))}`);
   if (reply.length > 0) result.unshift(replyText(reply));
   return result.length === 0 ? "nothing" : result.join(" and ");
 }

@@ -18,12 +18,14 @@ import type { SessionId } from "../../protocol/session.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { shown } from "./difference.ts";
 import type { Instance } from "./instance.ts";
-import { areEqual, type UserMachines } from "./user-machine.ts";
+import { areEqual, type StepResult, type UserMachines } from "./user-machine.ts";
 
 /**
  * A tick may do its due work in parts. A machine whose deadline stays the same for this many ticks is considered stuck.
  */
 const MAX_STALLED_TICKS = 300;
+
+type Take = (machine: ReplicatedMachine, context: EntryContext) => Applied;
 
 export class WatchedMachine implements ReplicatedMachine {
   readonly supported: ReplicatedMachine["supported"];
@@ -76,7 +78,7 @@ export class WatchedMachine implements ReplicatedMachine {
 
   apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied {
     const what = (): string => nameOf("command", command);
-    return this.#step("apply", session, context, what, (machine) => machine.apply(command, session, context));
+    return this.#step("apply", session, context, what, (machine, own) => machine.apply(command, session, own));
   }
 
   query(...[query, now, , , , calendarOffset]: Parameters<ReplicatedMachine["query"]>): Uint8Array {
@@ -93,12 +95,12 @@ export class WatchedMachine implements ReplicatedMachine {
   }
 
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
-    const take = (machine: ReplicatedMachine): Applied => silent(machine.endSession(session, isLost, context));
+    const take: Take = (machine, own) => silent(machine.endSession(session, isLost, own));
     return this.#step("endSession", session, context, () => `sessionEnded of ${session}`, take).notices;
   }
 
   tick(context: EntryContext): readonly Notice[] {
-    const take = (machine: ReplicatedMachine): Applied => silent(machine.tick(context));
+    const take: Take = (machine, own) => silent(machine.tick(own));
     const due = this.nextDeadline(context.calendarOffset);
     const { notices } = this.#step("tick", "", context, () => "tick", take);
     const isStalled = due !== undefined && due <= context.now && this.nextDeadline(context.calendarOffset) === due;
@@ -156,14 +158,14 @@ export class WatchedMachine implements ReplicatedMachine {
     };
   }
 
-  #step(
-    kind: string,
-    session: SessionId,
-    { now, viewstamp }: EntryContext,
-    what: () => string,
-    take: (machine: ReplicatedMachine) => Applied,
-  ): Applied {
+  #step(kind: string, session: SessionId, context: EntryContext, what: () => string, takeIn: Take): Applied {
+    const { now, viewstamp } = context;
+    const take = (machine: ReplicatedMachine): StepResult => {
+      const jobs: Uint8Array[] = [];
+      return { ...takeIn(machine, { ...context, onEffect: (job) => jobs.push(job) }), jobs };
+    };
     const applied = this.#all.run(what, () => take(this.#machine));
+    for (const job of applied.jobs ?? []) context.onEffect?.(job);
     const at = `${viewstamp.vid}.${viewstamp.seqno} (ctx.now ${now})`;
     this.#all.took(this.#node, { key: `${viewstamp.seqno} ${kind} ${session}`, at, what, take }, applied);
     return applied;

@@ -30,6 +30,8 @@ const { values: options } = parseArgs({
   },
 });
 const KEYS = 1000;
+/** ZooKeeper's `multi` needs these keys to exist. They are few, so that writing them does not warm up a quiet node. */
+const TASK_KEYS = 64;
 const REST_MS = 20;
 
 interface Side {
@@ -46,7 +48,7 @@ interface Slice {
 
 interface Work {
   readonly name: string;
-  readonly needs: "put" | "get" | "lock";
+  readonly needs: "put" | "get" | "lock" | "task";
   /** Each caller has a client of its own. */
   readonly isContended?: true;
   call(client: Client): Promise<unknown>;
@@ -71,6 +73,11 @@ const lock: Work = {
   name: "lock and unlock",
   needs: "lock",
   call: async (client) => (await client.lock!(`l${calls++}`, false))(),
+};
+const task: Work = {
+  name: "lock, write, add a job, unlock",
+  needs: "task",
+  call: (client) => client.task!(`l${calls}`, `k${calls++ % TASK_KEYS}`, String(calls).padStart(128, "v")),
 };
 const handOver: Work = {
   name: "one lock handed round",
@@ -127,6 +134,7 @@ async function compare(sides: readonly Side[], work: Work, inFlight: number, res
   for (const { cluster, client, callers } of able) {
     while (callers.length < inFlight) callers.push(work.isContended ? await cluster.connect() : client);
     if (work === get) await Promise.all(Array.from({ length: KEYS }, () => put.call(client)));
+    if (work === task) for (let key = 0; key < TASK_KEYS; key++) await client.put?.(`k${key}`, "");
     if (restMs === 0) await slice(cluster, callers, work, Number(options["warm-ms"]) / (inFlight < 8 ? 1 : 3));
   }
   for (let round = 0; round < Number(options.rounds); round++) {
@@ -152,7 +160,7 @@ const pick = (sides: Slice[][], figure: keyof Slice) => sides.map((slices) => sl
 
 async function quietRows(sides: readonly Side[]): Promise<string[][]> {
   const rows: string[][] = [];
-  for (const work of [put, lock]) {
+  for (const work of [put, lock, task]) {
     const slices = await compare(sides, work, 1, REST_MS);
     rows.push([`${work.name}, median ms`, ...cells(pick(slices, "medianMs"), "less")]);
     rows.push([`${work.name}, CPU ms of the three nodes`, ...cells(pick(slices, "cpuMs"), "less")]);
@@ -171,6 +179,7 @@ async function loadedRows(sides: readonly Side[]): Promise<string[][]> {
     [get, [64]],
     [lock, [1, 64]],
     [handOver, [8]],
+    [task, [64]],
   ])) {
     for (const inFlight of counts)
       rows.push([

@@ -16,6 +16,8 @@ export interface Client {
   get?(key: string): Promise<string | undefined>;
   /** Resolves to the release. Without `contended` the lock is known to be free, for which some products have a cheaper recipe. */
   lock?(name: string, contended: boolean): Promise<() => Promise<unknown>>;
+  /** Takes a free lock, and under it writes a key and adds a job, then unlocks. Without jobs, a second key stands for one. */
+  task?(name: string, key: string, value: string): Promise<unknown>;
   close(): unknown;
 }
 
@@ -144,6 +146,19 @@ async function etcdClient(load: NodeRequire, hosts: string[], timeoutMs?: number
       const key = await (contended ? queueFor(name) : take(name));
       return () => client.delete().key(key).exec();
     },
+    async task(name, key, value) {
+      await take(name);
+      const writes = [client.put(key).value(value), client.put(`job-${name}`).value(value), client.delete().key(name)];
+      if (
+        !(
+          await client
+            .if(name, "Lease", "==", lease)
+            .then(...writes)
+            .commit()
+        ).succeeded
+      )
+        throw new Error("the lock is lost");
+    },
     close: () => client.close(),
   };
 }
@@ -215,9 +230,21 @@ async function zooKeeperClient({ createClient, CreateMode, Exception }, hosts: s
       const path = await (contended ? queueFor() : create(`/${name}`, null, CreateMode.EPHEMERAL));
       return () => remove(path);
     },
+    async task(name, key, value) {
+      const path = await create(`/${name}`, null, CreateMode.EPHEMERAL);
+      const data = Buffer.from(value);
+      const multi = client.transaction().setData(`/${key}`, data, -1).create(`/job-${name}`, data).remove(path);
+      await promisify(multi.commit.bind(multi))();
+    },
     close: () => client.close(),
   };
 }
+
+const FINISH_TASK = `
+  if redis.call("get", KEYS[1]) ~= ARGV[1] then return 0 end
+  redis.call("set", KEYS[2], ARGV[2])
+  redis.call("rpush", KEYS[3], ARGV[2])
+  return redis.call("del", KEYS[1])`;
 
 /** Three independent servers that sync every write. */
 function redlock(program: string, load: NodeRequire): Product {
@@ -230,11 +257,19 @@ function redlock(program: string, load: NodeRequire): Product {
     async function connect(): Promise<Client> {
       const clients = ports.map((port) => new (load("ioredis").Redis)({ host: HOST, port }).on("error", () => {}));
       await Promise.all(clients.map((client) => client.ping()));
+      for (const client of clients) client.defineCommand("finishTask", { numberOfKeys: 3, lua: FINISH_TASK });
       const locks = new (load("@sesamecare-oss/redlock").Redlock)(clients).on("error", () => {});
       return {
         async lock(name) {
           const lock = await locks.acquire([name], 5000);
           return () => lock.release();
+        },
+        async task(name, key, value) {
+          const lock = await locks.acquire([name], 5000);
+          const done = await Promise.all(
+            clients.map((client) => client.finishTask(name, key, "jobs", lock.value, value)),
+          );
+          if (done.filter(Boolean).length < 2) throw new Error("the lock is lost");
         },
         close: () => clients.map((client) => client.disconnect()),
       };

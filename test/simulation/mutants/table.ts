@@ -6,6 +6,7 @@
 import { BACKUP_MUTANTS } from "./backup-mutants.ts";
 import { CALENDAR_MUTANTS } from "./calendar-mutants.ts";
 import { CLIENT_MUTANTS } from "./client-mutants.ts";
+import { COMMIT_MUTANTS } from "./commit-mutants.ts";
 import { CONFIG_MUTANTS } from "./config-mutants.ts";
 import { DIVERGENCE_MUTANTS } from "./divergence-mutants.ts";
 import { DRIVER_MUTANTS } from "./driver-mutants.ts";
@@ -46,6 +47,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FLIGHT_MUTANTS,
   ...MACHINE_MUTANTS,
   ...KV_MUTANTS,
+  ...COMMIT_MUTANTS,
   ...JOB_MUTANTS,
   ...CALENDAR_MUTANTS,
   ...DIVERGENCE_MUTANTS,

@@ -9,6 +9,7 @@ import type { Host } from "../../../src/simulator/world/process.ts";
 import { slowNodes } from "../operators/slow-node-check.ts";
 import { majorityDate } from "./calendar.ts";
 import type { ObservedClients } from "./client-beliefs.ts";
+import { commitRules } from "./commits.ts";
 import { exclusion } from "./exclusion.ts";
 import { expiry } from "./expiry.ts";
 import { JobModel } from "./jobs.ts";
@@ -38,6 +39,7 @@ export function allRules(
     ...jobs.rules(),
     freshMirrors,
     slowNodes,
+    ...commitRules(model, jobs),
   ];
   const general = RULES.filter(({ number }) => !own.some((rule) => rule.number === number));
   return [...general, ...own].sort((a, b) => a.number - b.number);

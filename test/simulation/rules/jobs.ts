@@ -69,6 +69,16 @@ export class JobModel {
     return this.#jobs.get(`${queue}/${id}`);
   }
 
+  /** Follows a commit that is done. */
+  committed(
+    jobs: readonly AddInput[],
+    added: readonly Added[],
+    outcome?: JobRef & { readonly result?: unknown },
+  ): void {
+    for (const [index, job] of jobs.entries()) this.#add(job, added[index] as Added);
+    if (outcome !== undefined) endAttempt(this.job(outcome.queue, outcome.id) as ModelJob, true, outcome.result);
+  }
+
   #watcher(): Watcher {
     return {
       applied: (entry, { reply, duplicate }) => {

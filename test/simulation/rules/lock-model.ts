@@ -3,7 +3,10 @@
  * machine.
  * @module
  */
-import { decodeCall, decodeNotice, decodeReply } from "../../../src/protocol/calls.ts";
+
+import type { CommitInput } from "../../../src/commit/calls.ts";
+import { isCommit } from "../../../src/commit/executor.ts";
+import { type Call, decodeCall, decodeNotice, decodeReply } from "../../../src/protocol/calls.ts";
 import type { Entry } from "../../../src/protocol/entry.ts";
 import { sessionIdOf } from "../../../src/protocol/session.ts";
 import type { AppliedEntry } from "../../../src/rsm/state/state.ts";
@@ -138,6 +141,8 @@ export class LockModel {
   #command(entry: Entry, bytes: Uint8Array, result: AppliedEntry): LockStep | undefined {
     const call = callOf(entry.body);
     const reply = decodeReply(bytes);
+    if (isCommit(call))
+      return this.#commit(call.input as CommitInput, reply.type === "ok" && Object(reply.value).done, result);
     if (call?.machine !== "locks" || reply.type !== "ok") return undefined;
     if (["survey", "once"].includes(call.name) || call.name.endsWith("Flight")) return this.#finish(result, undefined);
     const session = sessionIdOf(entry.session);
@@ -156,6 +161,19 @@ export class LockModel {
     else if (call.name === "refill") this.#refill(lock, isGrant, reply.value as Required<Answer> | null);
     else this.#cancel(lock, matches);
     return this.#finish(result, undefined);
+  }
+
+  #commit({ holding = [] }: CommitInput, isDone: boolean, result: AppliedEntry): LockStep {
+    let wereHeld = true;
+    for (const { name, session, token, release } of holding) {
+      const lock = this.#lock(name);
+      const grant = lock.holders.find(
+        (one) => one.session === session && one.blocks.some((block) => isIn(block, token)),
+      );
+      wereHeld &&= grant !== undefined;
+      if (isDone && release) this.#drop(lock, (one) => one === grant);
+    }
+    return { ...this.#finish(result, undefined), wereHeld };
   }
 
   #acquireAll(session: string, { names, xid, ...input }: GroupInput, { status, blocks = [] }: GroupAnswer): void {
@@ -403,7 +421,7 @@ function isIn({ first, last }: Block, token: bigint): boolean {
   return first <= token && token <= last;
 }
 
-function callOf(body: Uint8Array): { machine: string; name: string; input: unknown } | undefined {
+function callOf(body: Uint8Array): Call | undefined {
   try {
     return decodeCall(body);
   } catch {

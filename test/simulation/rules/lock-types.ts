@@ -80,6 +80,8 @@ export interface GrantEvent {
 
 /** What one entry did. */
 export interface LockStep {
+  /** For a commit: whether all its locks were held before it. */
+  readonly wereHeld?: boolean;
   readonly grants: readonly GrantEvent[];
   /** Further tokens for cached grants, each with the greatest token issued before. */
   readonly refills: readonly (Block & { readonly name: string; readonly before: bigint | undefined })[];

@@ -8,6 +8,7 @@ import type { AskState, ClientProcess, Workload } from "../../../src/simulator/w
 import { Random } from "../../../src/simulator/world/random.ts";
 import type { Inside } from "../rules/client-beliefs.ts";
 import { addedMachineLoad } from "./added-machine.ts";
+import { commitLoad } from "./commits.ts";
 import { jobLoad } from "./jobs.ts";
 import type { Load, LoadContext, LoadFactory, Question } from "./load.ts";
 import { lockLoad } from "./locks/load.ts";
@@ -23,6 +24,7 @@ const LOADS: Readonly<Record<string, LoadFactory>> = {
   jobs: jobLoad,
   watches: watchLoad,
   mirrors: mirrorLoad,
+  commits: commitLoad,
 };
 
 const PROBE_RETRY_MS = 50;

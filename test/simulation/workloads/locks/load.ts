@@ -2,6 +2,9 @@
  * The lock workload: lock requests, elections, `runOnce` and `singleFlight`, all on one lock client per process.
  * @module
  */
+
+import type { ClientCore } from "../../../../src/client/contract.ts";
+import type { LockClient } from "../../../../src/locks/client/client.ts";
 import { type LoadFactory, NEVER_MS } from "../load.ts";
 import { Elections } from "./elections.ts";
 import { Locking } from "./locking.ts";
@@ -10,6 +13,9 @@ import { generateRequestMix } from "./request-generator.ts";
 /** Enough for one holder and two waiters in each client. */
 const MAX_LANES = 3;
 const FINISH_MS_PER_ROUND = 400;
+
+/** A session can have only one lock client, so other loads borrow this load's. */
+export const lockClients: WeakMap<ClientCore, LockClient> = new WeakMap();
 
 export const lockLoad: LoadFactory = ({ plan, random, now, violated, witness }) => {
   const { work, calls, lanes, drift } = plan;
@@ -46,6 +52,7 @@ export const lockLoad: LoadFactory = ({ plan, random, now, violated, witness }) 
     begin(client) {
       const { number, random, sleep } = client;
       const tester = locking.connect(client, random.fork("cache"));
+      lockClients.set(client.core, tester.locks);
       const lane = (index: number): Promise<void> => locking.lane(tester, random.fork(`lane ${index}`));
       return [
         elections.lane(number, tester.locks, random.fork("elections"), sleep),

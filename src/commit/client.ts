@@ -1,0 +1,88 @@
+/**
+ * The client's side of `app.commit` and `job.commit`.
+ * @module
+ */
+import type { CallOptions, ClientCore } from "../client/contract.ts";
+import { checkCallOptions } from "../client/options.ts";
+import type { Use } from "../locks/client/claim.ts";
+import type { Holding } from "../machine/participants.ts";
+import { hasCode, MachineError, ViewstampError } from "../protocol/errors.ts";
+import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
+import type { SessionId } from "../protocol/session.ts";
+import { COMMIT_CALL, COMMIT_FIELDS, type CommitInput, errorOf, fenced, notHeld } from "./calls.ts";
+import type { Commit, Committed } from "./types.ts";
+
+/** The attempt that a commit finishes. */
+interface Finishing {
+  readonly session: SessionId;
+  readonly outcome: CommitInput["outcome"];
+}
+
+export async function commit(
+  core: ClientCore,
+  request: Commit,
+  options: CallOptions = {},
+  attempt?: Finishing,
+): Promise<Committed> {
+  refuseUnknown(request, COMMIT_FIELDS, "commit");
+  checkCallOptions(options);
+  const { holding: locks = [], checks, writes, jobs = [], release = false } = request;
+  checkOption(Array.isArray(locks) && locks.every(isUse), "holding", "a list of locks from request or acquire", locks);
+  checkOption(Array.isArray(jobs) && jobs.every(isObject), "jobs", "a list of { queue, data }", jobs);
+  checkOption(typeof release === "boolean", "release", "true or false", release);
+  options.signal?.throwIfAborted();
+  const added = jobs.map(({ at, ...job }) => ({ ...job, at: at instanceof Date ? at.getTime() : at }));
+
+  const uses = [...locks] as Use[];
+  const own = attempt?.session ?? core.session?.id;
+  const holding = uses.map((use) => holdingOf(use, release && use.claim.session === own));
+  const session = attempt?.session ?? holding.find((one) => one.session === own)?.session;
+  const input: CommitInput = { holding, checks, writes, jobs: added, outcome: attempt?.outcome };
+  let committed: Committed;
+  try {
+    const bound = session === undefined ? options : { ...options, session };
+    committed = (await core.execute(SYSTEM_MACHINE, COMMIT_CALL, input, bound)) as Committed;
+  } catch (error) {
+    if (error instanceof MachineError) throw errorOf(error);
+    if (error instanceof ViewstampError && !error.outcomeUnknown) throw explained(error, session !== undefined);
+    // The cluster may have released the locks, so the caller must not go on relying on them.
+    if (release) for (const use of uses) void use.letGo();
+    throw error;
+  }
+  if (!release || !committed.done) return committed;
+  for (const [index, use] of uses.entries()) if (holding[index]?.release) use.claim.keeper.releasedByCommit(use);
+  // The commit is done, whatever becomes of the releases that it could not include.
+  const separate = uses.flatMap((use) => use.letGo() ?? []);
+  if (separate.length > 0) await Promise.allSettled(separate);
+  return committed;
+}
+
+/**
+ * The cluster cannot tell the uses of a cached grant apart. So the lock leaves the cache: otherwise its next use could
+ * begin, and read, while this commit is still on its way.
+ */
+function holdingOf(use: Use, wantsRelease: boolean): Holding {
+  use.checkExpiry();
+  if (use.isOver) throw notHeld(use.name);
+  use.claim.keeper.uncache(use.claim);
+  const { name, session, uses, settled } = use.claim;
+  // Until a settlement has arrived, the grant at the cluster may stand for other uses too.
+  return { name, session, token: use.token, release: wantsRelease && uses.length === 1 && settled === undefined };
+}
+
+function explained(error: ViewstampError, isBoundToSession: boolean): ViewstampError {
+  if (isBoundToSession && hasCode(error, "SessionExpired")) return fenced("the holder's session has ended");
+  if (!hasCode(error, "UnknownCommand", "WrongMachine")) return error;
+  const text = "commit needs a cluster whose nodes all run viewstamp 0.4.0 or later; see viewstamp status";
+  return new ViewstampError("WrongMachine", text, { cause: error });
+}
+
+/** Not `instanceof`, which would add the lock client to every bundle, and miss the locks of another copy of the package. */
+function isUse(lock: unknown): boolean {
+  return typeof (lock as Use | null)?.claim?.keeper?.uncache === "function";
+}
+
+function isObject(value: unknown): boolean {
+  return typeof value === "object" && value !== null;
+}

@@ -1,0 +1,160 @@
+/**
+ * Executes the system machine's `commit` (docs/internals/commit.md). Its replies are part of the format.
+ * @module
+ */
+import * as v from "valibot";
+import { addSchema } from "../jobs/machine/schemas.ts";
+import { transactionFields, transactionGrows } from "../kv/machine.ts";
+import { shownName } from "../locks/machine/names.ts";
+import type { CallKind } from "../machine/access.ts";
+import { exceptionOf } from "../machine/exception.ts";
+import { issueText, parseInput, replicatedIssueText } from "../machine/input.ts";
+import type { Executor, QueryRequest } from "../machine/interceptor.ts";
+import type { Operations, Participant, Participants } from "../machine/participants.ts";
+import { FAILED, NO_DATE } from "../machine/runner.ts";
+import type { CallAccess, Need } from "../protocol/access.ts";
+import { type Call, encodeReply } from "../protocol/calls.ts";
+import { MachineError } from "../protocol/errors.ts";
+import type { Applied, EntryContext, Notice } from "../protocol/machine.ts";
+import { FEATURE_LEVELS, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import type { SessionId } from "../protocol/session.ts";
+import { COMMIT_CALL, type CommitInput, MAX_COMMIT_ITEMS, refusal } from "./calls.ts";
+
+/** Schema libraries quote the input, and a refusal must fit in one short message. */
+const MAX_ISSUE_LENGTH = 1000;
+
+const holdingSchema = v.strictObject({
+  name: v.string(),
+  session: v.string(),
+  token: v.bigint(),
+  release: v.boolean(),
+});
+const completionSchema = v.strictObject({
+  queue: v.string(),
+  id: v.string(),
+  token: v.bigint(),
+  result: v.optional(v.unknown()),
+  buffers: v.optional(v.string()),
+});
+const commitSchema: v.GenericSchema<CommitInput> = v.strictObject({
+  holding: v.optional(v.pipe(v.array(holdingSchema), v.maxLength(MAX_COMMIT_ITEMS))),
+  ...transactionFields,
+  jobs: v.optional(v.pipe(v.array(addSchema), v.maxLength(MAX_COMMIT_ITEMS))),
+  outcome: v.optional(completionSchema),
+});
+
+const NOT_DONE = encodeReply({ type: "ok", value: { done: false, version: 0, jobs: [] } });
+
+export function isCommit(call: Call | undefined): call is Call & { readonly name: typeof COMMIT_CALL } {
+  return call?.machine === SYSTEM_MACHINE && call.name === COMMIT_CALL && call.version === FEATURE_LEVELS.commit;
+}
+
+/** Stands in front of all machines, and passes on everything but commits. */
+export class CommitExecutor implements Executor {
+  readonly #inner: Executor & Participants;
+  readonly #featureLevel: () => number;
+
+  constructor(inner: Executor & Participants, featureLevel: () => number) {
+    this.#inner = inner;
+    this.#featureLevel = featureLevel;
+  }
+
+  apply(call: Call | undefined, session: SessionId, context: EntryContext): Applied {
+    // Before the upgrade, the reply must be the generic refusal that older releases give.
+    if (!isCommit(call) || this.#featureLevel() < call.version) return this.#inner.apply(call, session, context);
+    const notices: Notice[] = [];
+    const parsed = parseInput(commitSchema, call.input);
+    if ("issue" in parsed) {
+      const text = replicatedIssueText(COMMIT_CALL, commitSchema, parsed.issue);
+      return { reply: encodeReply({ type: "failed", code: "InvalidInput", text }), notices };
+    }
+    try {
+      return { reply: this.#commit(parsed.value as CommitInput, session, context, notices), notices };
+    } catch (error) {
+      if (!(error instanceof MachineError)) return { reply: FAILED, notices, thrown: exceptionOf(error) };
+      return { reply: encodeReply({ type: "refused", code: error.code, data: error.data }), notices };
+    }
+  }
+
+  /** Machines have no rollback. So `transact`, which is atomic, is the last part that can fail and the first that writes. */
+  #commit(input: CommitInput, session: SessionId, context: EntryContext, notices: Notice[]): Uint8Array {
+    const { holding = [], checks = [], writes = [], jobs = [], outcome } = input;
+    const locks = holding.length > 0 ? this.#participant("locks") : undefined;
+    const store = checks.length + writes.length > 0 ? this.#participant("kv") : undefined;
+    const queues = jobs.length > 0 || outcome !== undefined ? this.#participant("viewstampJobs") : undefined;
+    if (queues !== undefined && context.calendarOffset === undefined) return NO_DATE;
+
+    for (const one of holding) {
+      const isHeld = locks?.operations.isHeld(one) === true && (!one.release || one.session === session);
+      if (!isHeld) throw refusal({ code: "~LockNotHeld", name: one.name });
+    }
+    const complete = outcome && queues?.operations.completion(session, outcome);
+    const pending = queues?.operations.pending();
+    for (const job of jobs) pending?.add(job);
+    const isWritten = store?.step(session, context, notices, (ctx) => store.operations.transact(input, ctx));
+    if (isWritten === false) return NOT_DONE;
+
+    const added = queues?.step(session, context, notices, (ctx) => {
+      const inserted = pending?.insert(ctx);
+      complete?.(ctx);
+      return inserted;
+    });
+    const released = holding.filter(({ release }) => release);
+    if (released.length > 0) locks?.step(session, context, notices, (ctx) => locks.operations.release(released, ctx));
+    return encodeReply({ type: "ok", value: { done: true, version: context.viewstamp.seqno, jobs: added ?? [] } });
+  }
+
+  #participant<Name extends keyof Operations>(machine: Name): Participant<Name> {
+    const participant = this.#inner.participant(machine);
+    if (participant === undefined) throw refusal({ code: "~NoParticipant", machine });
+    return participant;
+  }
+
+  access(kind: CallKind, call: Call | undefined): CallAccess {
+    if (kind !== "command" || !isCommit(call)) return this.#inner.access(kind, call);
+    const parsed = parseInput(commitSchema, call.input);
+    // An invalid commit changes nothing, and its schema is no secret.
+    return "issue" in parsed ? { needs: [], grows: false } : accessOf(parsed.value as CommitInput);
+  }
+
+  /** Clients lack the schema, and a replicated reply cannot quote its library. So the primary explains invalid input. */
+  refusal(call: Call | undefined): string | undefined {
+    if (!isCommit(call)) return this.#inner.refusal(call);
+    const parsed = parseInput(commitSchema, call.input);
+    return "issue" in parsed ? issueText(COMMIT_CALL, parsed.issue).slice(0, MAX_ISSUE_LENGTH) : undefined;
+  }
+
+  query(call: Call | undefined, request: QueryRequest): Uint8Array {
+    return this.#inner.query(call, request);
+  }
+
+  endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[] {
+    return this.#inner.endSession(session, isLost, context);
+  }
+
+  tick(context: EntryContext): readonly Notice[] {
+    return this.#inner.tick(context);
+  }
+
+  outstanding(session: SessionId): readonly Uint8Array[] {
+    return this.#inner.outstanding(session);
+  }
+}
+
+function accessOf(input: CommitInput): CallAccess {
+  const { holding = [], checks = [], writes = [], jobs = [], outcome } = input;
+  const queues = jobs.map(({ queue }) => queue);
+  const needs = [
+    ...holding.map(({ name }) => need("locks", "write", shownName(name))),
+    ...checks.map(({ key }) => need("kv", "read", key)),
+    ...writes.map(({ key }) => need("kv", "write", key)),
+    ...queues.concat(outcome?.queue ?? []).map((queue) => need("viewstampJobs", "write", queue)),
+  ];
+  const grows = jobs.length > 0 || transactionGrows(input);
+  // A backlog must not stop the commits that finish its jobs.
+  return jobs.length > 0 && outcome === undefined ? { needs, grows, addsTo: queues } : { needs, grows };
+}
+
+function need(machine: keyof Operations, mode: "read" | "write", name: string): Need {
+  return { machine, mode, name, isPrefix: false };
+}

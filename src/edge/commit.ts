@@ -1,0 +1,22 @@
+/**
+ * `commit` over HTTP.
+ * @module
+ */
+import type { CallOptions } from "../client/contract.ts";
+import type { Commit, Committed } from "../commit/types.ts";
+import { ViewstampError } from "../protocol/errors.ts";
+import { post } from "./calls.ts";
+import { heldLeases } from "./lease.ts";
+import type { Settings } from "./send.ts";
+
+export async function commit(settings: Settings, request: Commit, options?: CallOptions): Promise<Committed> {
+  const leases = [request?.holding ?? []].flat().map((lock) => {
+    const lease = heldLeases.get(lock);
+    if (lease === undefined) throw new ViewstampError("InvalidInput", "holding takes the locks of an edge client");
+    return lease;
+  });
+  const input = { ...request, holding: leases.map(({ id }) => id) };
+  const committed = post(settings, "commit", "commit", true, input, options) as Promise<Committed>;
+  if (input.release) await Promise.all(leases.map((lease) => lease.releaseWith(committed)));
+  return committed;
+}

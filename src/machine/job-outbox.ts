@@ -1,0 +1,64 @@
+/**
+ * The jobs that a user's machine adds in one step (docs/internals/commit.md). The limits decide what steps do, so a change
+ * needs a new feature level.
+ * @module
+ */
+import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
+import { MachineError, ViewstampError } from "../protocol/errors.ts";
+import type { EntryContext, Notice } from "../protocol/machine.ts";
+import type { Participant, Participants, PendingJobs } from "./participants.ts";
+
+export const MAX_JOBS_PER_STEP = 10_000;
+export const MAX_JOB_BYTES_PER_STEP: number = 4 * 1024 * 1024;
+/** Steps that pass the quota add no job while the machine's queues have this much unfinished. */
+export const MAX_BACKLOG_BYTES: number = 8 * 1024 * 1024;
+
+export function isBacklogFull(machines: Participants, queues: readonly string[]): boolean {
+  const jobs = machines.participant("viewstampJobs")?.operations;
+  return jobs !== undefined && queues.reduce((sum, queue) => sum + jobs.backlogBytes(queue), 0) >= MAX_BACKLOG_BYTES;
+}
+
+export class JobOutbox {
+  /** Whether the step runs even at the quota. */
+  passesQuota = false;
+  readonly #machines: Participants;
+  readonly #queues: readonly string[];
+  readonly #jobs: Participant<"viewstampJobs"> | undefined;
+  readonly #encoded: Uint8Array[] = [];
+  #pending: PendingJobs | undefined;
+  #bytes = 0;
+
+  constructor(machines: Participants, queues: readonly string[]) {
+    this.#machines = machines;
+    this.#queues = queues;
+    this.#jobs = machines.participant("viewstampJobs");
+  }
+
+  /** Changes no state. A limit throws `MachineError`; any other error is a mistake in the machine. */
+  add(queue: string, data: unknown, options: object | undefined): void {
+    if (!this.#queues.includes(queue))
+      throw new TypeError(`addJob needs ${JSON.stringify(queue)} in the queues of the machine's definition`);
+    if (this.#jobs === undefined)
+      throw new ViewstampError("WrongMachine", "addJob needs the built-in viewstampJobs, in version 2 or later");
+    if (this.passesQuota && isBacklogFull(this.#machines, this.#queues))
+      throw new MachineError("BacklogFull", { maxBytes: MAX_BACKLOG_BYTES });
+    const encoded = encodeValue({ ...options, queue, data });
+    if (this.#encoded.length >= MAX_JOBS_PER_STEP || this.#bytes + encoded.length > MAX_JOB_BYTES_PER_STEP)
+      throw new MachineError("TooManyJobs", { max: MAX_JOBS_PER_STEP, maxBytes: MAX_JOB_BYTES_PER_STEP });
+    const { operations } = this.#jobs;
+    // The job is a copy, because the handler may go on to change its data.
+    (this.#pending ??= operations.pending()).add(operations.parse(decodeValue(encoded)));
+    this.#encoded.push(encoded);
+    this.#bytes += encoded.length;
+  }
+
+  /** Inserts the jobs of a step that has succeeded. Returns the step's notices, and those that wake workers. */
+  insert(context: EntryContext, own: readonly Notice[]): readonly Notice[] {
+    const pending = this.#pending;
+    if (pending === undefined) return own;
+    const notices = [...own];
+    this.#jobs?.step("", context, notices, (ctx) => pending.insert(ctx));
+    for (const job of this.#encoded) context.onEffect?.(job);
+    return notices;
+  }
+}
