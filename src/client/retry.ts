@@ -29,6 +29,7 @@ const IS_TRANSIENT: Readonly<Record<ErrorCode, boolean>> = {
   JobCancelled: false,
   JobFailed: false,
   JobNotFound: false,
+  JobDataDropped: false,
   LockLost: false,
   MachineFailed: false,
   OptionsDisagree: false,

@@ -50,6 +50,8 @@ export type ErrorCode =
   | "JobCancelled"
   /** The queue has no job with this id. It was never added, or is no longer retained. */
   | "JobNotFound"
+  /** The cluster has dropped the data and result of the finished job, to make room for live work. */
+  | "JobDataDropped"
   /** The caller that ran a `singleFlight` threw or died, and `retry` is false. */
   | "FlightFailed"
   /** The resource has seen a greater fencing token, so the writer no longer holds the lock. */

@@ -188,9 +188,18 @@ export class VersionedMap<Key, Value> {
    * Iterates in order, starting at the first key that is not before `from`.
    * @throws {Error} from `next` if the map changes before the last entry is reached; iterate over a `snapshot` instead
    */
-  *entries(from?: Key): IterableIterator<[Key, Value]> {
+  entries(from?: Key): IterableIterator<[Key, Value]> {
+    return this.#iterate("forward", from);
+  }
+
+  /** Like `entries`, in descending order, starting at the last key that is not after `from`. */
+  reversed(from?: Key): IterableIterator<[Key, Value]> {
+    return this.#iterate("backward", from);
+  }
+
+  *#iterate(direction: "forward" | "backward", from: Key | undefined): IterableIterator<[Key, Value]> {
     const changes = this.#changes;
-    const walk = this.#walk(this.#root, from);
+    const walk = direction === "forward" ? this.#walk(this.#root, from) : this.#walkBackward(this.#root, from);
     for (let next = walk.next(); next.done !== true; ) {
       const entry = next.value;
       // Read ahead before the caller can change the map. A walk after a change would depend on which snapshots exist.
@@ -224,6 +233,13 @@ export class VersionedMap<Key, Value> {
     for (let index = first; index < node.children.length; index++) {
       yield* this.#walk(node.children[index]!, index === first ? from : undefined);
     }
+  }
+
+  *#walkBackward(node: Node<Key, Value>, from: Key | undefined): IterableIterator<[Key, Value]> {
+    const keys = node.kind === "leaf" ? node.keys : node.bounds;
+    const rank = from === undefined ? keys.length : this.#rank(keys, from);
+    if (node.kind === "leaf") for (let index = rank - 1; index >= 0; index--) yield [keys[index]!, node.values[index]!];
+    else for (let index = rank; index >= 0; index--) yield* this.#walkBackward(node.children[index]!, from);
   }
 
   #leafOf(key: Key): Leaf<Key, Value> {

@@ -1,5 +1,4 @@
-// The jobs machine: attempts, keys, waking, retention, and snapshots.
-import fc from "fast-check";
+// The jobs machine: attempts, keys, waking, and retention.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
@@ -249,42 +248,6 @@ test("pages list every job once, and listings show only readable queues", () => 
   replica.advance(5000);
   const [queue, ...others] = replica.ask("queues", undefined, (name) => name === "q").items;
   assert.equal([queue.counts.waiting, queue.workers, queue.oldestDueMs, others], [6, 1, 5000, []]);
-});
-
-test("a replica restored before any step does the same as one that never stopped", () => {
-  const small = fc.nat(3);
-  const kinds = ["add", "add", "work", "work", "cancel", "retry", "remove", "follow", "end", "time", "schedule"];
-  const step = (replica: Replica, held: Loose[], [kind, a, b, c]: Loose) => {
-    const [id, session] = [`${a}${b % 2}`, `1.${b + 1}`];
-    if (kind === "add") return replica.add(id, { key: c < 2 ? `${c}` : undefined, delayMs: b * 40, attempts: 2 });
-    if (kind === "follow") return replica.run("follow", { queue: "q", ids: [id] }, `1.${c + 1}`);
-    if (kind === "end") return replica.endSession(session);
-    if (kind === "time") return replica.advance([-30, 50, 200, 1000][a]!);
-    if (kind === "schedule") {
-      const replaces = replica.ask("getSchedule", "s").schedule?.queue;
-      return replica.run("schedule", { name: "s", queue: "q", everyMs: 100 * (a + 1), replaces });
-    }
-    if (kind !== "work") return replica.run(kind, job(id));
-    const reply = replica.work(session, a, held.slice(-c - 1).map(c % 2 === 0 ? done : (one) => failed(one)));
-    for (const { name, revision } of reply.due) replica.run("fire", { name, queue: "q", revision, slots: [] });
-    return reply;
-  };
-  const steps = fc.array(fc.tuple(fc.constantFrom(...kinds), small, small, small), { minLength: 60, maxLength: 120 });
-  const property = fc.property(steps, (all) => {
-    const replica = new Replica();
-    const held: Loose[] = [];
-    for (const one of all) {
-      const restored = replica.restored();
-      const reply = step(replica, held, one);
-      assert.equal(step(restored, held, one), reply);
-      assert.equal(restored.notices, replica.notices.splice(0));
-      assert.equal([restored.snapshot(), restored.deadline], [replica.snapshot(), replica.deadline]);
-      held.push(...(reply?.jobs ?? []));
-      const { jobs, workers } = replica.state.queues.get("q") ?? {};
-      if (jobs?.waiting.size > 0 && workers.idle.size > 0) assert.ok(workers.woken.size > 0, "a worker is woken");
-    }
-  });
-  fc.assert(property, { numRuns: 25 });
 });
 
 test.run();

@@ -1,7 +1,9 @@
 // Schedules: the machine's rows together with the slots that a worker computes.
+
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { firstSlot, slotsToFire } from "../../src/jobs/client/slots.ts";
+import { FIRE_TIMEOUT_MS } from "../../src/jobs/machine/limits.ts";
 import { failed, Replica } from "./support.ts";
 
 const [A, B] = ["1.1", "1.2"];
@@ -71,13 +73,14 @@ test("a daily run is neither doubled nor dropped when daylight saving time ends 
   }
 });
 
-test("every worker is woken for a slot, and only the first fires it", () => {
+test("of two workers that are told of a slot, only the first fires it", () => {
   const replica = new Replica();
   declare(replica, { cron: "* * * * *" });
   for (const session of [A, B]) replica.work(session, 0);
   replica.advance(MINUTE);
-  assert.equal(replica.woken(), [A, B]);
-  const [first, second] = [...firings(replica, A), ...firings(replica, B)];
+  const [first] = firings(replica, A);
+  replica.advance(FIRE_TIMEOUT_MS);
+  const [second] = firings(replica, B);
   assert.equal([replica.run("fire", first), replica.run("fire", second)], [true, false]);
   replica.advance(MINUTE);
   assert.is(replica.run("fire", second), false, "nor can the late call fire the next slot");

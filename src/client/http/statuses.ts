@@ -59,5 +59,6 @@ export const STATUSES: Readonly<Record<ErrorCode | HttpCode, number>> = {
   JobCancelled: 500,
   JobFailed: 500,
   JobNotFound: 500,
+  JobDataDropped: 409,
   Stale: 500,
 };

@@ -3,10 +3,12 @@
  * @module
  */
 
+import type { NextRun, ProgressReport, StepValue } from "./worker-reports.ts";
+
 /** The states in which a job has its outcome. */
 export type FinishedState = "done" | "failed" | "cancelled";
 
-/** A `waiting` job needs only a worker. A `delayed` job waits for its time, and a `blocked` job for an earlier job of its key. */
+/** A `waiting` job needs only a worker. A `delayed` job waits for its time or a message, and a `blocked` job for an earlier job of its key. */
 export type JobState = "waiting" | "delayed" | "blocked" | "running" | FinishedState;
 
 /** Names one job. */
@@ -25,6 +27,57 @@ export interface RunOptions {
   readonly attempts?: number | undefined;
   /** The delay after the first failed attempt. It doubles with each further attempt, up to an hour. Default 1000. */
   readonly backoffMs?: number | undefined;
+  /** A whole number. A job with a higher one starts first, but never before an earlier job of its key. Default 0. */
+  readonly priority?: number | undefined;
+  /** Among jobs of the same priority, groups take turns. The jobs without a group take their turns as one. */
+  readonly group?: string | undefined;
+  /** The worker aborts an attempt that takes longer, and reports it as failed. */
+  readonly timeLimitMs?: number | undefined;
+}
+
+/** Merges a series of `add` calls into one job, which gets the data of the last. */
+export interface Debounce {
+  /** Names the series within its queue. */
+  readonly id: string;
+  /** The job is due this long after the last call. */
+  readonly ms: number;
+  /** The job is due at most this long after the first call. Default: ten times `ms`. */
+  readonly maxMs?: number | undefined;
+}
+
+/** The limits of a queue, across all its workers. In `configure`, a missing field stays as it is, and `null` removes it. */
+export interface QueueLimits {
+  /** The most attempts that run at once. */
+  readonly concurrency?: number | null | undefined;
+  /** At most `limit` attempts start in any period of `perMs`. */
+  readonly rate?: { readonly limit: number; readonly perMs: number } | null | undefined;
+  /** The most attempts of one group that run at once. It does not apply to jobs without a group. */
+  readonly groupConcurrency?: number | null | undefined;
+  /** `add` is refused while this many jobs are waiting, delayed or blocked. */
+  readonly maxWaiting?: number | null | undefined;
+  /** How many finished jobs of each state are kept, and for how long. It applies as further jobs finish. */
+  readonly retention?:
+    | {
+        readonly [State in FinishedState]?:
+          | { readonly count?: number | undefined; readonly ms?: number | undefined }
+          | undefined;
+      }
+    | null
+    | undefined;
+}
+
+/** An attempt that has failed or was lost. */
+export interface FailedAttempt {
+  /** Its number, from 1. */
+  readonly attempt: number;
+  /** When it ended. */
+  readonly at: number;
+  /** What the handler threw, or how the attempt was lost. */
+  readonly error: string;
+  /** The error's causes and top stack frames. */
+  readonly detail?: string | undefined;
+  /** The host of its worker. */
+  readonly host?: string | undefined;
 }
 
 /** Input of `add`. */
@@ -39,13 +92,19 @@ export interface AddInput extends RunOptions {
   readonly delayMs?: number | undefined;
   /** The job is due at this date. Excludes `delayMs`. */
   readonly at?: number | undefined;
+  /** Excludes `id`, `delayMs` and `at`. */
+  readonly debounce?: Debounce | undefined;
+  /** The client's record of which byte arrays in `data` are `Buffer`s. */
+  readonly buffers?: string | undefined;
+  /** The context of the trace that adds the job. */
+  readonly trace?: string | undefined;
 }
 
 /** The result of `add`. */
 export interface Added {
   /** The job's id. */
   readonly id: string;
-  /** False if the queue already has a job with this id. That job is unchanged. */
+  /** False if the queue already has a job with this id, which stays unchanged, or if `debounce` has found a pending job. */
   readonly added: boolean;
 }
 
@@ -79,6 +138,28 @@ export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
   readonly result: Result | undefined;
   /** Why the last attempt failed. For a `done` job, why its result could not be stored. */
   readonly error: string | undefined;
+  /** As given to `add`. */
+  readonly priority?: number;
+  /** As given to `add`. */
+  readonly group?: string;
+  /** As given to `add`. */
+  readonly timeLimitMs?: number;
+  /** The `id` of its `debounce`. */
+  readonly debounceId?: string;
+  /** What its handler last passed to `progress`. */
+  readonly progress?: unknown;
+  /** Its last three failed attempts, oldest first. */
+  readonly failures?: readonly FailedAttempt[];
+  /** Its last 50 steps, sleeps and received messages, with the dates at which they were recorded. */
+  readonly steps?: readonly { readonly name: string; readonly at: number }[];
+  /** The message that a `delayed` job waits for. Without a timeout, its `at` is the end of the year 9999. */
+  readonly awaits?: string;
+  /** Set if the cluster has dropped the data and result of this finished job to make room. */
+  readonly isDropped?: true;
+  /** As in `AddInput`. */
+  readonly buffers?: string;
+  /** The same for `result`. */
+  readonly resultBuffers?: string;
 }
 
 /** Selects a page of jobs. */
@@ -89,6 +170,10 @@ export interface ListOptions {
   readonly after?: string | undefined;
   /** The most jobs in the page, up to 1024. Default 100. A page of large jobs has fewer. */
   readonly limit?: number | undefined;
+  /** Reverses the order within each state. */
+  readonly newestFirst?: boolean | undefined;
+  /** Only jobs whose id contains this text. A page looks at 10,000 jobs, so it can be empty and still have a `next`. */
+  readonly search?: string | undefined;
 }
 
 /** Input of `list`. */
@@ -118,6 +203,22 @@ export interface QueueInfo {
   readonly workers: number;
   /** For how long its oldest waiting job or unfired slot has been due, or 0. */
   readonly oldestDueMs: number;
+  /** For how long its oldest attempt has run, or 0. Version 1 of the machine reports neither this nor the fields below. */
+  readonly oldestRunningMs?: number;
+  /** For how long its oldest blocked job has been due, or 0. */
+  readonly oldestBlockedMs?: number;
+  /** How many attempts have failed or were lost while the queue has existed. */
+  readonly failedAttempts?: number;
+  /** When its newest retained failed job ended. */
+  readonly lastFailedAt?: number | undefined;
+  /** The waiting jobs that none of its workers can run, because all are of release 0.3.0. */
+  readonly needNewerWorker?: number;
+  /** What it counts towards the quota. */
+  readonly bytes?: number;
+  /** Whether `pause` has stopped it. */
+  readonly isPaused?: boolean;
+  /** What `configure` has set. */
+  readonly limits?: QueueLimits;
 }
 
 /** Selects a page of queues or schedules, in the order of their names. */
@@ -152,6 +253,8 @@ export interface ScheduleSpec extends Timing, RunOptions {
   readonly data?: unknown;
   /** After a gap without a worker or a cluster, `"once"` adds one job for all missed slots, and `"skip"` adds none. Default `"once"`. */
   readonly missed?: "once" | "skip" | undefined;
+  /** With `"skip"`, a slot gives no job while the schedule's previous job is unfinished. Default `"allow"`. */
+  readonly overlap?: "allow" | "skip" | undefined;
 }
 
 /** A schedule that has been declared. */
@@ -162,6 +265,8 @@ export interface ScheduleInfo extends ScheduleSpec {
   readonly nextAt: number;
   /** The last slot that gave a job. */
   readonly lastSlot: number | undefined;
+  /** As in `AddInput`. */
+  readonly buffers?: string | undefined;
 }
 
 /** Input of `schedule`. */
@@ -177,6 +282,8 @@ export interface ScheduleInput extends ScheduleSpec {
    * quota.
    */
   readonly fits?: boolean | undefined;
+  /** As in `AddInput`. */
+  readonly buffers?: string | undefined;
 }
 
 /** Names one schedule, with the queue that the caller's rights are checked against. */
@@ -225,6 +332,12 @@ export interface AttemptOutcome {
   readonly result?: unknown;
   /** What the handler threw. With `ok`, why the result is missing. */
   readonly error?: string | undefined;
+  /** As in `FailedAttempt`. */
+  readonly detail?: string | undefined;
+  /** As in `AddInput`, for `result`. */
+  readonly buffers?: string | undefined;
+  /** Without `ok`: what follows instead of the usual retry. */
+  readonly next?: NextRun | undefined;
 }
 
 /** Input of `work`, with which a worker reports outcomes and takes jobs. */
@@ -241,8 +354,12 @@ export interface WorkInput {
   readonly maxBytes?: number | undefined;
   /** The tokens of all attempts that the worker is running. Its other attempts count as lost. Sent after a lost reply. */
   readonly running?: readonly bigint[] | undefined;
-  /** Removes the worker. Its remaining attempts count as lost. */
+  /** Removes the worker. Its remaining attempts are handed back if it has given a `host`, and otherwise count as lost. */
   readonly leave?: boolean | undefined;
+  /** The worker's host. A worker that gives one also supports time limits, steps and messages. */
+  readonly host?: string | undefined;
+  /** What running handlers have reported since the last call. */
+  readonly progress?: readonly ProgressReport[] | undefined;
 }
 
 /** An attempt that a worker has been given. */
@@ -264,7 +381,10 @@ export interface TakenJob<Data = unknown> {
 /** The result of `work`. */
 export interface WorkReply {
   /** The attempts that have begun. */
-  readonly jobs: readonly TakenJob[];
+  readonly jobs: readonly (TakenJob &
+    Pick<AddInput, "group" | "timeLimitMs" | "buffers" | "trace"> & { readonly steps?: readonly StepValue[] })[];
+  /** The machine's version, from 2 on. It tells a worker that the cluster has upgraded. */
+  readonly version?: number;
   /** Whether the worker will be woken for the next job. Otherwise it must call again when it has room. */
   readonly isIdle: boolean;
   /** The tokens of the outcomes that were refused, because their attempts had ended already. */
@@ -285,8 +405,12 @@ export interface JobOutcome {
   readonly attempt: number;
   /** What the handler returned. */
   readonly result: unknown;
-  /** As in `JobInfo`. */
+  /** As in `JobInfo`. A `done` job whose result was dropped has one too, for clients that do not know `isDropped`. */
   readonly error: string | undefined;
+  /** As in `JobInfo`. */
+  readonly isDropped?: true;
+  /** As in `AddInput`, for `result`. */
+  readonly buffers?: string;
 }
 
 /** Input of `follow`. */

@@ -20,6 +20,28 @@ export const MAX_REPLY_BYTES: number = 192 * KIB;
 /** A larger result is left out of the notice, and the client asks for it. */
 export const MAX_NOTICE_RESULT_BYTES: number = 4 * KIB;
 
+export const MAX_DETAIL_LENGTH = 1500;
+export const MAX_HOST_LENGTH = 100;
+/** The limit on `buffers` and on `trace`. */
+export const MAX_NOTE_LENGTH = 600;
+export const MAX_PROGRESS_BYTES: number = KIB;
+export const KEPT_FAILURES = 3;
+/** What stays of an error when room is needed. */
+export const SHORT_ERROR_LENGTH = 100;
+export const MAX_PRIORITY = 1_000_000_000;
+/** The longest delay that a runtime's timer takes. */
+export const MAX_TIME_LIMIT_MS: number = 2 ** 31 - 1;
+/** The default `maxMs` of a debounce, as a multiple of its `ms`. */
+export const DEBOUNCE_CAP_FACTOR = 10;
+
+/** A job's steps travel in one reply with its data. The limits on bytes are for all steps or unread messages of a job. */
+export const MAX_STEPS = 1000;
+export const MAX_STEP_BYTES: number = 64 * KIB;
+export const MAX_MESSAGES = 100;
+export const MAX_MESSAGE_BYTES: number = 16 * KIB;
+export const MAX_STEP_NAME_LENGTH = 100;
+export const SHOWN_STEPS = 50;
+
 export const MAX_QUEUES = 4096;
 export const MAX_SCHEDULES = 10_000;
 export const MAX_WORKERS_PER_SESSION = 256;
@@ -44,8 +66,12 @@ export const MIN_EVERY_MS = 100;
 export const MISSED_AFTER_MS = 60_000;
 /** A woken worker has this long to take its jobs. Then it may be dead, and all idle workers are woken. */
 export const WAKE_TIMEOUT_MS = 100;
+/** A worker has this long to fire a slot that it was told of. Then the other workers are told. */
+export const FIRE_TIMEOUT_MS = 1000;
+/** Attempts that were lost together for the first time are retried in this many parts, one after the other. */
+export const RETRY_PARTS = 8;
 
-/** Each queue retains its finished jobs of each state up to these bounds, and deletes the oldest first. */
+/** By default each queue retains its finished jobs of each state up to these bounds, and deletes the oldest first. */
 export const RETAINED_JOBS = 10_000;
 export const RETAINED_BYTES: number = 16 * MIB;
 export const RETAINED_MS: Readonly<Record<FinishedState, number>> = {

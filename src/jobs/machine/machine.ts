@@ -2,9 +2,23 @@
  * The machine behind `viewstamp/jobs` (docs/internals/jobs.md).
  * @module
  */
+
+import { type Account, withAccount } from "../../machine/account.ts";
 import { builtIn } from "../../machine/built-in.ts";
 import { command, defineMachine, query } from "../../machine/define.ts";
-import type { Command, Machine, Query, StepContext } from "../../machine/definition.ts";
+import type {
+  AnyMachine,
+  Command,
+  CommandDeclaration,
+  Machine,
+  PreviousMachine,
+  Query,
+  Schema,
+} from "../../machine/definition.ts";
+import { withHints } from "../../machine/hints.ts";
+import type { SessionId } from "../../protocol/session.ts";
+import { add, addMany } from "./adding.ts";
+import { heldJob } from "./attempts.ts";
 import type {
   Added,
   AddInput,
@@ -22,35 +36,43 @@ import type {
   NamePageInput,
   PruneInput,
   QueueInfo,
+  QueueLimits,
   ScheduleInfo,
   ScheduleInput,
   ScheduleRef,
   WorkInput,
   WorkReply,
 } from "./calls.ts";
-import { add, cancel, onJobTimer, prune, remove, retry } from "./lifecycle.ts";
+import { onDue, recordStep, send } from "./checkpoints.ts";
+import type { AddManyInput, AttemptRef, BulkInput, ConfigureInput, StepValue } from "./control-calls.ts";
+import { drop } from "./dropping.ts";
+import { cancel, cancelAll, prune, remove, retry, retryAll } from "./lifecycle.ts";
 import { MAX_BATCH } from "./limits.ts";
-import { countsOf, findSchedule, gaugesOf, infoOf, listJobs, listQueues, listSchedules } from "./queries.ts";
+import { countsOf, findQueue, findSchedule, gaugesOf, infoOf, listJobs, listQueues, listSchedules } from "./queries.ts";
 import { errorOf } from "./refusals.ts";
-import { fire, onSlotTimer, schedule, unschedule } from "./schedules.ts";
+import { fire, onSlotTimer, runSchedule, schedule, unschedule } from "./schedules.ts";
 import {
-  addSchema,
+  addManySchema,
+  bulkSchema,
+  configureSchema,
   fireSchema,
   followSchema,
   jobRefSchema,
-  listSchema,
   namePageSchema,
   nameSchema,
   pruneSchema,
+  SCHEMAS,
   scheduleRefSchema,
-  scheduleSchema,
-  workSchema,
+  sendSchema,
+  stepSchema,
 } from "./schemas.ts";
 import { endSession, follow, work } from "./sessions.ts";
+import { configure, setPaused, updateSettings } from "./settings.ts";
 import { restoration, snapshotOf } from "./snapshot.ts";
-import { stepOf } from "./step.ts";
+import { type Step, stepOf } from "./step.ts";
 import { Tables } from "./tables.ts";
-import { onWakeTimeout } from "./waking.ts";
+import { lowestVersionOfInput } from "./versions.ts";
+import { onWakeTimeout, wakeForJobs } from "./waking.ts";
 
 /** The commands of `viewstampJobs`. Its state is private. */
 export type JobsCommands = {
@@ -92,13 +114,54 @@ export type JobsQueries = {
   readonly getSchedule: Query<object, string, FoundSchedule>;
 };
 
+/** The commands that version 2 adds. */
+type ControlCommands = {
+  /** Adds up to 1024 jobs, or none if one is refused. */
+  readonly addMany: Command<object, AddManyInput, readonly Added[]>;
+  /** Changes the limits of a queue, and returns them all. */
+  readonly configure: Command<object, ConfigureInput, QueueLimits>;
+  /** Lets no job of a queue start. Returns false if it was paused already. */
+  readonly pause: Command<object, string, boolean>;
+  /** Ends a pause, and returns whether there was one. */
+  readonly resume: Command<object, string, boolean>;
+  /** Retries the oldest failed or cancelled jobs, and returns how many. */
+  readonly retryAll: Command<object, BulkInput, number>;
+  /** Cancels the oldest jobs of an unfinished state, and returns how many. */
+  readonly cancelAll: Command<object, BulkInput, number>;
+  /** Adds a job of a schedule now. Returns `undefined` if there is no such schedule. */
+  readonly runSchedule: Command<object, ScheduleRef, Added | undefined>;
+  /** Records the result of a step, if the caller's session still runs the attempt. */
+  readonly step: Command<object, AttemptRef & StepValue, void>;
+  /** Gives a job a message. Returns false if it comes too late, or is not the first of its name. */
+  readonly send: Command<object, JobRef & StepValue, boolean>;
+};
+
+/** The query that version 2 adds. */
+type ControlQueries = {
+  /** One queue. */
+  readonly queue: Query<object, string, QueueInfo | undefined>;
+};
+
 /** The type of `viewstampJobs`. */
-export type JobsMachine = Machine<"viewstampJobs", object, JobsCommands, JobsQueries, JobsNotice>;
+export type JobsMachine = Machine<
+  "viewstampJobs",
+  object,
+  JobsCommands & ControlCommands,
+  JobsQueries & ControlQueries,
+  JobsNotice
+>;
 
 const byQueue = { names: ({ queue }: { readonly queue: string }) => [queue] };
-/** A full cluster must still run its jobs, or it would stay full. Retention bounds what these commands store. */
+/** A full cluster must still run its jobs, or it would stay full. `drop` can free what these commands store. */
 const evenAtQuota = { ...byQueue, grows: false };
 const filtered = { names: () => [] };
+const named = { names: (queue: string) => [queue] };
+
+const ACCOUNT: Account<Tables> = {
+  bytes: (tables) => tables.bytes,
+  backlogBytes: (tables, queue) => (queue === undefined ? tables : tables.queues.get(queue))?.backlogBytes ?? 0,
+  parts: (tables) => Array.from(tables.queues, ([name, { bytes }]) => [name, bytes] as const),
+};
 
 /**
  * Durable queues of jobs, and schedules. `viewstamp serve` runs this machine, and `connectJobs` is its client.
@@ -108,48 +171,96 @@ const filtered = { names: () => [] };
  * await startReplica({ id, cluster, storage, machines: [locks, viewstampJobs] });
  * ```
  */
-export const viewstampJobs: JobsMachine = defineMachine({
-  name: "viewstampJobs",
-  version: 1,
-  init: () => new Tables(),
-  commands: {
-    add: command(addSchema, (tables, input, ctx) => add(stepOf(tables, ctx), input), byQueue),
-    cancel: command(jobRefSchema, (tables, job, ctx) => cancel(stepOf(tables, ctx), job), evenAtQuota),
-    retry: command(jobRefSchema, (tables, job, ctx) => retry(stepOf(tables, ctx), job), byQueue),
-    remove: command(jobRefSchema, (tables, job, ctx) => remove(stepOf(tables, ctx), job), evenAtQuota),
-    prune: command(pruneSchema, (tables, input, ctx) => prune(stepOf(tables, ctx), input), evenAtQuota),
-    schedule: command(scheduleSchema, (tables, input, ctx) => schedule(stepOf(tables, ctx), input), {
+export const viewstampJobs: JobsMachine = builtIn(define(2), 1) as unknown as JobsMachine;
+
+/** Both versions run on the same tables and functions. test/jobs/version-1.test.ts holds version 1 to its release. */
+function define(version: 1 | 2): AnyMachine {
+  const schemas = SCHEMAS[version];
+  const stepping = <Input, Output>(
+    schema: Schema<Input>,
+    run: (step: Step, input: Input, session: SessionId) => Output,
+    declaration: CommandDeclaration<Input>,
+  ): Command<Tables, Input, Output> =>
+    command(
+      schema,
+      (tables: Tables, input, ctx) => run(stepOf(tables, ctx, version), input, ctx.session) as never,
+      declaration,
+    );
+  const adding: typeof stepping = (...parts) => withHints(stepping(...parts), { addsJobs: true });
+  const commands = {
+    add: adding(schemas.add, add, byQueue),
+    cancel: stepping(jobRefSchema, cancel, evenAtQuota),
+    retry: adding(jobRefSchema, retry, byQueue),
+    remove: stepping(jobRefSchema, remove, evenAtQuota),
+    prune: stepping(pruneSchema, prune, evenAtQuota),
+    schedule: stepping(schemas.schedule, schedule, {
       names: ({ queue, replaces = queue }) => [queue, replaces],
       grows: ({ fits, queue, replaces }) => fits !== true || replaces !== queue,
     }),
-    unschedule: command(scheduleRefSchema, (tables, ref, ctx) => unschedule(stepOf(tables, ctx), ref), evenAtQuota),
-    work: command(workSchema, (tables, input, ctx) => work(stepOf(tables, ctx), ctx.session, input), evenAtQuota),
-    fire: command(fireSchema, (tables, input, ctx) => fire(stepOf(tables, ctx), input), byQueue),
-    follow: command(followSchema, (tables, input, ctx) => follow(stepOf(tables, ctx), ctx.session, input), {
+    unschedule: stepping(scheduleRefSchema, unschedule, evenAtQuota),
+    work: stepping(schemas.work, (step, input, session) => work(step, session, input), evenAtQuota),
+    fire: adding(fireSchema, fire, byQueue),
+    follow: stepping(followSchema, (step, input, session) => follow(step, session, input), {
       names: ({ queue }) => [{ name: queue, mode: "read" }],
       grows: false,
     }),
-  },
-  queries: {
+  };
+  const queries = {
     get: query(jobRefSchema, get, byQueue),
-    list: query(listSchema, listJobs, byQueue),
-    counts: query(nameSchema, (tables, queue) => countsOf(tables.queues.get(queue)), { names: (queue) => [queue] }),
-    queues: query(namePageSchema, listQueues, filtered),
+    list: query(schemas.list, listJobs, byQueue),
+    counts: query(nameSchema, (tables: Tables, queue) => countsOf(tables.queues.get(queue)), named),
+    queues: query(namePageSchema, (tables: Tables, page, ctx) => listQueues(tables, page, ctx, version), filtered),
     schedules: query(namePageSchema, listSchedules, filtered),
     getSchedule: query(nameSchema, findSchedule, filtered),
-  },
-  notices: (tables, session): JobsNotice[] => (tables.sessions.has(session) ? [{ type: "resync" }] : []),
-  sessionEnded: (tables, session, ctx) => endSession(stepOf(tables, ctx), session, ctx.isLost),
-  calendar: true,
-  calendarDeadline: (tables) => tables.deadline,
-  tick,
-  gauges: (tables, ctx) => gaugesOf(tables, ctx?.date),
-  snapshot: snapshotOf,
-  restore: restoration,
-  client: { errorOf },
-}) as unknown as JobsMachine;
-
-builtIn(viewstampJobs, 1);
+  };
+  const { kind, ...common } = defineMachine({
+    name: "viewstampJobs",
+    version,
+    init: () => new Tables(),
+    commands,
+    queries,
+    notices: (tables, session): JobsNotice[] => (tables.sessions.has(session) ? [{ type: "resync" }] : []),
+    sessionEnded: (tables, session, ctx) => endSession(stepOf(tables, ctx, version), session, ctx.isLost),
+    calendar: true,
+    calendarDeadline: (tables) => (tables.owesResync ? 0 : tables.deadline),
+    tick: (tables, ctx) => tick(stepOf(tables, ctx, version)),
+    gauges: (tables, ctx) => gaugesOf(tables, ctx?.date),
+    snapshot: withAccount(
+      (tables: Tables) => snapshotOf(tables, version),
+      version === 1 ? ACCOUNT : { ...ACCOUNT, droppableBytes: (tables) => tables.droppableBytes, drop },
+    ),
+    restore: () => restoration(version),
+    client: { errorOf },
+  });
+  if (version === 1) return defineMachine(common);
+  return defineMachine({
+    ...common,
+    previous: define(1) as PreviousMachine<Tables>,
+    migrate: (tables: Tables) => Object.assign(tables, { owesResync: tables.workers.size > 0 }),
+    commands: {
+      ...commands,
+      addMany: adding(addManySchema, addMany, byQueue),
+      configure: stepping(configureSchema, configure, evenAtQuota),
+      pause: stepping(nameSchema, (step, queue) => setPaused(step, queue, true), { ...named, grows: false }),
+      resume: stepping(nameSchema, (step, queue) => setPaused(step, queue, false), { ...named, grows: false }),
+      retryAll: adding(bulkSchema("failed", "cancelled"), retryAll, byQueue),
+      cancelAll: stepping(bulkSchema("waiting", "delayed", "blocked", "running"), cancelAll, evenAtQuota),
+      runSchedule: adding(scheduleRefSchema, runSchedule, byQueue),
+      step: stepping(
+        stepSchema,
+        (step, input, session) => recordStep(step, heldJob(step.tables, session, input), input),
+        byQueue,
+      ),
+      send: stepping(sendSchema, send, byQueue),
+    },
+    queries: { ...queries, queue: query(nameSchema, findQueue, named) },
+    client: {
+      errorOf,
+      lowestVersion: (name, input) =>
+        name in commands || name in queries ? lowestVersionOfInput(name, input) : { version, input },
+    },
+  });
+}
 
 function get(tables: Tables, { queue, id }: JobRef): JobInfo | undefined {
   const job = tables.job(queue, id);
@@ -157,13 +268,20 @@ function get(tables: Tables, { queue, id }: JobRef): JobInfo | undefined {
 }
 
 /** Timers beyond one batch keep the deadline in the past, so the next tick follows at once. */
-function tick(tables: Tables, ctx: StepContext): void {
-  const step = stepOf(tables, ctx);
+function tick(step: Step): void {
+  const { tables, date, notify } = step;
+  if (tables.owesResync) for (const [session] of tables.sessions) notify(session, { type: "resync" });
+  tables.owesResync = false;
+  const reminded = new Set<string>();
   for (let count = 0; count < MAX_BATCH; count++) {
-    const row = tables.dueTimer(step.date);
+    const row = tables.dueTimer(date);
     if (row === undefined) return;
-    if ("id" in row) onJobTimer(step, row);
-    else if ("session" in row) onWakeTimeout(step, row);
-    else onSlotTimer(step, row);
+    if ("id" in row) {
+      if (row.state === "delayed") onDue(step, row);
+      else tables.writeJob(row, undefined);
+      wakeForJobs(step, row.queue);
+    } else if ("session" in row) onWakeTimeout(step, row);
+    else if ("limits" in row) updateSettings(step, row.queue, {});
+    else onSlotTimer(step, row, reminded);
   }
 }

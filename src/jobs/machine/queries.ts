@@ -15,19 +15,31 @@ import type {
   QueueInfo,
   ScheduleInfo,
 } from "./calls.ts";
-import { MAX_NAME_LENGTH, MAX_QUEUES, MAX_REPLY_BYTES, MAX_SCHEDULES } from "./limits.ts";
-import { JOB_STATES, type Job, type Schedule, sizeOf } from "./rows.ts";
+import { decode } from "./encoded.ts";
+import { firstOf } from "./indexes.ts";
+import { MAX_NAME_LENGTH, MAX_QUEUES, MAX_REPLY_BYTES, MAX_SCHEDULES, SHOWN_STEPS } from "./limits.ts";
+import type { JobQueue } from "./queue.ts";
+import { byState, defined, JOB_STATES, type Job, type Schedule, sizeOf } from "./rows.ts";
 import { wholeDateOf } from "./step.ts";
-import { byState, firstOf, type JobQueue, type Tables } from "./tables.ts";
+import type { Tables } from "./tables.ts";
 
 const DEFAULT_PAGE_JOBS = 100;
+const MAX_SEARCHED_JOBS = 10_000;
 /** An upper bound on the encoded size of a queue, or of a schedule without its data. */
 const QUEUE_BYTES = 3 * MAX_NAME_LENGTH + 200;
 const SCHEDULE_BYTES = 5 * QUEUE_BYTES;
 
 export function infoOf(job: Job): JobInfo {
-  const { queue, id, state, data, key, attempt, attempts, addedAt, at, slot, result, error } = job;
-  return { queue, id, state, data, key, attempt, attempts, addedAt, at, slot, result, error };
+  const { queue, id, state, key, attempt, attempts, addedAt, at, slot, error, extras } = job;
+  const { priority, group, timeLimitMs, debounceId, awaits, buffers, resultBuffers } = extras;
+  const [data, result, progress] = [job.data, job.result, extras.progress].map(decode);
+  const failures = extras.failures?.map(decode) as JobInfo["failures"];
+  const steps = extras.steps?.slice(-SHOWN_STEPS).map(({ name, at }) => ({ name, at }));
+  return {
+    ...{ queue, id, state, data, key, attempt, attempts, addedAt, at, slot, result, error },
+    ...defined({ priority, group, timeLimitMs, debounceId, progress, failures, steps, awaits, buffers, resultBuffers }),
+    ...(job.data === undefined && { isDropped: true }),
+  };
 }
 
 export function countsOf(queue: JobQueue | undefined): JobCounts {
@@ -35,31 +47,71 @@ export function countsOf(queue: JobQueue | undefined): JobCounts {
 }
 
 /** A cursor is `STATE:AT:ORDER` of the first job of the next page, with the state's index in `JOB_STATES`. */
-export function listJobs(tables: Tables, { queue, state, after, limit = DEFAULT_PAGE_JOBS }: ListInput): JobPage {
+export function listJobs(tables: Tables, input: ListInput): JobPage {
+  const { queue, state, after, limit = DEFAULT_PAGE_JOBS, newestFirst = false, search = "" } = input;
   const [firstState = 0, at = 0, order = 0] = after?.split(":").map(Number) ?? [];
   const jobs: JobInfo[] = [];
   let bytes = 0;
+  let searched = 0;
   for (const [index, each] of JOB_STATES.entries()) {
     if (index < firstState || (state ?? each) !== each) continue;
-    const from = index === firstState ? { at, order } : undefined;
-    for (const [position, job] of tables.queues.get(queue)?.jobs[each].entries(from) ?? []) {
-      bytes += sizeOf(job);
-      if (jobs.length === limit || (bytes > MAX_REPLY_BYTES && jobs.length > 0))
-        return { jobs, next: `${index}:${position.at}:${position.order}` };
-      jobs.push(infoOf(job));
+    const from = index === firstState && after !== undefined ? { at, order } : undefined;
+    const rows = tables.queues.get(queue)?.jobs[each];
+    for (const [position, job] of (newestFirst ? rows?.reversed(from) : rows?.entries(from)) ?? []) {
+      const isMatch = job.id.includes(search);
+      if (isMatch) bytes += sizeOf(job);
+      const isFull = isMatch && (jobs.length === limit || (bytes > MAX_REPLY_BYTES && jobs.length > 0));
+      if (isFull || ++searched > MAX_SEARCHED_JOBS) return { jobs, next: `${index}:${position.at}:${position.order}` };
+      if (isMatch) jobs.push(infoOf(job));
     }
   }
   return { jobs, next: undefined };
 }
 
-export function listQueues(tables: Tables, input: NamePageInput | undefined, ctx: QueryContext): NamePage<QueueInfo> {
+export function listQueues(
+  tables: Tables,
+  input: NamePageInput | undefined,
+  ctx: QueryContext,
+  version: 1 | 2,
+): NamePage<QueueInfo> {
   const date = wholeDateOf(ctx);
   return pageOf(tables.queues, input?.after, (queue, name) => {
     if (ctx.mayRead?.(name) === false) return undefined;
-    const workers = Object.values(queue.workers).reduce((sum, { size }) => sum + size, 0);
-    const oldestDueMs = Math.max(0, date - oldestDueAt(queue));
-    return [{ name, counts: countsOf(queue), workers, oldestDueMs }, QUEUE_BYTES];
+    return version === 1
+      ? [summaryOf(queue, name, date), QUEUE_BYTES]
+      : [findQueue(tables, name, ctx)!, 1.5 * QUEUE_BYTES];
   });
+}
+
+export function findQueue(tables: Tables, name: string, ctx: QueryContext): QueueInfo | undefined {
+  const queue = tables.queues.get(name);
+  if (queue === undefined) return undefined;
+  const date = wholeDateOf(ctx);
+  const ageOf = (job: Job | undefined): number => Math.max(0, date - (job?.at ?? date));
+  return {
+    ...summaryOf(queue, name, date),
+    oldestRunningMs: ageOf(firstOf(queue.jobs.running)),
+    oldestBlockedMs: ageOf(firstOf(queue.jobs.blocked)),
+    failedAttempts: tables.failedAttempts.get(name) ?? 0,
+    lastFailedAt: queue.jobs.failed.reversed().next().value?.[1].at,
+    needNewerWorker: needNewerWorker(queue),
+    bytes: queue.bytes,
+    isPaused: queue.settings?.isPaused ?? false,
+    limits: queue.settings?.limits ?? {},
+  };
+}
+
+function summaryOf(queue: JobQueue, name: string, date: number): QueueInfo {
+  const oldestDueMs = Math.max(0, date - oldestDueAt(queue));
+  return { name, counts: countsOf(queue), workers: workersOf(queue), oldestDueMs };
+}
+
+function workersOf({ workers }: JobQueue): number {
+  return workers.idle.size + workers.woken.size + workers.busy.size;
+}
+
+function needNewerWorker(queue: JobQueue): number {
+  return queue.version2Workers === 0 && workersOf(queue) > 0 ? queue.ready.needVersion2 : 0;
 }
 
 export function listSchedules(
@@ -80,23 +132,30 @@ export function findSchedule(tables: Tables, name: string, ctx: QueryContext): F
 
 export function gaugesOf(tables: Tables, date: number | undefined): Gauge[] {
   let oldest = Infinity;
-  for (const [, queue] of tables.queues) oldest = Math.min(oldest, oldestDueAt(queue));
+  let awaitingNewerWorker = 0;
+  for (const [, queue] of tables.queues) {
+    if (queue.settings?.isPaused !== true) oldest = Math.min(oldest, oldestDueAt(queue));
+    awaitingNewerWorker += needNewerWorker(queue);
+  }
   return [
     ...JOB_STATES.map((state) => ({ name: state, value: tables.counts[state] })),
     { name: "oldest_due_seconds", value: Math.max(0, Math.floor(((date ?? 0) - oldest) / 1000)) },
     { name: "workers", value: tables.workers.size },
     { name: "queues", value: tables.queues.size, limit: MAX_QUEUES },
     { name: "schedules", value: tables.schedules.size, limit: MAX_SCHEDULES },
+    { name: "dropped", value: tables.dropped },
+    { name: "awaiting_newer_worker", value: awaitingNewerWorker },
   ];
 }
 
 /** A slot counts too, because without a worker it never becomes a job. */
-function oldestDueAt({ jobs, dueSchedules }: JobQueue): number {
-  return Math.min(firstOf(jobs.waiting)?.at ?? Infinity, firstOf(dueSchedules)?.nextAt ?? Infinity);
+function oldestDueAt({ jobs, dueSchedules, offeredSchedules }: JobQueue): number {
+  const slots = [dueSchedules, offeredSchedules].map((index) => firstOf(index)?.nextAt ?? Infinity);
+  return Math.min(firstOf(jobs.waiting)?.at ?? Infinity, ...slots);
 }
 
-function scheduleInfoOf({ dataBytes, order, isDue, ...info }: Schedule): ScheduleInfo {
-  return info;
+function scheduleInfoOf({ dataBytes, order, isDue, isOffered, remindAt, lastJob, ...info }: Schedule): ScheduleInfo {
+  return { ...info, data: decode(info.data) };
 }
 
 /** `show` returns a row's item and size, or `undefined` to leave the row out. */

@@ -3,44 +3,46 @@
  * it holds only a code and data. The wording belongs to the client and may change.
  * @module
  */
-import { encodedLength } from "../../machine/encoded-length.ts";
-import { MachineError, ViewstampError } from "../../protocol/errors.ts";
-import { MAX_DATA_BYTES, MAX_QUEUES, MAX_VALUE_DEPTH } from "./limits.ts";
+
+import { type ErrorCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
+import type { JobRef } from "./calls.ts";
+import { type Encoded, tryEncode } from "./encoded.ts";
+import { MAX_DATA_BYTES, MAX_QUEUES, MAX_RESULT_BYTES, MAX_VALUE_DEPTH } from "./limits.ts";
 import type { Tables } from "./tables.ts";
 
 type Refusal =
   | { readonly code: "DataTooLarge"; readonly bytes: number; readonly max: number }
   | { readonly code: "DataTooDeep" | "TooManyQueues" | "TooManySchedules" | "TooManyWorkers"; readonly max: number }
-  | { readonly code: "WorkerOfOtherQueue" | "ScheduleChanged" };
+  | { readonly code: "WorkerOfOtherQueue" | "ScheduleChanged" }
+  | { readonly code: "QueueFull"; readonly queue: string; readonly max: number }
+  | { readonly code: "TooManySteps" | "TooManyMessages"; readonly max: number; readonly maxBytes: number }
+  | { readonly code: "StepRecorded"; readonly name: string }
+  | ({ readonly code: "Fenced" | "JobNotFound" | "DataDropped" } & JobRef);
 
 export function refusal({ code, ...data }: Refusal): MachineError {
   return new MachineError(code, data);
 }
 
-/** The encoded size of a value that came in a command, or `undefined` if it is nested too deeply. */
-export function storedSize(value: unknown): number | undefined {
-  try {
-    return encodedLength(value, MAX_VALUE_DEPTH);
-  } catch {
-    return undefined;
-  }
+export function checkData(data: unknown, max: number = MAX_DATA_BYTES): Encoded {
+  const encoded = tryEncode(data);
+  if (encoded === undefined) throw refusal({ code: "DataTooDeep", max: MAX_VALUE_DEPTH });
+  if (encoded.length > max) throw refusal({ code: "DataTooLarge", bytes: encoded.length, max });
+  return encoded;
 }
 
-/** Returns the encoded size of a job's data. */
-export function checkData(data: unknown): number {
-  const bytes = storedSize(data);
-  if (bytes === undefined) throw refusal({ code: "DataTooDeep", max: MAX_VALUE_DEPTH });
-  if (bytes > MAX_DATA_BYTES) throw refusal({ code: "DataTooLarge", bytes, max: MAX_DATA_BYTES });
-  return bytes;
+export function checkResult(result: unknown): void {
+  checkData(result, MAX_RESULT_BYTES);
 }
 
-export function checkRoomForQueue({ queues }: Tables, queue: string): void {
-  if (queues.size >= MAX_QUEUES && !queues.has(queue)) throw refusal({ code: "TooManyQueues", max: MAX_QUEUES });
+/** `planned` is the number of other queues that the entry will create. */
+export function checkRoomForQueue({ queues }: Tables, queue: string, planned: number = 0): void {
+  if (queues.size + planned >= MAX_QUEUES && !queues.has(queue))
+    throw refusal({ code: "TooManyQueues", max: MAX_QUEUES });
 }
 
 export function errorOf({ code, data }: MachineError): Error | undefined {
   const refused = { ...(data as object), code } as Refusal;
-  const error = (code: "InvalidInput" | "QuotaExceeded", message: string): Error =>
+  const error = (code: ErrorCode, message: string): Error =>
     new ViewstampError(code, message, { data: { ...(data as object) } });
   switch (refused.code) {
     case "DataTooLarge":
@@ -59,7 +61,34 @@ export function errorOf({ code, data }: MachineError): Error | undefined {
       return error("QuotaExceeded", `the cluster has ${refused.max} schedules, which is the limit; unschedule some`);
     case "TooManyWorkers":
       return error("QuotaExceeded", `this client has ${refused.max} workers, which is the limit; close some`);
+    case "QueueFull":
+      return error(
+        "QuotaExceeded",
+        `queue ${JSON.stringify(refused.queue)} would exceed its maxWaiting of ${refused.max} jobs; add later`,
+      );
+    case "TooManySteps":
+      return error(
+        "InvalidInput",
+        `a job may have ${refused.max} steps of ${refused.maxBytes} bytes in all; store large results elsewhere`,
+      );
+    case "TooManyMessages":
+      return error("InvalidInput", `a job may have ${refused.max} unread messages of ${refused.maxBytes} bytes in all`);
+    case "StepRecorded":
+      return error("InvalidInput", `the job already has a step named ${JSON.stringify(refused.name)}`);
+    case "Fenced":
+      return error("Fenced", `this attempt of ${jobName(refused)} has ended, or the job was cancelled`);
+    case "JobNotFound":
+      return error("JobNotFound", `${jobName(refused)} was never added, or is no longer retained`);
+    case "DataDropped":
+      return error(
+        "JobDataDropped",
+        `the data of ${jobName(refused)} was dropped to make room; remove the job and add it again`,
+      );
     default:
       return undefined;
   }
+}
+
+export function jobName({ queue, id }: JobRef): string {
+  return `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)}`;
 }

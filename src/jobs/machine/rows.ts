@@ -3,7 +3,8 @@
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
-import type { FinishedState, JobState, ScheduleInfo } from "./calls.ts";
+import type { FinishedState, JobState, QueueLimits, RunOptions, ScheduleInfo } from "./calls.ts";
+import { type Encoded, lengthOf } from "./encoded.ts";
 
 /** In the order in which `list` shows them. */
 export const JOB_STATES: readonly JobState[] = [
@@ -29,8 +30,8 @@ export interface Job extends Position {
   readonly queue: string;
   readonly id: string;
   readonly state: JobState;
-  readonly data: unknown;
-  readonly dataBytes: number;
+  /** `undefined` once it is dropped. */
+  readonly data: Encoded | undefined;
   readonly key: string | undefined;
   readonly attempt: number;
   readonly attempts: number;
@@ -43,12 +44,46 @@ export interface Job extends Position {
    * first.
    */
   readonly holder: Holder | undefined;
-  readonly result: unknown;
-  readonly resultBytes: number;
+  readonly result: Encoded | undefined;
   readonly error: string | undefined;
   /** The sessions that wait for the outcome. A finished job has none. */
   readonly followers: readonly SessionId[];
+  readonly extras: Extras;
 }
+
+/** The fields that most jobs lack, and that no job has in version 1. */
+export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLimitMs"> {
+  readonly buffers?: string | undefined;
+  readonly resultBuffers?: string | undefined;
+  readonly trace?: string | undefined;
+  readonly debounceId?: string | undefined;
+  /** The latest date to which the job can be postponed. It is removed when the job starts or is cancelled. */
+  readonly debounceUntil?: number | undefined;
+  /** Set after a lost attempt: the most such jobs that one session may run while it runs this one. */
+  readonly maxLostTogether?: number | undefined;
+  /** Each is a `FailedAttempt`. */
+  readonly failures?: readonly Encoded[] | undefined;
+  readonly progress?: Encoded | undefined;
+  readonly steps?: readonly Checkpoint[] | undefined;
+  /** Those that the handler has not asked for yet. */
+  readonly messages?: readonly Checkpoint[] | undefined;
+  readonly awaits?: string | undefined;
+  /** The queue's own retention when the job finished. */
+  readonly retainedMs?: number | undefined;
+  /** The order at which the job gave up its data and result. */
+  readonly droppedAt?: number | undefined;
+}
+
+/** A step or a message. */
+export interface Checkpoint {
+  readonly name: string;
+  readonly at: number;
+  readonly value?: Encoded;
+  readonly buffers?: string | undefined;
+}
+
+export const NO_EXTRAS: Extras = {};
+export const NO_FOLLOWERS: readonly SessionId[] = [];
 
 export interface Holder {
   /** The `workerKey`. */
@@ -67,14 +102,32 @@ export interface Worker extends Position {
   readonly number: number;
   readonly queue: string;
   readonly state: "idle" | "woken" | "busy";
+  /** Only a worker that supports version 2 has one. */
+  readonly host?: string | undefined;
 }
 
 export interface Schedule extends ScheduleInfo {
+  readonly data: Encoded;
   readonly dataBytes: number;
   /** Serves as the `revision`, and as the `order` in indexes. */
   readonly order: number;
-  /** Whether `nextAt` has come and the queue's workers have been woken. */
+  /** Whether `nextAt` has come and a worker has been woken, if there is one. */
   readonly isDue: boolean;
+  /** While it is due: whether a worker has been told to fire it, and when all workers are woken if none has done so. */
+  readonly isOffered?: boolean;
+  readonly remindAt?: number | undefined;
+  /** The id of the job that it added last. */
+  readonly lastJob?: string | undefined;
+}
+
+/** A queue has this row while it is paused or has a limit. */
+export interface Settings {
+  readonly queue: string;
+  readonly order: number;
+  readonly isPaused: boolean;
+  readonly limits: QueueLimits;
+  /** The attempts that count towards the rate, oldest first. */
+  readonly starts: readonly (readonly [at: number, count: number])[];
 }
 
 export function jobKey(queue: string, id: string): string {
@@ -89,7 +142,58 @@ export function isFinished(state: JobState): state is FinishedState {
   return state === "done" || state === "failed" || state === "cancelled";
 }
 
+export function sessionOfWorker(key: string): SessionId {
+  return key.slice(0, key.indexOf("\0"));
+}
+
+/** The key that orders a job. A debounce acts as one, so that a successor waits for the running job. */
+export function keyOf({ key, extras: { debounceId } }: Pick<Job, "key" | "extras">): string | undefined {
+  return key ?? (debounceId && `\0debounce\0${debounceId}`);
+}
+
+export function needsVersion2({ extras }: Job): boolean {
+  return (extras.timeLimitMs ?? extras.steps ?? extras.messages) !== undefined;
+}
+
+/** Sets fields, and removes those that are `undefined`. Jobs without any share one object. */
+export function withExtras(extras: Extras, changes: Extras): Extras {
+  for (const field in changes) {
+    if (changes[field as keyof Extras] === extras[field as keyof Extras]) continue;
+    const changed = defined({ ...extras, ...changes });
+    return Object.keys(changed).length === 0 ? NO_EXTRAS : changed;
+  }
+  return extras;
+}
+
+/** Leaves out the fields that are `undefined`. They would be encoded, and version 1 must not show them. */
+export function defined<Fields extends object>(
+  fields: Fields,
+): { [Name in keyof Fields]?: Exclude<Fields[Name], undefined> } {
+  const kept: Partial<Fields> = {};
+  for (const name in fields) if (fields[name] !== undefined) kept[name] = fields[name];
+  return kept as never;
+}
+
+export function byState<Value>(make: (state: JobState) => Value): Record<JobState, Value> {
+  return Object.fromEntries(JOB_STATES.map((state) => [state, make(state)])) as Record<JobState, Value>;
+}
+
 /** An upper bound on the encoded size of a job in a reply. */
-export function sizeOf({ id, key = "", error = "", queue, dataBytes, resultBytes }: Job): number {
-  return 160 + 3 * (queue.length + id.length + key.length + error.length) + dataBytes + resultBytes;
+export function sizeOf({ id, key = "", error = "", queue, data, result, extras }: Job): number {
+  const bytes = 160 + 3 * (queue.length + id.length + key.length + error.length) + lengthOf(data) + lengthOf(result);
+  if (extras === NO_EXTRAS) return bytes;
+  const { group, buffers, resultBuffers, trace, debounceId, awaits, failures = [], progress, steps = [] } = extras;
+  const texts = totalLength([group, buffers, resultBuffers, trace, debounceId, awaits]);
+  return bytes + 160 + 3 * texts + totalLength(failures) + lengthOf(progress) + checkpointsSize(steps);
+}
+
+export function checkpointsSize(records: readonly Checkpoint[]): number {
+  return records.reduce(
+    (sum, one) => sum + 28 + 3 * (one.name.length + lengthOf(one.buffers)) + lengthOf(one.value),
+    0,
+  );
+}
+
+function totalLength(values: readonly (Encoded | undefined)[]): number {
+  return values.reduce<number>((sum, value) => sum + lengthOf(value), 0);
 }

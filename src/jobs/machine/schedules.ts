@@ -1,18 +1,22 @@
 /**
  * Schedules. A schedule is one row with its next slot, so no job has to succeed for the next to be added.
  *
- * Time zones differ between engines, so the machine cannot evaluate a cron expression. When a slot comes, the machine wakes the
- * queue's workers. Each computes the following slots and calls `fire`, and the first call for a revision wins.
+ * Time zones differ between engines, so the machine cannot evaluate a cron expression. When a slot comes, the machine tells
+ * a worker of the queue (in version 1, all of them). That computes the following slots and calls `fire`, and the first call for
+ * a revision wins.
  * @module
  */
-import type { DueSchedule, FireInput, ScheduleInput, ScheduleRef, Timing } from "./calls.ts";
-import { insert } from "./lifecycle.ts";
-import { MAX_SCHEDULES, MISSED_AFTER_MS } from "./limits.ts";
+import { insert } from "./adding.ts";
+import type { Added, DueSchedule, FireInput, ScheduleInput, ScheduleRef, Timing } from "./calls.ts";
+import { firstOf, firstRows } from "./indexes.ts";
+import { FIRE_TIMEOUT_MS, MAX_SCHEDULES, MISSED_AFTER_MS, WAKE_TIMEOUT_MS } from "./limits.ts";
+import { isRetained } from "./memory.ts";
+import type { JobQueue } from "./queue.ts";
 import { checkData, checkRoomForQueue, refusal } from "./refusals.ts";
-import type { Schedule } from "./rows.ts";
+import { defined, type Schedule } from "./rows.ts";
 import type { Step } from "./step.ts";
-import type { JobQueue, Tables } from "./tables.ts";
-import { wakeAll, wakeForJobs } from "./waking.ts";
+import type { Tables } from "./tables.ts";
+import { wake, wakeAll, wakeForJobs } from "./waking.ts";
 
 /** This many schedules fit into a reply beside a full batch of jobs. */
 const MAX_DUE_PER_REPLY = 16;
@@ -20,8 +24,10 @@ const MAX_DUE_PER_REPLY = 16;
 /** Returns the next slot. */
 export function schedule(step: Step, input: ScheduleInput): number {
   const { tables, date } = step;
-  const { name, queue, data, cron, timeZone, everyMs, missed = "once", key, attempts, backoffMs } = input;
-  const dataBytes = checkData(data);
+  const { name, queue, cron, timeZone, everyMs, missed = "once", key, attempts, backoffMs } = input;
+  const { priority, group, timeLimitMs, overlap, buffers } = input;
+  const data = checkData(input.data);
+  const dataBytes = data.length;
   const old = tables.schedules.get(name);
   // The rights and the quota were checked against the input's description of the old row, so that description must be
   // true.
@@ -38,7 +44,9 @@ export function schedule(step: Step, input: ScheduleInput): number {
     ...{ name, queue, data, dataBytes, cron, timeZone, everyMs, missed, key, attempts, backoffMs, nextAt },
     lastSlot: old?.lastSlot,
     order: keepsSlot ? old.order : tables.nextOrder(),
-    isDue: keepsSlot && old.isDue && old.queue === queue,
+    // In version 2 a due slot comes again by its timer, which wakes a worker.
+    isDue: step.version === 1 && keepsSlot && old.isDue && old.queue === queue,
+    ...defined({ priority, group, timeLimitMs, overlap, buffers, lastJob: old?.lastJob }),
   });
   return nextAt;
 }
@@ -50,16 +58,52 @@ export function unschedule({ tables }: Step, { name, queue }: ScheduleRef): bool
   return true;
 }
 
-export function onSlotTimer(step: Step, row: Schedule): void {
-  step.tables.writeSchedule(row, { ...row, isDue: true });
-  wakeAll(step, step.tables.queues.get(row.queue) as JobQueue, ["idle", "woken", "busy"]);
+/** A slot has come, or no worker has fired it in time. `reminded` has the queues whose workers this tick has all woken. */
+export function onSlotTimer(step: Step, row: Schedule, reminded: Set<string>): void {
+  const { tables, date, version } = step;
+  const queue = tables.queues.get(row.queue) as JobQueue;
+  if (version === 1) {
+    tables.writeSchedule(row, { ...row, isDue: true });
+    wakeAll(step, queue);
+  } else if (row.isDue) {
+    tables.writeSchedule(row, { ...row, isOffered: false, remindAt: undefined });
+    if (!reminded.has(row.queue)) wakeAll(step, queue);
+    reminded.add(row.queue);
+  } else {
+    const { idle, woken, busy } = queue.workers;
+    const worker = firstOf(woken) ?? firstOf(idle) ?? firstOf(busy);
+    tables.writeSchedule(row, { ...row, isDue: true, isOffered: false, remindAt: worker && date + WAKE_TIMEOUT_MS });
+    // A worker keeps calling until no schedule is due.
+    if (worker !== undefined && queue.dueSchedules.size === 1) wake(step, worker);
+  }
 }
 
-export function dueSchedules(tables: Tables, queue: string): DueSchedule[] {
-  const due: DueSchedule[] = [];
-  for (const [{ at, order }, { name, cron, timeZone, everyMs }] of tables.queues.get(queue)?.dueSchedules ?? [])
-    if (due.push({ name, cron, timeZone, everyMs, revision: order, nextAt: at }) === MAX_DUE_PER_REPLY) break;
-  return due;
+/** The schedules that the calling worker should fire. */
+export function offerSchedules({ tables, date, version }: Step, queue: string): DueSchedule[] {
+  return firstRows(tables.queues.get(queue)?.dueSchedules, MAX_DUE_PER_REPLY, () => true).map((row) => {
+    if (version > 1) tables.writeSchedule(row, { ...row, isOffered: true, remindAt: date + FIRE_TIMEOUT_MS });
+    const { name, cron, timeZone, everyMs, order, nextAt } = row;
+    return { name, cron, timeZone, everyMs, revision: order, nextAt };
+  });
+}
+
+/** Adds a job outside the slots. With `overlap: "skip"`, returns the previous job instead while that is unfinished. */
+export function runSchedule(step: Step, { name, queue }: ScheduleRef): Added | undefined {
+  const { tables, date, seqno } = step;
+  const row = tables.schedules.get(name);
+  if (row?.queue !== queue) return undefined;
+  if (wouldOverlap(tables, row)) return { id: row.lastJob as string, added: false };
+  const id = `@${seqno}`;
+  insert(step, row, { id, data: row.data, at: date, slot: undefined });
+  tables.writeSchedule(row, { ...row, lastJob: id });
+  wakeForJobs(step, queue);
+  return { id, added: true };
+}
+
+function wouldOverlap(tables: Tables, { overlap, name, queue, lastSlot, lastJob }: Schedule): boolean {
+  // Version 1 has recorded only the slot.
+  const previous = overlap === "skip" ? tables.job(queue, lastJob ?? `${name}@${lastSlot}`) : undefined;
+  return previous !== undefined && !isRetained(previous);
 }
 
 /**
@@ -81,10 +125,11 @@ export function fire(step: Step, { name, queue, revision, slots }: FireInput): b
 
   const isAfterGap = slot > dueAt || date - dueAt > MISSED_AFTER_MS;
   // The first slot of a new timing may be one that the old timing has already fired.
-  const givesJob = !(isAfterGap && row.missed === "skip") && slot > (row.lastSlot ?? -1);
-  if (givesJob) insert(step, { ...row, id: `${name}@${slot}`, at: step.date, slot });
-  const lastSlot = givesJob ? slot : row.lastSlot;
-  tables.writeSchedule(row, { ...row, nextAt: next, lastSlot, order: tables.nextOrder(), isDue: false });
+  const givesJob = !(isAfterGap && row.missed === "skip") && slot > (row.lastSlot ?? -1) && !wouldOverlap(tables, row);
+  const id = `${name}@${slot}`;
+  if (givesJob) insert(step, row, { id, data: row.data, at: step.date, slot });
+  const last = givesJob && { lastSlot: slot, ...(step.version > 1 && { lastJob: id }) };
+  tables.writeSchedule(row, { ...row, ...last, nextAt: next, order: tables.nextOrder(), isDue: false });
   wakeForJobs(step, queue);
   return true;
 }

@@ -8,6 +8,7 @@ import type {
   FireInput,
   FollowInput,
   JobRef,
+  JobState,
   ListInput,
   NamePageInput,
   PruneInput,
@@ -15,16 +16,23 @@ import type {
   ScheduleRef,
   WorkInput,
 } from "./calls.ts";
+import type { AddManyInput, AttemptRef, BulkInput, ConfigureInput, StepValue } from "./control-calls.ts";
 import {
   MAX_ATTEMPTS,
   MAX_BATCH,
   MAX_CONCURRENCY,
   MAX_DATE,
   MAX_DELAY_MS,
+  MAX_DETAIL_LENGTH,
   MAX_ERROR_LENGTH,
+  MAX_HOST_LENGTH,
   MAX_ID_LENGTH,
   MAX_NAME_LENGTH,
+  MAX_NOTE_LENGTH,
+  MAX_PRIORITY,
   MAX_REPLY_BYTES,
+  MAX_STEP_NAME_LENGTH,
+  MAX_TIME_LIMIT_MS,
   MIN_EVERY_MS,
 } from "./limits.ts";
 import { JOB_STATES } from "./rows.ts";
@@ -56,11 +64,72 @@ const runOptions = {
   backoffMs: v.optional(delay),
 };
 
-export const addSchema: v.GenericSchema<AddInput> = v.pipe(
-  v.strictObject({ queue, data, id: v.optional(id), delayMs: v.optional(delay), at: v.optional(date), ...runOptions }),
-  v.check(({ delayMs, at }) => delayMs === undefined || at === undefined, "give either delayMs or at, not both"),
-  v.check((job) => job.id?.[0] !== "@", "ids that begin with @ are reserved for the ids that the cluster makes"),
-);
+const note = v.optional(text(MAX_NOTE_LENGTH));
+const stepName = text(MAX_STEP_NAME_LENGTH);
+const stepValue = { name: stepName, value: data, buffers: note };
+const runOptions2 = {
+  priority: v.optional(whole(-MAX_PRIORITY, MAX_PRIORITY)),
+  group: v.optional(text(MAX_NAME_LENGTH)),
+  timeLimitMs: v.optional(v.pipe(v.number(), v.minValue(1), v.maxValue(MAX_TIME_LIMIT_MS))),
+  buffers: note,
+};
+
+const jobFields = { data, id: v.optional(id), delayMs: v.optional(delay), at: v.optional(date), ...runOptions };
+const jobFields2 = {
+  ...jobFields,
+  ...runOptions2,
+  debounce: v.optional(
+    v.pipe(
+      v.strictObject({ id, ms: delay, maxMs: v.optional(delay) }),
+      v.check(({ ms, maxMs = ms }) => maxMs >= ms, "maxMs must not be less than ms"),
+    ),
+  ),
+  trace: note,
+};
+
+function checkedJob<Job extends Omit<AddInput, "queue">>(fields: v.GenericSchema<Job>): v.GenericSchema<Job> {
+  return v.pipe(
+    fields,
+    v.check(({ delayMs, at }) => delayMs === undefined || at === undefined, "give either delayMs or at, not both"),
+    v.check((job) => job.id?.[0] !== "@", "ids that begin with @ are reserved for the ids that the cluster makes"),
+    v.check(
+      (job) => job.debounce === undefined || (job.id ?? job.delayMs ?? job.at) === undefined,
+      "debounce excludes id, delayMs and at",
+    ),
+  );
+}
+
+export const addSchema: v.GenericSchema<AddInput> = checkedJob(v.strictObject({ queue, ...jobFields2 }));
+
+export const addManySchema: v.GenericSchema<AddManyInput> = v.strictObject({
+  queue,
+  jobs: batch(checkedJob(v.strictObject(jobFields2))),
+});
+
+const limit = whole(1, Number.MAX_SAFE_INTEGER);
+const retained = v.optional(v.strictObject({ count: v.optional(counter), ms: v.optional(whole(0, MAX_DELAY_MS)) }));
+
+export const configureSchema: v.GenericSchema<ConfigureInput> = v.strictObject({
+  queue,
+  concurrency: v.nullish(limit),
+  rate: v.nullish(v.strictObject({ limit, perMs: whole(1, MAX_DELAY_MS) })),
+  groupConcurrency: v.nullish(limit),
+  maxWaiting: v.nullish(counter),
+  retention: v.nullish(v.strictObject({ done: retained, failed: retained, cancelled: retained })),
+});
+
+export function bulkSchema(...states: JobState[]): v.GenericSchema<BulkInput> {
+  return v.strictObject({ queue, state: v.picklist(states), limit: v.optional(whole(1, MAX_BATCH)) });
+}
+
+export const stepSchema: v.GenericSchema<AttemptRef & StepValue> = v.strictObject({
+  queue,
+  id,
+  token: v.bigint(),
+  ...stepValue,
+});
+
+export const sendSchema: v.GenericSchema<JobRef & StepValue> = v.strictObject({ queue, id, ...stepValue });
 
 export const jobRefSchema: v.GenericSchema<JobRef> = v.strictObject({ queue, id });
 
@@ -69,44 +138,64 @@ export const pruneSchema: v.GenericSchema<PruneInput> = v.strictObject({
   state: v.picklist(["done", "failed", "cancelled"]),
 });
 
-export const workSchema: v.GenericSchema<WorkInput> = v.strictObject({
+const outcomeFields = {
+  id,
+  token: v.bigint(),
+  ok: v.boolean(),
+  result: data,
+  error: v.optional(v.pipe(v.string(), v.maxLength(MAX_ERROR_LENGTH))),
+};
+
+const workFields = {
   queue,
   worker: counter,
-  outcomes: batch(
-    v.strictObject({
-      id,
-      token: v.bigint(),
-      ok: v.boolean(),
-      result: data,
-      error: v.optional(v.pipe(v.string(), v.maxLength(MAX_ERROR_LENGTH))),
-    }),
-  ),
+  outcomes: batch(v.strictObject(outcomeFields)),
   take: whole(0, MAX_CONCURRENCY),
   maxBytes,
   running: v.optional(batch(v.bigint())),
   leave: v.optional(v.boolean()),
+};
+
+const nextRun = v.variant("type", [
+  v.strictObject({ type: v.picklist(["fail", "handBack"]) }),
+  v.strictObject({ type: v.literal("retry"), ms: delay }),
+  v.strictObject({ type: v.literal("sleep"), name: stepName, ms: delay }),
+  v.strictObject({ type: v.literal("wait"), name: stepName, ms: v.optional(delay) }),
+]);
+
+const detail = v.optional(v.pipe(v.string(), v.maxLength(MAX_DETAIL_LENGTH)));
+
+const workSchema: v.GenericSchema<WorkInput> = v.strictObject({
+  ...workFields,
+  outcomes: batch(v.strictObject({ ...outcomeFields, detail, buffers: note, next: v.optional(nextRun) })),
+  host: v.optional(v.pipe(v.string(), v.maxLength(MAX_HOST_LENGTH))),
+  progress: v.optional(batch(v.strictObject({ id, token: v.bigint(), value: data }))),
 });
 
 export const followSchema: v.GenericSchema<FollowInput> = v.strictObject({ queue, ids: batch(id), maxBytes });
 
-export const scheduleSchema: v.GenericSchema<ScheduleInput> = v.pipe(
-  v.strictObject({
-    name: nameSchema,
-    queue,
-    data,
-    cron: v.optional(text(MAX_NAME_LENGTH)),
-    timeZone: v.optional(text(64)),
-    everyMs: v.optional(whole(MIN_EVERY_MS, MAX_DELAY_MS)),
-    missed: v.optional(v.picklist(["once", "skip"])),
-    ...runOptions,
-    nextAt: v.optional(date),
-    replaces: v.optional(queue),
-    fits: v.optional(v.boolean()),
-  }),
-  v.check(({ cron, everyMs }) => (cron === undefined) !== (everyMs === undefined), "give either cron or everyMs"),
-  v.check(({ cron, timeZone }) => cron !== undefined || timeZone === undefined, "timeZone applies only to cron"),
-  v.check(({ cron, nextAt }) => (cron === undefined) === (nextAt === undefined), "cron and nextAt need each other"),
-);
+const scheduleFields = {
+  name: nameSchema,
+  queue,
+  data,
+  cron: v.optional(text(MAX_NAME_LENGTH)),
+  timeZone: v.optional(text(64)),
+  everyMs: v.optional(whole(MIN_EVERY_MS, MAX_DELAY_MS)),
+  missed: v.optional(v.picklist(["once", "skip"])),
+  ...runOptions,
+  nextAt: v.optional(date),
+  replaces: v.optional(queue),
+  fits: v.optional(v.boolean()),
+};
+
+function checkedSchedule(fields: v.GenericSchema<ScheduleInput>): v.GenericSchema<ScheduleInput> {
+  return v.pipe(
+    fields,
+    v.check(({ cron, everyMs }) => (cron === undefined) !== (everyMs === undefined), "give either cron or everyMs"),
+    v.check(({ cron, timeZone }) => cron !== undefined || timeZone === undefined, "timeZone applies only to cron"),
+    v.check(({ cron, nextAt }) => (cron === undefined) === (nextAt === undefined), "cron and nextAt need each other"),
+  );
+}
 
 export const scheduleRefSchema: v.GenericSchema<ScheduleRef> = v.strictObject({ name: nameSchema, queue });
 
@@ -117,12 +206,41 @@ export const fireSchema: v.GenericSchema<FireInput> = v.strictObject({
   slots: batch(date),
 });
 
-export const listSchema: v.GenericSchema<ListInput> = v.strictObject({
+const listFields = {
   queue,
   state: v.optional(v.picklist(JOB_STATES)),
   after: v.optional(v.pipe(v.string(), v.regex(/^[0-6]:\d{1,16}:\d{1,16}$/, "after must be the next of a page"))),
   limit: v.optional(whole(1, MAX_BATCH)),
-});
+};
+
+/** The schemas that differ between the versions. */
+interface VersionedSchemas {
+  readonly add: v.GenericSchema<AddInput>;
+  readonly work: v.GenericSchema<WorkInput>;
+  readonly schedule: v.GenericSchema<ScheduleInput>;
+  readonly list: v.GenericSchema<ListInput>;
+}
+
+export const SCHEMAS: Readonly<Record<1 | 2, VersionedSchemas>> = {
+  1: {
+    add: checkedJob(v.strictObject({ queue, ...jobFields })),
+    work: v.strictObject(workFields),
+    schedule: checkedSchedule(v.strictObject(scheduleFields)),
+    list: v.strictObject(listFields),
+  },
+  2: {
+    add: addSchema,
+    work: workSchema,
+    schedule: checkedSchedule(
+      v.strictObject({ ...scheduleFields, ...runOptions2, overlap: v.optional(v.picklist(["allow", "skip"])) }),
+    ),
+    list: v.strictObject({
+      ...listFields,
+      newestFirst: v.optional(v.boolean()),
+      search: v.optional(v.pipe(v.string(), v.maxLength(MAX_ID_LENGTH))),
+    }),
+  },
+};
 
 export const namePageSchema: v.GenericSchema<NamePageInput | undefined> = v.optional(
   v.strictObject({ after: v.optional(nameSchema) }),

@@ -3,72 +3,132 @@
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
-import type { FollowAnswer, FollowInput, TakenJob, WorkInput, WorkReply } from "./calls.ts";
-import { beginAttempt, endAttempt, loseAttempt, outcomeOf } from "./lifecycle.ts";
+import { beginAttempt, endAttempt, handBack, type Loss, loseAttempt } from "./attempts.ts";
+import type { FollowAnswer, FollowInput, WorkInput, WorkReply } from "./calls.ts";
+import { stepValuesOf } from "./checkpoints.ts";
+import type { ProgressReport } from "./control-calls.ts";
+import { decode, lengthOf, tryEncode } from "./encoded.ts";
+import { outcomeOf } from "./lifecycle.ts";
 import {
   MAX_CONCURRENCY,
   MAX_FOLLOWERS_PER_JOB,
   MAX_FOLLOWS,
   MAX_FOLLOWS_PER_SESSION,
+  MAX_PROGRESS_BYTES,
   MAX_REPLY_BYTES,
   MAX_WORKERS_PER_SESSION,
 } from "./limits.ts";
+import type { JobQueue } from "./queue.ts";
+import { withStarts } from "./rate.ts";
 import { checkRoomForQueue, refusal } from "./refusals.ts";
-import { type Holder, isFinished, type Job, sizeOf, type Worker, workerKey } from "./rows.ts";
-import { dueSchedules } from "./schedules.ts";
+import {
+  defined,
+  type Holder,
+  isFinished,
+  type Job,
+  NO_EXTRAS,
+  sizeOf,
+  type Worker,
+  withExtras,
+  workerKey,
+} from "./rows.ts";
+import { offerSchedules } from "./schedules.ts";
+import { nextJob, roomOf } from "./starting.ts";
 import type { Step } from "./step.ts";
-import { firstOf, type Tables } from "./tables.ts";
-import { wakeForJobs } from "./waking.ts";
+import type { Tables } from "./tables.ts";
+import { wakeForJobs, wakeForLostAttempts } from "./waking.ts";
 
 /** As for locks, a token is the entry's seqno times 2^24, plus a number within the entry. */
 const TOKEN_SHIFT = 24n;
 
 export function work(step: Step, session: SessionId, input: WorkInput): WorkReply {
   const { tables, date } = step;
-  const { queue, worker: number, leave = false } = input;
+  const { queue, worker: number, leave = false, host } = input;
   const key = workerKey(session, number);
   const old = tables.workers.get(key);
   if (old === undefined && !leave) checkRoomForWorker(tables, session, queue);
   // The caller's rights were checked against `queue` only.
   if (old !== undefined && old.queue !== queue) throw refusal({ code: "WorkerOfOtherQueue" });
 
-  const stale: bigint[] = [];
-  for (const outcome of input.outcomes) {
-    const job = tables.job(queue, outcome.id);
-    if (job?.holder?.token === outcome.token && job.holder.worker === key) endAttempt(step, job, outcome);
-    else stale.push(outcome.token);
-  }
+  const retriedLost = tables.sessions.get(session)?.retriedLost.size ?? 0;
+  const stale = record(step, key, input);
   if (leave) {
-    if (old !== undefined) removeWorker(step, old, "the worker closed before the attempt ended");
+    if (old !== undefined) removeWorker(step, old, { error: "the worker closed before the attempt ended" });
+    if (retriedLost > 0) wakeForLostAttempts(step, session);
     return { jobs: [], isIdle: false, stale, cancelled: [], due: [], date };
   }
   enrol(step, session);
-  if (input.running !== undefined) loseAttempts(step, key, "the worker never received the job", new Set(input.running));
+  if (input.running !== undefined) {
+    const running = new Set(input.running);
+    for (const job of inOrder(tables.heldBy(key)))
+      if (!running.has(tokenOf(job))) loseAttempt(step, job, { error: "the worker never received the job", host });
+  }
 
   const held = tables.heldBy(key);
   const wanted = Math.min(input.take, MAX_CONCURRENCY - held.length);
-  const jobs = take(step, key, queue, wanted, input.maxBytes ?? MAX_REPLY_BYTES);
-  const isIdle = jobs.length < wanted && (tables.queues.get(queue)?.jobs.waiting.size ?? 0) === 0;
+  const indexes = tables.queues.get(queue);
+  const jobs = indexes ? take(step, session, input, indexes, Math.min(wanted, shareOf(step, indexes, old))) : [];
+  const hasMore = (): boolean =>
+    indexes !== undefined && roomOf(indexes, date) > 0 && nextJob(tables, indexes, { session, host }) !== undefined;
+  const isIdle = jobs.length < wanted && !hasMore();
   const state = isIdle ? "idle" : "busy";
-  if (state !== old?.state)
-    tables.writeWorker(old, { session, number, queue, state, at: 0, order: tables.nextOrder() });
-  wakeForJobs(step, queue);
+  if (state !== old?.state || host !== old.host)
+    tables.writeWorker(old, { session, number, queue, state, at: 0, order: tables.nextOrder(), ...defined({ host }) });
+  if (retriedLost > 0) wakeForLostAttempts(step, session);
+  else wakeForJobs(step, queue);
   const cancelled = inOrder(held.filter((job) => job.state === "cancelled")).map(tokenOf);
-  return { jobs, isIdle, stale, cancelled, due: dueSchedules(tables, queue), date };
+  const reply = { jobs, isIdle, stale, cancelled, due: offerSchedules(step, queue), date };
+  return step.version === 1 ? reply : { ...reply, version: step.version };
 }
 
-function take(step: Step, worker: string, queue: string, wanted: number, maxBytes: number): TakenJob[] {
-  const waiting = step.tables.queues.get(queue)?.jobs.waiting;
-  const taken: TakenJob[] = [];
-  for (let bytes = 0; waiting !== undefined && taken.length < wanted; ) {
-    const job = firstOf(waiting);
+/** Records a worker's progress and outcomes, and returns the tokens of the outcomes that come too late. */
+function record(step: Step, key: string, { queue, progress = [], outcomes, host }: WorkInput): bigint[] {
+  const { tables } = step;
+  const jobOf = ({ id, token }: ProgressReport): Job | undefined => {
+    const job = tables.job(queue, id);
+    return job?.holder?.token === token && job.holder.worker === key ? job : undefined;
+  };
+  for (const report of progress) {
+    const job = jobOf(report);
+    const value = tryEncode(report.value);
+    if (job !== undefined && value !== undefined && value.length <= MAX_PROGRESS_BYTES)
+      tables.writeJob(job, { ...job, extras: withExtras(job.extras, { progress: value }) });
+  }
+  const stale: bigint[] = [];
+  for (const outcome of outcomes) {
+    const job = jobOf(outcome);
+    if (job === undefined) stale.push(outcome.token);
+    else endAttempt(step, job, outcome, host);
+  }
+  return stale;
+}
+
+/** The first worker to call must leave a part of a burst to the others that were woken for it. */
+function shareOf({ version }: Step, { jobs, workers }: JobQueue, caller: Worker | undefined): number {
+  const takers = workers.woken.size + (caller?.state === "woken" ? 0 : 1);
+  return version === 1 ? Infinity : Math.ceil(jobs.waiting.size / takers);
+}
+
+function take(step: Step, session: SessionId, input: WorkInput, queue: JobQueue, wanted: number): WorkReply["jobs"] {
+  const { tables, date } = step;
+  const { host, maxBytes = MAX_REPLY_BYTES } = input;
+  const worker = workerKey(session, input.worker);
+  const count = Math.min(wanted, roomOf(queue, date));
+  const taken: WorkReply["jobs"][number][] = [];
+  for (let bytes = 0; taken.length < count; ) {
+    const job = nextJob(tables, queue, { session, host });
     if (job === undefined) break;
     bytes += sizeOf(job);
     if (bytes > maxBytes && taken.length > 0) break;
     const token = (BigInt(step.seqno) << TOKEN_SHIFT) + BigInt(taken.length);
-    const { id, data, key, attempt, slot } = beginAttempt(step, job, worker, token);
-    taken.push({ id, data, key, attempt, token, slot });
+    const { id, data, key, attempt, slot, extras } = beginAttempt(step, job, worker, token);
+    const plain = { id, data: decode(data), key, attempt, token, slot };
+    const { group, timeLimitMs, buffers, trace } = extras;
+    if (extras === NO_EXTRAS) taken.push(plain);
+    else taken.push({ ...plain, ...defined({ group, timeLimitMs, buffers, trace, steps: stepValuesOf(job) }) });
   }
+  if (queue.settings?.limits.rate && taken.length > 0)
+    tables.writeSettings(input.queue, withStarts(queue.settings, date, taken.length));
   return taken;
 }
 
@@ -82,7 +142,7 @@ export function follow(step: Step, session: SessionId, input: FollowInput): Foll
     if (job === undefined) answers.push("missing");
     else if (!isFinished(job.state)) answers.push(addFollower(step, job, session) ? "followed" : "tooManyFollowers");
     else {
-      bytes += sizeOf(job) - job.dataBytes;
+      bytes += sizeOf(job) - lengthOf(job.data);
       if (bytes > (input.maxBytes ?? MAX_REPLY_BYTES) && answers.length > 0) break;
       answers.push(outcomeOf(job));
     }
@@ -105,7 +165,7 @@ function addFollower(step: Step, job: Job, session: SessionId): boolean {
     job.followers.length < MAX_FOLLOWERS_PER_JOB &&
     tables.follows < MAX_FOLLOWS &&
     tables.session(session).followed.size < MAX_FOLLOWS_PER_SESSION;
-  if (hasRoom) tables.writeJob(job, { ...job, followers: [...job.followers, session] });
+  if (hasRoom) tables.writeJob(job, { ...job, followers: job.followers.concat(session) });
   return hasRoom;
 }
 
@@ -118,20 +178,23 @@ export function endSession(step: Step, session: SessionId, isLost: boolean): voi
     const job = tables.jobs.get(key) as Job;
     tables.writeJob(job, { ...job, followers: job.followers.filter((follower) => follower !== session) });
   }
-  const reason = isLost ? "the worker's session expired" : "the worker's client closed before the attempt ended";
-  for (const number of [...index.workers.keys()].sort((a, b) => a - b))
-    removeWorker(step, index.workers.get(number) as Worker, reason);
+  const error = isLost ? "the worker's session expired" : "the worker's client closed before the attempt ended";
+  const numbers = [...index.workers.keys()].sort((a, b) => a - b);
+  const held = numbers.reduce((sum, number) => sum + tables.heldBy(workerKey(session, number)).length, 0);
+  const suspects = isLost && step.version > 1 ? held : undefined;
+  for (const number of numbers) removeWorker(step, index.workers.get(number) as Worker, { error, suspects });
   tables.sessions.delete(session);
 }
 
-function removeWorker(step: Step, worker: Worker, reason: string): void {
+/** Programs with a worker of version 1 were promised that an attempt counts even if the worker closes in good order. */
+function removeWorker(step: Step, worker: Worker, loss: Loss): void {
+  const { session, number, host, queue } = worker;
   step.tables.writeWorker(worker, undefined);
-  loseAttempts(step, workerKey(worker.session, worker.number), reason);
-  wakeForJobs(step, worker.queue);
-}
-
-function loseAttempts(step: Step, worker: string, reason: string, except?: ReadonlySet<bigint>): void {
-  for (const job of inOrder(step.tables.heldBy(worker))) if (!except?.has(tokenOf(job))) loseAttempt(step, job, reason);
+  for (const job of inOrder(step.tables.heldBy(workerKey(session, number)))) {
+    if (host !== undefined && loss.suspects === undefined) handBack(step, job);
+    else loseAttempt(step, job, { ...loss, host });
+  }
+  wakeForJobs(step, queue);
 }
 
 function checkRoomForWorker(tables: Tables, session: SessionId, queue: string): void {

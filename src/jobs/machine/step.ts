@@ -10,14 +10,16 @@ import type { Tables } from "./tables.ts";
 
 export interface Step {
   readonly tables: Tables;
+  /** The version of the machine that executes the entry. Version 1 is released, and must never change. */
+  readonly version: 1 | 2;
   /** A whole number. It may be lower than in an earlier step. */
   readonly date: number;
   readonly seqno: number;
   readonly notify: (session: SessionId, notice: JobsNotice) => void;
 }
 
-export function stepOf(tables: Tables, ctx: StepContext): Step {
-  return { tables, date: wholeDateOf(ctx), seqno: ctx.viewstamp.seqno, notify: ctx.notify };
+export function stepOf(tables: Tables, ctx: StepContext, version: 1 | 2 = 2): Step {
+  return { tables, version, date: wholeDateOf(ctx), seqno: ctx.viewstamp.seqno, notify: ctx.notify };
 }
 
 export function wholeDateOf(ctx: QueryContext): number {

@@ -1,61 +1,48 @@
 /**
- * The state of the jobs machine: four tables, and the indexes over them. Only the tables are in a snapshot. Every write goes
+ * The state of the jobs machine: tables, and the indexes over them. Only the tables are in a snapshot. Every write goes
  * through this file, which derives the indexes from the rows alone, so a restored replica has the same indexes.
  * @module
  */
 import type { SessionId } from "../../protocol/session.ts";
 import { VersionedMap } from "../../util/versioned-map.ts";
-import type { JobState } from "./calls.ts";
-import { RETAINED_MS } from "./limits.ts";
+import type { FinishedState, JobState } from "./calls.ts";
+import { firstOf, type Index, newIndex } from "./indexes.ts";
+import { MAX_DATE, RETAINED_MS } from "./limits.ts";
 import {
-  isFinished,
-  JOB_STATES,
+  droppableMemory,
+  isRetained,
+  jobMemory,
+  QUEUE_MEMORY,
+  SESSION_MEMORY,
+  SETTINGS_MEMORY,
+  scheduleMemory,
+  workerMemory,
+} from "./memory.ts";
+import { JobQueue } from "./queue.ts";
+import { throttledUntil } from "./rate.ts";
+import {
+  byState,
   type Job,
   jobKey,
+  NO_FOLLOWERS,
   type Position,
   type Schedule,
-  sizeOf,
+  type Settings,
+  sessionOfWorker,
   type Worker,
   workerKey,
 } from "./rows.ts";
 
-/** Rows by position. The keys are separate objects, because the map may retain a deleted key as a bound. */
-type Index<Row> = VersionedMap<Position, Row>;
-
 /** A row that has something to do at a date. */
-export type Timer = Job | Worker | Schedule;
-
-interface KeyPosition {
-  readonly key: string;
-  readonly order: number;
-}
-
-/** The indexes of one queue. A queue exists while it has a job, a worker or a schedule. */
-export class JobQueue {
-  readonly jobs: Readonly<Record<JobState, Index<Job>>> = byState(newIndex<Job>);
-  /** The `sizeOf` of the finished jobs in each state. */
-  readonly bytes: Record<JobState, number> = byState(() => 0);
-  /** The jobs of each key that are unfinished or held. Only the first of a key may be in another state than `blocked`. */
-  readonly keyed: VersionedMap<KeyPosition, Job> = new VersionedMap(byKey);
-  readonly workers: Readonly<Record<Worker["state"], Index<Worker>>> = {
-    idle: newIndex(),
-    woken: newIndex(),
-    busy: newIndex(),
-  };
-  readonly dueSchedules: Index<Schedule> = newIndex();
-  rows = 0;
-
-  firstOfKey(key: string): Job | undefined {
-    const job = firstOf(this.keyed, { key, order: 0 });
-    return job?.key === key ? job : undefined;
-  }
-}
+export type Timer = Job | Worker | Schedule | Settings;
 
 /** What one session has. The order of these collections differs between replicas, so sort before acting on them. */
 export class SessionIndex {
   readonly workers: Map<number, Worker> = new Map();
   /** By `jobKey`. */
   readonly followed: Set<string> = new Set();
+  /** The held jobs whose previous attempt was lost. */
+  readonly retriedLost: Set<Job> = new Set();
 }
 
 export class Tables {
@@ -66,17 +53,37 @@ export class Tables {
   readonly schedules: VersionedMap<string, Schedule> = new VersionedMap();
   /** The live sessions that have called `work` or `follow`, and so may have missed a notification. */
   readonly sessions: VersionedMap<SessionId, SessionIndex> = new VersionedMap();
+  /** By queue. */
+  readonly settings: VersionedMap<string, Settings> = new VersionedMap();
+  /** The order at which each group with waiting or held jobs last started one, by the `jobKey` of queue and group. */
+  readonly turns: VersionedMap<string, number> = new VersionedMap();
+  /** By queue, while that exists. */
+  readonly failedAttempts: VersionedMap<string, number> = new VersionedMap();
   lastOrder = 0;
+  /** How many finished jobs have given up their data to make room. */
+  dropped = 0;
+  /** Set by the migration. Idle workers learn of the new version only from a reply, so the next tick makes them call. */
+  owesResync = false;
 
   readonly queues: VersionedMap<string, JobQueue> = new VersionedMap();
   readonly counts: Record<JobState, number> = byState(() => 0);
   /** The number of pairs of a job and a follower. */
   follows = 0;
+  /** The jobs of which `drop` can free something, in the order in which it does. */
+  readonly droppable: Index<Job> = newIndex();
+  droppableBytes = 0;
+  backlogBytes = 0;
+  #queueBytes = 0;
   readonly #timers: Index<Timer> = newIndex();
   /** The held jobs of each worker, by `workerKey` and id. */
   readonly #held: Map<string, Map<string, Job>> = new Map();
   /** The date of the first timer, cached because the replica asks after every entry. */
   #deadline: number | "unknown" = "unknown";
+
+  /** What the machine counts towards the quota. */
+  get bytes(): number {
+    return this.#queueBytes + this.sessions.size * SESSION_MEMORY;
+  }
 
   nextOrder(): number {
     return ++this.lastOrder;
@@ -108,23 +115,29 @@ export class Tables {
 
   /** Inserts, replaces or deletes a job. `old` must be the current row. */
   writeJob<Row extends Job | undefined>(old: Job | undefined, job: Row): Row {
-    const { queue: name, id } = (job ?? old) as Job;
+    const { queue: name, id, extras } = (job ?? old) as Job;
     const key = jobKey(name, id);
     const queue = this.#queue(name, old, job);
-    if (old !== undefined) this.#unindexJob(queue, key, old);
+    if (old !== undefined) this.#unindexJob(queue, old);
     if (job === undefined) this.jobs.delete(key);
     else {
       this.jobs.set(key, job);
-      this.#indexJob(queue, key, job);
+      this.#indexJob(queue, job);
     }
+    this.#indexFollowers(key, old?.followers ?? NO_FOLLOWERS, job?.followers ?? NO_FOLLOWERS);
+    const { group = "" } = extras;
+    if (old !== undefined && this.turns.size > 0 && !queue.ready.hasGroup(group))
+      this.turns.delete(jobKey(name, group));
     return job;
   }
 
   /** Inserts, replaces or deletes a worker. `old` must be the current row, and of the same queue. */
   writeWorker(old: Worker | undefined, worker: Worker | undefined): void {
     const { queue: name, session, number } = (worker ?? old) as Worker;
-    const { workers } = this.#queue(name, old, worker);
-    if (old !== undefined) workers[old.state].delete(old);
+    const queue = this.#queue(name, old, worker);
+    this.#count(queue, (worker ? workerMemory(worker) : 0) - (old ? workerMemory(old) : 0));
+    queue.version2Workers += Number(worker?.host !== undefined) - Number(old?.host !== undefined);
+    if (old !== undefined) queue.workers[old.state].delete(old);
     if (old?.state === "woken") this.#clearTimer(old.at, old);
     if (worker === undefined) {
       this.workers.delete(workerKey(session, number));
@@ -133,111 +146,137 @@ export class Tables {
     }
     this.workers.set(workerKey(session, number), worker);
     this.session(session).workers.set(number, worker);
-    workers[worker.state].set(worker, worker);
+    queue.workers[worker.state].set(worker, worker);
     if (worker.state === "woken") this.#setTimer(worker.at, worker);
   }
 
   /** Inserts, replaces or deletes a schedule. `old` must be the current row. */
   writeSchedule(old: Schedule | undefined, schedule: Schedule | undefined): void {
+    // The new row counts first, so that a queue outlives the replacement of its only row.
+    const queue = schedule && this.#queue(schedule.queue, undefined, schedule);
     if (old !== undefined) {
-      const { dueSchedules } = this.#queue(old.queue, old, undefined);
-      const at = old.nextAt;
-      if (old.isDue) dueSchedules.delete({ at, order: old.order });
-      else this.#clearTimer(at, old);
+      const oldQueue = this.#queue(old.queue, old, undefined);
+      this.#count(oldQueue, -scheduleMemory(old));
+      if (old.isDue) dueIndexOf(oldQueue, old).delete({ at: old.nextAt, order: old.order });
+      this.#clearTimer(old.isDue ? old.remindAt : old.nextAt, old);
       this.schedules.delete(old.name);
     }
-    if (schedule === undefined) return;
-    const { dueSchedules } = this.#queue(schedule.queue, undefined, schedule);
-    const at = schedule.nextAt;
-    if (schedule.isDue) dueSchedules.set({ at, order: schedule.order }, schedule);
-    else this.#setTimer(at, schedule);
+    if (schedule === undefined || queue === undefined) return;
+    this.#count(queue, scheduleMemory(schedule));
+    if (schedule.isDue) dueIndexOf(queue, schedule).set({ at: schedule.nextAt, order: schedule.order }, schedule);
+    this.#setTimer(schedule.isDue ? schedule.remindAt : schedule.nextAt, schedule);
     this.schedules.set(schedule.name, schedule);
+  }
+
+  /** Inserts, replaces or deletes the settings of a queue. */
+  writeSettings(name: string, settings: Settings | undefined): void {
+    const old = this.settings.get(name);
+    const queue = this.#queue(name, old, settings);
+    this.#count(queue, (settings ? SETTINGS_MEMORY : 0) - (old ? SETTINGS_MEMORY : 0));
+    queue.settings = settings;
+    queue.ready.limitGroups(settings?.limits.groupConcurrency ?? Infinity);
+    if (old !== undefined) this.#clearTimer(throttledUntil(old), old);
+    if (settings === undefined) this.settings.delete(name);
+    else {
+      this.settings.set(name, settings);
+      this.#setTimer(throttledUntil(settings), settings);
+    }
   }
 
   /** The queue of a row that is being written. Creates the queue for its first row, and drops it with its last. */
   #queue(name: string, old: object | undefined, row: object | undefined): JobQueue {
     let queue = this.queues.get(name);
-    if (queue === undefined) this.queues.set(name, (queue = new JobQueue()));
+    if (queue === undefined) {
+      this.queues.set(name, (queue = new JobQueue((group) => this.turns.get(jobKey(name, group)))));
+      this.#count(queue, QUEUE_MEMORY);
+    }
     if (old === undefined) queue.rows++;
-    if (row === undefined && --queue.rows === 0) this.queues.delete(name);
+    if (row === undefined && --queue.rows === 0) {
+      this.queues.delete(name);
+      this.failedAttempts.delete(name);
+      this.#count(queue, -QUEUE_MEMORY);
+    }
     return queue;
   }
 
-  #indexJob(queue: JobQueue, key: string, job: Job): void {
-    const { state, order, holder } = job;
-    queue.jobs[state].set(positionOf(job), job);
-    this.counts[state]++;
-    if (isFinished(state)) queue.bytes[state] += sizeOf(job);
-    if (isInKeyOrder(job)) queue.keyed.set({ key: job.key, order }, job);
-    const timerAt = timerOf(job);
-    if (timerAt !== undefined) this.#setTimer(timerAt, job);
-    if (holder !== undefined) {
-      const held = this.#held.get(holder.worker) ?? new Map<string, Job>();
-      this.#held.set(holder.worker, held.set(job.id, job));
-    }
-    for (const follower of job.followers) this.session(follower).followed.add(key);
-    this.follows += job.followers.length;
+  #indexJob(queue: JobQueue, job: Job): void {
+    const { holder } = job;
+    queue.index(job);
+    this.#countJob(queue, job, 1);
+    this.#setTimer(timerOf(job), job);
+    if (holder === undefined) return;
+    const held = this.#held.get(holder.worker) ?? new Map<string, Job>();
+    this.#held.set(holder.worker, held.set(job.id, job));
+    if (job.extras.maxLostTogether !== undefined) this.session(sessionOfWorker(holder.worker)).retriedLost.add(job);
   }
 
-  #unindexJob(queue: JobQueue, key: string, job: Job): void {
-    const { state, order, holder } = job;
-    queue.jobs[state].delete(positionOf(job));
-    this.counts[state]--;
-    if (isFinished(state)) queue.bytes[state] -= sizeOf(job);
-    if (isInKeyOrder(job)) queue.keyed.delete({ key: job.key, order });
-    const timerAt = timerOf(job);
-    if (timerAt !== undefined) this.#clearTimer(timerAt, job);
-    if (holder !== undefined) {
-      const held = this.#held.get(holder.worker);
-      if (held?.delete(job.id) === true && held.size === 0) this.#held.delete(holder.worker);
-    }
-    for (const follower of job.followers) this.session(follower).followed.delete(key);
-    this.follows -= job.followers.length;
+  #unindexJob(queue: JobQueue, job: Job): void {
+    const { holder } = job;
+    queue.unindex(job);
+    this.#countJob(queue, job, -1);
+    this.#clearTimer(timerOf(job), job);
+    if (holder === undefined) return;
+    const held = this.#held.get(holder.worker);
+    if (held?.delete(job.id) === true && held.size === 0) this.#held.delete(holder.worker);
+    if (job.extras.maxLostTogether !== undefined) this.session(sessionOfWorker(holder.worker)).retriedLost.delete(job);
   }
 
-  #setTimer(at: number, row: Timer): void {
+  #countJob(queue: JobQueue, job: Job, change: 1 | -1): void {
+    const bytes = change * jobMemory(job);
+    const droppable = change * droppableMemory(job);
+    this.counts[job.state] += change;
+    this.#count(queue, bytes);
+    this.droppableBytes += droppable;
+    if (droppable > 0) this.droppable.set(dropPositionOf(job), job);
+    if (droppable < 0) this.droppable.delete(dropPositionOf(job));
+    if (isRetained(job)) return;
+    queue.backlogBytes += bytes - droppable;
+    this.backlogBytes += bytes - droppable;
+  }
+
+  #count(queue: JobQueue, bytes: number): void {
+    queue.bytes += bytes;
+    this.#queueBytes += bytes;
+  }
+
+  /** Followers keep their order, and new ones come last. So one pass finds the few sessions whose index changes. */
+  #indexFollowers(key: string, old: readonly SessionId[], followers: readonly SessionId[]): void {
+    if (old === followers) return;
+    let kept = 0;
+    for (const follower of old) {
+      if (follower === followers[kept]) kept++;
+      else this.session(follower).followed.delete(key);
+    }
+    for (const follower of followers.slice(kept)) this.session(follower).followed.add(key);
+    this.follows += followers.length - old.length;
+  }
+
+  #setTimer(at: number | undefined, row: Timer): void {
+    if (at === undefined) return;
     this.#timers.set({ at, order: row.order }, row);
     if (this.#deadline !== "unknown" && at < this.#deadline) this.#deadline = at;
   }
 
-  #clearTimer(at: number, { order }: Timer): void {
+  #clearTimer(at: number | undefined, { order }: Timer): void {
+    if (at === undefined) return;
     this.#timers.delete({ at, order });
     if (at === this.#deadline) this.#deadline = "unknown";
   }
 }
 
-export function firstOf<Key, Row>(index: VersionedMap<Key, Row>, from?: Key): Row | undefined {
-  return index.size === 0 ? undefined : index.entries(from).next().value?.[1];
-}
-
-export function byState<Value>(make: (state: JobState) => Value): Record<JobState, Value> {
-  return Object.fromEntries(JOB_STATES.map((state) => [state, make(state)])) as Record<JobState, Value>;
-}
-
-/** Finished jobs are sorted without their dates. After the date has stepped back, retention would otherwise delete the newest. */
-function positionOf({ state, at, order }: Job): Position {
-  return { at: isFinished(state) ? 0 : at, order };
-}
-
 /** When a delayed job is due, or a finished job is deleted. */
-function timerOf({ state, at, holder }: Job): number | undefined {
-  if (state === "delayed") return at;
-  return isFinished(state) && holder === undefined ? at + RETAINED_MS[state] : undefined;
+function timerOf(job: Job): number | undefined {
+  const { state, at, extras } = job;
+  if (state === "delayed") return extras.awaits !== undefined && at === MAX_DATE ? undefined : at;
+  return isRetained(job) ? at + (extras.retainedMs ?? RETAINED_MS[state as FinishedState]) : undefined;
 }
 
-function isInKeyOrder(job: Job): job is Job & { readonly key: string } {
-  return job.key !== undefined && (!isFinished(job.state) || job.holder !== undefined);
+/** Done and cancelled jobs give way first, then the diagnostics of unfinished jobs, and failed jobs last. */
+function dropPositionOf(job: Job): Position {
+  const rank = job.state === "failed" ? 2 : isRetained(job) ? 0 : 1;
+  return { at: rank, order: job.extras.droppedAt ?? job.order };
 }
 
-function newIndex<Row>(): Index<Row> {
-  return new VersionedMap(byPosition);
-}
-
-function byPosition(a: Position, b: Position): number {
-  return a.at === b.at ? a.order - b.order : a.at - b.at;
-}
-
-function byKey(a: KeyPosition, b: KeyPosition): number {
-  if (a.key === b.key) return a.order - b.order;
-  return a.key < b.key ? -1 : 1;
+function dueIndexOf(queue: JobQueue, { isOffered }: Schedule): Index<Schedule> {
+  return isOffered === true ? queue.offeredSchedules : queue.dueSchedules;
 }

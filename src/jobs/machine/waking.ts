@@ -3,24 +3,37 @@
  * would wait that long and lose an attempt. A notice wakes the worker, and the worker takes the job with a command.
  * @module
  */
+import type { SessionId } from "../../protocol/session.ts";
+import { firstRows } from "./indexes.ts";
 import { WAKE_TIMEOUT_MS } from "./limits.ts";
+import type { JobQueue } from "./queue.ts";
 import type { Worker } from "./rows.ts";
+import { nextJob, roomOf } from "./starting.ts";
 import type { Step } from "./step.ts";
-import { firstOf, type JobQueue } from "./tables.ts";
 
 /**
- * Wakes one idle worker for each waiting job, the longest idle first. Every step that may leave a job waiting calls this last.
- * So while a queue has a waiting job and an idle worker, it also has a woken worker with a timer.
+ * Wakes one idle worker for each job that may start, the longest idle first. Every step that may let a job start calls this
+ * last. So while an idle worker could take a job, its queue also has a woken worker with a timer.
  */
 export function wakeForJobs(step: Step, name: string): void {
   const queue = step.tables.queues.get(name);
-  if (queue === undefined) return;
-  const { idle, woken } = queue.workers;
-  while (idle.size > 0 && woken.size < queue.jobs.waiting.size) wake(step, firstOf(idle) as Worker);
+  if (queue === undefined || queue.workers.idle.size === 0) return;
+  wakeIdle(step, queue, Math.min(queue.ready.startable, roomOf(queue, step.date)) - queue.workers.woken.size);
 }
 
-export function wakeAll(step: Step, { workers }: JobQueue, states: readonly Worker["state"][]): void {
-  for (const [, worker] of states.flatMap((state) => [...workers[state]])) wake(step, worker);
+/** The session has ended the retry of a lost attempt, so its workers of any queue may take the next. */
+export function wakeForLostAttempts(step: Step, session: SessionId): void {
+  const queues = Array.from(step.tables.session(session).workers.values(), ({ queue }) => queue);
+  for (const queue of new Set(queues.sort())) wakeForJobs(step, queue);
+}
+
+export function wakeAll(step: Step, { workers }: JobQueue): void {
+  for (const [, worker] of [...workers.idle, ...workers.woken, ...workers.busy]) wake(step, worker);
+}
+
+function wakeIdle(step: Step, queue: JobQueue, count: number): void {
+  const canTake = (worker: Worker): boolean => nextJob(step.tables, queue, worker) !== undefined;
+  for (const worker of firstRows(queue.workers.idle, count, canTake)) wake(step, worker);
 }
 
 /** Makes the worker call `work`. */
@@ -33,5 +46,5 @@ export function wake({ tables, date, notify }: Step, worker: Worker): void {
 export function onWakeTimeout(step: Step, worker: Worker): void {
   step.tables.writeWorker(worker, { ...worker, state: "busy" });
   const queue = step.tables.queues.get(worker.queue) as JobQueue;
-  if (queue.jobs.waiting.size > 0) wakeAll(step, queue, ["idle"]);
+  if (roomOf(queue, step.date) > 0) wakeIdle(step, queue, Infinity);
 }

@@ -1,0 +1,114 @@
+/**
+ * Adding jobs. A machine has no rollback, so every job of an entry is checked before the first is inserted.
+ * @module
+ */
+import type { Added, AddInput, RunOptions } from "./calls.ts";
+import type { AddManyInput } from "./control-calls.ts";
+import type { Encoded } from "./encoded.ts";
+import { isKeyTaken, stateAt } from "./lifecycle.ts";
+import { DEBOUNCE_CAP_FACTOR, DEFAULT_ATTEMPTS, DEFAULT_BACKOFF_MS } from "./limits.ts";
+import { checkData, checkRoomForQueue, refusal } from "./refusals.ts";
+import { type Job, keyOf, NO_EXTRAS, NO_FOLLOWERS, withExtras } from "./rows.ts";
+import type { Step } from "./step.ts";
+import type { Tables } from "./tables.ts";
+import { wakeForJobs } from "./waking.ts";
+
+/** The jobs that one entry adds. */
+export class Additions {
+  readonly #tables: Tables;
+  readonly #jobs: { readonly input: AddInput; readonly data: Encoded }[] = [];
+  /** The number of new jobs by queue. */
+  readonly #counts: Map<string, number> = new Map();
+  #newQueues = 0;
+
+  constructor(tables: Tables) {
+    this.#tables = tables;
+  }
+
+  /** Checks one more job, which has passed `addSchema`. It changes no table. @throws {MachineError} */
+  add(input: AddInput): void {
+    const tables = this.#tables;
+    const data = checkData(input.data);
+    const queue = tables.queues.get(input.queue);
+    const earlier = this.#counts.get(input.queue);
+    if (queue === undefined && earlier === undefined) {
+      checkRoomForQueue(tables, input.queue, this.#newQueues);
+      this.#newQueues++;
+    }
+    let count = earlier ?? 0;
+    const max = queue?.settings?.limits.maxWaiting ?? undefined;
+    if (max !== undefined && existingJob(tables, input) === undefined && queue!.pending + ++count > max)
+      throw refusal({ code: "QueueFull", queue: input.queue, max });
+    this.#counts.set(input.queue, count);
+    this.#jobs.push({ input, data });
+  }
+
+  /** Cannot fail. An entry may insert several times, so a generated id has the job's order besides the log index. */
+  insert(step: Step, newId: () => string = () => `@${step.seqno}.${step.tables.lastOrder + 1}`): Added[] {
+    const added = this.#jobs.map(({ input, data }) => addOne(step, input, data, newId));
+    for (const queue of this.#counts.keys()) wakeForJobs(step, queue);
+    return added;
+  }
+}
+
+export function add(step: Step, input: AddInput): Added {
+  const additions = new Additions(step.tables);
+  additions.add(input);
+  return additions.insert(step, () => `@${step.seqno}`)[0] as Added;
+}
+
+export function addMany(step: Step, { queue, jobs }: AddManyInput): Added[] {
+  const additions = new Additions(step.tables);
+  for (const job of jobs) additions.add({ queue, ...job });
+  return additions.insert(step);
+}
+
+function existingJob(tables: Tables, { queue, id, debounce }: AddInput): Job | undefined {
+  if (debounce !== undefined) return tables.queues.get(queue)?.debounced.get(debounce.id);
+  return id === undefined ? undefined : tables.job(queue, id);
+}
+
+function addOne(step: Step, input: AddInput, data: Encoded, newId: () => string): Added {
+  const { tables, date } = step;
+  const { id = newId(), debounce, delayMs = debounce?.ms ?? 0, buffers, trace } = input;
+  const dueAt = Math.max(date, Math.ceil(input.at ?? date + delayMs));
+  const pending = debounce && existingJob(tables, input);
+  if (pending === undefined) return { id, added: insert(step, input, { id, data, at: dueAt, slot: undefined }) };
+  const at = Math.min(dueAt, pending.extras.debounceUntil as number);
+  const state = pending.state === "blocked" ? "blocked" : stateAt(at, date);
+  tables.writeJob(pending, { ...pending, data, at, state, extras: withExtras(pending.extras, { buffers, trace }) });
+  return { id: pending.id, added: false };
+}
+
+/** Returns false if the id is taken. */
+export function insert(
+  { tables, date }: Step,
+  options: RunOptions & Pick<AddInput, "queue" | "debounce" | "buffers" | "trace">,
+  { id, data, at, slot }: Pick<Job, "id" | "data" | "at" | "slot">,
+): boolean {
+  const { queue, key, priority, group, timeLimitMs, buffers, trace, debounce } = options;
+  if (tables.job(queue, id) !== undefined) return false;
+  const debounceUntil = debounce && Math.ceil(date + (debounce.maxMs ?? DEBOUNCE_CAP_FACTOR * debounce.ms));
+  const debounceId = debounce?.id;
+  const extras = withExtras(NO_EXTRAS, { priority, group, timeLimitMs, buffers, trace, debounceId, debounceUntil });
+  tables.writeJob(undefined, {
+    at,
+    order: tables.nextOrder(),
+    queue,
+    id,
+    state: isKeyTaken(tables, queue, keyOf({ key, extras })) ? "blocked" : stateAt(at, date),
+    data,
+    key,
+    attempt: 0,
+    attempts: options.attempts ?? DEFAULT_ATTEMPTS,
+    backoffMs: Math.ceil(options.backoffMs ?? DEFAULT_BACKOFF_MS),
+    addedAt: date,
+    slot,
+    holder: undefined,
+    result: undefined,
+    error: undefined,
+    followers: NO_FOLLOWERS,
+    extras,
+  });
+  return true;
+}

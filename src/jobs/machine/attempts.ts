@@ -1,0 +1,118 @@
+/**
+ * How an attempt begins and ends.
+ * @module
+ */
+import type { SessionId } from "../../protocol/session.ts";
+import type { AttemptOutcome, FailedAttempt } from "./calls.ts";
+import { suspended } from "./checkpoints.ts";
+import type { AttemptRef } from "./control-calls.ts";
+import { encode, tryEncode } from "./encoded.ts";
+import { finish, releaseCancelled, stateAt } from "./lifecycle.ts";
+import { KEPT_FAILURES, MAX_DOUBLED_BACKOFF_MS, MAX_RESULT_BYTES, RETRY_PARTS } from "./limits.ts";
+import { refusal } from "./refusals.ts";
+import { defined, type Holder, type Job, jobKey, sessionOfWorker, withExtras } from "./rows.ts";
+import type { Step } from "./step.ts";
+import type { Tables } from "./tables.ts";
+import { wakeForJobs, wakeForLostAttempts } from "./waking.ts";
+
+/** Why an attempt has ended without an outcome. */
+export interface Loss extends Pick<FailedAttempt, "error" | "host"> {
+  /** If the worker may have crashed: the number of attempts that its session held. */
+  readonly suspects?: number | undefined;
+}
+
+export function beginAttempt({ tables, date, version }: Step, job: Job, worker: string, token: bigint): Job {
+  const holder: Holder = { worker, token, dueAt: job.at };
+  if (version > 1) tables.turns.set(jobKey(job.queue, job.extras.group ?? ""), tables.nextOrder());
+  const extras = withExtras(job.extras, { debounceUntil: undefined });
+  return tables.writeJob(job, { ...job, state: "running", at: date, attempt: job.attempt + 1, holder, extras });
+}
+
+/** The job of an attempt that the session runs. @throws {MachineError} `Fenced` if it has ended or was cancelled */
+export function heldJob(tables: Tables, session: SessionId, { queue, id, token }: AttemptRef): Job {
+  const job = tables.job(queue, id);
+  const holder = job?.state === "running" ? job.holder : undefined;
+  if (holder?.token === token && sessionOfWorker(holder.worker) === session) return job as Job;
+  throw refusal({ code: "Fenced", queue, id });
+}
+
+/** Ends a `heldJob` as done, outside its worker's `work` call. Cannot fail. */
+export function completeAttempt(step: Step, job: Job, outcome: Pick<AttemptOutcome, "result" | "buffers">): void {
+  succeed(step, job, outcome);
+  wakeForJobs(step, job.queue);
+  if (job.extras.maxLostTogether !== undefined) wakeForLostAttempts(step, sessionOfWorker(job.holder!.worker));
+}
+
+/** The worker has reported how the job's current attempt ended. */
+export function endAttempt(step: Step, job: Job, outcome: AttemptOutcome, host: string | undefined): void {
+  const { ok, error = "", detail, next } = outcome;
+  if (job.state === "cancelled") return releaseCancelled(step, job);
+  if (ok) return succeed(step, job, outcome);
+  if (next?.type === "handBack") return handBack(step, job);
+  // The handler has ended without taking its process down, so the job need not be kept apart any longer.
+  const ended = { ...job, holder: undefined, extras: withExtras(job.extras, { maxLostTogether: undefined }) };
+  if (next === undefined || next.type === "fail") {
+    const at = step.date + backoffOf(job);
+    const state = next === undefined ? stateAt(at, step.date) : "failed";
+    return failAttempt(step, job, { ...ended, state, at }, { error, detail, host });
+  }
+  const later = suspended({ ...ended, attempt: job.attempt - 1 }, next, step.date);
+  if (typeof later === "string") failAttempt(step, job, { ...ended, state: "failed" }, { error: later, host });
+  else step.tables.writeJob(job, later);
+}
+
+/** The job returns to its position, as if the attempt had not begun. */
+export function handBack(step: Step, job: Job): void {
+  if (job.state === "cancelled") releaseCancelled(step, job);
+  else step.tables.writeJob(job, { ...requeued(job), attempt: job.attempt - 1 });
+}
+
+/** The worker is gone. The job gets no backoff, because it has already waited for the worker's session to end. */
+export function loseAttempt(step: Step, job: Job, { suspects, ...failure }: Loss): void {
+  if (job.state === "cancelled") releaseCancelled(step, job);
+  else failAttempt(step, job, keptApart(requeued(job), suspects), failure);
+}
+
+/**
+ * Any of the suspects may have crashed the process. Retrying a thousand of them one by one would stall their queue after
+ * each kill, so they are split into parts at first. After a second loss, or before its last attempt, a job runs alone.
+ */
+function keptApart(job: Job, suspects: number | undefined): Job {
+  if (suspects === undefined) return job;
+  const runsAlone = job.extras.maxLostTogether !== undefined || job.attempt + 1 >= job.attempts;
+  const maxLostTogether = runsAlone ? 1 : Math.ceil(suspects / RETRY_PARTS);
+  return { ...job, extras: withExtras(job.extras, { maxLostTogether }) };
+}
+
+function requeued(job: Job): Job {
+  return { ...job, state: "waiting", at: (job.holder as Holder).dueAt, holder: undefined };
+}
+
+function succeed(step: Step, job: Job, outcome: Pick<AttemptOutcome, "result" | "buffers" | "error">): void {
+  const encoded = tryEncode(outcome.result);
+  const result = encoded !== undefined && encoded.length <= MAX_RESULT_BYTES ? encoded : undefined;
+  const error = result === undefined ? "the result is too large or nested too deeply" : outcome.error;
+  // A done job never runs again, so it needs only the names of its steps.
+  const steps = job.extras.steps?.map(({ name, at }) => ({ name, at }));
+  const extras = withExtras(job.extras, { resultBuffers: outcome.buffers, steps, messages: undefined });
+  finish(step, job, { ...job, state: "done", holder: undefined, result, error, extras });
+}
+
+/** A job that will be retried keeps its `order`, so the later jobs of its key stay blocked. */
+function failAttempt(step: Step, job: Job, next: Job, failure: Omit<FailedAttempt, "attempt" | "at">): void {
+  const { tables, date, version } = step;
+  const failed = { ...next, error: failure.error };
+  if (version > 1) {
+    const record = encode(defined({ attempt: job.attempt, at: date, ...failure }));
+    const failures = [...(job.extras.failures ?? []), record].slice(-KEPT_FAILURES);
+    failed.extras = withExtras(next.extras, { failures });
+    tables.failedAttempts.set(job.queue, (tables.failedAttempts.get(job.queue) ?? 0) + 1);
+  }
+  if (next.state === "failed" || job.attempt >= job.attempts) finish(step, job, { ...failed, state: "failed" });
+  else tables.writeJob(job, failed);
+}
+
+function backoffOf({ backoffMs, attempt }: Job): number {
+  const doubled = backoffMs * (1 << Math.min(attempt - 1, 30));
+  return Math.max(backoffMs, Math.min(doubled, MAX_DOUBLED_BACKOFF_MS));
+}

@@ -1,0 +1,85 @@
+/**
+ * A job's steps, sleeps and messages. Each ends as a named record, which later attempts receive with the job.
+ * @module
+ */
+import type { JobRef } from "./calls.ts";
+import type { NextRun, StepValue } from "./control-calls.ts";
+import { decode } from "./encoded.ts";
+import { stateAt } from "./lifecycle.ts";
+import { MAX_DATE, MAX_MESSAGE_BYTES, MAX_MESSAGES, MAX_STEP_BYTES, MAX_STEPS } from "./limits.ts";
+import { checkData, refusal } from "./refusals.ts";
+import { type Checkpoint, checkpointsSize, defined, isFinished, type Job, withExtras } from "./rows.ts";
+import type { Step } from "./step.ts";
+import { wakeForJobs } from "./waking.ts";
+
+/** The caller has checked that its session holds the job. */
+export function recordStep({ tables, date }: Step, job: Job, input: StepValue): void {
+  const record = recordOf(input, date);
+  if (isIn(job.extras.steps, input.name)) throw refusal({ code: "StepRecorded", name: input.name });
+  if (!hasRoomForStep(job, record)) throw refusal({ code: "TooManySteps", max: MAX_STEPS, maxBytes: MAX_STEP_BYTES });
+  tables.writeJob(job, withStep(job, record));
+}
+
+/** Returns false if the job is finished, has had a message of this name, or has stopped waiting for it. */
+export function send(step: Step, input: JobRef & StepValue): boolean {
+  const { tables, date } = step;
+  const { queue, id, name } = input;
+  const job = tables.job(queue, id);
+  if (job === undefined) throw refusal({ code: "JobNotFound", queue, id });
+  const { steps, messages: earlier = [], awaits } = job.extras;
+  if (isFinished(job.state) || isIn(steps, name) || isIn(earlier, name)) return false;
+  const message = recordOf(input, date);
+  // Unread messages must not keep out the one that the job waits for.
+  const messages = awaits === name ? [message] : earlier.concat(message);
+  if (messages.length > MAX_MESSAGES || checkpointsSize(messages) > MAX_MESSAGE_BYTES)
+    throw refusal({ code: "TooManyMessages", max: MAX_MESSAGES, maxBytes: MAX_MESSAGE_BYTES });
+  if (awaits === name) tables.writeJob(job, { ...withStep(job, message), state: "waiting", at: date });
+  else tables.writeJob(job, { ...job, extras: withExtras(job.extras, { messages }) });
+  wakeForJobs(step, queue);
+  return true;
+}
+
+/** The row of a job whose handler has asked to run again later, or the reason why the job fails instead. */
+export function suspended(job: Job, next: Exclude<NextRun, { type: "fail" | "handBack" }>, date: number): Job | string {
+  const at = next.ms === undefined ? MAX_DATE : Math.ceil(date + next.ms);
+  if (next.type === "retry") return { ...job, state: stateAt(at, date), at };
+  const { name } = next;
+  const { steps, messages = [] } = job.extras;
+  if (isIn(steps, name)) return `the job already has a step named ${JSON.stringify(name)}`;
+  if (!hasRoomForStep(job, { name, at }))
+    return `the job has reached ${MAX_STEPS} steps or ${MAX_STEP_BYTES} bytes of them`;
+  if (next.type === "sleep") return { ...withStep(job, { name, at: date }), state: stateAt(at, date), at };
+  const message = messages.find((one) => one.name === name);
+  if (message === undefined) return { ...job, state: "delayed", at, extras: withExtras(job.extras, { awaits: name }) };
+  const extras = withExtras(job.extras, { messages: messages.filter((one) => one !== message) });
+  return { ...withStep({ ...job, extras }, message), state: "waiting", at: date };
+}
+
+/** The time of a delayed job has come. If it was waiting for a message, that wait ends without a value. */
+export function onDue(step: Step, job: Job): void {
+  const { awaits } = job.extras;
+  const due = awaits === undefined ? job : withStep(job, { name: awaits, at: step.date });
+  step.tables.writeJob(job, { ...due, state: "waiting" });
+}
+
+export function stepValuesOf({ extras }: Job): StepValue[] | undefined {
+  return extras.steps?.map(({ name, value, buffers }) => ({ name, ...defined({ value: decode(value), buffers }) }));
+}
+
+function recordOf({ name, value, buffers }: StepValue, at: number): Checkpoint {
+  return { name, at, value: checkData(value), buffers };
+}
+
+function withStep(job: Job, record: Checkpoint): Job {
+  const steps = (job.extras.steps ?? []).concat(record);
+  return { ...job, extras: withExtras(job.extras, { steps, awaits: undefined }) };
+}
+
+/** A message that is received counts without its value here, so the steps can exceed their limit by one message. */
+function hasRoomForStep({ extras: { steps = [] } }: Job, record: Checkpoint): boolean {
+  return steps.length < MAX_STEPS && checkpointsSize(steps) + checkpointsSize([record]) <= MAX_STEP_BYTES;
+}
+
+function isIn(records: readonly Checkpoint[] | undefined, name: string): boolean {
+  return records?.some((record) => record.name === name) === true;
+}

@@ -1,0 +1,30 @@
+/**
+ * Makes room for live work by giving up what is kept only for the record. Heaps differ, so the primary decides how much
+ * may stay, and logs that.
+ * @module
+ */
+import { decode, encode } from "./encoded.ts";
+import { firstOf } from "./indexes.ts";
+import { MAX_BATCH, SHORT_ERROR_LENGTH } from "./limits.ts";
+import { hasPayloadToDrop, isRetained } from "./memory.ts";
+import { type Job, NO_EXTRAS, withExtras } from "./rows.ts";
+import type { Tables } from "./tables.ts";
+
+export function drop(tables: Tables, keepBytes: number): void {
+  for (let count = 0; count < 2 * MAX_BATCH && tables.droppableBytes > Math.max(0, keepBytes); count++) {
+    const job = firstOf(tables.droppable) as Job;
+    if (isRetained(job) && job.extras.droppedAt === undefined) tables.dropped++;
+    tables.writeJob(job, remainderOf(tables, job));
+  }
+}
+
+/** A job with a generated id comes up twice: it gives up its payload, and later its row. */
+function remainderOf(tables: Tables, job: Job): Job | undefined {
+  // A slice would keep the whole text alive, so it is copied.
+  const error = job.error && (decode(encode(job.error.slice(0, SHORT_ERROR_LENGTH))) as string);
+  if (!isRetained(job))
+    return { ...job, error, extras: withExtras(job.extras, { failures: undefined, progress: undefined }) };
+  if (!hasPayloadToDrop(job)) return undefined;
+  const extras = withExtras(NO_EXTRAS, { retainedMs: job.extras.retainedMs, droppedAt: tables.nextOrder() });
+  return { ...job, data: undefined, result: undefined, error, extras };
+}

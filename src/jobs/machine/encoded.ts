@@ -1,0 +1,37 @@
+/**
+ * Users' values are held encoded. A decoded value can take a hundred times its encoded size, so no limit on that size
+ * would bound the machine's memory.
+ * @module
+ */
+import { decodeValue, encodeShortLived } from "../../protocol/codec/values.ts";
+import { MAX_VALUE_DEPTH } from "./limits.ts";
+
+/** A short encoding is a string with one character per byte, because each byte array costs 200 bytes by itself. */
+export type Encoded = string | Uint8Array;
+
+const MAX_STRING_BYTES = 200;
+const scratch: Uint8Array = /* @__PURE__ */ new Uint8Array(MAX_STRING_BYTES);
+
+/** `undefined` if the value is not plain data, or is nested too deeply. */
+export function tryEncode(value: unknown): Encoded | undefined {
+  try {
+    return encode(value);
+  } catch {
+    return undefined;
+  }
+}
+
+export function encode(value: unknown): Encoded {
+  const bytes = encodeShortLived(value, MAX_VALUE_DEPTH);
+  return bytes.length > MAX_STRING_BYTES ? new Uint8Array(bytes) : Reflect.apply(String.fromCharCode, undefined, bytes);
+}
+
+export function decode(encoded: Encoded | undefined): unknown {
+  if (typeof encoded !== "string") return encoded && decodeValue(encoded);
+  for (let at = 0; at < encoded.length; at++) scratch[at] = encoded.charCodeAt(at);
+  return decodeValue(scratch.subarray(0, encoded.length));
+}
+
+export function lengthOf(value: Encoded | undefined): number {
+  return value === undefined ? 0 : value.length;
+}

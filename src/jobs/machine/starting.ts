@@ -1,0 +1,25 @@
+/**
+ * What a queue may start. Taking jobs and waking workers both ask here, so a worker is woken only for a job that it can
+ * take.
+ * @module
+ */
+import type { JobQueue } from "./queue.ts";
+import { rateRoom } from "./rate.ts";
+import type { Job, Worker } from "./rows.ts";
+import type { Tables } from "./tables.ts";
+
+/** How many more attempts the limits of the whole queue allow now. */
+export function roomOf({ settings, ready }: JobQueue, date: number): number {
+  if (settings === undefined) return Infinity;
+  if (settings.isPaused) return 0;
+  return Math.min((settings.limits.concurrency ?? Infinity) - ready.held, rateRoom(settings, date));
+}
+
+/** The job that the worker would take next, if the queue has room. */
+export function nextJob(tables: Tables, queue: JobQueue, worker: Pick<Worker, "session" | "host">): Job | undefined {
+  if (queue.jobs.waiting.size === 0) return undefined;
+  const { retriedLost } = tables.session(worker.session);
+  let lostAttempts = retriedLost.size + 1;
+  for (const { extras } of retriedLost) if (lostAttempts > (extras.maxLostTogether as number)) lostAttempts = Infinity;
+  return queue.ready.next({ hasVersion2: worker.host !== undefined, lostAttempts });
+}

@@ -1,0 +1,65 @@
+// Version 1 of the jobs machine is released. Its nodes run beside today's, so both must compute the same bytes.
+import { readFileSync } from "node:fs";
+import { brotliDecompressSync } from "node:zlib";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { viewstampJobs } from "../../src/entry/jobs.ts";
+import { replicated } from "../../src/machine/replicated.ts";
+import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
+import { decodeValue } from "../../src/protocol/codec/values.ts";
+import type { Loose } from "./support.ts";
+import { chunksOf, execute, LOG_FILE } from "./version-1-log.ts";
+
+const log = decodeValue(new Uint8Array(brotliDecompressSync(readFileSync(LOG_FILE)))) as Loose[];
+
+function restore(machine) {
+  const restoration = machine.restore();
+  for (const chunk of chunksOf(machine)) restoration.chunk(chunk);
+  restoration.finish();
+}
+
+function replay(atSnapshot?: (machine) => void) {
+  const machine = replicated(viewstampJobs);
+  machine.begin([{ name: "viewstampJobs", version: 1 }]);
+  for (const [index, entry] of log.entries()) {
+    assert.is(execute(machine, entry, index + 1).digest, entry.digest, `entry ${index + 1}, a ${entry.kind}`);
+    if (entry.kind === "snapshot") atSnapshot?.(machine);
+  }
+  return machine;
+}
+
+test("a log of 0.3.0 gives the same replies, notices and snapshots, also across restarts", () => {
+  replay(restore);
+});
+
+test("the upgrade keeps every job and schedule, and makes the workers call", () => {
+  const machine = replay();
+  const { date } = log.at(-1);
+  const ask = (name, input?): Loose =>
+    decodeReply(execute(machine, { kind: "query", body: encodeCall("viewstampJobs", name, input), date }, 0).reply);
+  const contents = () => [ask("list", { queue: "a", limit: 1024 }), ask("list", { queue: "b" }), ask("schedules")];
+  const before = contents();
+  assert.ok(before[0].value.jobs.length > 10);
+  assert.ok(machine.upgrade([{ name: "viewstampJobs", version: 2 }]));
+  restore(machine);
+  assert.equal(contents(), before);
+  const [first] = machine.tick({ now: 0, calendarOffset: date, viewstamp: { vid: 1, seqno: log.length + 1 } });
+  assert.equal(decodeNotice(first.body).value, { type: "resync" });
+});
+
+test("each call is sent in the lowest version that has it", () => {
+  const sent: Loose = viewstampJobs.client?.lowestVersion;
+  assert.equal(sent("add", { queue: "q", priority: undefined }), { version: 1, input: { queue: "q" } });
+  assert.equal(sent("work", { outcomes: [{ ok: true, next: undefined }] }), {
+    version: 1,
+    input: { outcomes: [{ ok: true }] },
+  });
+  for (const call of [
+    ["add", { group: "g" }],
+    ["work", { outcomes: [{ detail: "" }] }],
+    ["pause", "q"],
+  ])
+    assert.is(sent(...call).version, 2);
+});
+
+test.run();
