@@ -60,8 +60,6 @@ export interface App<
 
 /** The node in this process, as `close` sees it. */
 export interface OwnNode {
-  /** Called before the workers drain. */
-  draining?(graceMs: number): void;
   /** Called after the session has ended. */
   stop(remainingGraceMs: number): Promise<void>;
 }
@@ -111,7 +109,6 @@ export function appOn(core: ClientCore, { machines, lockOptions, node, defaultGr
 
   const shutDown = async (graceMs: number): Promise<void> => {
     const end = environment.now() + graceMs;
-    node?.draining?.(graceMs);
     // A credential may lack the right to the lock. Nodes then do not wait for this handle.
     if (core.session !== undefined) locks.acquire(DRAINING_LOCK, { mode: "shared" }).catch(() => {});
     await closeJobs();

@@ -12,7 +12,7 @@ import type {
   ServerMessage,
 } from "../protocol/client-messages.ts";
 import type { Environment, Timer } from "../protocol/environment.ts";
-import { ViewstampError } from "../protocol/errors.ts";
+import type { ViewstampError } from "../protocol/errors.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { MAX_FRAME_BYTES } from "../protocol/transport.ts";
 import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
@@ -35,6 +35,7 @@ import {
   refusedError,
   type Situation,
   sameError,
+  sizeError,
   timeoutError,
   unansweredError,
 } from "./errors.ts";
@@ -385,9 +386,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
 
   #sizeError(what: string, body: Uint8Array): ViewstampError | undefined {
     const maxBytes = Math.min(MAX_BODY_BYTES, this.#finder.link?.welcome?.maxBodyBytes ?? MAX_BODY_BYTES);
-    if (body.length <= maxBytes) return undefined;
-    const message = `${what} is ${body.length} bytes when encoded, and the limit is ${maxBytes}; send less, or raise maxBodyBytes on all nodes`;
-    return new ViewstampError("InvalidInput", message, { data: { bytes: body.length, most: maxBytes } });
+    return sizeError(what, body, maxBytes);
   }
 
   /** Sends everything that can be sent now. The link batches the messages of one event-loop iteration. */

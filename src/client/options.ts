@@ -100,11 +100,12 @@ const TTL_LIMITS: { readonly min: number; readonly max: number } = { min: 50, ma
  * that acknowledgement can lag by as many commands.
  */
 export const MAX_SLOTS: number = SESSION_DEFAULTS.maxSessionReplies / 2 - 1;
+export const DEFAULT_MAX_OUTSTANDING = 1024;
 
 const limits: Readonly<Record<NumberOption, { min: number; max: number; fallback: number }>> = {
   sessionTtlMs: { ...TTL_LIMITS, fallback: 10_000 },
   timeoutMs: { min: 1, max: MAX_TIMEOUT_MS, fallback: 30_000 },
-  maxOutstanding: { min: 1, max: MAX_SLOTS, fallback: 1024 },
+  maxOutstanding: { min: 1, max: MAX_SLOTS, fallback: DEFAULT_MAX_OUTSTANDING },
   silenceMs: { min: 1, max: MAX_TIMEOUT_MS, fallback: 1000 },
   closeMs: { min: 0, max: MAX_TIMEOUT_MS, fallback: 1000 },
 };

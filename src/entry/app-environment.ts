@@ -30,7 +30,11 @@ export function variable(option: string): string | undefined {
     variable: name,
   });
   if (permission !== undefined && permission.state !== "granted") return undefined;
-  return globalThis.process?.env?.[name] || undefined;
+  const value = globalThis.process?.env?.[name]?.trim();
+  // A secret that failed to load must not start a node that admits everyone.
+  if (value === "" && option.startsWith("secret"))
+    throw invalidOption("secret", `${name} is set but empty; give it a value, or unset it`);
+  return value || undefined;
 }
 
 /**

@@ -48,7 +48,9 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   const timeoutMs = timeoutOf(args);
   const intervalMs = args.number("interval-ms", 1000, 10, MAX_TIMEOUT_MS);
   if (args.has("interval-ms") && !args.has("watch")) throw new UsageError("--interval-ms requires --watch");
-  await using client = await connectLocks({ ...accessOf(args), timeoutMs });
+  // --watch reports outages itself.
+  const onTrouble = args.has("watch") ? () => {} : undefined;
+  await using client = await connectLocks({ ...accessOf(args), timeoutMs, onTrouble });
   if (args.has("watch")) await watch(client, args, { timeoutMs, intervalMs }, terminal);
   else show(await listLocks(client, args, { timeoutMs }), args, terminal);
   return exitCode.ok;

@@ -28,7 +28,8 @@ export const watch: Command = {
   ],
   run: async (args, terminal) => {
     const [prefix = ""] = args.positionals;
-    await using client = await connect({ ...accessOf(args), machine: kv, timeoutMs: timeoutOf(args) });
+    // The watch reports outages itself.
+    await using client = await connect({ ...accessOf(args), machine: kv, timeoutMs: timeoutOf(args), onTrouble() {} });
     const interrupted = new AbortController();
     const stopListening = onEndSignal(() => interrupted.abort());
     const onTrouble = (problem: ViewstampError | undefined): void =>

@@ -34,6 +34,7 @@ import { Results } from "./results.ts";
 import { firstSlot } from "./slots.ts";
 import type {
   AddOptions,
+  Job,
   JobHandler,
   JobWorker,
   QueueName,
@@ -53,11 +54,18 @@ const DEFAULT_BATCH_BYTES = 128 * 1024;
 /** How often `schedule` starts over because another client changed the schedule between its read and its write. */
 const MAX_SCHEDULE_CONFLICTS = 5;
 
+/** The jobs whose handlers are running, for `openTest`. */
+export let runningJobs: (jobs: JobClient) => Job[];
+
 /**
  * Adds, runs and manages jobs. `connectJobs` creates one. `Queues` maps each queue's name to the type of its data, and
  * `Returns` to what its handlers return.
  */
 export class JobClient<Queues extends object = UntypedQueues, Returns extends object = Record<never, never>> {
+  static {
+    runningJobs = (jobs) => [...jobs.#workers.values()].flatMap(({ running }) => [...running]);
+  }
+
   readonly #connection: JobsConnection;
   readonly #client: JobsConnection["client"];
   readonly #closed: AbortController = new AbortController();

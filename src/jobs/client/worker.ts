@@ -51,7 +51,7 @@ export class Worker {
   readonly #firing: Set<string> = new Set();
   #registration: Registration | undefined;
   /** Includes the handlers of lost sessions, which still take up room. */
-  #runningHandlers = 0;
+  readonly running: Set<Job> = new Set();
   /**
    * Whether a `work` call is needed, because the machine has jobs for this worker or the worker has something to
    * report.
@@ -90,7 +90,7 @@ export class Worker {
   }
 
   get #room(): number {
-    return this.#isClosing ? 0 : this.#setup.concurrency - this.#runningHandlers;
+    return this.#isClosing ? 0 : this.#setup.concurrency - this.running.size;
   }
 
   get #hasReasonToCall(): boolean {
@@ -105,7 +105,7 @@ export class Worker {
     let refusalsWhileClosing = 0;
     for (;;) {
       await afterIteration(this.#connection);
-      if (this.#isClosing && this.#registration === undefined && this.#runningHandlers === 0) return;
+      if (this.#isClosing && this.#registration === undefined && this.running.size === 0) return;
       if (!this.#hasReasonToCall) {
         await new Promise<void>((resume) => (this.#resume = resume));
         continue;
@@ -165,7 +165,7 @@ export class Worker {
   async #attempt({ attempts, reports }: Registration, taken: TakenJob): Promise<void> {
     const attempt = new Attempt(taken, this.#checkSession);
     attempts.set(taken.token, attempt);
-    this.#runningHandlers++;
+    this.running.add(attempt.job);
     let report: Report;
     try {
       const { handler } = this.#setup;
@@ -176,7 +176,7 @@ export class Worker {
       report = attempt.threw(error);
       if (!attempt.isAborted) this.#notify(error, attempt.job);
     }
-    this.#runningHandlers--;
+    this.running.delete(attempt.job);
     attempts.delete(taken.token);
     // The reports of a lost session are never sent.
     reports.push(report);

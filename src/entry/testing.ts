@@ -1,0 +1,142 @@
+/**
+ * Tests an application without a cluster: the handle of `open` on the real machines, in memory, with its own clock.
+ *
+ * @example
+ * ```ts
+ * import { openTest } from "viewstamp/testing";
+ *
+ * await using app = await openTest();
+ * app.jobs.work("remind", ({ data }) => console.log("reminding", data));
+ * await app.jobs.add("remind", "ada", { delayMs: 86_400_000 });
+ * await app.advance(86_400_000);
+ * ```
+ * @module
+ */
+import { type App, appOn, calledMachines, machinesWithReserve } from "../app/app.ts";
+import { typedClient } from "../client/connect.ts";
+import { PromiseClient } from "../client/core.ts";
+import { withSystem } from "../gateway/system.ts";
+import { runningJobs } from "../jobs/client/client.ts";
+import type { UntypedQueues } from "../jobs/client/types.ts";
+import { viewstampJobs } from "../jobs/machine/machine.ts";
+import { kv } from "../kv/machine.ts";
+import { locks } from "../locks/machine/machine.ts";
+import type { AnyMachine } from "../machine/definition.ts";
+import { replicated } from "../machine/replicated.ts";
+import { checkNumber, checkOption, checkWhole, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
+import { CORE_DEFAULTS } from "../protocol/options.ts";
+import { TestClock } from "../testing/clock.ts";
+import { Driver } from "../testing/driver.ts";
+import { TestEngine } from "../testing/engine.ts";
+import { systemEnvironment, warn } from "./environment.ts";
+
+/** The options of `openTest`. */
+export interface TestOptions<Machines extends readonly AnyMachine[] = readonly AnyMachine[]> {
+  /** The date at which the test's clock starts, as a `Date` or in milliseconds since 1970. Default: `Date.now()`. */
+  readonly now?: Date | number | undefined;
+  /** Your own machines. */
+  readonly machines?: Machines | undefined;
+  /** For how many real milliseconds `advance` waits for a running handler before it lets time pass anyway. Default 1000. */
+  readonly handlerWaitMs?: number | undefined;
+  /** After how many real milliseconds without coming to rest `advance` and `drain` reject with `Timeout`. Default 30 000. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** The handle of `open`, with control over time. Its `close` gives running jobs no grace by default. */
+export interface TestApp<
+  Queues extends object = UntypedQueues,
+  Returns extends object = Record<never, never>,
+  Machines extends readonly AnyMachine[] = readonly [],
+> extends App<Queues, Returns, Machines> {
+  /** The date on the test's clock, in milliseconds since 1970. Only `advance` changes it. */
+  readonly now: number;
+  /**
+   * Moves the clock, and runs what becomes due, in order: delayed jobs, retries, each slot of a schedule, TTLs and time
+   * limits. The session survives.
+   * @throws {ViewstampError} `InvalidOptions`, `Timeout`, `Closed`
+   */
+  advance(ms: number): Promise<void>;
+  /**
+   * Waits until no handler is running and no worker can take a job. The clock stays where it is.
+   * @throws {ViewstampError} `Timeout`, `Closed`
+   */
+  drain(): Promise<void>;
+  /** Ends the session as a long outage would: locks and ephemeral keys are lost, and running handlers are aborted. */
+  loseSession(): Promise<void>;
+}
+
+/** The greatest time that a `Date` can hold. */
+const MAX_DATE_MS = 8.64e15;
+
+/**
+ * Opens an empty application in memory. It uses no file, port or environment variable, so tests can run side by side.
+ *
+ * @example
+ * ```ts
+ * const app = await openTest({ now: new Date("2030-01-01T00:00Z"), machines: [stock] });
+ * ```
+ *
+ * @throws {ViewstampError} `InvalidOptions`
+ */
+export async function openTest<
+  Queues extends object = UntypedQueues,
+  Returns extends object = Record<never, never>,
+  const Machines extends readonly AnyMachine[] = readonly [],
+>(options: TestOptions<Machines> = {}): Promise<TestApp<Queues, Returns, Machines>> {
+  refuseUnknown(options, ["now", "machines", "handlerWaitMs", "timeoutMs"], "openTest");
+  const { now = Date.now(), machines = [], handlerWaitMs = 1000, timeoutMs = 30_000 } = options;
+  // A fake `Date`, or one of another realm, fails `instanceof`.
+  const date = now?.valueOf();
+  checkOption(
+    Number.isInteger(date) && date >= 0 && date <= MAX_DATE_MS,
+    "now",
+    "a Date, or whole milliseconds since 1970",
+    now,
+  );
+  checkNumber("handlerWaitMs", handlerWaitMs, 0, MAX_TIMEOUT_MS);
+  checkNumber("timeoutMs", timeoutMs, 1, MAX_TIMEOUT_MS);
+  const called = { machines: calledMachines(machines), machinesWithReserve: machinesWithReserve() };
+
+  const { maxBodyBytes } = CORE_DEFAULTS;
+  const machine = replicated(withSystem([locks, kv, viewstampJobs, ...machines]), {
+    maxReplyBytes: maxBodyBytes,
+    trace: (fault) =>
+      warn(`machine "${fault.machine}" failed in ${fault.where}: ${(fault.error as Error | undefined)?.stack}`),
+  });
+  const real = systemEnvironment;
+  const clock = new TestClock(real, date);
+  const engine = new TestEngine(machine, clock, maxBodyBytes);
+  const coreOn = (environment: TestClock): PromiseClient =>
+    new PromiseClient({ ...called, environment }, timeoutMs, (observer) => engine.observedBy(observer));
+  // The lock cache yields to the event loop by the clock, which stands still here.
+  const app = appOn(coreOn(clock), { machines, lockOptions: { cache: false }, node: undefined, defaultGraceMs: 0 });
+  const driver = new Driver({
+    real,
+    clock,
+    engine,
+    runningJobs: () => runningJobs(app.jobs),
+    handlerWaitMs,
+    timeoutMs,
+  });
+
+  const testApp: TestApp = {
+    ...app,
+    role: "node",
+    // A mirror confirms its freshness every few seconds. On the moving clock, `advance` would have to stop that often.
+    kv: typedClient(coreOn(new TestClock(real, date)), kv, async () => {}) as App["kv"],
+    get now() {
+      return clock.wallNow();
+    },
+    advance: async (ms) => {
+      checkWhole("ms", ms, 0, MAX_DATE_MS - clock.wallNow());
+      await driver.advance(ms);
+    },
+    drain: () => driver.settle("drain", Infinity),
+    loseSession: () => {
+      engine.loseSession();
+      // This never rejects, because a test need not await it.
+      return driver.settle("loseSession", 0).catch(() => {});
+    },
+  };
+  return testApp as unknown as TestApp<Queues, Returns, Machines>;
+}

@@ -1,0 +1,231 @@
+/**
+ * Executes a client's calls directly on the machines. A real node would spend a simulated month on heartbeats and
+ * keep-alives; without them, time can jump from one deadline to the next.
+ * @module
+ */
+import { offAbort, onAbort } from "../client/aborts.ts";
+import type { CallOptions, LiveSession } from "../client/contract.ts";
+import type { CallEngine } from "../client/core.ts";
+import type { EngineObserver } from "../client/engine.ts";
+import { closedError, expiredError, overloadedError, refusedError, sizeError } from "../client/errors.ts";
+import { DEFAULT_MAX_OUTSTANDING } from "../client/options.ts";
+import { Call, type CallOwner, type Resolve } from "../client/session/call.ts";
+import type { Pull } from "../client/session/subscriptions.ts";
+import type { Thrown } from "../protocol/client-messages.ts";
+import { ViewstampError } from "../protocol/errors.ts";
+import { fingerprintOf } from "../protocol/fingerprint.ts";
+import type { EntryContext, Exception, Notice, ReplicatedMachine } from "../protocol/machine.ts";
+import { type SessionId, sessionIdOf } from "../protocol/session.ts";
+import type { TestClock } from "./clock.ts";
+
+/** A tick may leave work for the next one, but a machine that needs this many at one moment never moves its deadline. */
+const MAX_TICKS_AT_ONCE = 100_000;
+
+export class TestEngine implements CallEngine, CallOwner {
+  readonly trouble = undefined;
+  session: LiveSession | undefined;
+  readonly #machine: ReplicatedMachine;
+  readonly #clock: TestClock;
+  readonly #maxBodyBytes: number;
+  readonly #calendarOffset: number;
+  readonly #observers: EngineObserver[] = [];
+  readonly #calls: Set<Call> = new Set();
+  /** The waiting pulls, with their abort listeners. */
+  readonly #pulls: Map<Pull, () => void> = new Map();
+  #seqno = 0;
+  #isClosed = false;
+
+  constructor(machine: ReplicatedMachine, clock: TestClock, maxBodyBytes: number) {
+    this.#machine = machine;
+    this.#clock = clock;
+    this.#maxBodyBytes = maxBodyBytes;
+    this.#calendarOffset = clock.wallNow();
+  }
+
+  get opened(): LiveSession | undefined {
+    return this.session;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  get nextDeadline(): number {
+    return this.#machine.nextDeadline(this.#calendarOffset) ?? Infinity;
+  }
+
+  observedBy(observer: EngineObserver): this {
+    this.#observers.push(observer);
+    return this;
+  }
+
+  /** A cluster's log, too, begins with the tick that sets the calendar. */
+  start(): void {
+    this.#machine.tick(this.#nextEntry());
+  }
+
+  begin(
+    what: string,
+    { signal }: CallOptions,
+    resolve: Resolve,
+    reject: (reason: unknown) => void,
+    slots: number = DEFAULT_MAX_OUTSTANDING,
+  ): Call | undefined {
+    if (signal?.aborted === true) reject(signal.reason);
+    else if (this.#isClosed) reject(closedError(false));
+    else if (this.#calls.size >= slots) reject(overloadedError(DEFAULT_MAX_OUTSTANDING));
+    else {
+      const call = new Call(what, 0, Infinity, signal, this, resolve, reject);
+      this.#calls.add(call);
+      return call;
+    }
+    return undefined;
+  }
+
+  ended(call: Call): void {
+    this.#calls.delete(call);
+  }
+
+  unanswered(): ViewstampError {
+    return new ViewstampError("Busy", "the test's clock moved before the call was executed");
+  }
+
+  timeout(): Error {
+    return this.unanswered();
+  }
+
+  connect(call: Call): void {
+    call.answered(undefined);
+  }
+
+  change(call: Call): void {
+    call.failed(refusedError("ChangeRefused", call.what, "openTest has no nodes"));
+  }
+
+  openSession(call: Call): void {
+    this.#later(call, () => {
+      this.#openedSession();
+      call.answered(undefined);
+    });
+  }
+
+  execute(call: Call, body: Uint8Array, session: SessionId | undefined = this.session?.id): void {
+    this.#later(call, () => {
+      if (session !== undefined && session !== this.session?.id)
+        return call.failed(expiredError(session, "it expired before the call was executed", false));
+      const invalid = this.#machine.refusal?.(body);
+      const error =
+        invalid === undefined
+          ? sizeError(call.what, body, this.#maxBodyBytes)
+          : refusedError("InvalidInput", call.what, invalid);
+      if (error !== undefined) return call.failed(error);
+      const { reply, notices, thrown } = this.#machine.apply(body, this.#openedSession(), this.#nextEntry());
+      call.answered(reply, thrown && { type: "thrown", ...thrown });
+      this.#deliver(notices);
+      this.catchUp();
+    });
+  }
+
+  query(call: Call, body: Uint8Array): void {
+    this.#later(call, () => {
+      const error = sizeError(call.what, body, this.#maxBodyBytes);
+      if (error === undefined) call.answered(...this.#read(body));
+      else call.failed(error);
+    });
+  }
+
+  pull(pull: Pull): void {
+    const { signal } = pull;
+    if (signal?.aborted === true) return pull.reject(signal.reason);
+    if (this.#isClosed) return pull.reject(closedError(false));
+    const aborted = (): void => this.#removed(pull).reject(signal?.reason);
+    this.#pulls.set(pull, aborted);
+    if (signal !== undefined) onAbort(signal, aborted);
+    this.#clock.afterIteration(() => this.#publish(pull));
+  }
+
+  /** Runs the ticks that are due, and answers the pulls whose results have changed. */
+  catchUp(): void {
+    for (let ticks = 0; ticks < MAX_TICKS_AT_ONCE && this.nextDeadline <= this.#clock.elapsedMs; ticks++)
+      this.#deliver(this.#machine.tick(this.#nextEntry()));
+    for (const pull of [...this.#pulls.keys()]) this.#publish(pull);
+  }
+
+  loseSession(): void {
+    this.#endSession("the test called loseSession", true);
+    this.catchUp();
+  }
+
+  close(done: () => void): void {
+    this.#isClosed = true;
+    this.#endSession("the client was closed", false);
+    for (const call of [...this.#calls]) call.failed(closedError(false));
+    for (const pull of [...this.#pulls.keys()]) this.#removed(pull).reject(closedError(false));
+    this.#clock.afterIteration(done);
+  }
+
+  /** As with a node, a call takes an iteration of the event loop, so a loop of calls starves nothing. */
+  #later(call: Call, run: () => void): void {
+    this.#clock.afterIteration(() => {
+      if (this.#calls.has(call)) run();
+    });
+  }
+
+  #nextEntry(): EntryContext {
+    return {
+      now: this.#clock.elapsedMs,
+      viewstamp: { vid: 1, seqno: ++this.#seqno },
+      calendarOffset: this.#calendarOffset,
+    };
+  }
+
+  #openedSession(): SessionId {
+    if (this.session !== undefined) return this.session.id;
+    const id = sessionIdOf(this.#nextEntry().viewstamp);
+    const session = { id, ttlMs: 10_000, trustedUntil: Infinity, driftPercent: 0, maxBodyBytes: this.#maxBodyBytes };
+    this.session = session;
+    for (const observer of this.#observers) observer.sessionChanged({ type: "opened", session });
+    return id;
+  }
+
+  #endSession(reason: string, isLost: boolean): void {
+    if (this.session === undefined) return;
+    const { id } = this.session;
+    this.session = undefined;
+    for (const observer of this.#observers) observer.sessionChanged({ type: "lost", id, reason });
+    this.#machine.endSession(id, isLost, this.#nextEntry());
+  }
+
+  #deliver(notices: readonly Notice[]): void {
+    for (const { session, body } of notices)
+      if (session === this.session?.id) for (const observer of this.#observers) observer.notified(body, session);
+  }
+
+  #read(query: Uint8Array): [body: Uint8Array, thrown: Thrown | undefined] {
+    let thrown: Thrown | undefined;
+    const onThrown = (exception: Exception): void => void (thrown = { type: "thrown", ...exception });
+    const body = this.#machine.query(
+      query,
+      this.#clock.elapsedMs,
+      undefined,
+      onThrown,
+      undefined,
+      this.#calendarOffset,
+    );
+    return [body, thrown];
+  }
+
+  #publish(pull: Pull): void {
+    if (!this.#pulls.has(pull)) return;
+    const at = this.#seqno;
+    const [body, thrown] = this.#read(pull.body);
+    if (fingerprintOf(body) === pull.known) pull.onUnchanged?.(at);
+    else this.#removed(pull).resolve({ type: "published", xid: 0, at, unchangedAt: 0, body }, thrown);
+  }
+
+  #removed(pull: Pull): Pull {
+    if (pull.signal !== undefined) offAbort(pull.signal, this.#pulls.get(pull)!);
+    this.#pulls.delete(pull);
+    return pull;
+  }
+}

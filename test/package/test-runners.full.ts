@@ -1,0 +1,93 @@
+// `openTest` from the packed tarball under each test runner: with real timers, and with fake ones that are installed
+// before or after the import.
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { root } from "../runtimes.ts";
+import { Project } from "./project.ts";
+
+const project = new Project();
+const bin = (name) => join(root, "node_modules/.bin", name);
+const RUNNERS = {
+  vitest: {
+    head: 'import { test, vi } from "vitest";',
+    fake: "vi.useFakeTimers()",
+    command: [process.execPath, "node_modules/vitest/vitest.mjs", "run", "--testTimeout=30000"],
+  },
+  jest: {
+    head: "jest.setTimeout(30000);",
+    fake: "jest.useFakeTimers()",
+    load: "require",
+    extension: "js",
+    command: [process.execPath, "node_modules/jest/bin/jest.js"],
+  },
+  node: {
+    head: 'import { mock, test } from "node:test";',
+    fake: "mock.timers.enable()",
+    command: [process.execPath, "--test"],
+  },
+  bun: {
+    head: 'import { jest, test } from "bun:test";',
+    fake: "jest.useFakeTimers()",
+    command: [bin("bun"), "test", "--timeout=30000"],
+  },
+  deno: {
+    head: `import timers from "@sinonjs/fake-timers";
+      const test = (name, fn) => Deno.test({ name, fn, sanitizeOps: true, sanitizeResources: true });`,
+    fake: 'timers.install({ toFake: ["setTimeout", "clearTimeout", "setImmediate", "Date", "performance"] })',
+    command: [bin("deno"), "test", "--allow-read"],
+  },
+};
+
+const program = ({ head, fake, load = "import" }, timers) => `${head}
+  test("an application", async () => {
+    const assert = await ${load}("node:assert");
+    const { readFile } = await ${load}("node:fs/promises");
+    ${timers === "before" ? fake : ""};
+    const { openTest } = await ${load}("viewstamp/testing");
+    ${timers === "after" ? fake : ""};
+    const app = await openTest({ now: new Date("2030-01-01T00:00Z"), handlerWaitMs: 300 });
+    const lock = await app.locks.acquire("a");
+    const mirror = await app.kv.mirror();
+    await app.kv.put({ key: "short", value: new Uint8Array(1), ttlMs: 1000 });
+    app.jobs.work("report", async ({ attempt, data }) => {
+      await readFile("package.json");
+      if (attempt === 1) throw new Error("again");
+      await app.kv.increment({ key: "reports", by: data.since.getTime() });
+    }, { onError() {} });
+    app.jobs.work("hung", () => new Promise(() => {}), { onError() {} });
+    await app.jobs.schedule("daily", { queue: "report", data: { since: new Date(1) }, cron: "0 9 * * *", timeZone: "Europe/Berlin" });
+    await app.jobs.add("hung", null, { timeLimitMs: 60000, attempts: 1 });
+    await app.advance(30 * 86400000);
+    await app.drain();
+    assert.equal((await app.jobs.counts("hung")).failed, 1);
+    lock.assertHeld();
+    await app.loseSession();
+    assert.ok(lock.signal.aborted);
+    const state = mirror.entries().map(({ key, value }) => key + "=" + value).join();
+    await app.jobs.add("hung", null);
+    await app.advance(0);
+    await app.close();
+    console.log("state:", state, "end");
+  });`;
+
+test("the tarball installs beside the runners", () => {
+  const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+  project.run("npm", ["pack", "--pack-destination", project.folder], root);
+  project.write({ "package.json": { private: true } });
+  project.install(`./viewstamp-${version}.tgz`, "vitest@4", "jest@30", "@sinonjs/fake-timers@15");
+});
+
+for (const [name, runner] of Object.entries(RUNNERS)) {
+  for (const timers of ["never", "before", "after"]) {
+    test(`${name}, with timers faked: ${timers}`, () => {
+      const file = `./${name}-${timers}.test.${runner.extension ?? "mjs"}`;
+      const [command, ...args] = runner.command;
+      project.write({ [file]: program(runner, timers) });
+      assert.match(project.run(command, [...args, file]), "state: reports=30 end");
+    });
+  }
+}
+
+test.run();

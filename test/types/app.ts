@@ -1,0 +1,33 @@
+import * as v from "valibot";
+import { command, defineMachine } from "viewstamp";
+import { type App, open } from "viewstamp/app";
+import { openTest } from "viewstamp/testing";
+import { compiles, type Same, yes } from "./support.ts";
+
+const stock = defineMachine({
+  name: "stock",
+  version: 1,
+  init: () => ({ count: 0 }),
+  commands: { add: command(v.number(), (state, by) => (state.count += by)) },
+});
+
+compiles("the handle has a typed client for each machine", async () => {
+  const app = await open({ machines: [stock] });
+  const count = await app.machines.stock.add(1);
+  yes<Same<typeof count, number>>();
+  // @ts-expect-error: the input is a number
+  await app.machines.stock.add("1");
+  // @ts-expect-error: there is no such machine
+  app.machines.orders;
+  // @ts-expect-error: a client has no data
+  await open({ data: "./data" });
+});
+
+compiles("one annotation types the queues and machines of open and openTest", async () => {
+  type Shop = App<{ mail: string }, { mail: number }, [typeof stock]>;
+  const apps: Shop[] = [await open({ machines: [stock] }), await openTest({ machines: [stock] })];
+  // @ts-expect-error: the data is a string
+  await apps[0]?.jobs.add("mail", 1);
+  const plain: App = await openTest({ machines: [stock] });
+  await plain.close({ graceMs: 0 });
+});
