@@ -3,8 +3,9 @@
  * @module
  */
 
-import type { AddInput, JobRef } from "../jobs/machine/calls.ts";
+import type { AddInput } from "../jobs/machine/calls.ts";
 import { errorOf as jobsErrorOf } from "../jobs/machine/refusals.ts";
+import type { Completion } from "../jobs/machine/schemas.ts";
 import type { KvTransaction } from "../kv/calls.ts";
 import { errorOf as kvErrorOf } from "../kv/refusals.ts";
 import { shownName } from "../locks/machine/names.ts";
@@ -22,10 +23,7 @@ export const COMMIT_FIELDS: readonly string[] = ["holding", "checks", "writes", 
 export interface CommitInput extends KvTransaction {
   readonly holding?: readonly Holding[] | undefined;
   readonly jobs?: readonly AddInput[] | undefined;
-  /** The attempt that the commit finishes, and its result. */
-  readonly outcome?:
-    | (JobRef & { readonly token: bigint; readonly result?: unknown; readonly buffers?: string | undefined })
-    | undefined;
+  readonly outcome?: Completion | undefined;
 }
 
 type Refusal =

@@ -3,7 +3,7 @@
  * @module
  */
 import * as v from "valibot";
-import { addSchema } from "../jobs/machine/schemas.ts";
+import { addSchema, completionSchema } from "../jobs/machine/schemas.ts";
 import { transactionFields, transactionGrows } from "../kv/machine.ts";
 import { shownName } from "../locks/machine/names.ts";
 import type { CallKind } from "../machine/access.ts";
@@ -28,13 +28,6 @@ const holdingSchema = v.strictObject({
   session: v.string(),
   token: v.bigint(),
   release: v.boolean(),
-});
-const completionSchema = v.strictObject({
-  queue: v.string(),
-  id: v.string(),
-  token: v.bigint(),
-  result: v.optional(v.unknown()),
-  buffers: v.optional(v.string()),
 });
 const commitSchema: v.GenericSchema<CommitInput> = v.strictObject({
   holding: v.optional(v.pipe(v.array(holdingSchema), v.maxLength(MAX_COMMIT_ITEMS))),

@@ -182,7 +182,12 @@ const CLAIMS = {
     says`Default ${src("edge/locks")("DEFAULT_TTL_MS")}, from ${core.minSessionTtlMs} to ${core.maxSessionTtlMs}.`,
     says`by default. At most ${src("edge/locks")("MAX_WAIT_MS")}.`,
   ],
-  "guides/state-machines": [says`at most ${values("STATE_DEPTH")} levels deep`],
+  "guides/state-machines": [
+    says`at most ${values("STATE_DEPTH")} levels deep`,
+    says`and ${src("machine/job-outbox")("MAX_JOBS_PER_STEP")} jobs or ${src("machine/job-outbox")("MAX_JOB_BYTES_PER_STEP")} in one step`,
+    says`queues have ${src("machine/job-outbox")("MAX_BACKLOG_BYTES")} of unfinished`,
+  ],
+  "guides/fencing": [says`Each list may have ${src("commit/calls")("MAX_COMMIT_ITEMS")} items`],
   "operations/security": [
     says`at least ${src("auth/secrets")("MIN_SECRET_LENGTH")} characters`,
     says`up to ${src("auth/secrets")("MAX_SECRETS")} secrets`,

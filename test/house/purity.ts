@@ -5,6 +5,7 @@ import { importsOf, lineOf, type Source, walk } from "./source.ts";
 const core = [
   /^src\/(util|protocol|paxos|config|rsm|machine|gateway)\//,
   /^src\/kv\/(?!client\/)/,
+  /^src\/commit\/(?!client\.ts)/,
   /^src\/(locks|jobs)\/machine\//,
 ];
 
@@ -13,6 +14,7 @@ const outsideCore = [
   /^mod\.ts$/,
   /^transports\//,
   /^src\/kv\/client\//,
+  /^src\/commit\/client\.ts/,
   /^src\/(adapters|app|auth|cli|client|edge|entry|host|http|offline|replica|simulator|storage|testing)\//,
   /^src\/jobs\/client\//,
   /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,

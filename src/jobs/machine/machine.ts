@@ -16,6 +16,7 @@ import type {
   Schema,
 } from "../../machine/definition.ts";
 import { withHints } from "../../machine/hints.ts";
+import { withOperations } from "../../machine/participants.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { add, addMany } from "./adding.ts";
 import { heldJob } from "./attempts.ts";
@@ -48,6 +49,7 @@ import type { AddManyInput, AttemptRef, BulkInput, ConfigureInput, StepValue } f
 import { drop } from "./dropping.ts";
 import { cancel, cancelAll, prune, remove, retry, retryAll } from "./lifecycle.ts";
 import { MAX_BATCH } from "./limits.ts";
+import { operationsOf } from "./operations.ts";
 import { countsOf, findQueue, findSchedule, gaugesOf, infoOf, listJobs, listQueues, listSchedules } from "./queries.ts";
 import { errorOf } from "./refusals.ts";
 import { fire, onSlotTimer, runSchedule, schedule, unschedule } from "./schedules.ts";
@@ -239,6 +241,7 @@ function define(version: 1 | 2): AnyMachine {
     migrate: (tables: Tables) => Object.assign(tables, { owesResync: tables.workers.size > 0 }),
     commands: {
       ...commands,
+      add: withOperations(commands.add, operationsOf),
       addMany: adding(addManySchema, addMany, byQueue),
       configure: stepping(configureSchema, configure, evenAtQuota),
       pause: stepping(nameSchema, (step, queue) => setPaused(step, queue, true), { ...named, grows: false }),

@@ -129,6 +129,17 @@ export const stepSchema: v.GenericSchema<AttemptRef & StepValue> = v.strictObjec
   ...stepValue,
 });
 
+/** The attempt that a commit finishes, and its result. */
+export type Completion = AttemptRef & { readonly result?: unknown; readonly buffers?: string | undefined };
+
+export const completionSchema: v.GenericSchema<Completion> = v.strictObject({
+  queue,
+  id,
+  token: v.bigint(),
+  result: data,
+  buffers: note,
+});
+
 export const sendSchema: v.GenericSchema<JobRef & StepValue> = v.strictObject({ queue, id, ...stepValue });
 
 export const jobRefSchema: v.GenericSchema<JobRef> = v.strictObject({ queue, id });

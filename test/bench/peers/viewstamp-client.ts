@@ -1,12 +1,9 @@
 // Our own client. It is bundled before use, because the TypeScript loader makes closures slower than those of the built package.
-import { connect } from "../../../src/entry/client.ts";
-import { kv } from "../../../src/entry/kv.ts";
-import { connectLocks } from "../../../src/entry/locks.ts";
+import { open } from "../../../src/entry/app.ts";
 import type { Client } from "./products.ts";
 
 export async function connectViewstamp(cluster: string[]): Promise<Client> {
-  const store = await connect({ cluster, machine: kv });
-  const locks = await connectLocks({ cluster, cache: false });
+  const { kv: store, locks, commit, close } = await open({ cluster, cache: false });
   return {
     put: (key, value) => store.put({ key, value }),
     get: async (key) => (await store.get(key))?.value,
@@ -14,6 +11,10 @@ export async function connectViewstamp(cluster: string[]): Promise<Client> {
       const lock = await locks.acquire(name);
       return () => lock.release();
     },
-    close: () => Promise.all([store.close(), locks.close()]),
+    async task(name, key, value) {
+      const holding = [await locks.acquire(name)];
+      await commit({ holding, writes: [{ key, value }], jobs: [{ queue: "tasks", data: value }], release: true });
+    },
+    close,
   };
 }

@@ -1,0 +1,37 @@
+/**
+ * What commits and `ctx.addJob` do in the jobs machine, from version 2.
+ * @module
+ */
+import { issueText, parseInput } from "../../machine/input.ts";
+import type { Operations } from "../../machine/participants.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { Additions } from "./adding.ts";
+import { completeAttempt, heldJob } from "./attempts.ts";
+import type { AddInput } from "./calls.ts";
+import { checkResult } from "./refusals.ts";
+import type { Completion } from "./schemas.ts";
+import { addSchema } from "./schemas.ts";
+import { stepOf } from "./step.ts";
+import type { Tables } from "./tables.ts";
+
+export function operationsOf(tables: Tables): Operations["viewstampJobs"] {
+  return {
+    parse,
+    pending() {
+      const additions = new Additions(tables);
+      return { add: (job: AddInput) => additions.add(job), insert: (ctx) => additions.insert(stepOf(tables, ctx)) };
+    },
+    completion(session, outcome: Completion) {
+      const job = heldJob(tables, session, outcome);
+      checkResult(outcome.result);
+      return (ctx) => completeAttempt(stepOf(tables, ctx), job, outcome);
+    },
+    backlogBytes: (queue) => tables.queues.get(queue)?.backlogBytes ?? 0,
+  };
+}
+
+function parse(job: unknown): unknown {
+  const parsed = parseInput(addSchema, job);
+  if ("issue" in parsed) throw new ViewstampError("InvalidInput", issueText("addJob", parsed.issue));
+  return parsed.value;
+}

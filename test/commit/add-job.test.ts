@@ -1,0 +1,122 @@
+// `ctx.addJob` in users' machines.
+
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { command, defineMachine, MachineError } from "../../mod.ts";
+import { simulate } from "../../src/entry/simulator.ts";
+import { openTest } from "../../src/entry/testing.ts";
+import { encodeValue } from "../../src/protocol/codec/values.ts";
+import { ReplicatedState } from "../../src/rsm/state/state.ts";
+import { SteppedMachines } from "./support.ts";
+
+/** Runs `step` in each command, and in a tick every second. */
+function machineOf(step, more = {}) {
+  const run = (_state, _input, ctx) => step(ctx);
+  return defineMachine({
+    name: "m",
+    version: 1,
+    queues: ["q"],
+    init: () => ({ dueAt: 0 }),
+    commands: { run: command(v.any(), run), shrink: command(v.any(), run, { grows: false }) },
+    deadline: (state) => state.dueAt,
+    tick(state, ctx) {
+      step(ctx);
+      state.dueAt = ctx.now + 1000;
+    },
+    ...more,
+  });
+}
+
+const waiting = (machines) => machines.ask("viewstampJobs", "counts", "q").waiting;
+
+test("a command or tick that fails adds none of its jobs", () => {
+  const refuse = () => {
+    throw new MachineError("NO");
+  };
+  for (const [rest, code] of [
+    [refuse, "NO"],
+    [async () => {}, "MachineFailed"],
+    [(ctx) => ctx.addJob("undeclared", 1), "MachineFailed"],
+    [(ctx) => ctx.addJob("q", 1, { attempts: 0 }), "MachineFailed"],
+    [(ctx) => ctx.addJob("q", () => {}), "MachineFailed"],
+    [(ctx) => ctx.addJob("q", new Uint8Array(140_000)), "DataTooLarge"],
+    [(ctx) => Array.from({ length: 50 }, () => ctx.addJob("q", new Uint8Array(100_000))), "TooManyJobs"],
+  ]) {
+    const step = (ctx) => ctx.addJob("q", 1) ?? rest(ctx);
+    const machines = new SteppedMachines([machineOf(step, { tick: (_state, ctx) => step(ctx) })]);
+    assert.is(machines.run("m", "run", 0), code);
+    machines.tick();
+    assert.is(waiting(machines), 0);
+  }
+});
+
+test("two machines that add in one tick get distinct ids", () => {
+  const step = ({ addJob }) => addJob("q", 1);
+  const machines = new SteppedMachines([machineOf(step), machineOf(step, { name: "z" })]);
+  machines.tick();
+  assert.is(waiting(machines), 2);
+});
+
+test("a full backlog holds back ticks and commands that pass the quota, until it shrinks", () => {
+  const machines = new SteppedMachines([machineOf((ctx) => ctx.addJob("q", new Uint8Array(128_000)))]);
+  for (; machines.now < 100_000; machines.now += 1000) machines.tick();
+  const full = waiting(machines);
+  assert.ok(full > 50 && full <= 66, `${full}`);
+  assert.is(machines.machine.nextDeadline(machines.calendarOffset), undefined);
+  assert.match(machines.machine.problem(), "start more workers");
+  assert.is(machines.run("m", "shrink", 0), "BacklogFull");
+  assert.is(machines.run("m", "run", 0), undefined);
+  machines.run("viewstampJobs", "cancelAll", { queue: "q", state: "waiting" });
+  machines.tick();
+  assert.is(waiting(machines), 1);
+});
+
+test("replicas whose ticks add different jobs have different hashes", () => {
+  const hashOf = (data) => {
+    const state = new ReplicatedState(new SteppedMachines([machineOf((ctx) => ctx.addJob("q", data))]).machine);
+    state.apply({ kind: "tick", vid: 1, seqno: 1, time: 0, body: encodeValue(1e12) });
+    return state.hash;
+  };
+  assert.is(hashOf(1), hashOf(1));
+  assert.is.not(hashOf(1), hashOf(2));
+});
+
+test("workers of openTest get each job's data as it was at the call", async () => {
+  const step = (ctx) => {
+    const data = { n: 1 };
+    ctx.addJob("q", data);
+    data.n = 2;
+  };
+  await using app = await openTest({ machines: [machineOf(step)] });
+  const seen: number[] = [];
+  app.jobs.work("q", ({ data }) => void seen.push(data.n));
+  await app.machines.m.run(0);
+  await app.advance(2500);
+  assert.equal(seen, [1, 1, 1, 1]);
+});
+
+test("simulate runs a machine that adds jobs, and reports jobs that differ", async () => {
+  const run = (data) =>
+    simulate({
+      machine: machineOf((ctx) => ctx.addJob("q", data()), { deadline: undefined, tick: undefined }),
+      firstSeed: 1,
+      rounds: 3,
+      seeds: 1,
+      workload: ({ client }) => client.run(0),
+    });
+  const report = await run(() => 1);
+  assert.ok(report.ok, report.text);
+  let outside = 0;
+  assert.match((await run(() => outside++)).text, "the job");
+});
+
+test("invalid queues are refused in the definition", () => {
+  for (const more of [{ queues: "q" }, { queues: [""] }, { calendar: false }])
+    assert.throws(
+      () => machineOf(() => {}, more),
+      ({ code }) => code === "InvalidOptions",
+    );
+});
+
+test.run();
