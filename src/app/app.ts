@@ -7,7 +7,7 @@ import type { CallOptions, ClientCore } from "../client/contract.ts";
 import type { CalledMachine } from "../client/options.ts";
 import { commit } from "../commit/client.ts";
 import type { Commit, Committed } from "../commit/types.ts";
-import { JobClient } from "../jobs/client/client.ts";
+import { JobClient, type JobClientSetup } from "../jobs/client/client.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import { viewstampJobs } from "../jobs/machine/machine.ts";
 import { kv } from "../kv/machine.ts";
@@ -67,6 +67,7 @@ export interface OwnNode {
 export interface AppSetup {
   readonly machines: readonly AnyMachine[];
   readonly lockOptions: LockClientOptions;
+  readonly jobOptions?: JobClientSetup;
   readonly node: OwnNode | undefined;
   readonly defaultGraceMs: number;
 }
@@ -99,11 +100,12 @@ export function calledMachines(own: readonly AnyMachine[]): readonly CalledMachi
 }
 
 /** Takes ownership of the core. The setup has been validated. */
-export function appOn(core: ClientCore, { machines, lockOptions, node, defaultGraceMs }: AppSetup): App {
+export function appOn(core: ClientCore, setup: AppSetup): App {
+  const { machines, lockOptions, node, defaultGraceMs } = setup;
   const { environment } = core;
   const clientOf = <Of extends AnyMachine>(machine: Of) => typedClient(core, machine, stayOpen) as MachineClient<Of>;
   const locks = new ClusterLocks(core, lockOptions);
-  const jobs = new JobClient(clientOf(viewstampJobs), environment);
+  const jobs = new JobClient(core, { ...setup.jobOptions, close: stayOpen });
   const closeLocks = takeClose(locks);
   const closeJobs = takeClose(jobs);
 
@@ -111,7 +113,7 @@ export function appOn(core: ClientCore, { machines, lockOptions, node, defaultGr
     const end = environment.now() + graceMs;
     // A credential may lack the right to the lock. Nodes then do not wait for this handle.
     if (core.session !== undefined) locks.acquire(DRAINING_LOCK, { mode: "shared" }).catch(() => {});
-    await closeJobs();
+    await closeJobs({ graceMs });
     // This also closes the core.
     await closeLocks();
     await node?.stop(Math.max(0, end - environment.now()));

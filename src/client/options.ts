@@ -122,6 +122,11 @@ export function settingsOf(
   checkCredential(credential);
   checkOption(typeof lazy === "boolean", "lazy", "true or false", lazy);
   checkOption(onTrouble === undefined || typeof onTrouble === "function", "onTrouble", "a function", onTrouble);
+  return { ...numbersOf(tuning), addresses: addressesOf(cluster, tuning.transport) };
+}
+
+/** @throws {ViewstampError} `InvalidOptions` */
+export function numbersOf(tuning: ClientTuning): Record<NumberOption, number> {
   const numbers = {} as Record<NumberOption, number>;
   for (const name of Object.keys(limits) as NumberOption[]) {
     const { min, max, fallback } = limits[name];
@@ -131,7 +136,7 @@ export function settingsOf(
     // A session's TTL is a whole number of milliseconds.
     numbers[name] = name === "sessionTtlMs" ? Math.floor(value) : value;
   }
-  return { addresses: addressesOf(cluster, tuning.transport), ...numbers };
+  return numbers;
 }
 
 function rangeOf(name: NumberOption): string {

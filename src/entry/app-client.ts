@@ -13,6 +13,7 @@ import type { AnyMachine } from "../machine/definition.ts";
 import { checkWhole, invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { systemEnvironment, warn } from "./environment.ts";
+import { processName } from "./process-name.ts";
 
 /** The options of `open` that a client takes. Times are milliseconds. */
 export interface AppOptions<Machines extends readonly AnyMachine[] = readonly AnyMachine[]>
@@ -66,5 +67,6 @@ export function startApp(options: AppOptions, node?: OwnNode): App {
     machinesWithReserve: machinesWithReserve(),
     warn,
   });
-  return appOn(core, { machines, lockOptions: { owner, cache }, node, defaultGraceMs: DEFAULT_GRACE_MS });
+  const jobOptions = { ...options, host: processName() };
+  return appOn(core, { machines, lockOptions: { owner, cache }, jobOptions, node, defaultGraceMs: DEFAULT_GRACE_MS });
 }

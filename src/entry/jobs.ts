@@ -12,13 +12,18 @@
  * ```
  * @module
  */
+
+import { webSocketDialer } from "../../transports/websocket-dialer.ts";
+import { connectCore } from "../client/core.ts";
 import { TUNING_NAMES } from "../client/options.ts";
 import { JobClient } from "../jobs/client/client.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import { viewstampJobs } from "../jobs/machine/machine.ts";
+import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import { refuseUnknown } from "../protocol/option-checks.ts";
-import { type ClusterConnection, connect } from "./client.ts";
-import { systemEnvironment } from "./environment.ts";
+import type { ClusterConnection } from "./client.ts";
+import { systemEnvironment, warn } from "./environment.ts";
+import { processName } from "./process-name.ts";
 
 /** Options of `connectJobs`. `sessionTtlMs` is how long the jobs of a dead worker wait for their next attempt. */
 export type ConnectJobsOptions = ClusterConnection;
@@ -38,13 +43,23 @@ export async function connectJobs<Queues extends object = UntypedQueues, Returns
   options: ConnectJobsOptions,
 ): Promise<JobClient<Queues, Returns>> {
   refuseUnknown(options, ["cluster", "transport", ...TUNING_NAMES], "connectJobs");
-  return new JobClient(await connect({ ...options, machine: viewstampJobs }), systemEnvironment);
+  const core = await connectCore({
+    ...options,
+    transport: options.transport ?? webSocketDialer(),
+    environment: systemEnvironment,
+    machines: [viewstampJobs],
+    machinesWithReserve: [viewstampJobs.name, SYSTEM_MACHINE],
+    warn,
+  });
+  return new JobClient(core, { ...options, host: processName() });
 }
 
 export type { CallOptions, QueryOptions } from "../client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
 export type { JobClient } from "../jobs/client/client.ts";
+export { PermanentError, RetryAfter } from "../jobs/client/failures.ts";
 export type * from "../jobs/client/types.ts";
+export type * from "../jobs/client/work-types.ts";
 export type * from "../jobs/machine/calls.ts";
 export { type JobsCommands, type JobsMachine, type JobsQueries, viewstampJobs } from "../jobs/machine/machine.ts";
 export { type ErrorCode, ViewstampError } from "../protocol/errors.ts";

@@ -1,9 +1,11 @@
 // Jobs on three nodes beside BullMQ on one Redis with `appendfsync always`. Both run at once and take turns under load. The
-// producer and the worker share this process, each with its own connection. It installs BullMQ in a temporary folder.
+// producer and the worker share this process, each with its own connection unless a row says "one client". BullMQ always
+// needs several, and has groups only in its paid edition. It is installed in a temporary folder.
 //
 //   --redis=redis-server   the program to run
 //   --seconds=2            the length of a turn
 //   --rounds=5             the turns of each product for each row; the figures are their medians
+//   --rows=REGEXP          only the rows whose names match
 //   --only=viewstamp       leave out BullMQ
 import { spawn } from "node:child_process";
 import { createRequire } from "node:module";
@@ -25,33 +27,41 @@ const { values: options } = parseArgs({
     redis: { type: "string", default: "redis-server" },
     seconds: { type: "string", default: "2" },
     rounds: { type: "string", default: "5" },
+    rows: { type: "string", default: "" },
     only: { type: "string" },
   },
 });
 const PACKAGES = ["bullmq@6.9.0", "ioredis@6.2.0"];
 const IN_FLIGHT = 64;
 const data = { text: "x".repeat(100) };
+const isWanted = (row: string) => new RegExp(options.rows).test(row);
 let lastId = 0;
 
 interface Product extends AsyncDisposable {
   readonly name: string;
   readonly serverPids: readonly number[];
-  add(queue: string): Promise<unknown>;
+  add(queue: string, group?: string): Promise<unknown>;
   /** Adds a job to the queue "done", and resolves when the producer knows that its outcome is recorded. */
   addAndWait(): Promise<unknown>;
-  work(queue: string, concurrency: number, handler: () => Promise<void>): { close(): Promise<void> };
+  work(
+    queue: string,
+    concurrency: number,
+    handler: (job) => Promise<void>,
+    isBesideProducer?: boolean,
+  ): { close(): Promise<void> };
 }
 
 async function viewstamp(): Promise<Product> {
   const nodes = await startNodes(["node"]);
   const [producer, consumer] = [await connectJobs({ cluster: nodes.urls }), await connectJobs({ cluster: nodes.urls })];
-  const add = (queue: string) => producer.add(queue, data, { id: `j${++lastId}` });
+  const add = (queue: string, group?: string) => producer.add(queue, data, { id: `j${++lastId}`, group });
   return {
     name: "viewstamp",
     serverPids: [...nodes.children.values()].map(({ pid }) => pid),
     add,
     addAndWait: async () => producer.result("done", (await add("done")).id),
-    work: (queue, concurrency, handler) => consumer.work(queue, handler, { concurrency }),
+    work: (queue, concurrency, handler, isBesideProducer) =>
+      (isBesideProducer ? producer : consumer).work(queue, handler, { concurrency }),
     async [Symbol.asyncDispose]() {
       await Promise.all([producer.close(), consumer.close()]);
       await nodes[Symbol.asyncDispose]();
@@ -105,9 +115,9 @@ async function bullmq(): Promise<Product> {
 /** Puts a product under load, and calls `ended` for each job, with its latency if it has one. Returns how to stop the load. */
 type Load = (product: Product, ended: (ms?: number) => void) => () => Promise<unknown>;
 
-function addToDone(inFlight: number): Load {
+function addToDone(inFlight: number, isBesideProducer = false): Load {
   return (product, ended) => {
-    const worker = product.work("done", inFlight, async () => {});
+    const worker = product.work("done", inFlight, async () => {}, isBesideProducer);
     let isOver = false;
     const loops = Array.from({ length: inFlight }, async () => {
       while (!isOver) {
@@ -125,7 +135,7 @@ function addToDone(inFlight: number): Load {
 
 /** Each handler adds a job, so the backlog keeps its size. */
 const underBacklog: Load = (product, ended) => {
-  const worker = product.work("backlog", IN_FLIGHT, () => product.add("backlog").then(() => ended()));
+  const worker = product.work("backlog", IN_FLIGHT, ({ group }) => product.add("backlog", group).then(() => ended()));
   return () => worker.close();
 };
 
@@ -145,6 +155,7 @@ async function turn(product: Product, load: Load, ms: number): Promise<number[]>
 }
 
 async function measure(what: string, products: readonly Product[], load: Load): Promise<string[][]> {
+  if (!isWanted(what)) return [];
   const turnMs = 1000 * Number(options.seconds);
   for (const product of products) await turn(product, load, 2 * turnMs);
   const turns = products.map((): number[][] => []);
@@ -165,10 +176,26 @@ const products = theirs === undefined ? [ours] : [ours, theirs];
 const rows = [["work", "product", "jobs/s", "median ms", "p99 ms", "servers' CPU µs/job", "client's CPU µs/job"]];
 for (const inFlight of [IN_FLIGHT, 1])
   rows.push(...(await measure(`add to done, ${inFlight} in flight`, products, addToDone(inFlight))));
+rows.push(...(await measure("add to done, 1 in flight, one client", products, addToDone(1, true))));
 let waiting = 0;
-for (const wanted of [10_000, 100_000]) {
+for (const wanted of [10_000, 100_000].filter((count) => isWanted(`${count} waiting`))) {
   for (; waiting < wanted; waiting += 500)
     for (const product of products) await Promise.all(Array.from({ length: 500 }, () => product.add("backlog")));
   rows.push(...(await measure(`${wanted} waiting`, products, underBacklog)));
+}
+if (isWanted("groups")) {
+  // The two queues take turns, as the products do in the other rows.
+  const grouped: Product[] = [];
+  for (const groups of [10, 10_000]) {
+    const name = `${groups} groups`;
+    await Promise.all(Array.from({ length: 20_000 }, (_, n) => ours.add(name, `tenant/${n % groups}`)));
+    grouped.push({
+      ...ours,
+      name,
+      add: (_, group) => ours.add(name, group),
+      work: (_, ...rest) => ours.work(name, ...rest),
+    });
+  }
+  rows.push(...(await measure("20000 waiting in groups", grouped, underBacklog)));
 }
 console.log(columns(rows).join("\n"));

@@ -1,35 +1,9 @@
 // The jobs client against a cluster in this process.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { generateSecret, issueCredential, startCluster } from "../../mod.ts";
-import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
-import { HANG_MS, within } from "../harness/within.ts";
+import { generateSecret, issueCredential } from "../../mod.ts";
+import { hold, start, story } from "./cluster.ts";
 import { gate, type Loose, rejection } from "./support.ts";
-
-async function start(options = {}) {
-  const cluster = await startCluster({ nodes: 1, machine: viewstampJobs, minSessionTtlMs: 100, ...options });
-  const clients: { close(): Promise<void> }[] = [];
-  return {
-    cluster,
-    async connect(tuning = {}) {
-      const jobs = await connectJobs({ cluster: cluster.urls, transport: cluster.transport, closeMs: 50, ...tuning });
-      clients.push(jobs);
-      return jobs;
-    },
-    async [Symbol.asyncDispose]() {
-      await Promise.all(clients.map((client) => client.close()));
-      await cluster.close();
-    },
-  };
-}
-
-const story = (name: string, body: () => Promise<void>) => test(name, () => within(2 * HANG_MS, name, body()));
-
-/** A handler that hands its signal to the test, and runs until the signal aborts. */
-function hold(signal: AbortSignal, started) {
-  started.open(signal);
-  return new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve()));
-}
 
 story("workers run each job, at most `concurrency` at once, and callers get the results", async () => {
   await using world = await start();

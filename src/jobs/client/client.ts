@@ -2,10 +2,11 @@
  * The client of `viewstamp/jobs`, built on the typed client of its machine.
  * @module
  */
-import { sleep } from "../../client/aborts.ts";
-import type { CallOptions, QueryOptions, SessionChange } from "../../client/contract.ts";
-import { encodedLength } from "../../machine/encoded-length.ts";
-import { MachineError, ViewstampError } from "../../protocol/errors.ts";
+import { typedClient } from "../../client/connect.ts";
+import type { CallOptions, ClientCore, QueryOptions, SessionChange } from "../../client/contract.ts";
+import { type ClientTuning, numbersOf } from "../../client/options.ts";
+import { checkInput } from "../../machine/input.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
 import {
   checkNumber,
   checkOption,
@@ -20,64 +21,96 @@ import type {
   JobCounts,
   JobInfo,
   JobPage,
+  JobState,
   JobsNotice,
   ListOptions,
   NamePage,
   NamePageInput,
   QueueInfo,
+  QueueLimits,
   ScheduleInfo,
-  ScheduleSpec,
 } from "../machine/calls.ts";
-import { MAX_BATCH, MAX_CONCURRENCY, MAX_ID_LENGTH, MAX_NAME_LENGTH, MAX_REPLY_BYTES } from "../machine/limits.ts";
-import { isTransient, type JobsConnection, RETRY_MS } from "./connection.ts";
+import {
+  MAX_BATCH,
+  MAX_CONCURRENCY,
+  MAX_HOST_LENGTH,
+  MAX_ID_LENGTH,
+  MAX_MESSAGE_BYTES,
+  MAX_NAME_LENGTH,
+  MAX_REPLY_BYTES,
+  MAX_TIME_LIMIT_MS,
+} from "../machine/limits.ts";
+import { viewstampJobs } from "../machine/machine.ts";
+import { addMany } from "./add-many.ts";
+import { additionOf, JOB_OPTIONS, RUN_OPTIONS } from "./adding.ts";
+import { CallQueue } from "./call-queue.ts";
+import type { JobsConnection } from "./connection.ts";
+import { declareSchedule } from "./declaring.ts";
 import { Results } from "./results.ts";
-import { firstSlot } from "./slots.ts";
-import type {
-  AddOptions,
-  Job,
-  JobHandler,
-  JobWorker,
-  QueueName,
-  ResultOf,
-  ScheduleOptions,
-  UntypedQueues,
-  WorkOptions,
-} from "./types.ts";
+import { Turns } from "./turns.ts";
+import type { AddOptions, QueueName, ResultOf, ScheduleOptions, UntypedQueues } from "./types.ts";
+import { capture, revive } from "./values.ts";
+import type { Job, JobHandler, JobWorker, WorkOptions } from "./work-types.ts";
 import { Worker, type WorkerSetup } from "./worker.ts";
 
 const CALL_OPTIONS = ["signal", "timeoutMs"];
-const RUN_OPTIONS = ["key", "attempts", "backoffMs"];
-const ADD_OPTIONS = ["id", "delayMs", "at", ...RUN_OPTIONS, ...CALL_OPTIONS];
-const SCHEDULE_OPTIONS = ["queue", "data", "cron", "timeZone", "everyMs", "missed", ...RUN_OPTIONS];
+const ADD_OPTIONS = [...JOB_OPTIONS, ...CALL_OPTIONS];
+const LIST_OPTIONS = ["state", "after", "limit", "newestFirst", "search", "consistency", ...CALL_OPTIONS];
+const LIMIT_NAMES = ["concurrency", "rate", "groupConcurrency", "maxWaiting", "retention"];
+const SCHEDULE_OPTIONS = ["queue", "data", "cron", "timeZone", "everyMs", "missed", "overlap", ...RUN_OPTIONS];
 /** The assumed limit, until the first session reports the cluster's own. */
 const DEFAULT_BATCH_BYTES = 128 * 1024;
-/** How often `schedule` starts over because another client changed the schedule between its read and its write. */
-const MAX_SCHEDULE_CONFLICTS = 5;
 
-/** The jobs whose handlers are running, for `openTest`. */
-export let runningJobs: (jobs: JobClient) => Job[];
+/** The options that the core was given, and what only the entry point knows. */
+export interface JobClientSetup extends ClientTuning {
+  readonly host?: string | undefined;
+  /** Replaces the core's `close`, if other clients share the core. */
+  readonly close?: () => Promise<void>;
+}
+
+/** The jobs whose handlers take a place in one of the client's workers. */
+export let runningJobs: <Queues extends object, Returns extends object>(jobs: JobClient<Queues, Returns>) => Job[];
 
 /**
  * Adds, runs and manages jobs. `connectJobs` creates one. `Queues` maps each queue's name to the type of its data, and
  * `Returns` to what its handlers return.
  */
 export class JobClient<Queues extends object = UntypedQueues, Returns extends object = Record<never, never>> {
-  static {
-    runningJobs = (jobs) => [...jobs.#workers.values()].flatMap(({ running }) => [...running]);
-  }
-
   readonly #connection: JobsConnection;
   readonly #client: JobsConnection["client"];
   readonly #closed: AbortController = new AbortController();
   readonly #results: Results;
   readonly #workers: Map<number, Worker> = new Map();
+  readonly #calls: CallQueue;
   #workerCount = 0;
+  #isClosing = false;
 
-  /** For `connectJobs`. The client must not have opened a session yet. */
-  constructor(client: JobsConnection["client"], timers: JobsConnection["timers"]) {
+  static {
+    runningJobs = (jobs) => [...jobs.#workers.values()].flatMap(({ places }) => [...places].map(({ job }) => job));
+  }
+
+  /** For `connectJobs` and `open`. The core must not have opened a session yet. */
+  constructor(core: ClientCore, setup: JobClientSetup = {}) {
+    const client = typedClient(core, viewstampJobs, setup.close) as JobsConnection["client"];
+    const { timeoutMs, closeMs, maxOutstanding } = numbersOf(setup);
     this.#client = client;
-    this.#connection = { client, timers, closed: this.#closed.signal, batchBytes: DEFAULT_BATCH_BYTES };
-    this.#results = new Results(this.#connection);
+    this.#connection = {
+      core,
+      client,
+      timers: core.environment,
+      turns: new Turns(core.environment, () => core.session),
+      host: (setup.host || "unknown").slice(0, MAX_HOST_LENGTH),
+      timeoutMs,
+      closeMs,
+      closed: this.#closed.signal,
+      flushAdds: () => this.#calls.flush(),
+      batchBytes: DEFAULT_BATCH_BYTES,
+    };
+    // The other half is for the workers, and for the clients that share the core.
+    this.#calls = new CallQueue(this.#connection, Math.ceil(maxOutstanding / 2), (queue) => {
+      for (const worker of this.#workers.values()) if (worker.queue === queue && worker.expectJob()) return;
+    });
+    this.#results = new Results(this.#connection, this.#calls);
     client.onNotice((notice) => this.#onNotice(notice));
     client.onSession((change) => this.#onSession(change));
   }
@@ -92,9 +125,56 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     options: AddOptions = {},
   ): Promise<Added> {
     refuseUnknown(options, ADD_OPTIONS, "add");
-    const { signal, timeoutMs, ...job } = options;
-    if (job.at instanceof Date) job.at = job.at.getTime();
-    return this.#client.add({ queue, data, ...(job as Omit<typeof job, "at">) }, { signal, timeoutMs } as CallOptions);
+    const { signal, timeoutMs } = options;
+    const addition = additionOf(data, options);
+    checkInput(viewstampJobs, "command", "add", { queue, ...addition.job });
+    return this.#calls.add(queue, addition, { signal, timeoutMs } as CallOptions);
+  }
+
+  /**
+   * Adds any number of jobs in order, and returns what `add` would for each. If one is invalid, none is added. They are sent in
+   * parts, each with its own `timeoutMs`. If a part fails, the error's `data.added` has the answers for the parts before it.
+   * @throws {ViewstampError} what `add` throws
+   */
+  async addMany<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    jobs: readonly ({ readonly data: Queues[Queue] } & Omit<AddOptions, keyof CallOptions>)[],
+    options: CallOptions = {},
+  ): Promise<Added[]> {
+    refuseUnknown(options, CALL_OPTIONS, "addMany");
+    return addMany(this.#connection, this.#calls, queue, jobs, options);
+  }
+
+  /**
+   * Sends a message to a job, which keeps it for `waitFor`. Returns false if the job has finished, or has had a message of
+   * this name, so the call is safe to repeat.
+   * @throws {ViewstampError} `JobNotFound`, `InvalidInput`, `QuotaExceeded`
+   */
+  async send(
+    queue: QueueName<Queues>,
+    id: string,
+    name: string,
+    value?: unknown,
+    options?: CallOptions,
+  ): Promise<boolean> {
+    const { bytes, ...message } = capture(value, "the message", MAX_MESSAGE_BYTES);
+    return this.#calls.call(options, (left) => this.#client.send({ queue, id, name, ...message }, left), bytes);
+  }
+
+  /** Changes a queue's limits for the whole cluster, and returns them all. */
+  async configure(queue: QueueName<Queues>, limits: QueueLimits, options?: CallOptions): Promise<QueueLimits> {
+    refuseUnknown(limits, LIMIT_NAMES, "configure");
+    return this.#call(this.#client.configure, { queue, ...limits }, options);
+  }
+
+  /** Starts no further attempts in a queue until `resume`. Returns false if it was paused already. */
+  pause(queue: QueueName<Queues>, options?: CallOptions): Promise<boolean> {
+    return this.#call(this.#client.pause, queue, options);
+  }
+
+  /** Undoes `pause`. Returns false if the queue was not paused. */
+  resume(queue: QueueName<Queues>, options?: CallOptions): Promise<boolean> {
+    return this.#call(this.#client.resume, queue, options);
   }
 
   /**
@@ -109,23 +189,28 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   ): JobWorker {
     checkQueue(queue);
     checkOption(typeof handler === "function", "handler", "a function", handler);
-    refuseUnknown(options, ["concurrency", "onError"], "work");
-    const { concurrency = 1, onError } = options;
+    refuseUnknown(options, ["concurrency", "timeLimitMs", "onError"], "work");
+    const { concurrency = 1, timeLimitMs, onError } = options;
+    if (timeLimitMs !== undefined) checkNumber("timeLimitMs", timeLimitMs, 1, MAX_TIME_LIMIT_MS);
     checkWhole("concurrency", concurrency, 1, MAX_CONCURRENCY);
     checkOption(onError === undefined || typeof onError === "function", "onError", "a function", onError);
-    this.#closed.signal.throwIfAborted();
+    if (this.#isClosing) throw closedError("client");
     const number = ++this.#workerCount;
-    const worker = new Worker(this.#connection, { queue, number, handler, concurrency, onError } as WorkerSetup);
+    const setup = { queue, number, handler, concurrency, timeLimitMs, onError } as WorkerSetup;
+    const worker = new Worker(this.#connection, setup);
     this.#workers.set(number, worker);
     void worker.ended.then(() => this.#workers.delete(number));
-    const close = (): Promise<void> => worker.close();
+    const close = async (options?: unknown): Promise<void> => {
+      await worker.drain(graceOf(options) ?? Infinity);
+      await worker.stop(closedError("worker"));
+    };
     return { close, [Symbol.asyncDispose]: close };
   }
 
   /**
    * Waits for a job's outcome, and resolves to what its handler returned. Without a `timeoutMs` or a `signal` it waits as long
    * as the job takes, also through outages.
-   * @throws {ViewstampError} `JobFailed` after the last attempt, `JobCancelled`, `JobNotFound`, `Timeout`
+   * @throws {ViewstampError} `JobFailed` after the last attempt, `JobCancelled`, `JobNotFound`, `JobDataDropped`, `Timeout`
    */
   async result<Queue extends QueueName<Queues>>(
     queue: Queue,
@@ -154,47 +239,29 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   ): Promise<{ readonly nextAt: number }> {
     refuseUnknown(schedule, SCHEDULE_OPTIONS, "schedule");
     refuseUnknown(options, CALL_OPTIONS, "the third argument of schedule");
-    const { timers, closed } = this.#connection;
-    for (;;) {
-      try {
-        return await this.#declare(name, schedule, { ...options, timeoutMs: options.timeoutMs ?? MAX_TIMEOUT_MS });
-      } catch (error) {
-        if (options.timeoutMs !== undefined || !isTransient(error)) throw error;
-        options.signal?.throwIfAborted();
-        await sleep(timers, RETRY_MS, closed);
-      }
-    }
+    return { nextAt: await declareSchedule(this.#connection, this.#calls, name, schedule, options) };
   }
 
-  async #declare(name: string, spec: ScheduleSpec, options: CallOptions): Promise<{ readonly nextAt: number }> {
-    for (let conflicts = 0; conflicts < MAX_SCHEDULE_CONFLICTS; conflicts++) {
-      const { date, schedule: old } = await this.#client.getSchedule(name, options);
-      const nextAt = spec.cron === undefined ? undefined : firstSlot(spec, date);
-      const fits = old !== undefined && encodedLength(spec.data) <= encodedLength(old.data);
-      try {
-        return { nextAt: await this.#client.schedule({ ...spec, name, nextAt, replaces: old?.queue, fits }, options) };
-      } catch (error) {
-        if (!(error instanceof MachineError && error.code === "ScheduleChanged")) throw error;
-      }
-    }
-    const message = `schedule ${JSON.stringify(name)} belongs to a queue that this credential may not read; choose another name`;
-    throw new ViewstampError("Forbidden", message, { data: { name } });
+  /** Adds a job of a schedule now, and leaves its slots as they are. Returns `undefined` if there is no such schedule. */
+  async runSchedule(name: string, options?: CallOptions): Promise<Added | undefined> {
+    const { schedule } = await this.#call(this.#client.getSchedule, name, options);
+    return schedule && this.#call(this.#client.runSchedule, { name, queue: schedule.queue }, options);
   }
 
   /** Deletes a schedule, and returns whether there was one. The jobs that it has added stay. */
   async unschedule(name: string, options?: CallOptions): Promise<boolean> {
-    const { schedule } = await this.#client.getSchedule(name, options);
-    return schedule !== undefined && this.#client.unschedule({ name, queue: schedule.queue }, options);
+    const { schedule } = await this.#call(this.#client.getSchedule, name, options);
+    return schedule !== undefined && this.#call(this.#client.unschedule, { name, queue: schedule.queue }, options);
   }
 
   /** The schedules of the queues that the caller may read. */
-  schedules(options?: QueryOptions): Promise<ScheduleInfo[]> {
-    return allPages((page) => this.#client.schedules(page, options));
+  async schedules(options?: QueryOptions): Promise<ScheduleInfo[]> {
+    return (await allPages((page) => this.#call(this.#client.schedules, page, options))).map(revived);
   }
 
   /** The queues that the caller may read. A queue exists while it has a job, a worker or a schedule. */
   queues(options?: QueryOptions): Promise<QueueInfo[]> {
-    return allPages((page) => this.#client.queues(page, options));
+    return allPages((page) => this.#call(this.#client.queues, page, options));
   }
 
   /** A job, or `undefined` if it was never added or is no longer retained. */
@@ -203,7 +270,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     id: string,
     options?: QueryOptions,
   ): Promise<JobInfo<Queues[Queue], ResultOf<Returns, Queue>> | undefined> {
-    return this.#client.get({ queue, id }, options) as never;
+    return this.#call(this.#client.get, { queue, id }, options).then((job) => job && revived(job)) as never;
   }
 
   /** A page of a queue's jobs. A job that changes its state between two pages may be in both or in neither. */
@@ -211,61 +278,105 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     queue: Queue,
     options: ListOptions & QueryOptions = {},
   ): Promise<JobPage<Queues[Queue], ResultOf<Returns, Queue>>> {
-    refuseUnknown(options, ["state", "after", "limit", "consistency", ...CALL_OPTIONS], "list");
-    const { state, after, limit, ...queryOptions } = options;
-    return this.#client.list({ queue, state, after, limit }, queryOptions) as never;
+    refuseUnknown(options, LIST_OPTIONS, "list");
+    const { state, after, limit, newestFirst, search, ...queryOptions } = options;
+    const page = await this.#call(this.#client.list, { queue, state, after, limit, newestFirst, search }, queryOptions);
+    return { ...page, jobs: page.jobs.map(revived) } as never;
   }
 
   /** The number of a queue's jobs in each state. */
   counts(queue: QueueName<Queues>, options?: QueryOptions): Promise<JobCounts> {
-    return this.#client.counts(queue, options);
+    return this.#call(this.#client.counts, queue, options);
   }
 
   /**
    * Gives a failed or cancelled job a new set of attempts. Returns false for any other job, and for a cancelled job whose
    * handler is still running.
+   * @throws {ViewstampError} `JobDataDropped` if the cluster has dropped the job's data to make room
    */
   retry(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean> {
-    return this.#client.retry({ queue, id }, options);
+    return this.#call(this.#client.retry, { queue, id }, options);
   }
 
   /** Cancels an unfinished job, and aborts the signal of its handler if that is running. Returns false for any other job. */
   cancel(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean> {
-    return this.#client.cancel({ queue, id }, options);
+    return this.#call(this.#client.cancel, { queue, id }, options);
   }
 
   /** Deletes a finished job, so that its id can be added again. Returns false for any other job. */
   remove(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean> {
-    return this.#client.remove({ queue, id }, options);
+    return this.#call(this.#client.remove, { queue, id }, options);
   }
 
   /** Deletes the finished jobs of one state, and returns how many. This makes room in a cluster that is at its quota. */
   async prune(queue: QueueName<Queues>, state: FinishedState, options?: CallOptions): Promise<number> {
     for (let total = 0; ; ) {
-      const deleted = await this.#client.prune({ queue, state }, options);
+      const deleted = await this.#call(this.#client.prune, { queue, state }, options);
       total += deleted;
       if (deleted < MAX_BATCH) return total;
     }
   }
 
-  /**
-   * Ends the session and closes all connections. Running handlers are aborted and their attempts count as lost, so close the
-   * workers first to let them finish.
-   */
-  close(): Promise<void> {
-    this.#closed.abort(new ViewstampError("Closed", "the client was closed"));
+  /** Retries the jobs that are failed, or those that are cancelled, and returns how many. It skips jobs whose data was dropped. */
+  retryAll(queue: QueueName<Queues>, state: "failed" | "cancelled", options?: CallOptions): Promise<number> {
+    return this.#changeAll("retryAll", queue, state, options);
+  }
+
+  /** Cancels the jobs of one state, and returns how many. */
+  cancelAll(queue: QueueName<Queues>, state: Exclude<JobState, FinishedState>, options?: CallOptions): Promise<number> {
+    return this.#changeAll("cancelAll", queue, state, options);
+  }
+
+  /** Aborts the running handlers and hands their jobs back, which uses no attempt. Then it ends the session and disconnects. */
+  close(): Promise<void>;
+  /** First takes no more jobs, and gives the running handlers `graceMs` to finish. */
+  close(options: { readonly graceMs?: number | undefined }): Promise<void>;
+  async close(options?: { readonly graceMs?: number | undefined }): Promise<void> {
+    const graceMs = graceOf(options) ?? 0;
+    const workers = [...this.#workers.values()];
+    this.#isClosing = true;
+    if (graceMs > 0) await Promise.all(workers.map((worker) => worker.drain(graceMs)));
+    this.#calls.flush();
+    this.#closed.abort(closedError("client"));
     const { reason } = this.#closed.signal;
-    for (const worker of this.#workers.values()) {
-      void worker.close();
-      worker.sessionLost(reason);
-    }
+    this.#calls.rejectWaiting(reason);
     this.#results.rejectAll(reason);
+    if (workers.length > 0) await Promise.all(workers.map((worker) => worker.stop(reason)));
     return this.#client.close();
   }
 
   /** The same as `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #call<Input, Output>(
+    send: (input: Input, options?: QueryOptions) => Promise<Output>,
+    input: NoInfer<Input>,
+    options: QueryOptions | undefined,
+  ): Promise<Output> {
+    // A local read must work without a primary, when the other calls wait.
+    if (options?.consistency === "local") return send(input, options);
+    return this.#calls.call(options, (left) => send(input, left));
+  }
+
+  /** Jobs may enter the state as fast as they leave it, so this stops at the number that it found. */
+  async #changeAll(
+    command: "retryAll" | "cancelAll",
+    queue: string,
+    state: JobState,
+    options?: CallOptions,
+  ): Promise<number> {
+    checkInput(viewstampJobs, "command", command, { queue, state });
+    const found = (await this.#call(this.#client.counts, queue, options))[state];
+    let total = 0;
+    while (total < found) {
+      const limit = Math.min(MAX_BATCH, found - total);
+      const changed = await this.#call(this.#client[command], { queue, state, limit }, options);
+      if (changed === 0) break;
+      total += changed;
+    }
+    return total;
   }
 
   #onNotice(notice: JobsNotice): void {
@@ -287,6 +398,24 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     for (const worker of this.#workers.values()) worker.sessionLost(reason);
     this.#results.followAllAgain();
   }
+}
+
+function closedError(what: string): ViewstampError {
+  return new ViewstampError("Closed", `the ${what} was closed`);
+}
+
+/** `close` is also used as a listener, so it ignores whatever else it is given. */
+function graceOf(options: unknown): number | undefined {
+  const { graceMs } = Object(options) as { readonly graceMs?: number };
+  if (graceMs !== undefined && graceMs !== Infinity) checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
+  return graceMs;
+}
+
+function revived<Info extends JobInfo | ScheduleInfo>(marked: Info): Info {
+  const { buffers, resultBuffers, ...info } = marked as JobInfo;
+  revive(info.data, buffers);
+  revive(info.result, resultBuffers);
+  return info as Info;
 }
 
 function checkQueue(queue: unknown): void {

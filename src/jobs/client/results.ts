@@ -3,14 +3,15 @@
  * ends. Whenever a notice may have been lost, the client follows all its jobs again.
  * @module
  */
-import { offAbort, onAbort, sleep } from "../../client/aborts.ts";
+import { offAbort, onAbort } from "../../client/aborts.ts";
 import type { CallOptions } from "../../client/contract.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { FollowAnswer, JobOutcome, JobRef } from "../machine/calls.ts";
 import { MAX_BATCH } from "../machine/limits.ts";
-import { afterIteration, isTransient, type JobsConnection, RETRY_MS } from "./connection.ts";
-import { resultNotStored } from "./worker.ts";
+import { resultNotStored } from "./attempt.ts";
+import type { CallQueue } from "./call-queue.ts";
+import { afterIteration, backOff, isWorthRetry, type JobsConnection } from "./connection.ts";
+import { revive } from "./values.ts";
 
 interface Waiter {
   readonly resolve: (result: unknown) => void;
@@ -23,13 +24,16 @@ class Awaited {
   /** The ids to send in the next `follow`. */
   readonly unsent: Set<string> = new Set();
   isSending = false;
+  retries = 0;
 }
 
 export class Results {
   readonly #connection: JobsConnection;
   readonly #queues: Map<string, Awaited> = new Map();
+  readonly #calls: CallQueue;
 
-  constructor(connection: JobsConnection) {
+  constructor(connection: JobsConnection, calls: CallQueue) {
+    this.#calls = calls;
     this.#connection = connection;
   }
 
@@ -97,13 +101,15 @@ export class Results {
   }
 
   async #sendBatch(queue: string, awaited: Awaited): Promise<void> {
-    const { client, timers, closed, batchBytes } = this.#connection;
+    const { client, closed, batchBytes } = this.#connection;
     const ids = takeBatch(awaited.unsent, batchBytes);
     let answers: readonly FollowAnswer[] = [];
     try {
-      answers = await client.follow({ queue, ids, maxBytes: batchBytes }, { timeoutMs: MAX_TIMEOUT_MS });
+      const input = { queue, ids, maxBytes: batchBytes };
+      answers = await this.#calls.call({ timeoutMs: Infinity }, (options) => client.follow(input, options));
+      awaited.retries = 0;
     } catch (error) {
-      if (isTransient(error)) await sleep(timers, RETRY_MS, closed);
+      if (isWorthRetry(error)) await backOff(this.#connection, awaited.retries++, closed);
       else rejectEach(awaited, ids, error);
     }
     for (const [index, id] of ids.entries()) {
@@ -130,7 +136,7 @@ function takeBatch(unsent: Set<string>, maxBytes: number): string[] {
 function settle(awaited: Awaited, job: JobRef, answer: Exclude<FollowAnswer, "followed">): void {
   if (typeof answer === "string" || answer.state !== "done" || answer.error !== undefined)
     rejectEach(awaited, [job.id], errorOf(job, answer));
-  else for (const waiter of awaited.waiters.get(job.id) ?? []) waiter.resolve(answer.result);
+  else for (const waiter of awaited.waiters.get(job.id) ?? []) waiter.resolve(revive(answer.result, answer.buffers));
 }
 
 function rejectEach(awaited: Awaited, ids: Iterable<string>, error: unknown): void {
@@ -145,6 +151,8 @@ function errorOf({ queue, id }: JobRef, answer: Exclude<FollowAnswer, "followed"
   if (answer === "tooManyFollowers")
     return new ViewstampError("Overloaded", `too many results are awaited to wait for ${job}; use get`, { data });
   const { state, attempt, error = "" } = answer;
+  if (state === "done" && answer.isDropped)
+    return new ViewstampError("JobDataDropped", `${job} is done, but its result was dropped to make room`, { data });
   if (state === "done") return resultNotStored(id, error);
   if (state === "cancelled") return new ViewstampError("JobCancelled", `${job} was cancelled`, { data });
   const message = `${job} failed after ${attempt} ${attempt === 1 ? "attempt" : "attempts"}: ${error}`;

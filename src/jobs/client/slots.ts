@@ -5,12 +5,15 @@
 import { Cron } from "croner";
 import { checkOption, invalidOption } from "../../protocol/option-checks.ts";
 import type { DueSchedule, Timing } from "../machine/calls.ts";
+import { iso, warnOnce } from "./misreadings.ts";
 
 /**
  * `fire` needs a slot that is still in the future when the command executes. This many slots cover a delay of at least
  * as many seconds.
  */
 const SLOTS_AHEAD = 8;
+/** How far two releases of the time zone data are taken to differ about a zone's offset. */
+const MAX_ZONE_DISAGREEMENT_MS = 2 * 3_600_000;
 
 /**
  * The first slot after `date`.
@@ -30,8 +33,20 @@ export function slotsToFire(schedule: DueSchedule, date: number): number[] {
     const latest = cron.previousRuns(1, new Date(date))[0]?.getTime() ?? 0;
     if (latest > schedule.nextAt && latest <= date) slots[0] = latest;
   }
+  slots.push(successorOf(cron, slots[0] as number));
   while (slots.length <= SLOTS_AHEAD) slots.push(slotAfter(cron, slots.at(-1) as number));
   return slots;
+}
+
+/**
+ * `slot` may come from a process with other time zone data. It then stands for the nearest slot by this process's data,
+ * which must not give a second job.
+ */
+function successorOf(cron: Cron, slot: number): number {
+  const next = slotAfter(cron, slot);
+  const gap = next - slot;
+  const isSameSlot = gap <= MAX_ZONE_DISAGREEMENT_MS && slotAfter(cron, slot - gap - 1) === next;
+  return isSameSlot ? slotAfter(cron, next) : next;
 }
 
 function slotAfter(cron: Cron, date: number): number {
@@ -45,7 +60,7 @@ function parse({ cron, timeZone = "UTC" }: Timing): Cron {
   checkOption(typeof cron === "string" && !cron.includes(":"), "cron", 'an expression such as "0 9 * * *"', cron);
   checkOption(isTimeZone(timeZone), "timeZone", 'an IANA time zone such as "Europe/Paris"', timeZone);
   try {
-    return new Cron(cron, { timezone: timeZone, mode: "5-or-6-parts" });
+    return new Cron(cron, { timezone: timeZone, mode: "5-or-6-parts", fixedTimeRule: "no-wildcard" });
   } catch (error) {
     throw invalidOption("cron", `cron ${JSON.stringify(cron.slice(0, 100))} is invalid: ${(error as Error).message}`);
   }
@@ -57,4 +72,22 @@ function isTimeZone(timeZone: unknown): boolean {
   } catch {
     return false;
   }
+}
+
+/** `timing` must be valid, and `slot` its next slot. */
+export function warnOfTiming(timing: Timing, slot: number): void {
+  const { cron = "", timeZone = "UTC" } = timing;
+  const fields = cron.trim().split(/\s+/);
+  // AWS requires a `?` in one of its two fields for days. Here those are the hour and the month.
+  if (fields.length === 6 && (fields[2] === "?" || fields[4] === "?"))
+    warnOnce(cron, () => {
+      const slots = `its next slots are ${iso(slot)} and ${iso(firstSlot(timing, slot))}`;
+      return `cron ${JSON.stringify(cron)} is read with the seconds first, so ${slots}. If it is from AWS, drop the year at its end, and give weekdays by name`;
+    });
+  if (/^(?!GMT|UCT|[CEMW]ET)[A-Z]{2}T$|^Etc\/GMT[+-][1-9]/i.test(timeZone))
+    warnOnce(timeZone, () => {
+      const format = new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
+      const offset = format.formatToParts(slot).find(({ type }) => type === "timeZoneName")?.value;
+      return `timeZone "${timeZone}" is read as ${format.resolvedOptions().timeZone} (${offset}). Name a place, such as "Europe/London"`;
+    });
 }

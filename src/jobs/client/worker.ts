@@ -3,19 +3,23 @@
  * so the outcomes that gather meanwhile share the next.
  * @module
  */
-import { sleep } from "../../client/aborts.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
-import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
-import type { SessionId } from "../../protocol/session.ts";
-import type { AttemptOutcome, DueSchedule, TakenJob, WorkReply } from "../machine/calls.ts";
-import { MAX_BATCH } from "../machine/limits.ts";
-import { Attempt, type Report, textOf } from "./attempt.ts";
-import { afterIteration, isTransient, type JobsConnection, RETRY_MS } from "./connection.ts";
-import { slotsToFire } from "./slots.ts";
-import type { Job, JobHandler, WorkOptions } from "./types.ts";
+import type { Timer } from "../../protocol/environment.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
+import type { WorkInput, WorkReply } from "../machine/calls.ts";
+import { Attempt, type AttemptOwner, type Report } from "./attempt.ts";
+import { afterIteration, backOff, isWorthRetry, type JobsConnection, waitAtMost } from "./connection.ts";
+import { logError, textOf } from "./failures.ts";
+import { Firing } from "./firing.ts";
+import { Registration } from "./registration.ts";
+import type { Captured } from "./values.ts";
+import type { Job, JobHandler, WorkOptions } from "./work-types.ts";
 
 /** A closing worker gives up after this many refusals in a row. Its attempts then end with the session. */
-const MAX_REFUSALS_WHILE_CLOSING = 20;
+const MAX_REFUSALS_WHILE_CLOSING = 7;
+/** Each handler that outlives its time limit holds memory. Beyond this many, they keep their places. */
+const MAX_ABANDONED = 100;
+/** Progress alone causes at most one call in this time. */
+const PROGRESS_EVERY_MS = 250;
 
 export interface WorkerSetup extends WorkOptions {
   readonly queue: string;
@@ -25,45 +29,40 @@ export interface WorkerSetup extends WorkOptions {
   readonly concurrency: number;
 }
 
-/** What the worker knows within one session. A new session starts with nothing. */
-class Registration {
-  readonly session: SessionId;
-  /** The attempts whose handlers are running, by token. */
-  readonly attempts: Map<bigint, Attempt> = new Map();
-  readonly reports: Report[] = [];
-  /** Whether the machine will send a notice for the next job. */
-  isIdle = false;
-  /** A call has failed, so the machine may have begun attempts that the worker has not received. */
-  mayHaveMissedJobs = false;
-
-  constructor(session: SessionId) {
-    this.session = session;
-  }
-}
-
-export class Worker {
-  /** Resolves when the worker has closed. */
+export class Worker implements AttemptOwner {
+  readonly connection: JobsConnection;
+  readonly queue: string;
+  /** Resolves when the worker has left the cluster and its places are free. */
   readonly ended: Promise<void>;
-  readonly #connection: JobsConnection;
+  /** The attempts that take a place. Those of lost sessions do too, until their handlers end. */
+  readonly places: Set<Attempt> = new Set();
+  /** Falls to 1 when the cluster refuses version 2, and rises when a reply says that it has upgraded. */
+  version = 2;
   readonly #setup: WorkerSetup;
+  readonly #abandoned: Set<Attempt> = new Set();
   readonly #closing: AbortController = new AbortController();
-  /** The schedules that this worker is firing, by name. */
-  readonly #firing: Set<string> = new Set();
+  readonly #firing: Firing;
+  readonly #left: Promise<void>;
+  /** A `draining` worker lets its handlers finish. A `stopped` one has aborted them, and only reports and leaves. */
+  #phase: "working" | "draining" | "stopped" = "working";
   #registration: Registration | undefined;
-  /** Includes the handlers of lost sessions, which still take up room. */
-  readonly running: Set<Job> = new Set();
-  /**
-   * Whether a `work` call is needed, because the machine has jobs for this worker or the worker has something to
-   * report.
-   */
+  /** Whether a `work` call is needed even without an outcome to report. */
   #isWoken = false;
+  /** See `expectJob`. After a call that has `missed`, the queue is probably throttled, so the worker waits to be woken. */
+  #expectation: "none" | "expecting" | "missed" = "none";
+  #progressTimer: Timer | undefined;
   #resume: (() => void) | undefined;
   #lastRefusal: string | undefined;
 
   constructor(connection: JobsConnection, setup: WorkerSetup) {
-    this.#connection = connection;
+    this.connection = connection;
+    this.queue = setup.queue;
     this.#setup = setup;
-    this.ended = this.#run();
+    this.#firing = new Firing(this, this.#closing.signal);
+    this.#left = this.#run();
+    this.ended = this.#left.then(async () => {
+      while (this.places.size > 0) await this.#nextChange();
+    });
   }
 
   wake(): void {
@@ -71,177 +70,207 @@ export class Worker {
     this.#resume?.();
   }
 
-  /** The call that follows tells the machine to wake other workers from now on. */
-  close(): Promise<void> {
+  /**
+   * This client has just sent an add. An idle worker sends its call right behind it, so that both commit together.
+   * Returns whether it will.
+   */
+  expectJob(): boolean {
+    if (this.#registration?.isIdle !== true || this.#room === 0 || this.#expectation === "missed") return false;
+    this.#expectation = "expecting";
+    this.wake();
+    return true;
+  }
+
+  /** Takes no more jobs, and waits for the handlers. The call that follows tells the machine to wake other workers. */
+  drain(graceMs: number): Promise<void> {
+    if (this.#phase === "working") this.#phase = "draining";
     this.#closing.abort();
     this.wake();
-    return this.ended;
+    return waitAtMost(this.connection, graceMs, this.ended);
+  }
+
+  /** Aborts the handlers, and leaves, which hands their jobs back. */
+  stop(reason: Error): Promise<void> {
+    this.#phase = "stopped";
+    this.#closing.abort();
+    for (const attempt of this.places) attempt.revoke(reason);
+    this.wake();
+    return waitAtMost(this.connection, this.connection.closeMs, this.#left);
   }
 
   sessionLost(reason: Error): void {
-    const attempts = this.#registration?.attempts.values() ?? [];
+    const attempts = [...(this.#registration?.attempts.values() ?? [])];
+    const reports = this.#registration?.reports ?? [];
     this.#registration = undefined;
-    for (const attempt of attempts) attempt.abort(reason);
+    for (const attempt of attempts) attempt.revoke(reason);
+    for (const { job } of [...reports, ...attempts]) this.notify(reason, job);
     this.wake();
   }
 
+  attemptEnded({ taken }: Attempt, report: Report | undefined): void {
+    if (this.#registration?.attempts.delete(taken.token) && report) this.#registration.reports.push(report);
+    this.#resume?.();
+  }
+
+  vacate(attempt: Attempt, isAbandoned: boolean): void {
+    this.places.delete(attempt);
+    if (!isAbandoned) this.#abandoned.delete(attempt);
+    else if (this.#abandoned.add(attempt).size === MAX_ABANDONED + this.#setup.concurrency) {
+      const message = `${this.#abandoned.size} handlers have outlived their time limit, so it takes no job until one ends`;
+      this.notify(new ViewstampError("Overloaded", message));
+    }
+    this.#resume?.();
+  }
+
+  progressed(job: Job, progress: Captured): void {
+    this.#registration?.progress.set(job, progress);
+    if (this.#progressTimer === undefined) this.#sendProgress();
+  }
+
+  /** A refusal that repeats is reported once. */
+  refused(error: unknown): void {
+    const text = textOf(error);
+    if (isWorthRetry(error) || text === this.#lastRefusal) return;
+    this.#lastRefusal = text;
+    this.notify(error);
+  }
+
+  /** An `onError` that throws must not stop the worker. Its error surfaces as an uncaught one, as with event listeners. */
+  notify(error: unknown, job?: Job, detail?: string): void {
+    const { onError } = this.#setup;
+    const queue = `queue ${JSON.stringify(this.queue)}`;
+    try {
+      if (onError !== undefined) onError(error, job);
+      else if (job === undefined) logError(`the worker of ${queue} keeps trying`, error);
+      else logError(`attempt ${job.attempt} of job ${JSON.stringify(job.id)} of ${queue}`, error, detail);
+    } catch (thrown) {
+      this.connection.timers.afterIteration(() => {
+        throw thrown;
+      });
+    }
+  }
+
   get #isClosing(): boolean {
-    return this.#closing.signal.aborted;
+    return this.#phase !== "working";
   }
 
   get #room(): number {
-    return this.#isClosing ? 0 : this.#setup.concurrency - this.running.size;
+    const taken = this.places.size + Math.max(0, this.#abandoned.size - MAX_ABANDONED);
+    return this.#isClosing ? 0 : Math.max(0, this.#setup.concurrency - taken);
   }
 
   get #hasReasonToCall(): boolean {
     const registration = this.#registration;
-    if (registration === undefined) return !this.#isClosing;
-    if (this.#isWoken || registration.reports.length > 0) return true;
+    if (registration === undefined || this.#isWoken || registration.reports.length > 0) return true;
     return this.#isClosing ? registration.attempts.size === 0 : !registration.isIdle && this.#room > 0;
   }
 
+  #nextChange(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#resume = () => {
+        this.#resume = undefined;
+        resolve();
+      };
+    });
+  }
+
   async #run(): Promise<void> {
-    const { timers, closed } = this.#connection;
-    let refusalsWhileClosing = 0;
-    for (;;) {
-      await afterIteration(this.#connection);
-      if (this.#isClosing && this.#registration === undefined && this.running.size === 0) return;
-      if (!this.#hasReasonToCall) {
-        await new Promise<void>((resume) => (this.#resume = resume));
-        continue;
-      }
+    for (let retries = 0; ; ) {
+      while (!this.#hasReasonToCall) await this.#nextChange();
+      if (this.#expectation !== "expecting") await afterIteration(this.connection);
+      const registration = this.#registration;
+      if (this.#isClosing && registration === undefined) return this.#progressTimer?.cancel();
       try {
-        await (this.#registration === undefined ? this.#register() : this.#call(this.#registration));
-        refusalsWhileClosing = 0;
+        await (registration === undefined ? this.#register() : this.#call(registration));
+        retries = 0;
       } catch (error) {
-        if (this.#isClosing && this.#registration === undefined) continue;
-        this.#refused(error);
-        if (this.#isClosing && ++refusalsWhileClosing === MAX_REFUSALS_WHILE_CLOSING) this.sessionLost(error as Error);
-        else await sleep(timers, RETRY_MS, this.#registration ? closed : this.#closing.signal);
+        if (this.#registration === undefined && (this.#isClosing || registration !== undefined)) continue;
+        this.refused(error);
+        if (this.#phase === "stopped" || (this.#isClosing && retries >= MAX_REFUSALS_WHILE_CLOSING))
+          this.sessionLost(error as Error);
+        else await backOff(this.connection, retries++, this.#isClosing ? this.connection.closed : this.#closing.signal);
       }
     }
   }
 
   /** Only this call waits through an outage. The other calls are bound to their session, and fail when it ends. */
   async #register(): Promise<void> {
-    const { client } = this.#connection;
-    const session = await client.openSession({ signal: this.#closing.signal, timeoutMs: MAX_TIMEOUT_MS });
+    const { client } = this.connection;
+    const session = await client.openSession({ signal: this.#closing.signal, timeoutMs: Infinity });
     if (client.session === session) this.#registration = new Registration(session);
   }
 
   async #call(registration: Registration): Promise<void> {
-    const { client, batchBytes } = this.#connection;
+    const { client, flushAdds } = this.connection;
     const { session, attempts, reports } = registration;
-    const outcomes = firstOutcomes(reports, batchBytes);
-    const leave = this.#isClosing && attempts.size === 0 && outcomes.length === reports.length;
-    const running = registration.mayHaveMissedJobs
-      ? [...attempts.keys(), ...reports.map(({ outcome }) => outcome.token)]
-      : undefined;
-    const { queue, number: worker } = this.#setup;
-    const input = { queue, worker, outcomes, take: this.#room, maxBytes: batchBytes, running, leave };
+    flushAdds();
+    const input = this.#inputOf(registration);
+    const isExpecting = this.#expectation === "expecting";
+    if (isExpecting) this.#expectation = "none";
     this.#isWoken = false;
     let reply: WorkReply;
     try {
-      reply = await client.work(input, { session, timeoutMs: MAX_TIMEOUT_MS });
+      reply = await client.work(input, { session, timeoutMs: Infinity });
     } catch (error) {
       registration.mayHaveMissedJobs = true;
       this.#isWoken = true;
-      if (error instanceof ViewstampError && error.code === "InvalidInput") dropResults(reports, error);
-      throw error;
+      if (this.version === 1 || !hasCode(error, "WrongMachine")) throw error;
+      this.version = 1;
+      return;
     }
+    reports.splice(0, input.outcomes.length);
     // Reading the session checks the clock. After a pause of this process, the jobs may belong to other workers.
-    if (client.session !== session) return;
-    if (leave) this.#registration = undefined;
-    reports.splice(0, outcomes.length);
+    if (client.session !== session || this.#registration !== registration) return;
+    if (input.leave) this.#registration = undefined;
     registration.mayHaveMissedJobs = false;
     registration.isIdle = reply.isIdle;
-    if (running !== undefined) this.#lastRefusal = undefined;
+    if (input.running !== undefined) this.#lastRefusal = undefined;
+    if (reply.jobs.length > 0) this.#expectation = "none";
+    else if (isExpecting) this.#expectation = "missed";
+    if (this.version === 1 && reply.version !== undefined) {
+      this.version = 2;
+      this.#isWoken = true;
+    }
+    if (this.#phase === "stopped") return;
+    for (const job of reply.jobs) this.#start(registration, new Attempt(this, session, job));
     for (const token of reply.cancelled)
       attempts.get(token)?.abort(new ViewstampError("JobCancelled", "the job was cancelled"));
-    if (!this.#isClosing) for (const schedule of reply.due) void this.#fire(session, schedule, reply.date);
-    for (const job of reply.jobs) if (client.session === session) void this.#attempt(registration, job);
+    this.#firing.fireAll(session, reply);
   }
 
-  async #attempt({ attempts, reports }: Registration, taken: TakenJob): Promise<void> {
-    const attempt = new Attempt(taken, this.#checkSession);
-    attempts.set(taken.token, attempt);
-    this.running.add(attempt.job);
-    let report: Report;
-    try {
-      const { handler } = this.#setup;
-      report = attempt.returned(await handler(attempt.job), this.#connection.batchBytes);
-      const { error } = report.outcome;
-      if (error !== undefined) this.#notify(resultNotStored(taken.id, error), attempt.job);
-    } catch (error) {
-      report = attempt.threw(error);
-      if (!attempt.isAborted) this.#notify(error, attempt.job);
-    }
-    this.running.delete(attempt.job);
-    attempts.delete(taken.token);
-    // The reports of a lost session are never sent.
-    reports.push(report);
-    this.#resume?.();
+  #inputOf(registration: Registration): WorkInput {
+    const { batchBytes, host } = this.connection;
+    const { attempts, reports, progress } = registration;
+    const outcomes = registration.firstOutcomes(batchBytes, this.version);
+    const isNew = this.version > 1;
+    return {
+      queue: this.queue,
+      worker: this.#setup.number,
+      outcomes,
+      take: this.#room,
+      maxBytes: batchBytes,
+      // A stopped worker has forgotten the attempts that it hands back, and they must not count as lost.
+      running: registration.mayHaveMissedJobs && this.#phase !== "stopped" ? registration.tokens : undefined,
+      leave: this.#isClosing && attempts.size === 0 && outcomes.length === reports.length,
+      host: isNew ? host : undefined,
+      progress: isNew && progress.size > 0 ? registration.takeProgress(batchBytes / 2) : undefined,
+    };
   }
 
-  readonly #checkSession = (): void => void this.#connection.client.session;
+  #start({ attempts }: Registration, attempt: Attempt): void {
+    attempts.set(attempt.taken.token, attempt);
+    this.places.add(attempt);
+    this.connection.turns.take(() => {
+      // Version 1 cannot take a job back for free, so there a draining worker runs all that it has taken.
+      if (!attempt.isLive || (this.#isClosing && this.version > 1)) attempt.suspend({ type: "handBack" });
+      else void attempt.run(this.#setup.handler, this.#setup.timeLimitMs);
+    });
+  }
 
-  async #fire(session: SessionId, schedule: DueSchedule, date: number): Promise<void> {
-    const { client, timers } = this.#connection;
-    const { name, revision } = schedule;
-    if (this.#firing.has(name)) return;
-    this.#firing.add(name);
-    try {
-      const input = { name, queue: this.#setup.queue, revision, slots: slotsToFire(schedule, date) };
-      await client.fire(input, { session, timeoutMs: MAX_TIMEOUT_MS });
-    } catch (error) {
-      if (!this.#isClosing) this.#refused(error);
-      await sleep(timers, RETRY_MS, this.#closing.signal);
-    }
-    this.#firing.delete(name);
-    // This schedule may still be due, and so may others that the reply had no room for.
+  readonly #sendProgress = (): void => {
+    this.#progressTimer = undefined;
+    if (!this.#registration?.progress.size) return;
+    this.#progressTimer = this.connection.timers.setTimer(PROGRESS_EVERY_MS, this.#sendProgress, true);
     this.wake();
-  }
-
-  /** A refusal that repeats is reported once. */
-  #refused(error: unknown): void {
-    const text = textOf(error);
-    if (isTransient(error) || text === this.#lastRefusal) return;
-    this.#lastRefusal = text;
-    if (this.#setup.onError !== undefined) this.#notify(error);
-    else console.error(`viewstamp: the worker of queue ${JSON.stringify(this.#setup.queue)} keeps trying: ${text}`);
-  }
-
-  /** An `onError` that throws must not stop the worker. Its error surfaces as an uncaught one, as with event listeners. */
-  #notify(error: unknown, job?: Job): void {
-    try {
-      this.#setup.onError?.(error, job);
-    } catch (thrown) {
-      this.#connection.timers.afterIteration(() => {
-        throw thrown;
-      });
-    }
-  }
-}
-
-export function resultNotStored(id: string, reason: string): ViewstampError {
-  const message = `job ${JSON.stringify(id)} is done, but its result was not stored: ${reason}`;
-  return new ViewstampError("InvalidInput", message, { data: { id } });
-}
-
-function firstOutcomes(reports: readonly Report[], maxBytes: number): AttemptOutcome[] {
-  const outcomes: AttemptOutcome[] = [];
-  let bytes = 0;
-  for (const report of reports) {
-    bytes += report.bytes;
-    if (outcomes.length === MAX_BATCH || (bytes > maxBytes && outcomes.length > 0)) break;
-    outcomes.push(report.outcome);
-  }
-  return outcomes;
-}
-
-/** The application has changed a result since its handler returned it, and the batch can no longer be sent. */
-function dropResults(reports: Report[], cause: Error): void {
-  for (const [index, { outcome, bytes }] of reports.entries())
-    if (typeof outcome.result === "object")
-      reports[index] = { outcome: { ...outcome, result: undefined, error: textOf(cause) }, bytes };
+  };
 }

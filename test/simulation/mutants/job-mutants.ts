@@ -63,7 +63,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     "a handler is not told that its session is lost",
     [28],
     WORKER,
-    "for (const attempt of attempts) attempt.abort(reason);",
+    "for (const attempt of attempts) attempt.revoke(reason);",
     "void [attempts, reason];",
   ),
   mutant(

@@ -3,10 +3,9 @@
  * It also declares the same schedule as all others, and works on its jobs.
  * @module
  */
-import { typedClient } from "../../../src/client/connect.ts";
 import { JobClient } from "../../../src/jobs/client/client.ts";
-import type { Job, ScheduleOptions } from "../../../src/jobs/client/types.ts";
-import { viewstampJobs } from "../../../src/jobs/machine/machine.ts";
+import type { ScheduleOptions } from "../../../src/jobs/client/types.ts";
+import type { Job } from "../../../src/jobs/client/work-types.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import type { ClientProcess, Violated } from "../../../src/simulator/workload/contract.ts";
 import type { Random } from "../../../src/simulator/world/random.ts";
@@ -44,7 +43,7 @@ class JobLoad implements Load {
 
   begin(client: ClientProcess): Promise<void>[] {
     const { core } = client;
-    const jobs = new JobClient(typedClient(core, viewstampJobs) as never, core.environment);
+    const jobs = new JobClient(core);
     return [this.#jobLane(client, jobs), this.#scheduleLane(client, jobs)];
   }
 

@@ -1,0 +1,66 @@
+/**
+ * Adds a list of any length, one command after the other.
+ * @module
+ */
+import type { CallOptions } from "../../client/contract.ts";
+import { checkInput } from "../../machine/input.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { checkOption, refuseUnknown } from "../../protocol/option-checks.ts";
+import type { Added } from "../machine/calls.ts";
+import { viewstampJobs } from "../machine/machine.ts";
+import { type Addition, additionOf, JOB_OPTIONS } from "./adding.ts";
+import { type CallQueue, fitsInBatch } from "./call-queue.ts";
+import type { JobsConnection } from "./connection.ts";
+import type { AddOptions } from "./types.ts";
+
+type Item = AddOptions & { readonly data: unknown };
+
+const ITEM_FIELDS = ["data", ...JOB_OPTIONS];
+
+export async function addMany(
+  connection: JobsConnection,
+  calls: CallQueue,
+  queue: string,
+  items: readonly Item[],
+  options: CallOptions,
+): Promise<Added[]> {
+  checkOption(Array.isArray(items), "jobs", "an array of { data, …options }", items);
+  const { client } = connection;
+  const additions = Array.from(items, (item, index) => checked(queue, item, index));
+  const added: Added[] = [];
+  try {
+    // The session tells how large a command may be.
+    if (client.session === undefined) await client.openSession(options);
+    while (added.length < additions.length) {
+      const jobs: Addition["job"][] = [];
+      let bytes = 0;
+      for (let index = added.length; index < additions.length; index++) {
+        const next = additions[index] as Addition;
+        if (jobs.length > 0 && !fitsInBatch(connection, jobs.length + 1, bytes + next.bytes)) break;
+        jobs.push(next.job);
+        bytes += next.bytes;
+      }
+      added.push(...(await calls.call(options, (left) => client.addMany({ queue, jobs }, left), bytes)));
+    }
+    return added;
+  } catch (error) {
+    throw extended(error, `after ${added.length} of ${additions.length} jobs`, { added });
+  }
+}
+
+function checked(queue: string, item: Item, index: number): Addition {
+  try {
+    refuseUnknown(item, ITEM_FIELDS, "a job");
+    const addition = additionOf(item.data, item);
+    checkInput(viewstampJobs, "command", "add", { queue, ...addition.job });
+    return addition;
+  } catch (error) {
+    throw extended(error, `jobs[${index}]`, { index, added: [] });
+  }
+}
+
+function extended(error: unknown, place: string, data: object): unknown {
+  if (!(error instanceof ViewstampError)) return error;
+  const { code, message, cause, outcomeUnknown } = error;
+  return new ViewstampError(code, `${place}: ${message}`, { cause, outcomeUnknown, data: { ...error.data, ...data } });
+}

@@ -1,0 +1,53 @@
+/**
+ * Turns the arguments of `add` into the machine's input.
+ * @module
+ */
+import { tracing } from "../../client/tracing.ts";
+import { refuseUnknown } from "../../protocol/option-checks.ts";
+import type { AddInput } from "../machine/calls.ts";
+import { MAX_DATA_BYTES } from "../machine/limits.ts";
+import { warnOfSeconds } from "./misreadings.ts";
+import type { AddOptions } from "./types.ts";
+import { capture } from "./values.ts";
+
+export const RUN_OPTIONS: readonly string[] = ["key", "attempts", "backoffMs", "priority", "group", "timeLimitMs"];
+export const JOB_OPTIONS: readonly string[] = ["id", "delayMs", "at", "debounce", ...RUN_OPTIONS];
+
+/** A job to add, with an upper bound on its encoded size. */
+export interface Addition {
+  readonly job: Omit<AddInput, "queue">;
+  readonly bytes: number;
+}
+
+/** @throws {ViewstampError} `InvalidOptions`, `InvalidInput` */
+export function addInputOf(queue: string, data: unknown, options: AddOptions): AddInput {
+  refuseUnknown(options, JOB_OPTIONS, "a job");
+  return { queue, ...additionOf(data, options).job };
+}
+
+/**
+ * Reads only `JOB_OPTIONS`, and leaves it to the machine's schema to check them.
+ * @throws {ViewstampError} `InvalidInput` for the data
+ */
+export function additionOf(data: unknown, options: AddOptions): Addition {
+  const captured = capture(data, "the data of a job", MAX_DATA_BYTES);
+  const job: Record<string, unknown> = { data: captured.value };
+  let bytes = captured.bytes + 8;
+  const set = (name: string, value: unknown): void => {
+    if (value === undefined) return;
+    job[name] = value;
+    bytes += 24 + (typeof value === "string" ? 3 * value.length : 0);
+  };
+  for (const name of Object.keys(options)) if (JOB_OPTIONS.includes(name)) set(name, options[name as keyof AddOptions]);
+  set("buffers", captured.buffers);
+  set("trace", tracing.tracer?.current());
+  const { at, debounce } = options;
+  if (at instanceof Date) job["at"] = at.getTime();
+  else warnOfSeconds(at);
+  if (debounce !== undefined) {
+    const copy = capture(debounce, "debounce", MAX_DATA_BYTES);
+    job["debounce"] = copy.value;
+    bytes += copy.bytes;
+  }
+  return { job, bytes };
+}

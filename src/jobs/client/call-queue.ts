@@ -1,0 +1,239 @@
+/**
+ * Sends the application's calls in the order in which they were made, a bounded number at a time. Consecutive adds to
+ * one queue share a log entry.
+ * @module
+ */
+import { offAbort, onAbort } from "../../client/aborts.ts";
+import type { CallOptions } from "../../client/contract.ts";
+import { checkQueryOptions } from "../../client/options.ts";
+import { hasCode, ViewstampError } from "../../protocol/errors.ts";
+import type { Added } from "../machine/calls.ts";
+import { MAX_BATCH, MAX_NAME_LENGTH } from "../machine/limits.ts";
+import type { Addition } from "./adding.ts";
+import type { JobsConnection } from "./connection.ts";
+
+const MAX_WAITING_CALLS = 100_000;
+const MAX_WAITING_BYTES = 64 * 1024 * 1024;
+/** For this long after a cluster has refused version 2, adds use it only if their options need it. */
+const VERSION_RECHECK_MS = 1000;
+/** Room for the queue's name and the rest of `addMany`. */
+const BATCH_OVERHEAD_BYTES = 3 * MAX_NAME_LENGTH + 64;
+
+interface Call {
+  readonly request: AddRequest | ((options: never) => Promise<unknown>);
+  readonly options: CallOptions;
+  readonly bytes: number;
+  readonly madeAt: number;
+  readonly resolve: (value: never) => void;
+  readonly reject: (error: unknown) => void;
+  /** Stops watching the call's own signal and time limit. Set once the call has had to wait. */
+  unwatch: (() => void) | undefined;
+}
+
+interface AddRequest extends Pick<Addition, "job"> {
+  readonly queue: string;
+  canMerge: boolean;
+}
+
+type AddCall = Call & { readonly request: AddRequest };
+
+export function fitsInBatch({ batchBytes }: JobsConnection, count: number, bytes: number): boolean {
+  return count <= MAX_BATCH && bytes + BATCH_OVERHEAD_BYTES <= batchBytes;
+}
+
+export class CallQueue {
+  readonly #connection: JobsConnection;
+  readonly #maxInFlight: number;
+  readonly #onDueJob: (queue: string) => void;
+  #waiting: Set<Call> = new Set();
+  /** The adds of this iteration. Most are sent at its end, and never need a timer here. */
+  readonly #gathered: Call[] = [];
+  #waitingBytes = 0;
+  #inFlight = 0;
+  /** A call is under way that may have to be sent again in another form, and later calls must not overtake it. */
+  #isHeld = false;
+  #isFlushScheduled = false;
+  #hasVersion2 = false;
+  #refusedVersion2At: number = -Infinity;
+
+  /** `onDueJob` is called right after an add without a delay has been sent. */
+  constructor(connection: JobsConnection, maxInFlight: number, onDueJob: (queue: string) => void) {
+    this.#connection = connection;
+    this.#maxInFlight = maxInFlight;
+    this.#onDueJob = onDueJob;
+  }
+
+  /** `send` must not throw. `bytes` is the size of the values that it holds. */
+  call<Options extends CallOptions, Result>(
+    options: Options | undefined,
+    send: (options: Options) => Promise<Result>,
+    bytes = 0,
+  ): Promise<Result> {
+    return this.#enqueue(send, options === undefined ? {} : options, bytes);
+  }
+
+  /** The job must be valid, or it would fail the adds that it is merged with. */
+  add(queue: string, { job, bytes }: Addition, options: CallOptions): Promise<Added> {
+    // A traced add has a span of its own, under that of its caller.
+    const canMerge = options.signal === undefined && options.timeoutMs === undefined && job.trace === undefined;
+    return this.#enqueue({ queue, job, canMerge }, options, bytes);
+  }
+
+  flush(): void {
+    while (this.#waiting.size > 0 && !this.#isHeld && this.#inFlight < this.#maxInFlight) {
+      const isOld = !this.#hasVersion2 && this.#connection.timers.now() < this.#refusedVersion2At + VERSION_RECHECK_MS;
+      void this.#send(this.#takeNext(isOld), isOld);
+    }
+  }
+
+  rejectWaiting(error: unknown): void {
+    for (const call of this.#waiting) this.#remove(call).reject(error);
+  }
+
+  #enqueue<Result>(request: Call["request"], options: CallOptions, bytes: number): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const { timers, closed } = this.#connection;
+      const canMerge = typeof request !== "function" && request.canMerge;
+      if (!canMerge) checkQueryOptions(options);
+      options.signal?.throwIfAborted();
+      closed.throwIfAborted();
+      if (this.#isFull) this.flush();
+      if (this.#isFull) {
+        const message = `${this.#waiting.size} calls with ${this.#waitingBytes} bytes wait to be sent; await some, or use addMany`;
+        throw new ViewstampError("Overloaded", message);
+      }
+      const call: Call = { request, options, bytes, madeAt: timers.now(), resolve, reject, unwatch: undefined };
+      this.#waiting.add(call);
+      this.#waitingBytes += bytes;
+      if (canMerge && this.#inFlight > 0) {
+        this.#gathered.push(call);
+        this.#flushSoon();
+      } else {
+        this.flush();
+        this.#watch(call);
+      }
+    });
+  }
+
+  get #isFull(): boolean {
+    return this.#waiting.size >= MAX_WAITING_CALLS || this.#waitingBytes >= MAX_WAITING_BYTES;
+  }
+
+  #flushSoon(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    this.#connection.timers.afterIteration(() => {
+      this.#isFlushScheduled = false;
+      this.flush();
+      for (const call of this.#gathered.splice(0)) this.#watch(call);
+    });
+  }
+
+  /** Takes the oldest call, and the adds that can be merged with it. */
+  #takeNext(isOld: boolean): Call[] {
+    const calls: Call[] = [];
+    let bytes = 0;
+    for (const call of this.#waiting) {
+      bytes += call.bytes;
+      const first = calls[0];
+      if (first && (isOld || !areMergeable(first, call) || !fitsInBatch(this.#connection, calls.length + 1, bytes)))
+        break;
+      calls.push(this.#remove(call));
+    }
+    return calls;
+  }
+
+  async #send(calls: Call[], isOld: boolean): Promise<void> {
+    const first = calls[0] as Call;
+    this.#inFlight++;
+    try {
+      if (typeof first.request !== "function") await this.#sendAdds(calls as AddCall[], isOld);
+      else first.resolve((await first.request(this.#optionsOf(first) as never)) as never);
+    } catch (error) {
+      for (const call of calls) call.reject(error);
+    }
+    this.#inFlight--;
+    if (this.#waiting.size > 0) this.#flushSoon();
+  }
+
+  async #sendAdds(calls: AddCall[], isOld: boolean): Promise<void> {
+    const { client, timers } = this.#connection;
+    const first = calls[0] as AddCall;
+    const { queue, job } = first.request;
+    const jobs = calls.map(({ request }) => request.job);
+    const isMerged = calls.length > 1;
+    const prefersVersion2 = isMerged || (!isOld && (job.buffers ?? job.trace) !== undefined);
+    const isOrdered = isMerged && jobs.some(({ key, debounce }) => (key ?? debounce) !== undefined);
+    const holds = isOrdered || (prefersVersion2 && !this.#hasVersion2);
+    if (holds) this.#isHeld = true;
+    try {
+      const options = this.#optionsOf(first);
+      const sent = isMerged
+        ? client.addMany({ queue, jobs }, options)
+        : client.add({ queue, ...job, ...(isOld && { buffers: undefined, trace: undefined }) }, options);
+      if (!job.delayMs && (job.at ?? job.debounce) === undefined) this.#onDueJob(queue);
+      const answer = await sent;
+      this.#hasVersion2 ||= prefersVersion2;
+      for (const [index, call] of calls.entries())
+        call.resolve((Array.isArray(answer) ? answer[index] : answer) as never);
+    } catch (error) {
+      if ((error as ViewstampError | undefined)?.outcomeUnknown === true) throw error;
+      if (prefersVersion2 && !this.#hasVersion2 && hasCode(error, "WrongMachine"))
+        this.#refusedVersion2At = timers.now();
+      // A queue or a message that has no room for all the jobs may have room for some.
+      else if (!isMerged || !hasCode(error, "QuotaExceeded", "InvalidInput")) throw error;
+      this.#resendSingly(calls);
+    } finally {
+      if (holds) this.#isHeld = false;
+    }
+  }
+
+  #resendSingly(calls: AddCall[]): void {
+    this.#waiting = new Set([...calls, ...this.#waiting]);
+    for (const call of calls) {
+      call.request.canMerge = false;
+      this.#waitingBytes += call.bytes;
+      this.#watch(call);
+    }
+  }
+
+  #remove(call: Call): Call {
+    this.#waiting.delete(call);
+    this.#waitingBytes -= call.bytes;
+    call.unwatch?.();
+    return call;
+  }
+
+  /** Lets the signal and the time limit of a call end it, if it is still waiting. */
+  #watch(call: Call): void {
+    if (!this.#waiting.has(call)) return;
+    call.unwatch?.();
+    const { signal } = call.options;
+    const leftMs = this.#timeLeft(call);
+    const abort = (): void => this.#remove(call).reject(signal?.reason);
+    const expire = (): void => {
+      const cause = this.#connection.core.trouble;
+      const message = `the call timed out behind earlier calls, and was not sent${cause ? `: ${cause.message}` : ""}`;
+      this.#remove(call).reject(new ViewstampError("Timeout", message, { cause }));
+    };
+    const timer = leftMs === Infinity ? undefined : this.#connection.timers.setTimer(leftMs, expire);
+    if (signal !== undefined) onAbort(signal, abort);
+    call.unwatch = () => {
+      timer?.cancel();
+      if (signal !== undefined) offAbort(signal, abort);
+    };
+  }
+
+  #optionsOf(call: Call): CallOptions {
+    return call.unwatch === undefined ? call.options : { ...call.options, timeoutMs: this.#timeLeft(call) };
+  }
+
+  #timeLeft({ options, madeAt }: Call): number {
+    const { timers, timeoutMs } = this.#connection;
+    return Math.max(1, (options.timeoutMs ?? timeoutMs) - Math.floor(timers.now() - madeAt));
+  }
+}
+
+function areMergeable({ request: a }: Call, { request: b }: Call): boolean {
+  return typeof a !== "function" && typeof b !== "function" && a.canMerge && b.canMerge && a.queue === b.queue;
+}

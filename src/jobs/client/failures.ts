@@ -1,0 +1,112 @@
+/**
+ * What handlers throw, and how it is described.
+ * @module
+ */
+import { checkNumber } from "../../protocol/option-checks.ts";
+import { brand } from "../../util/brand.ts";
+import { MAX_DELAY_MS, MAX_DETAIL_LENGTH, MAX_ERROR_LENGTH } from "../machine/limits.ts";
+
+const MAX_FRAMES = 5;
+const MAX_CAUSES = 4;
+/** One long line must leave room for the others. */
+const MAX_LINE_LENGTH = 200;
+
+/**
+ * Throw this from a handler to fail the job without further attempts.
+ *
+ * @example
+ * ```ts
+ * if (user === undefined) throw new PermanentError("no such user");
+ * ```
+ */
+export class PermanentError extends Error {
+  static {
+    brand(PermanentError, "PermanentError");
+  }
+
+  /** `"PermanentError"`, also in minified code. */
+  override readonly name: string = "PermanentError";
+}
+
+/**
+ * Throw this from a handler to run the job again later, without using up an attempt.
+ *
+ * @example
+ * ```ts
+ * if (response.status === 429) throw new RetryAfter(30_000);
+ * ```
+ */
+export class RetryAfter extends Error {
+  static {
+    brand(RetryAfter, "RetryAfter");
+  }
+
+  /** `"RetryAfter"`, also in minified code. */
+  override readonly name: string = "RetryAfter";
+  /** The delay in milliseconds. */
+  readonly ms: number;
+
+  /** A negative delay, such as the time until a date that has passed, counts as 0. */
+  constructor(ms: number) {
+    super(`the job is to run again after ${ms} ms`);
+    this.ms = delayOf("ms", ms);
+  }
+}
+
+/** @throws {ViewstampError} `InvalidOptions` */
+export function delayOf(name: string, ms: number): number {
+  if (typeof ms === "number" && ms < 0) return 0;
+  checkNumber(name, ms, 0, MAX_DELAY_MS);
+  return Math.ceil(ms);
+}
+
+/** Never throws. */
+export function textOf(error: unknown): string {
+  try {
+    const { message, toString: show = Object.prototype.toString } = Object(error);
+    if (typeof message === "string" && !(error instanceof Error)) return message.slice(0, MAX_ERROR_LENGTH);
+    const isData = typeof error === "object" && (Array.isArray(error) || show.call(error) === "[object Object]");
+    return (isData ? jsonOf(error) : String(error)).slice(0, MAX_ERROR_LENGTH);
+  } catch {
+    return "the handler threw a value that has no text";
+  }
+}
+
+/** The code, top stack frames and causes of an error. Other properties often hold requests with their credentials. */
+export function detailOf(error: unknown): string | undefined {
+  const lines: string[] = [];
+  const chain = new Set([error]);
+  try {
+    for (const one of chain) {
+      const { code, stack, cause, errors } = Object(one);
+      if (!Object.is(one, error)) lines.push(`caused by ${textOf(one)}`);
+      if (typeof code === "string" || typeof code === "number") lines.push(`    code ${code}`);
+      const frames = String(stack)
+        .split("\n")
+        .filter((line) => /^\s+at |^[^\s@]*@.*:\d+$/.test(line));
+      lines.push(...frames.slice(0, one === error ? MAX_FRAMES : 1));
+      for (const next of [cause].concat(errors)) if (next !== undefined && chain.size <= MAX_CAUSES) chain.add(next);
+    }
+  } catch {
+    // A getter has thrown. The lines so far are still of use.
+  }
+  const text = lines.map((line) => line.slice(0, MAX_LINE_LENGTH)).join("\n");
+  return text.slice(0, MAX_DETAIL_LENGTH) || undefined;
+}
+
+/** An error may quote a job's data, which must neither control the terminal nor pass for an entry of its own. */
+export function logError(subject: string, error: unknown, detail?: string): void {
+  const text = `viewstamp: ${subject}: ${textOf(error)}${detail === undefined ? "" : `\n${detail}`}`;
+  console.error(text.replace(/\p{Cc}/gu, (control) => (control === "\n" ? "\n  " : " ")));
+}
+
+function jsonOf(value: unknown): string {
+  const seen = new Set<unknown>();
+  return JSON.stringify(value, (_, part: unknown) => {
+    if (typeof part === "bigint" || part instanceof Error) return String(part);
+    if (typeof part !== "object" || part === null) return part;
+    if (seen.has(part) || seen.size > MAX_ERROR_LENGTH) return "…";
+    seen.add(part);
+    return part;
+  });
+}

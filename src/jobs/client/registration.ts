@@ -1,0 +1,57 @@
+/**
+ * What a worker holds within one session, and has yet to tell the cluster. A new session starts with nothing.
+ * @module
+ */
+import type { SessionId } from "../../protocol/session.ts";
+import type { AttemptOutcome } from "../machine/calls.ts";
+import type { ProgressReport } from "../machine/control-calls.ts";
+import { MAX_BATCH } from "../machine/limits.ts";
+import type { Attempt, Report } from "./attempt.ts";
+import type { Captured } from "./values.ts";
+import type { Job } from "./work-types.ts";
+
+export class Registration {
+  readonly session: SessionId;
+  /** The attempts that have not ended, by token. */
+  readonly attempts: Map<bigint, Attempt> = new Map();
+  /** The outcomes that the cluster has not confirmed. */
+  readonly reports: Report[] = [];
+  /** The latest unsent progress of each attempt. */
+  readonly progress: Map<Job, Captured> = new Map();
+  /** Whether the machine will send a notice for the next job. */
+  isIdle = false;
+  /** A call has failed, so the machine may have begun attempts that the worker has not received. */
+  mayHaveMissedJobs = false;
+
+  constructor(session: SessionId) {
+    this.session = session;
+  }
+
+  /** The tokens of the attempts that the machine should still have. */
+  get tokens(): bigint[] {
+    return [...this.attempts.keys(), ...this.reports.map(({ outcome }) => outcome.token)];
+  }
+
+  firstOutcomes(maxBytes: number, version: number): AttemptOutcome[] {
+    const outcomes: AttemptOutcome[] = [];
+    let bytes = 0;
+    for (const report of this.reports) {
+      bytes += report.bytes;
+      if (outcomes.length === MAX_BATCH || (bytes > maxBytes && outcomes.length > 0)) break;
+      outcomes.push(report.outcome);
+    }
+    return version > 1 ? outcomes : outcomes.map(({ detail, buffers, next, ...outcome }) => outcome);
+  }
+
+  takeProgress(maxBytes: number): ProgressReport[] {
+    const taken: ProgressReport[] = [];
+    let total = 0;
+    for (const [job, { value, bytes }] of this.progress) {
+      total += 32 + 3 * job.id.length + bytes;
+      if (taken.length === MAX_BATCH || (total > maxBytes && taken.length > 0)) break;
+      taken.push({ id: job.id, token: job.token, value });
+      this.progress.delete(job);
+    }
+    return taken;
+  }
+}

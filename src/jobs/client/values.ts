@@ -1,0 +1,59 @@
+/**
+ * Users' values on their way to the cluster and back. The codec has one kind of byte array, so a mark beside each value
+ * says which were `Buffer`s. It has a digit for each byte array in the order of encoding, and its last digit repeats.
+ * @module
+ */
+import { decodeValue, encodeShortLived } from "../../protocol/codec/values.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { MAX_NOTE_LENGTH, MAX_VALUE_DEPTH } from "../machine/limits.ts";
+
+/** A copy of a value, which the application can no longer change. */
+export interface Captured {
+  readonly value: unknown;
+  readonly buffers: string | undefined;
+  /** Its encoded size. */
+  readonly bytes: number;
+}
+
+/** Browsers have no `Buffer`. */
+const runtime = globalThis as { readonly Buffer?: { isBuffer(value: unknown): boolean; readonly prototype: object } };
+
+const NOTHING: Captured = { value: undefined, buffers: undefined, bytes: 1 };
+
+/** @throws {ViewstampError} `InvalidInput` */
+export function capture(value: unknown, what: string, max: number): Captured {
+  if (value === undefined) return NOTHING;
+  const encoded = encodeShortLived(value, MAX_VALUE_DEPTH);
+  const bytes = encoded.length;
+  if (bytes > max) {
+    const message = `${what} has ${bytes} bytes, and the limit is ${max}; store it elsewhere and pass a reference`;
+    throw new ViewstampError("InvalidInput", message, { data: { bytes, max } });
+  }
+  if (typeof value !== "object") return { value, buffers: undefined, bytes };
+  return { value: decodeValue(encoded), buffers: markOf(value), bytes };
+}
+
+/** Turns the marked byte arrays of a decoded value into `Buffer`s, in place. */
+export function revive<Value>(value: Value, buffers: string | undefined): Value {
+  if (buffers === undefined || runtime.Buffer === undefined) return value;
+  for (const [index, bytes] of byteArraysIn(value, []).entries())
+    if ((buffers[index] ?? buffers.at(-1)) === "1") Object.setPrototypeOf(bytes, runtime.Buffer.prototype);
+  return value;
+}
+
+function markOf(value: unknown): string | undefined {
+  const digits = byteArraysIn(value, []).map((bytes) => (runtime.Buffer?.isBuffer(bytes) ? 1 : 0));
+  if (!digits.includes(1)) return undefined;
+  while (digits.at(-1) === digits.at(-2)) digits.pop();
+  // Where the mark has no room, `Buffer` is the safer guess, because it is a `Uint8Array` too.
+  return digits.length <= MAX_NOTE_LENGTH ? digits.join("") : `${digits.slice(0, MAX_NOTE_LENGTH - 1).join("")}1`;
+}
+
+function byteArraysIn(value: unknown, found: object[]): object[] {
+  if (typeof value !== "object" || value === null) return found;
+  if (ArrayBuffer.isView(value)) found.push(value);
+  else
+    for (const part of Symbol.iterator in value ? (value as Iterable<unknown>) : Object.values(value))
+      byteArraysIn(part, found);
+  return found;
+}

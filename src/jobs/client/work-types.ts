@@ -1,0 +1,65 @@
+/**
+ * The public types of workers and their handlers.
+ * @module
+ */
+import type { Commit, Committed } from "../../commit/types.ts";
+import type { TakenJob } from "../machine/calls.ts";
+
+/** One attempt of a job, as its handler gets it. */
+export interface Job<Data = unknown> extends TakenJob<Data> {
+  /**
+   * Aborts if the worker's session is lost, before any other worker can get the job. It also aborts at the time limit, and
+   * when the job is cancelled, suspended or handed back. Whatever the handler returns or throws after that is not the job's
+   * outcome. Reading `aborted` checks the clock, as with `lock.signal`.
+   */
+  readonly signal: AbortSignal;
+  /** The job's group, if any. */
+  readonly group?: string | undefined;
+  /** Publishes a value of up to 1 KiB for `get` and the dashboard. Of values in quick succession, only the last is sent. */
+  progress(value: unknown): void;
+  /**
+   * Calls `run` and records its result, or returns the result that an earlier run of the handler has recorded under this name.
+   * `run` is called again if the attempt ends before the record is made.
+   * @throws {ViewstampError} `Fenced` if the attempt has ended; `InvalidInput` if the name is used twice or the result is too large
+   */
+  step<Value>(name: string, run: () => Value | PromiseLike<Value>): Promise<Value>;
+  /**
+   * Suspends the job, which frees the worker and uses no attempt. In this run the promise never settles, so no `catch` or
+   * `finally` block runs, and a lock would stay held. After `ms` the handler starts from the top, and this call resolves.
+   */
+  sleep(name: string, ms: number): Promise<void>;
+  /** Suspends the job like `sleep`, until `jobs.send` has sent it the message. Resolves to its value, or `undefined` after the timeout. */
+  waitFor<Value = unknown>(
+    name: string,
+    options?: { readonly timeoutMs?: number | undefined },
+  ): Promise<Value | undefined>;
+  /**
+   * Ends the job as done and applies the writes and jobs, in one step. If a check fails, neither happens.
+   * @throws {ViewstampError} `Fenced` if the attempt has ended, or a lock is no longer held
+   */
+  commit(request?: Commit & { readonly result?: unknown }): Promise<Committed>;
+}
+
+/** Runs one attempt. Returning ends the job as done, and throwing fails the attempt. */
+export type JobHandler<Data = unknown, Result = unknown> = (job: Job<Data>) => Result | PromiseLike<Result>;
+
+/** Options of `work`. */
+export interface WorkOptions<Data = unknown> {
+  /** The most handlers that this worker runs at once, up to 1024. Default 1. */
+  readonly concurrency?: number | undefined;
+  /** The time limit of the jobs that have none of their own. Default: none. */
+  readonly timeLimitMs?: number | undefined;
+  /**
+   * Called with a job and what its handler threw, or why its outcome may not have been recorded. Also called, without a job,
+   * when the cluster refuses the worker, for example for a missing right. The worker keeps trying. Default: `console.error`.
+   */
+  readonly onError?: ((error: unknown, job?: Job<Data>) => void) | undefined;
+}
+
+/** A running worker. */
+export interface JobWorker extends AsyncDisposable {
+  /** Stops taking jobs. Resolves when the running handlers have ended, and their outcomes are recorded or the session is lost. */
+  close(): Promise<void>;
+  /** Waits at most `graceMs`. Then it aborts the remaining handlers and hands their jobs back, which uses no attempt. */
+  close(options: { readonly graceMs?: number | undefined }): Promise<void>;
+}
