@@ -17,7 +17,9 @@
 import type { CallsOf } from "../client/connect.ts";
 import type { kv } from "../kv/machine.ts";
 import { MAX_TTL_MS } from "../kv/values.ts";
-import { invalidOption } from "../protocol/option-checks.ts";
+import { hasCode } from "../protocol/errors.ts";
+import { checkOption, invalidOption } from "../protocol/option-checks.ts";
+import { Entries, type Keys, keysIn, type Layout } from "./keyv/entries.ts";
 
 /** Options of `keyvStore`. */
 export interface KeyvStoreOptions {
@@ -25,6 +27,17 @@ export interface KeyvStoreOptions {
   readonly prefix?: string;
   /** For Keyv 6: pass `false` to read the keys of a Keyv 5 that had `useKeyPrefix: false`. Default `true`. */
   readonly useKeyPrefix?: boolean;
+  /**
+   * For several instances of Keyv 6 on this store: each is told apart by the text before the first `::` of its keys. By
+   * default the first instance is exempt, so its keys must not contain `::`, and each later one needs its own namespace.
+   */
+  readonly shared?: boolean;
+  /**
+   * For Keyv 6: the meaning of a key `keyv//a::b`, as written by viewstamp 0.2.0 or by Keyv 5 with an empty namespace.
+   * It is the key `b` of the namespace `a` (`"namespaced"`, the default), or the key `a::b` without a namespace
+   * (`"plain"`). `"ignore"` leaves everything under `keyv//` alone, which saves a read in `get` and `delete`.
+   */
+  readonly oldKeys?: "namespaced" | "plain" | "ignore";
 }
 
 /** What Keyv expects of a store. */
@@ -50,6 +63,23 @@ export interface KeyvStore {
 /** The default of Keyv 5. Keyv 6 has none. */
 const DEFAULT_NAMESPACE = "keyv";
 
+/** What Keyv 6 puts between the namespace and the key, unless it leaves the namespace to the store. */
+const SEPARATOR = "::";
+
+/** The instances that use a store, which decide what the keys that it receives mean. */
+type Users =
+  | "none"
+  /** Keyv 5. Keys are stored as they come, in the folder of `namespace`. */
+  | "keyv5"
+  /** Keyv 6, after the program has set `namespace`. Keys are stored as for Keyv 5. */
+  | "preset"
+  /** One Keyv 6, which sets `namespace` and sends bare keys. */
+  | "single"
+  /** That instance, and later ones that send `NAMESPACE::KEY`. */
+  | "joined"
+  /** Instances of Keyv 6 that all send `NAMESPACE::KEY`. */
+  | "shared";
+
 /**
  * Returns a store for one Keyv instance. Disconnecting Keyv does not close the client.
  *
@@ -58,21 +88,43 @@ const DEFAULT_NAMESPACE = "keyv";
  */
 export function keyvStore(
   client: Pick<CallsOf<typeof kv>, "get" | "put" | "delete" | "deletePrefix" | "list">,
-  { prefix = "keyv/", useKeyPrefix = true }: KeyvStoreOptions = {},
+  { prefix = "keyv/", useKeyPrefix = true, shared = false, oldKeys = "namespaced" }: KeyvStoreOptions = {},
 ): KeyvStore {
+  checkOption(
+    ["namespaced", "plain", "ignore"].includes(oldKeys),
+    "oldKeys",
+    '"namespaced", "plain" or "ignore"',
+    oldKeys,
+  );
+  const entries = new Entries(client);
   const errorListeners: ((error: unknown) => void)[] = [];
   let namespace: string | undefined;
-  let attached: 5 | 6 | undefined;
+  let users: Users = "none";
   /** The Keyv version of an instance whose constructor may still be running. */
   let attaching: 5 | 6 | undefined;
 
+  const storesKeysAsGiven = (): boolean => users === "none" || users === "keyv5" || users === "preset";
   // The namespace is escaped so that none is a prefix of another.
   const folder = (name = ""): string => `${prefix}${encodeURIComponent(name)}/`;
-  // Keyv 5 puts the namespace before each key and Keyv 6 does not, so the store does it for Keyv 6.
-  const base = (): string => {
-    if (attached !== 6) return folder(namespace);
-    const name = namespace || DEFAULT_NAMESPACE;
-    return folder(name) + (useKeyPrefix ? `${name}:` : "");
+  const layoutOf = (name: string | undefined): Layout => {
+    if (storesKeysAsGiven()) return { prefix: folder(namespace) };
+    // Keyv 5 puts `NAMESPACE:` before each key, so the store does the same for Keyv 6.
+    const current = folder(name || DEFAULT_NAMESPACE) + (useKeyPrefix ? `${name || DEFAULT_NAMESPACE}:` : "");
+    if (oldKeys === "ignore" || (name && oldKeys === "plain")) return { prefix: current };
+    if (name) return { prefix: current, oldPrefix: folder() + name + SEPARATOR };
+    return { prefix: current, oldPrefix: folder(), foreignMark: oldKeys === "plain" ? undefined : SEPARATOR };
+  };
+  const keysOf = (key: string): Keys => {
+    const bare = keysIn(layoutOf(namespace), key);
+    const at = users === "joined" || users === "shared" ? key.indexOf(SEPARATOR) : -1;
+    if (at < 1) return bare;
+    const [current, ...old] = keysIn(layoutOf(key.slice(0, at)), key.slice(at + SEPARATOR.length));
+    // The key may also be a bare one, which was stored while its instance had a store to itself.
+    return [current, ...new Set([...old, ...bare])];
+  };
+  const usersWithKeyv6 = (): Users => {
+    if (users === "none") return namespace ? "preset" : shared ? "shared" : "single";
+    return users === "single" ? "joined" : users;
   };
   const beginAttaching = (version: 5 | 6): void => {
     attaching = version;
@@ -81,13 +133,15 @@ export function keyvStore(
     });
   };
 
-  const store: KeyvStore = {
+  const store: KeyvStore & { getMany(keys: string[]): Promise<unknown[]> } = {
     get namespace() {
       return namespace;
     },
     set namespace(name) {
-      if (attaching === 5 && attached !== undefined && (attached === 6 || name !== namespace)) throw sharedStore();
-      attached ??= 5;
+      if (attaching === 5) {
+        if (users !== "none" && (users !== "keyv5" || name !== namespace)) throw sharedStore();
+        users = "keyv5";
+      }
       attaching = undefined;
       namespace = name;
     },
@@ -98,70 +152,69 @@ export function keyvStore(
         beginAttaching(5);
         return store;
       }
-      if (attached !== undefined) throw sharedStore();
-      attached = 6;
       attaching = undefined;
+      if (users === "keyv5") throw sharedStore();
+      users = usersWithKeyv6();
       return store;
     },
     // Keyv 5 offers `iterator` only for stores that name a dialect from its fixed list.
     opts: { dialect: "etcd" },
     async get<Value>(key: string) {
       try {
-        return (await client.get(base() + key))?.value as Value | undefined;
+        return (await entries.get(keysOf(key))) as Value | undefined;
       } catch (error) {
         // Keyv 5 takes a rejection for a miss.
         for (const listener of errorListeners) listener(error);
         throw error;
       }
     },
+    async getMany(keys) {
+      // Programs on Keyv 5 expect misses and `error` events in an outage, as from `get`.
+      const asMiss = (error: unknown): void => {
+        if (users !== "keyv5" || hasCode(error, "Overloaded")) throw error;
+      };
+      return await Promise.all(keys.map((key) => store.get(key).catch(asMiss)));
+    },
     async set(key, value, ttl) {
-      const ttlMs = ttl && ttl <= MAX_TTL_MS ? Math.max(1, Math.ceil(ttl)) : undefined;
-      await client.put({ key: base() + key, value, ttlMs });
+      await entries.set(keysOf(key), value, ttl && ttl <= MAX_TTL_MS ? Math.max(1, Math.ceil(ttl)) : undefined);
       return true;
     },
-    delete: async (key) => await client.delete(base() + key),
-    async clear() {
-      for (let more = true; more; ) ({ more } = await client.deletePrefix(base()));
-    },
-    async *iterator<Value>() {
-      const under = base();
-      let after: string | undefined;
-      do {
-        const page = await client.list({ prefix: under, after, limit: 1000 });
-        for (const { key, value } of page.entries) yield [key.slice(under.length), value as Awaited<Value>];
-        after = page.next;
-      } while (after !== undefined);
+    delete: async (key) => await entries.delete(keysOf(key)),
+    clear: async () => await entries.clear(layoutOf(namespace)),
+    async *iterator<Value>(name = namespace) {
+      const isBare = storesKeysAsGiven() || users === "single" || !name;
+      const isFirst = users === "joined" && name === namespace;
+      const listed = isBare || isFirst ? namespace : name.split(SEPARATOR)[0];
+      for await (const [key, value] of entries.list(layoutOf(listed))) {
+        const entry: [string, Awaited<Value>] = [isBare ? key : listed + SEPARATOR + key, value as Awaited<Value>];
+        // The first instance destructures the entry and expects a bare key. `clear` of a later instance with the same
+        // namespace reads `entry[0]`, and would skip a bare key.
+        yield isFirst ? Object.assign(entry, { [Symbol.iterator]: () => [key, value].values() }) : entry;
+      }
     },
   };
+  const leavesNamespaceToKeyv = (): boolean => attaching === 6 && usersWithKeyv6() !== "single";
   return Object.defineProperty(store, "capabilities", {
     get(): undefined {
       beginAttaching(6);
-      if (attached === undefined) Object.assign(store, methodsForKeyv6(store));
+      if (users === "none") addMethodsForKeyv6(store, leavesNamespaceToKeyv);
     },
   });
 }
 
-/** Keyv 6 passes the namespace only to a store that has all of these. Keyv 5 expects other results from some of them. */
-function methodsForKeyv6(store: KeyvStore): object {
+/**
+ * Keyv 6 sets `namespace` on a store that has all of these when it attaches, and otherwise puts the namespace before
+ * each key. Keyv 5 expects other results from some of them.
+ */
+function addMethodsForKeyv6(store: KeyvStore, hidesOne: () => boolean): void {
   const has = async (key: string): Promise<boolean> => (await store.get(key)) !== undefined;
-  return {
-    has,
-    hasMany: async (keys: string[]) => await inBatches(keys, has),
-    getMany: async (keys: string[]) => await inBatches(keys, store.get),
-    deleteMany: async (keys: string[]) => await inBatches(keys, store.delete),
+  Object.defineProperty(store, "has", { configurable: true, get: () => (hidesOne() ? undefined : has) });
+  Object.assign(store, {
+    hasMany: async (keys: string[]) => await Promise.all(keys.map(has)),
+    deleteMany: async (keys: string[]) => await Promise.all(keys.map(store.delete)),
     setMany: async (entries: { key: string; value: string; ttl?: number }[]) =>
-      await inBatches(entries, ({ key, value, ttl }) => store.set(key, value, ttl)),
-  };
-}
-
-/** Well below a client's limit on calls in progress. */
-const BATCH = 100;
-
-async function inBatches<Item, Result>(items: Item[], call: (item: Item) => Promise<Result>): Promise<Result[]> {
-  const results: Result[] = [];
-  for (let at = 0; at < items.length; at += BATCH)
-    results.push(...(await Promise.all(items.slice(at, at + BATCH).map(call))));
-  return results;
+      await Promise.all(entries.map(({ key, value, ttl }) => store.set(key, value, ttl))),
+  });
 }
 
 function sharedStore(): Error {

@@ -13,7 +13,7 @@ import { cronCoordinator } from "../../src/adapters/node-cron.ts";
 import { verrouStore } from "../../src/adapters/verrou.ts";
 import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { connectLocks, locks } from "../../src/entry/locks.ts";
+import { connectLocks, locks, ViewstampError } from "../../src/entry/locks.ts";
 import { eventually } from "../kv/support.ts";
 
 test("node-cron: of three instances one runs a scheduled time and two skip it", async () => {
@@ -132,6 +132,28 @@ test("keyv: namespaces stay apart over several pages, and the cluster gets the T
     ["keyv/a%2Fb/k"],
   );
   assert.ok((await client.getWithTtl("keyv/a%2Fb/k")).expiresInMs <= 600_001);
+});
+
+test("keyv: batches and concurrent calls beyond the client's limit lose nothing", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  for (const options of [{}, { maxOutstanding: 100 }]) {
+    const cache = new Keyv({ store: keyvStore(await cluster.connect(options)) });
+    const keys = Array.from({ length: 1500 }, (_, n) => String(n));
+    assert.ok((await cache.setMany(keys.map((key) => ({ key, value: key })))).every(Boolean));
+    for (const values of [await cache.getMany(keys), await Promise.all(keys.map((key) => cache.get(key)))])
+      assert.ok(keys.every((key, at) => values[at] === key));
+    assert.is(await cache.deleteMany(keys), true);
+  }
+});
+
+test("keyv: in an outage, the first timeout ends the calls that wait", async () => {
+  let sent = 0;
+  const get = () => Promise.reject(new ViewstampError("Timeout", `call ${++sent}`));
+  const cache = new Keyv({ store: keyvStore({ get }) });
+  const codes = [];
+  cache.on("error", ({ code }) => codes.push(code));
+  await cache.getMany(Array.from({ length: 1000 }, (_, n) => String(n)));
+  assert.equal([sent, codes.length, [...new Set(codes)]], [256, 1000, ["Timeout"]]);
 });
 
 test("verrou: a lock has one owner, who can extend and release it from another client", async () => {

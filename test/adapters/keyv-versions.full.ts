@@ -5,9 +5,14 @@ import Keyv from "keyv";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { keyvStore } from "../../src/adapters/keyv.ts";
+import { issueCredential } from "../../src/auth/credentials.ts";
+import { connect } from "../../src/entry/client.ts";
 import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
+import { extractRelease } from "../compat/release.ts";
+import { Cluster } from "../http/cluster.ts";
 import { Project } from "../package/project.ts";
+import { cleanUp } from "../transports/recorder.ts";
 
 const project = new Project();
 project.write({ "package.json": { private: true }, "keyv.mjs": 'export { default } from "keyv";' });
@@ -47,7 +52,7 @@ test("a second instance that a store cannot tell from the first is refused", asy
     const store = keyvStore(client);
     const first = new First({ store, namespace: "first" });
     await first.set("k", 1);
-    for (const Second of [Keyv, Keyv6]) {
+    for (const Second of First === Keyv ? [Keyv, Keyv6] : [Keyv]) {
       for (const named of [{}, { namespace: "second" }])
         assert.throws(() => new Second({ store, ...named }), /once for each instance/);
     }
@@ -70,4 +75,116 @@ test("a failed get is reported once", async () => {
   }
 });
 
+const adapterOf = async (release) =>
+  (await import(pathToFileURL(join(extractRelease(release), "src/adapters/keyv.ts")).href)).keyvStore;
+const [storeOf020, storeOf030] = [await adapterOf("0.2.0"), await adapterOf("0.3.0")];
+const storedKeys = async (client) => (await client.list({})).entries.map(({ key }) => key);
+
+async function entriesOf(cache) {
+  const entries = [];
+  for await (const entry of cache.iterator()) entries.push(entry);
+  return entries.sort();
+}
+
+const on = (store, ...namespaces) => namespaces.map((namespace) => new Keyv6({ store, namespace }));
+const PROGRAMS = {
+  "a store for each namespace": (open) => [undefined, "a", "b/c", "d::e"].flatMap((name) => on(open(), name)),
+  "namespaces on one store": (open) => on(open(), "a", "b", "c::d"),
+  "no namespace and then one, on one store": (open) => on(open(), undefined, "a"),
+  "a namespace and then none, on a store declared as shared": (open) => on(open({ shared: true }), "a", undefined, "b"),
+  "store.namespace set first": (open) =>
+    [
+      ["s", "a", "b"],
+      ["t", "a"],
+      ["u", undefined],
+    ].flatMap(([namespace, ...names]) => on(Object.assign(open(), { namespace }), ...names)),
+};
+
+for (const [title, program] of Object.entries(PROGRAMS))
+  for (const hasTransact of [true, false])
+    test(`a program of 0.2.0 keeps its values: ${title}${hasTransact ? "" : ", on a client without transact"}`, async () => {
+      await using cluster = await startCluster({ nodes: 1, machine: kv });
+      const client = await cluster.connect();
+      const keys = ["deleted", "kept", "replaced"];
+      for (const [value, cache] of program(() => storeOf020(client)).entries())
+        await cache.setMany(keys.map((key) => ({ key, value })));
+      const given = hasTransact ? client : { ...client, transact: undefined };
+      for (const [value, cache] of program((options) => keyvStore(given, options)).entries()) {
+        assert.equal(await cache.getMany(keys), [value, value, value]);
+        const { length } = await storedKeys(client);
+        await cache.set("replaced", "new");
+        assert.equal(await Promise.all([cache.delete("deleted"), cache.delete("deleted")]), [true, false]);
+        assert.is((await storedKeys(client)).length, length - 1);
+        assert.equal([await cache.has("kept"), await cache.has("deleted")], [true, false]);
+        assert.equal(await entriesOf(cache), [
+          ["kept", value],
+          ["replaced", "new"],
+        ]);
+        await cache.clear();
+        assert.equal(await cache.hasMany(keys), [false, false, false]);
+      }
+      assert.equal(await storedKeys(client), []);
+    });
+
+test("a value of 0.3.0 hides that of 0.2.0, and a delete removes both", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const client = await cluster.connect();
+  for (const namespace of [undefined, "a", "a::b"]) {
+    const [oldest, old, cache] = [storeOf020, storeOf030, keyvStore].flatMap((open) => on(open(client), namespace));
+    await Promise.all([oldest.set("x::y", 2), old.set("x::y", 3)]);
+    assert.equal([await cache.get("x::y"), await entriesOf(cache)], [3, [["x::y", 3]]]);
+    await cache.delete("x::y");
+    assert.equal(await storedKeys(client), []);
+    await Promise.all([cache.delete("x::y"), cache.set("x::y", 4)]);
+    assert.is(await old.get("x::y"), 4, "a set does not overtake a delete");
+    await cache.clear();
+  }
+});
+
+test("either of two instances with one namespace and one store clears it", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const [first, second] = on(keyvStore(await cluster.connect()), "a", "a");
+  for (const [writer, clearer] of [
+    [first, second],
+    [second, first],
+  ]) {
+    await writer.set("k", 1);
+    assert.is(await clearer.get("k"), 1);
+    await clearer.clear();
+    assert.is(await writer.get("k"), undefined);
+  }
+});
+
+test("version 6 reads the empty namespace of version 5, and oldKeys decides what clear deletes", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const client = await cluster.connect();
+  for (const [oldKeys, value, left] of [
+    ["ignore", undefined, ["keyv//a::k", "keyv//k"]],
+    [undefined, 1, ["keyv//a::k"]],
+    ["plain", 1, []],
+  ]) {
+    for (const key of ["k", "a::k"]) await new Keyv({ store: keyvStore(client), namespace: "" }).set(key, 1);
+    const [cache] = on(keyvStore(client, { oldKeys }), "");
+    assert.equal(await cache.getMany(["k", "a::k"]), [value, value]);
+    await cache.clear();
+    assert.equal(await storedKeys(client), left);
+  }
+  assert.throws(() => keyvStore(client, { oldKeys: true }), /oldKeys/);
+});
+
+test("a credential for the folder of one namespace is enough", async () => {
+  const secret = "0123456789abcdef".repeat(4);
+  const { urls } = await Cluster.ready(["a"], { secret });
+  const credential = await issueCredential({ secret, subject: "app", rights: ["kv:write:keyv/a/*"] });
+  await using client = await connect({ cluster: urls, machine: kv, credential });
+  const [cache] = on(keyvStore(client), "a");
+  assert.equal(
+    [await cache.set("k", 1), await cache.set("l", 2), await cache.get("k"), await cache.delete("k")],
+    [true, true, 1, true],
+  );
+  await cache.clear();
+  assert.equal(await entriesOf(cache), []);
+});
+
+test.after.each(cleanUp);
 test.run();

@@ -1,0 +1,138 @@
+/**
+ * Reads and writes values that may still be stored under the key of an older layout.
+ * @module
+ */
+import type { CallsOf } from "../../client/connect.ts";
+import type { KvDelete, KvEntry, KvValue, KvVersioned, kv } from "../../kv/machine.ts";
+import { MAX_KEY_LENGTH } from "../../kv/values.ts";
+import { hasCode } from "../../protocol/errors.ts";
+import { type Throttle, throttleOf } from "./throttle.ts";
+
+type Calls = CallsOf<typeof kv>;
+type Client = Pick<Calls, "get" | "put" | "delete" | "deletePrefix" | "list"> & Partial<Pick<Calls, "transact">>;
+
+/** The key that is written, followed by the old keys of the same value. The first that exists counts. */
+export type Keys = readonly [string, ...string[]];
+
+/** Where the keys of one namespace are. */
+export interface Layout {
+  readonly prefix: string;
+  readonly oldPrefix?: string;
+  /** A key under `oldPrefix` that contains this text belongs to another namespace. */
+  readonly foreignMark?: string | undefined;
+}
+
+export function keysIn({ prefix, oldPrefix }: Layout, key: string): Keys {
+  const hasOldKey = oldPrefix !== undefined && oldPrefix.length + key.length <= MAX_KEY_LENGTH;
+  return hasOldKey ? [prefix + key, oldPrefix + key] : [prefix + key];
+}
+
+export class Entries {
+  readonly #client: Client;
+  readonly #throttle: Throttle;
+  /** A delete reads before it writes. Later calls for its key wait, so that they do not overtake it. */
+  readonly #deletes: Map<string, Promise<unknown>> = new Map();
+
+  constructor(client: Client) {
+    this.#client = client;
+    this.#throttle = throttleOf(client);
+  }
+
+  async get([key, ...oldKeys]: Keys): Promise<KvValue | undefined> {
+    await this.#deletes.get(key);
+    // The old keys are asked for first, so that a value that a concurrent `set` moves is found in one of the places.
+    const [[old], current] = await Promise.all([this.#readOld(oldKeys), this.#read(key)]);
+    return (current ?? old)?.value;
+  }
+
+  async set([key, ...oldKeys]: Keys, value: KvValue, ttlMs: number | undefined): Promise<void> {
+    await this.#deletes.get(key);
+    const put = { key, value, ttlMs };
+    if (oldKeys.length > 0 && this.#client.transact !== undefined) {
+      const writes = [put, ...oldKeys.map(deletionOf)];
+      if (await this.#throttle.run(() => this.#client.transact!({ writes })).catch(ignoreForbidden)) return;
+    }
+    await this.#throttle.run(() => this.#client.put(put));
+    for (const old of oldKeys) await this.#remove(old).catch(ignoreForbidden);
+  }
+
+  /** Of several concurrent deletes of one value, one returns `true`. */
+  async delete(keys: Keys): Promise<boolean> {
+    const [key] = keys;
+    const deleted = Promise.resolve(this.#deletes.get(key)).then(() => this.#deleteAll(keys));
+    const settled = deleted.catch(() => {});
+    this.#deletes.set(key, settled);
+    await settled;
+    if (this.#deletes.get(key) === settled) this.#deletes.delete(key);
+    return deleted;
+  }
+
+  /** Deletes the old keys first, so that an interruption uncovers no outdated value. */
+  async clear(layout: Layout): Promise<void> {
+    for await (const page of this.#oldPages(layout)) await Promise.all(page.map(({ key }) => this.#remove(key)));
+    while ((await this.#throttle.run(() => this.#client.deletePrefix(layout.prefix))).more);
+  }
+
+  /** Yields each key once, without its prefix. */
+  async *list(layout: Layout): AsyncGenerator<[string, KvValue]> {
+    const { prefix, oldPrefix = "" } = layout;
+    for await (const page of this.#pages(prefix))
+      for (const { key, value } of page) yield [key.slice(prefix.length), value];
+    for await (const page of this.#oldPages(layout)) {
+      const entries = page.map(({ key, value }): [string, KvValue] => [key.slice(oldPrefix.length), value]);
+      const current = await Promise.all(entries.map(([key]) => this.#read(prefix + key)));
+      yield* entries.filter((_, at) => current[at] === undefined);
+    }
+  }
+
+  async #deleteAll([key, ...oldKeys]: Keys): Promise<boolean> {
+    for (;;) {
+      const checks = (await this.#readOld(oldKeys)).map((old) => ({ key: old.key, version: old.version }));
+      const keys = [...checks.map((old) => old.key), key];
+      if (checks.length === 0 || this.#client.transact === undefined) {
+        let existed = false;
+        for (const one of keys) existed = (await this.#remove(one)) || existed;
+        return existed;
+      }
+      const writes = keys.map(deletionOf);
+      if ((await this.#throttle.run(() => this.#client.transact!({ checks, writes }))).done) return true;
+    }
+  }
+
+  async *#oldPages({ oldPrefix, foreignMark }: Layout): AsyncGenerator<readonly KvEntry[]> {
+    if (oldPrefix === undefined) return;
+    for await (const page of this.#pages(oldPrefix))
+      yield page.filter(({ key }) => foreignMark === undefined || !key.includes(foreignMark, oldPrefix.length));
+  }
+
+  async *#pages(prefix: string): AsyncGenerator<readonly KvEntry[]> {
+    let after: string | undefined;
+    do {
+      const page = await this.#throttle.run(() => this.#client.list({ prefix, after, limit: 1000 }));
+      yield page.entries;
+      after = page.next;
+    } while (after !== undefined);
+  }
+
+  async #readOld(keys: readonly string[]): Promise<KvEntry[]> {
+    const found = await Promise.all(keys.map((key) => this.#read(key).catch(ignoreForbidden)));
+    return found.flatMap((entry, at) => (entry === undefined ? [] : { ...entry, key: keys[at]! }));
+  }
+
+  #read(key: string): Promise<KvVersioned | undefined> {
+    return this.#throttle.run(() => this.#client.get(key));
+  }
+
+  #remove(key: string): Promise<boolean> {
+    return this.#throttle.run(() => this.#client.delete(key));
+  }
+}
+
+function deletionOf(key: string): KvDelete {
+  return { key, delete: true };
+}
+
+/** A credential may cover only the current keys of its namespace. */
+function ignoreForbidden(error: unknown): undefined {
+  if (!hasCode(error, "Forbidden")) throw error;
+}
