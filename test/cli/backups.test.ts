@@ -137,6 +137,7 @@ test("wrong options are refused before anything is written", async () => {
 
 test("a bucket is addressed by host name at Amazon, and by path elsewhere", () => {
   assert.is(bucketUrl("b1", "eu-west-1", ""), "https://b1.s3.eu-west-1.amazonaws.com");
+  assert.is(bucketUrl("b1", "cn-north-1", ""), "https://b1.s3.cn-north-1.amazonaws.com.cn");
   assert.is(bucketUrl("b.1", "eu-west-1", ""), "https://s3.eu-west-1.amazonaws.com/b.1");
   assert.is(bucketUrl("b1", "auto", "http://127.0.0.1:9000/"), "http://127.0.0.1:9000/b1");
 });

@@ -2,11 +2,13 @@
  * Backups in Amazon S3 or a compatible server. Objects travel in parts, which bounds the memory and each request's time.
  * @module
  */
-import { createHash } from "node:crypto";
+import { createHash, getFips } from "node:crypto";
 import { open, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { AwsClient } from "aws4fetch";
-import { firstOf } from "../../client/aborts.ts";
+import { firstOf, sleep, unlessAborted } from "../../client/aborts.ts";
+import { retryDelayMs } from "../../client/retry.ts";
+import { systemEnvironment } from "../../entry/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { FILE_MODE } from "../../storage/file/calls.ts";
 import type { Arguments } from "../arguments.ts";
@@ -17,6 +19,17 @@ import type { BackupStore } from "./store.ts";
 /** S3 requires at least 5 MiB a part and allows 10,000 parts, so this size limits a backup to 78 GiB. */
 const PART_BYTES = 8 * 1024 * 1024;
 const REQUEST_TIMEOUT_MS = 120_000;
+const MAX_RETRIES = 5;
+/** Codes that deserve a retry although they can come with status 200, 400 or 409. */
+const TRANSIENT_CODES = [
+  "RequestTimeout",
+  "IncompleteBody",
+  "BadDigest",
+  "OperationAborted",
+  "InternalError",
+  "ServiceUnavailable",
+  "SlowDown",
+];
 /** Clean-up also runs after a signal, and must not delay the exit for long. */
 const CLEAN_UP_TIMEOUT_MS = 5000;
 
@@ -47,14 +60,14 @@ export function s3StoreOf(location: string, args: Arguments): S3Store {
   const region = args.text("s3-region", variable("AWS_REGION") || variable("AWS_DEFAULT_REGION") || "us-east-1");
   const endpoint = args.text("s3-endpoint", variable("AWS_ENDPOINT_URL_S3") || variable("AWS_ENDPOINT_URL"));
   const keys = { accessKeyId, secretAccessKey, ...(sessionToken !== "" && { sessionToken }) };
-  const client = new AwsClient({ ...keys, service: "s3", region, retries: 3 });
+  const client = new AwsClient({ ...keys, service: "s3", region });
   return new S3Store(client, bucketUrl(bucket, region, endpoint), bucket, folders);
 }
 
 /** Compatible servers get the bucket in the path, and so does a bucket with a dot, which Amazon's certificate does not cover. */
 export function bucketUrl(bucket: string, region: string, endpoint: string): string {
   if (!/^[\w-]+$/.test(region)) throw new UsageError(`${JSON.stringify(region)} is not the name of a region`);
-  const amazon = `s3.${region}.amazonaws.com`;
+  const amazon = `s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
   if (endpoint === "") return bucket.includes(".") ? `https://${amazon}/${bucket}` : `https://${bucket}.${amazon}`;
   // The message omits the value, which may contain a password.
   if (!/^https?:\/\/[^@?#]+$/.test(endpoint) || !URL.canParse(endpoint))
@@ -69,6 +82,12 @@ interface S3Request {
   readonly query?: Readonly<Record<string, string>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array<ArrayBuffer> | string;
+}
+
+interface S3Response {
+  readonly status: number;
+  readonly headers: Headers;
+  readonly body: Buffer;
 }
 
 export class S3Store implements BackupStore {
@@ -101,20 +120,20 @@ export class S3Store implements BackupStore {
     }
   }
 
-  /** Uploads the file and reads it back. An object that fails the comparison is deleted, or it would count as a backup. */
+  /**
+   * Uploads the file and reads it back. An object that fails the comparison is deleted, or it would count as a backup.
+   * One that cannot be read stays: S3 stores an object whole or not at all, and has checked its hashes.
+   */
   async add(name: string, file: string, signal: AbortSignal): Promise<void> {
     const [sent, stored] = [createHash("sha256"), createHash("sha256")];
     const { size } = await stat(file);
     const parts = partsOf(file, (part) => sent.update(part));
-    try {
-      if (size > PART_BYTES) await this.#uploadParts(name, parts, signal);
-      else for await (const body of parts) await this.#send({ method: "PUT", name, body }, signal);
-      for await (const part of this.#read(name, signal)) stored.update(part);
-      if (stored.digest("hex") !== sent.digest("hex")) throw this.#error(`${name} differs from the uploaded file`);
-    } catch (error) {
-      await this.#cleanUp({ method: "DELETE", name });
-      throw error;
-    }
+    if (size > PART_BYTES) await this.#uploadParts(name, parts, signal);
+    else for await (const body of parts) await this.#send({ method: "PUT", name, body }, signal);
+    for await (const part of this.#read(name, signal)) stored.update(part);
+    if (stored.digest("hex") === sent.digest("hex")) return;
+    await this.#cleanUp({ method: "DELETE", name });
+    throw this.#error(`${name} differs from the uploaded file`);
   }
 
   async remove(name: string, signal: AbortSignal): Promise<void> {
@@ -136,9 +155,7 @@ export class S3Store implements BackupStore {
         listed.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${headers.get("ETag")}</ETag></Part>`);
       }
       const body = `<CompleteMultipartUpload>${listed.join("")}</CompleteMultipartUpload>`;
-      const result = String((await this.#send({ method: "POST", name, query: { uploadId }, body }, signal)).body);
-      // This one request can fail after the server has sent status 200.
-      if (result.includes("<Error>")) throw this.#error(`the upload of ${name} failed${reasonIn(result)}`);
+      await this.#send({ method: "POST", name, query: { uploadId }, body }, signal);
     } catch (error) {
       await this.#cleanUp({ method: "DELETE", name, query: { uploadId } });
       throw error;
@@ -162,23 +179,57 @@ export class S3Store implements BackupStore {
     await this.#send(request, AbortSignal.timeout(CLEAN_UP_TIMEOUT_MS)).catch(() => {});
   }
 
-  async #send(request: S3Request, signal: AbortSignal): Promise<{ readonly headers: Headers; readonly body: Buffer }> {
+  /** Repeats a request after a transient fault. */
+  async #send(request: S3Request, signal: AbortSignal): Promise<S3Response> {
+    for (let retries = 0; ; retries++) {
+      const response = await this.#attempt(request, signal).catch((error: unknown) => {
+        if (signal.aborted || retries === MAX_RETRIES) throw error;
+      });
+      if (response !== undefined) {
+        const { status, body } = response;
+        const isPost = request.method === "POST";
+        // Completing an upload can fail after the server has sent status 200.
+        if (status < 300 && !(isPost && body.includes("<Error>"))) return response;
+        const [code = ""] = elementsIn(String(body), "Code");
+        // An earlier attempt may have completed the upload. The read-back decides.
+        if (isPost && retries > 0 && code === "NoSuchUpload") return response;
+        const isTransient = status >= 500 || status === 408 || status === 429 || TRANSIENT_CODES.includes(code);
+        if (!isTransient || retries === MAX_RETRIES)
+          throw this.#error(`${describe(request)} got HTTP ${status}${reasonIn(String(body))}`);
+      }
+      await sleep(systemEnvironment, retryDelayMs(systemEnvironment, retries), signal);
+    }
+  }
+
+  async #attempt(request: S3Request, signal: AbortSignal): Promise<S3Response> {
     const { method, name, query = {}, body } = request;
     const path = name === undefined ? "" : (this.#prefix + name).split("/").map(encodeURIComponent).join("/");
     const search = Object.entries(query).map(([key, value]) => `${key}=${encodeURIComponent(value)}`);
     const url = `${this.#bucketUrl}/${path}${search.length > 0 ? "?" : ""}${search.join("&")}`;
-    const what = `${method} ${name ?? "the listing"}`;
+    const what = describe(request);
     // With the hash in the signature, the server refuses a body that was corrupted on the way.
     const hash = createHash("sha256").update(body ?? "");
-    const headers = { ...request.headers, "X-Amz-Content-Sha256": hash.digest("hex") };
+    const headers: Record<string, string> = { ...request.headers, "X-Amz-Content-Sha256": hash.digest("hex") };
+    // Object Lock requires a checksum, and this is the one that all compatible servers know. FIPS mode has no MD5.
+    if (method === "PUT" && !getFips())
+      headers["Content-MD5"] = createHash("md5")
+        .update(body ?? "")
+        .digest("base64");
     const limit = firstOf([signal]);
     const timer = setTimeout(() => limit.abort(), REQUEST_TIMEOUT_MS);
-    let response: Response;
-    let content: Buffer;
     try {
-      const init = { method, headers, body: body ?? null, redirect: "manual", signal: limit.signal } as const;
-      response = await this.#client.fetch(url, init);
-      content = Buffer.from(await response.arrayBuffer());
+      // The signal goes to `fetch` itself. A temporary `Request` stops passing it on once it is garbage-collected.
+      const signed = await this.#client.sign(url, { method, headers });
+      const init = {
+        method,
+        headers: signed.headers,
+        body: body ?? null,
+        redirect: "manual",
+        signal: limit.signal,
+      } as const;
+      const response = await fetch(signed.url, init);
+      const content = await unlessAborted(response.arrayBuffer(), limit.signal);
+      return { status: response.status, headers: response.headers, body: Buffer.from(content) };
     } catch (cause) {
       signal.throwIfAborted();
       if (limit.signal.aborted) throw this.#error(`${what} took longer than ${REQUEST_TIMEOUT_MS} ms`);
@@ -187,13 +238,15 @@ export class S3Store implements BackupStore {
       clearTimeout(timer);
       limit.release();
     }
-    if (!response.ok) throw this.#error(`${what} got HTTP ${response.status}${reasonIn(String(content))}`);
-    return { headers: response.headers, body: content };
   }
 
   #error(text: string, cause?: unknown): ViewstampError {
     return new ViewstampError("StorageFailed", `${this.location}: ${text}`, { cause });
   }
+}
+
+function describe({ method, name = "the listing" }: S3Request): string {
+  return `${method} ${name}`;
 }
 
 async function* partsOf(file: string, onPart: (part: Uint8Array) => void): AsyncGenerator<Uint8Array<ArrayBuffer>> {
