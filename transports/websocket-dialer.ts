@@ -9,7 +9,7 @@ import { type Connection, type ConnectionHandler, MAX_FRAME_BYTES, type Transpor
 import { ADDRESS_FORM, parseAddress } from "./websocket-address.ts";
 import { WebSocketConnection } from "./websocket-connection.ts";
 import { lookUpFailure, Resolver } from "./websocket-dns.ts";
-import { type Settings, settingsOf, type TlsOptions, type WebSocketOptions } from "./websocket-options.ts";
+import { dialingTls, type Settings, settingsOf, type TlsOptions, type WebSocketOptions } from "./websocket-options.ts";
 
 /**
  * A WebSocket transport that dials but cannot listen.
@@ -50,18 +50,14 @@ export class WebSocketDialer implements Transport {
     if (refusal !== undefined) throw invalidOption("cluster", refusal);
     // A browser's WebSocket takes no options. It compresses only if the listener agrees.
     if (!("terminate" in WebSocket.prototype)) return new WebSocket(url);
-    const { ca, ...identity } = this.#currentTls();
+    const tls = this.#currentTls();
     const options = {
       perMessageDeflate: false,
       maxPayload: MAX_FRAME_BYTES,
       // How long one address of a host may take before the next is tried. It must be less than the time to suspect a node.
       autoSelectFamilyAttemptTimeout: Math.max(10, Math.min(400, Math.floor(this.#settings.limits.dialTimeoutMs / 2))),
       lookup: this.#lookupFor(connection),
-      ca,
-      // Accepts an intermediate certificate in `ca` without its root, where the runtime supports that.
-      allowPartialTrustChain: ca !== undefined,
-      ...(!this.isNode && identity),
-      rejectUnauthorized: true,
+      ...dialingTls(this.isNode ? { ca: tls.ca } : tls),
     };
     return new WebSocket(url, options as WebSocket.ClientOptions);
   }

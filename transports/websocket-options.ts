@@ -161,3 +161,11 @@ function checkedTls(tls: unknown): TlsOptions {
     throw invalidOption("tls", "tls has only one of cert and key: pass both, or neither");
   return texts;
 }
+
+/** The options of `node:tls` for every outgoing connection to a node. */
+export function dialingTls(
+  tls: TlsOptions,
+): TlsOptions & { allowPartialTrustChain: boolean; rejectUnauthorized: true } {
+  // Accepts an intermediate certificate in `ca` without its root, where the runtime supports that.
+  return { ...tls, allowPartialTrustChain: tls.ca !== undefined, rejectUnauthorized: true };
+}

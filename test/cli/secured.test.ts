@@ -85,7 +85,8 @@ test("a missing right is named, and the right to one lock is enough to use it", 
 });
 
 test("the certificate is verified, and a renewed one is served without a restart", async () => {
-  const next = authority();
+  // Only Node is known to trust an intermediate without its root.
+  const next = "Bun" in globalThis || "Deno" in globalThis ? authority() : authority().intermediate();
   const trustingNext = () => viewstampWith(base, "health", "--tls-ca", fileWith("next.pem", next.pem));
   assert.match((await trustingNext()).out, /not ready: .*certificate/i);
   install(next);

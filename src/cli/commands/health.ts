@@ -4,7 +4,7 @@
  */
 import { get as getHttp, type IncomingMessage } from "node:http";
 import { get as getHttps } from "node:https";
-import type { TlsOptions } from "../../../transports/websocket.ts";
+import { dialingTls, type TlsOptions } from "../../../transports/websocket-options.ts";
 import type { Arguments } from "../arguments.ts";
 import { askCluster } from "../ask-cluster.ts";
 import { type Command, jsonOption } from "../command.ts";
@@ -91,7 +91,7 @@ function fetchReadyz(url: string, tls: TlsOptions, timeoutMs: number): Promise<{
         resolve({ status: response.statusCode ?? 0, body });
       });
     };
-    const request = (url.startsWith("wss:") ? getHttps : getHttp)(target, { ...tls, agent: false }, read);
+    const request = (url.startsWith("wss:") ? getHttps : getHttp)(target, { ...dialingTls(tls), agent: false }, read);
     const timer = setTimeout(() => fail(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
     request.on("error", fail);
   });
