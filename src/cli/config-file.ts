@@ -5,6 +5,7 @@
 import { dirname, resolve } from "node:path";
 import { kebab, nearest } from "../util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
+import { lineOfSyntaxError } from "./json-syntax.ts";
 import { type OptionSpec, type OptionSpecs, type Setting, type Settings, specOf, variableOf } from "./option-spec.ts";
 import { readTextFile } from "./text-file.ts";
 
@@ -61,11 +62,9 @@ function parseObject(text: string, path: string): object {
   let parsed: unknown;
   try {
     parsed = JSON.parse(json);
-  } catch (error) {
+  } catch {
     // The engine's message quotes the text, and a file named by mistake may hold a secret.
-    const position = /at position (\d+)/.exec((error as Error).message)?.[1];
-    const line = position === undefined ? "" : ` on line ${json.slice(0, Number(position)).split("\n").length}`;
-    throw new UsageError(`the config file ${path} is not valid JSON${line}; ${expected}`);
+    throw new UsageError(`the config file ${path} is not valid JSON on line ${lineOfSyntaxError(json)}; ${expected}`);
   }
   if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed))
     throw new UsageError(`the config file ${path} has the wrong form; ${expected}`);

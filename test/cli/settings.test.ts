@@ -85,7 +85,12 @@ test("a wrong config file is refused with its cause", async () => {
     ['{"secret-file": null}', /must be a path, not null/],
     ['{"cluster": {"a": "h:1", "a": "h:2"}}', /sets "a" twice/],
     ['{"suspect-ms": 900, "suspectMs": 800}', /sets "suspect-ms" twice/],
-    ["id: a", /is not valid JSON/],
+    ["id: a", /is not valid JSON on line 1;/],
+    ['{\n/* a\nb */ "cluster": [{}, [], -1.5e3],\n"id": a\n}', /on line 4;/],
+    ['{\r\n"id": "a"\r\n"memory": true\r\n}', /on line 3;/],
+    ['{\n"data": "C:\\data"\n}', /on line 2;/],
+    ['{\n"id": "a"\n\n', /on line 2;/],
+    ["{}\n{\n}", /on line 2;/],
     ["[]", /must hold one JSON object/],
   ] as const)
     saysOnly(await viewstamp("serve", "--config", fileWith("wrong.json", content)), 2, why);
