@@ -288,7 +288,7 @@ function readOptions(options: unknown): Options {
     owner: readOwner(given["owner"]),
     signal: readSignal(given["signal"]),
     steal: Boolean(given["steal"]),
-    timeoutMs: readTime("timeoutMs", given["timeoutMs"]),
+    timeoutMs: given["timeoutMs"] === Number.POSITIVE_INFINITY ? undefined : readTime("timeoutMs", given["timeoutMs"]),
   };
 }
 

@@ -31,7 +31,7 @@ export interface LockOptions {
   readonly signal?: AbortSignal;
   /**
    * Rejects with `Timeout` if the lock is not granted within this many milliseconds. If the cluster was the reason, the
-   * error's `cause` says so. Default: no limit.
+   * error's `cause` says so. Default: `Infinity`.
    */
   readonly timeoutMs?: number;
   /**

@@ -94,7 +94,10 @@ export class SingleFlights {
   }
 
   /** A signal that aborts with the error that ends the wait. */
-  #beginWait(key: string, { signal, timeoutMs }: SingleFlightOptions): { signal: AbortSignal; end: () => void } {
+  #beginWait(
+    key: string,
+    { signal, timeoutMs = Number.POSITIVE_INFINITY }: SingleFlightOptions,
+  ): { signal: AbortSignal; end: () => void } {
     const controller = new AbortController();
     const abort = (): void => controller.abort(this.#ended.aborted ? closedError() : signal?.reason);
     const expire = (): void => {
@@ -103,7 +106,8 @@ export class SingleFlights {
     };
     const sources = signal === undefined ? [this.#ended] : [this.#ended, signal];
     for (const source of sources) source.aborted ? abort() : onAbort(source, abort);
-    const timer = timeoutMs === undefined ? undefined : this.#core.environment.setTimer(timeoutMs, expire);
+    const timer =
+      timeoutMs === Number.POSITIVE_INFINITY ? undefined : this.#core.environment.setTimer(timeoutMs, expire);
     const end = (): void => {
       timer?.cancel();
       for (const source of sources) offAbort(source, abort);
@@ -124,7 +128,8 @@ function readFlightSpec(key: string, options: SingleFlightOptions, run: FlightSp
   refuseUnknown(options, ["ttlMs", "retry", "signal", "timeoutMs", "maxHoldMs"], "singleFlight");
   const { ttlMs, retry = true, signal, timeoutMs, maxHoldMs } = options;
   checkNumber("ttlMs", ttlMs, 0, MAX_ONCE_TTL_MS);
-  if (timeoutMs !== undefined) checkNumber("timeoutMs", timeoutMs, 1, MAX_TIMEOUT_MS);
+  if (timeoutMs !== undefined && timeoutMs !== Number.POSITIVE_INFINITY)
+    checkNumber("timeoutMs", timeoutMs, 1, MAX_TIMEOUT_MS);
   if (maxHoldMs !== undefined) checkNumber("maxHoldMs", maxHoldMs, 1, MAX_TIMEOUT_MS);
   checkOption(typeof retry === "boolean", "retry", "true or false", retry);
   readSignal(signal);
