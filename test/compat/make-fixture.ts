@@ -8,10 +8,11 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } fr
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { freePorts } from "../harness/ports.ts";
+import { readJobs, writeJobs } from "./fixture-jobs.ts";
 import { buildRelease, listOf, RELEASES, type ReleaseName, serve, serving } from "./release.ts";
 
 const release = process.argv[2] as ReleaseName;
-const { cli, connect, connectLocks, kv, webSocket } = await buildRelease(release);
+const { cli, connect, connectJobs, connectLocks, kv, webSocket } = await buildRelease(release);
 const { fixture } = RELEASES[release];
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-fixture-"));
 const ids = ["a", "b", "c"];
@@ -26,6 +27,7 @@ const cache = { idleMs: 600_000, ...(release !== "0.1.0" && { minReuses: 0 }) };
 const clientOf = (owner: string) => connectLocks({ cluster, owner, sessionTtlMs: 600_000, cache });
 const [holder, cacher, waiter] = await Promise.all(["holder", "cacher", "waiter"].map(clientOf));
 
+const jobs = await connectJobs?.({ cluster, sessionTtlMs: 600_000 });
 const leases: Record<string, string> = {};
 
 /** Writes one of everything under a prefix. */
@@ -41,6 +43,7 @@ async function write(prefix: string): Promise<void> {
   await cacher!.request(`${prefix}/cached`, () => {});
   await holder!.runOnce(`${prefix}/claim`, { ttlMs: 86_400_000 }, () => {});
   if (release === "0.1.0") return;
+  if (jobs !== undefined) await writeJobs(jobs, prefix);
   await store.put({ key: `${prefix}/expiring`, value: "soon", ttlMs: 86_400_000 });
   await store.put({ key: `${prefix}/ephemeral`, value: "mine", ephemeral: true });
   await store.put({ key: `${prefix}/fenced`, value: "guarded", fence: 7n });
@@ -80,6 +83,7 @@ const { held, pending } = await holder!.query({ showsKept: true });
 const expected = {
   urls,
   leases,
+  ...(jobs !== undefined && { writtenAt: Date.now(), jobs: await readJobs(jobs, ["snapshot", "tail"]) }),
   entries: entries.map(({ key, value, version }) => ({
     key,
     value: typeof value === "string" ? value : [...value],

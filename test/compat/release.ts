@@ -1,6 +1,6 @@
 // Builds earlier releases from git history, for the tests that check compatibility with them.
 import { execFileSync } from "node:child_process";
-import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { Child } from "../harness/child.ts";
@@ -20,6 +20,11 @@ export const RELEASES = {
     fixture: join(root, "test/compat/fixture-0.2.0"),
     expected: join(root, "test/compat/expected-0.2.0.json"),
   },
+  "0.3.0": {
+    commit: "d45ec04",
+    fixture: join(root, "test/compat/fixture-0.3.0"),
+    expected: join(root, "test/compat/expected-0.3.0.json"),
+  },
 } as const;
 
 export type ReleaseName = keyof typeof RELEASES;
@@ -37,6 +42,8 @@ export interface Release {
   readonly fileStorage: typeof import("../../src/storage/file.ts").fileStorage;
   readonly locks: typeof import("../../src/entry/locks.ts").locks;
   readonly connectLocks: typeof import("../../src/entry/locks.ts").connectLocks;
+  /** From 0.3.0 on. */
+  readonly connectJobs?: typeof import("../../src/entry/jobs.ts").connectJobs;
   readonly kv: typeof import("../../src/entry/kv.ts").kv;
   readonly webSocket: typeof import("../../transports/websocket.ts").webSocket;
 }
@@ -68,9 +75,15 @@ export async function buildRelease(name: ReleaseName = "0.1.0"): Promise<Release
   const build = name === "0.1.0" ? [join(root, "node_modules/tsup/dist/cli-default.js"), "--no-dts"] : [script];
   execFileSync(process.execPath, build, { cwd: folder });
   const load = (file: string) => import(pathToFileURL(join(folder, "dist", file)).href);
-  const modules = await Promise.all(
-    ["mod.js", "entry/locks.js", "entry/kv.js", "transports/websocket.js", "storage/file.js"].map(load),
-  );
+  const files = [
+    "mod.js",
+    "entry/locks.js",
+    "entry/kv.js",
+    "entry/jobs.js",
+    "transports/websocket.js",
+    "storage/file.js",
+  ];
+  const modules = await Promise.all(files.filter((file) => existsSync(join(folder, "dist", file))).map(load));
   return Object.assign({ cli: join(folder, "dist/entry/cli.js") }, ...modules);
 }
 

@@ -6,6 +6,8 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
+import { clusterStatus } from "../../src/client/admin/admin.ts";
+import { systemEnvironment } from "../../src/entry/environment.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
@@ -52,6 +54,22 @@ for (const release of RELEASE_NAMES) {
         const store = await opened(old.connect({ ...options, machine: old.kv, transport: old.webSocket() }));
         const held = await (await opened(old.connectLocks(options))).acquire("held throughout");
 
+        // Each release's worker serves the other's producer, from before the first restart until after the switch.
+        const jobClients = old.connectJobs
+          ? [await opened(old.connectJobs(options)), await opened(connectJobs(options))]
+          : [];
+        const runs: number[] = [];
+        for (const [at, jobs] of jobClients.entries())
+          jobs.work(`queue${at}`, ({ data }) => {
+            runs.push(data);
+            return -data;
+          });
+        const runJob = async (number: number) => {
+          const [producer, queue] = [jobClients[number % 2], `queue${(number + 1) % 2}`];
+          assert.is(await producer.result(queue, (await producer.add(queue, number)).id), -number);
+          assert.equal(runs.splice(0), [number], "each job runs once");
+        };
+
         // A write that is lost or executed twice makes a comparison fail.
         let count = 0;
         let version = 0;
@@ -59,6 +77,7 @@ for (const release of RELEASE_NAMES) {
           const reply = await store.compareAndSet({ key: "count", version, value: String(count + 1) });
           assert.ok(reply.done, `write ${count + 1} found version ${reply.version}, not ${version}`);
           version = reply.version;
+          if (old.connectJobs) await runJob(count + 1);
           return ++count;
         };
         const currentClientWorks = async () => {
@@ -85,6 +104,9 @@ for (const release of RELEASE_NAMES) {
         const createLease = async () => (await overHttp("leases", {})).code ?? "done";
         const keyedIncrement = () => overHttp("machines/kv/increment", { key: "keyed" }, { "Idempotency-Key": "k" });
         const switched = async () => {
+          const isNewest = ({ version, able }) => version === Math.max(...able);
+          const status = async () => await clusterStatus(options.cluster, systemEnvironment, webSocket(), HANG_MS);
+          while (!(await status()).every((node) => node.status?.machines.every(isNewest)));
           let outcome = await createLease();
           while (outcome === "WrongMachine") outcome = await createLease();
           return outcome;
@@ -96,7 +118,11 @@ for (const release of RELEASE_NAMES) {
             await currentClientWorks();
             for (const id of order) {
               assert.is(await putWithTtl(), release === "0.1.0" ? "WrongMachine" : "done");
-              if (id !== order[0]) {
+              if (id !== order[0] && old.connectJobs) {
+                assert.is(await createLease(), "done");
+                assert.type((await overHttp("jobs/other", {})).id, "string");
+                assert.is((await keyedIncrement()).value, 1);
+              } else if (id !== order[0]) {
                 assert.is(await createLease(), "WrongMachine", "feature level 2 waits for the last released node");
                 assert.match((await overHttp("jobs/mail", {})).code, /^(UnknownCommand|WrongMachine)$/);
                 if (release !== "0.1.0") assert.is((await keyedIncrement()).value, 1);
@@ -108,7 +134,7 @@ for (const release of RELEASE_NAMES) {
               await load.goesOn();
               await currentClientWorks();
             }
-            assert.is(await within(HANG_MS, "the cluster switches to feature level 2", switched()), "done");
+            assert.is(await within(HANG_MS, "the cluster switches to the newest versions", switched()), "done");
             assert.is(await putWithTtl(), "done");
             const jobs = await opened(connectJobs(options));
             jobs.work("mail", ({ slot }) => slot);

@@ -6,13 +6,17 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startReplica, type Transport } from "../../mod.ts";
 import { builtInMachines } from "../../src/cli/built-in.ts";
+import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { memory } from "../../transports/memory.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
+import { finishJobs, readJobs } from "./fixture-jobs.ts";
 import { listOf, RELEASE_NAMES, RELEASES, type ReleaseName } from "./release.ts";
 
+const realNow = Date.now;
 let folder: string;
 /** The HTTP handler of the node that started last. */
 let serveHttp: (request: Request) => Response | Promise<Response>;
@@ -20,7 +24,10 @@ let serveHttp: (request: Request) => Response | Promise<Response>;
 test.before.each(() => {
   folder = mkdtempSync(join(tmpdir(), "viewstamp-compat-"));
 });
-test.after.each(() => rmSync(folder, { recursive: true, force: true }));
+test.after.each(() => {
+  Date.now = realNow;
+  rmSync(folder, { recursive: true, force: true });
+});
 
 /** The stored views contain the ports of the run that wrote them. Those addresses are served in memory. */
 function inMemory(): Transport {
@@ -47,7 +54,13 @@ function testFixtureOf(release: ReleaseName): void {
   const ids = Object.keys(expected.urls);
   const cluster: string[] = Object.values(expected.urls);
 
-  async function withNodes(running: readonly string[], work: (transport: Transport) => Promise<void>): Promise<void> {
+  async function withNodes(
+    running: readonly string[],
+    work: (transport: Transport) => Promise<void>,
+    date = expected.writtenAt,
+  ): Promise<void> {
+    // Jobs come due and expire by the calendar, so the result must not depend on the day of the test.
+    if (date !== undefined) Date.now = () => date + 60_000 + Math.round(performance.now());
     const transport = inMemory();
     const options = { cluster: expected.urls, machines: builtInMachines, transport };
     const replicas = await Promise.all(
@@ -105,7 +118,31 @@ function testFixtureOf(release: ReleaseName): void {
     } finally {
       await Promise.all([store.close(), locks.close()]);
     }
+    if (expected.jobs === undefined) return;
+    await using jobs = await connectJobs({ cluster, transport });
+    const rows = await readJobs(jobs, ["snapshot", "tail"]);
+    // Later releases may add members.
+    assert.equal(
+      rows,
+      expected.jobs.map((row, at) => ({ ...rows[at], ...row })),
+    );
   }
+
+  if (expected.jobs !== undefined)
+    test(`${release}: the stored jobs run, and the schedules fire when they are due`, async () => {
+      cpSync(fixture, folder, { recursive: true });
+      await withNodes(ids, async (transport) => {
+        await using jobs = await connectJobs({ cluster, transport });
+        for (const queue of ["snapshot", "tail"]) await finishJobs(jobs, queue);
+      });
+      const { nextAt } = expected.jobs.find(({ name }) => name === "snapshot/every");
+      const firesSlot = async (transport: Transport) => {
+        await using jobs = await connectJobs({ cluster, transport });
+        const fired = new Promise((resolve) => jobs.work("snapshot", ({ slot }) => slot && resolve(slot)));
+        assert.is(await within(HANG_MS, "the schedule fires", fired), nextAt);
+      };
+      await withNodes(ids, firesSlot, nextAt);
+    });
 
   test(`${release}: the fixture has held, shared and cached locks and waiters, before and after its snapshot`, () => {
     const names = (list: { name: string }[]) => [...new Set(list.map(({ name }) => name))].sort();

@@ -1,0 +1,77 @@
+// The jobs and schedules of the fixtures: how a release writes them, and what the current code must make of them.
+import * as assert from "uvu/assert";
+import type { JobClient } from "../../src/entry/jobs.ts";
+
+const DAY_MS = 86_400_000;
+const DATA = { text: "grüße 🔒", bytes: Uint8Array.of(0, 255), map: new Map([[1n, new Date(5)]]) };
+/** Each job's id, and its state. */
+const STATES = {
+  blocked: "blocked",
+  cancelled: "cancelled",
+  delayed: "delayed",
+  done: "done",
+  failed: "failed",
+  retrying: "delayed",
+  running: "running",
+  waiting: "waiting",
+};
+
+/** Leaves a job in every state, and a schedule of each kind. The worker's only slot stays taken. */
+export async function writeJobs(jobs: JobClient, queue: string): Promise<void> {
+  const add = (id: keyof typeof STATES, options = {}) => jobs.add(queue, DATA, { id, ...options });
+  await add("done");
+  await add("failed", { attempts: 1 });
+  await add("retrying", { attempts: 5, backoffMs: 3_600_000 });
+  await add("running", { key: "k" });
+  await new Promise<void>((running) => {
+    const handler = ({ id, data }) => {
+      if (id === "running") return new Promise(() => running());
+      if (id !== "done") throw new Error(`${id} on purpose`);
+      return data;
+    };
+    jobs.work(queue, handler, { concurrency: 1, onError: () => {} });
+  });
+  await add("blocked", { key: "k" });
+  await add("waiting");
+  await add("delayed", { delayMs: DAY_MS });
+  await add("cancelled");
+  await jobs.cancel(queue, "cancelled");
+  await jobs.schedule(`${queue}/cron`, {
+    queue,
+    cron: "0 3 1 7 *",
+    timeZone: "Europe/Berlin",
+    data: DATA,
+    missed: "skip",
+  });
+  await jobs.schedule(`${queue}/every`, {
+    queue,
+    everyMs: 100 * DAY_MS,
+    data: DATA,
+    key: "s",
+    attempts: 7,
+    backoffMs: 9,
+  });
+}
+
+/** The jobs and schedules, as JSON can hold them. Their data and results are checked here. */
+export async function readJobs(jobs: JobClient, queues: readonly string[]): Promise<object[]> {
+  const rows = await jobs.schedules();
+  for (const queue of queues)
+    for (const [id, state] of Object.entries(STATES)) {
+      const job = await jobs.get(queue, id);
+      assert.equal([id, job.state, job.result], [id, state, id === "done" ? DATA : undefined]);
+      rows.push(job);
+    }
+  for (const { data } of rows) assert.equal(data, DATA);
+  return rows.map(({ data, result, ...row }) => row);
+}
+
+/** The stored jobs go on: an id prevents a second run, a key blocks, and a failed job can be retried. */
+export async function finishJobs(jobs: JobClient, queue: string): Promise<void> {
+  await jobs.add(queue, null, { id: "done" });
+  assert.is((await jobs.get(queue, "done")).state, "done");
+  await using _worker = jobs.work(queue, ({ data }) => data);
+  assert.is(await jobs.retry(queue, "failed"), true);
+  for (const id of ["done", "waiting", "failed"]) assert.equal(await jobs.result(queue, id), DATA);
+  assert.is((await jobs.get(queue, "blocked")).state, "blocked");
+}
