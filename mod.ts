@@ -21,6 +21,8 @@
  * @module
  */
 
+import type { NodeEvent } from "./src/rsm/events.ts";
+
 export type { App, CloseOptions } from "./src/app/app.ts";
 export { type CredentialOptions, issueCredential } from "./src/auth/credentials.ts";
 export { generateSecret } from "./src/auth/secrets.ts";
@@ -108,6 +110,9 @@ export type {
   Viewstamp,
 } from "./src/protocol/view.ts";
 export type { ReplicaEvent } from "./src/replica/contract.ts";
-export type { NodeEvent, NodeEvent as Happening } from "./src/rsm/events.ts";
+export type { NodeEvent } from "./src/rsm/events.ts";
 export { memoryStorage } from "./src/storage/memory.ts";
 export { type Compare, VersionedMap } from "./src/util/versioned-map.ts";
+
+/** @deprecated Use `NodeEvent`. */
+export type Happening = NodeEvent;

@@ -21,7 +21,9 @@ import { connectCore } from "../client/core.ts";
 import { type ClientTuning, type ClusterAddresses, settingsOf, TUNING_NAMES } from "../client/options.ts";
 import { type LockClientOptions, readClientOptions } from "../locks/client/options.ts";
 import { ClusterLocks } from "../locks/cluster-locks.ts";
+import type { CachedGrantId, GrantId } from "../locks/machine/messages.ts";
 import { LOCK_MACHINE } from "../locks/machine/messages.ts";
+import type { Grant, LockDelay } from "../locks/machine/state.ts";
 import { refuseUnknown } from "../protocol/option-checks.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { systemEnvironment, warn } from "./environment.ts";
@@ -94,6 +96,18 @@ export type {
   PermitOptions,
 } from "../locks/client/types.ts";
 export { ClusterLocks } from "../locks/cluster-locks.ts";
+export { locks } from "../locks/machine/machine.ts";
+export { Election, type ElectOptions, type Leadership } from "../locks/recipes/election.ts";
+export { Fence, type FenceHolder, type FenceMark, fence } from "../locks/recipes/fence.ts";
+export { type FenceSqlOptions, fenceSql, type PlaceholderStyle, type SqlFence } from "../locks/recipes/fence-sql.ts";
+export type { FlightRun } from "../locks/recipes/flight-client.ts";
+export type { Leader, ObserveOptions } from "../locks/recipes/observer.ts";
+export type { OnceResult, RunOnceOptions } from "../locks/recipes/once.ts";
+export type { SingleFlightOptions } from "../locks/recipes/single-flight.ts";
+export { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
+
+// The messages and state of the machine. Only a program that extends `locks` or calls it directly needs them.
+
 export type { Durations } from "../locks/machine/durations.ts";
 export type {
   FlightFinish,
@@ -105,24 +119,21 @@ export type {
 } from "../locks/machine/flight-messages.ts";
 export type { Flight, FlightCaller, FlightTable } from "../locks/machine/flights.ts";
 export type { GroupRow, GroupTable } from "../locks/machine/groups.ts";
-export {
-  type LockCommands,
-  type LockCommands2,
-  type LockMachine,
-  type LockQueries,
-  type LockQueries2,
-  locks,
+export type {
+  LockCommands,
+  LockCommands2,
+  LockMachine,
+  LockQueries,
+  LockQueries2,
 } from "../locks/machine/machine.ts";
 export type {
   AcquireAllReply,
   AcquireReply,
   Acquisition,
   CachedGrantId,
-  CachedGrantId as KeptTenure,
   CancelReply,
   ExclusiveHolder,
   GrantId,
-  GrantId as TenureName,
   GroupAcquisition,
   ListCursor,
   Listed,
@@ -138,20 +149,19 @@ export type {
 export type { OnceRow, OnceTable } from "../locks/machine/once.ts";
 export type { WaitQueue as LockQueue } from "../locks/machine/queue.ts";
 export type {
-  Grant as Tenure,
   Grant,
   Lock as LockState,
   LockDelay,
-  LockDelay as Bar,
   LockTable,
   Named,
   Waiter,
 } from "../locks/machine/state.ts";
-export { Election, type ElectOptions, type Leadership } from "../locks/recipes/election.ts";
-export { Fence, type FenceHolder, type FenceMark, fence } from "../locks/recipes/fence.ts";
-export { type FenceSqlOptions, fenceSql, type PlaceholderStyle, type SqlFence } from "../locks/recipes/fence-sql.ts";
-export type { FlightRun } from "../locks/recipes/flight-client.ts";
-export type { Leader, ObserveOptions } from "../locks/recipes/observer.ts";
-export type { OnceResult, RunOnceOptions } from "../locks/recipes/once.ts";
-export type { SingleFlightOptions } from "../locks/recipes/single-flight.ts";
-export { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
+
+/** @deprecated Use `LockDelay`. */
+export type Bar = LockDelay;
+/** @deprecated Use `CachedGrantId`. */
+export type KeptTenure = CachedGrantId;
+/** @deprecated Use `Grant`. */
+export type Tenure = Grant;
+/** @deprecated Use `GrantId`. */
+export type TenureName = GrantId;
