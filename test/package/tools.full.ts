@@ -51,7 +51,8 @@ function bundle(entry: string, outfile: string, options: object): void {
 test("the tarball installs beside the tools, and its program serves", async () => {
   project.run("npm", ["pack", "--pack-destination", project.folder], root);
   project.write({ "package.json": { private: true } });
-  project.install(`./viewstamp-${version}.tgz`, ...TOOLS);
+  assert.not.match(project.install(`./viewstamp-${version}.tgz`, "--loglevel=warn"), /npm warn/);
+  project.install(...TOOLS);
   const address = `a=ws://127.0.0.1:${await freePort()}`;
   const serve = ["serve", "--id", "a", "--cluster", address, "--data", "data", "--origins", "*", "--json"];
   const node = await project.start(["node_modules/viewstamp/dist/entry/cli.js", ...serve], /"(ws:[^"]+:[1-9]\d*)"/);
