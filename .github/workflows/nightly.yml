@@ -40,7 +40,7 @@ jobs:
         if: matrix.name == 'full'
         run: |
           sudo apt-get update
-          sudo apt-get install --yes haproxy nginx postgresql prometheus
+          sudo apt-get install --yes haproxy nginx postgresql prometheus spin
           echo "VIEWSTAMP_POSTGRES=$(find /usr/lib/postgresql -type d -name bin | sort | tail -n 1)" >> "$GITHUB_ENV"
       - run: npm install --global npm@11
       - run: npm ci
