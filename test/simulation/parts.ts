@@ -40,15 +40,17 @@ export function realParts(plan: CampaignPlan): Parts {
   let workload: CampaignWorkload;
   const dryRunSlices = plan.newestBuild > 1 && plan.faults.includes(RESTARTED_IN_UPGRADE) ? LONG_DRY_RUN_SLICES : 0;
   let watched: AnyMachine | undefined;
-  // In a run with upgrades, the second build takes kv and locks from version 1 to 2.
+  // In a run with upgrades, the second build takes the built-in machines from version 1 to 2.
   const builtIn = (build: number, lockMachine: AnyMachine): AnyMachine[] =>
-    build === 1 && plan.newestBuild > 1 ? [lockMachine.previous!, kvVersion1] : [lockMachine, kv];
+    build === 1 && plan.newestBuild > 1
+      ? [lockMachine.previous!, kvVersion1, ...jobs.map(({ previous }) => previous!)]
+      : [lockMachine, kv, ...jobs];
   const { addingBuild } = plan;
   const adds = (build: number): boolean => addingBuild !== undefined && build >= addingBuild;
   const testerVersion = (build: number): number => (adds(build) ? build - 1 : build);
   // The builds before the one that adds a machine also lack the system machine, as the first release does.
   const machineOf = (build: number, lockMachine: AnyMachine): ReplicatedMachine => {
-    const machines = [testerOf(testerVersion(build)), ...builtIn(build, lockMachine), ...jobs];
+    const machines = [testerOf(testerVersion(build)), ...builtIn(build, lockMachine)];
     if (addingBuild === undefined) return replicated(withSystem(machines));
     return replicated(adds(build) ? withSystem([added, ...machines]) : machines);
   };

@@ -8,7 +8,15 @@ const LIFECYCLE = "src/jobs/machine/lifecycle.ts";
 const SESSIONS = "src/jobs/machine/sessions.ts";
 const SCHEDULES = "src/jobs/machine/schedules.ts";
 const MACHINE = "src/jobs/machine/machine.ts";
-const TABLES = "src/jobs/machine/tables.ts";
+const QUEUE = "src/jobs/machine/queue.ts";
+const ADDING = "src/jobs/machine/adding.ts";
+const ATTEMPTS = "src/jobs/machine/attempts.ts";
+const STARTING = "src/jobs/machine/starting.ts";
+const READY = "src/jobs/machine/ready.ts";
+const RATE = "src/jobs/machine/rate.ts";
+const CHECKPOINTS = "src/jobs/machine/checkpoints.ts";
+const ROWS = "src/jobs/machine/rows.ts";
+const ATTEMPT = "src/jobs/client/attempt.ts";
 const WORKER = "src/jobs/client/worker.ts";
 
 function mutant(name: string, rules: number[], file: string, find: string, replace: string): Mutant {
@@ -21,27 +29,27 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     "the jobs of a dead worker are lost in the running state",
     [27],
     SESSIONS,
-    "loseAttempts(step, workerKey(worker.session, worker.number), reason);",
-    "void reason;",
+    "else loseAttempt(step, job, { ...loss, host });",
+    "",
   ),
   mutant(
     "a job that has lost its last attempt vanishes",
     [27],
-    LIFECYCLE,
-    "else failAttempt(step, job, reason,",
-    "else if (job.attempt >= job.attempts) step.tables.writeJob(job, undefined); else failAttempt(step, job, reason,",
+    ATTEMPTS,
+    "else failAttempt(step, job, keptApart(",
+    "else if (job.attempt >= job.attempts) step.tables.writeJob(job, undefined); else failAttempt(step, job, keptApart(",
   ),
   mutant(
     "a stale outcome is accepted",
     [27],
     SESSIONS,
-    "job?.holder?.token === outcome.token && job.holder.worker === key",
+    "job?.holder?.token === token && job.holder.worker === key",
     "job?.holder !== undefined",
   ),
   mutant(
     "a cancelled job gets its handler's outcome too",
     [27],
-    LIFECYCLE,
+    ATTEMPTS,
     'if (job.state === "cancelled") return releaseCancelled(step, job);',
     "",
   ),
@@ -69,22 +77,22 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   mutant(
     "a new job ignores the earlier jobs of its key",
     [28],
-    LIFECYCLE,
-    'isKeyTaken(tables, queue, key) ? "blocked" : stateAt(at, date)',
+    ADDING,
+    'isKeyTaken(tables, queue, keyOf({ key, extras })) ? "blocked" : stateAt(at, date)',
     "stateAt(at, date)",
   ),
   mutant(
     "a job frees its key during its backoff",
     [28],
-    TABLES,
-    "return job.key !== undefined &&",
-    'return job.key !== undefined && !(job.state === "delayed" && job.attempt > 0) &&',
+    QUEUE,
+    "return !isFinished(job.state)",
+    'return !isFinished(job.state) && !(job.state === "delayed" && job.attempt > 0)',
   ),
   mutant(
     "a cancelled job frees its key while its handler runs",
     [28],
-    TABLES,
-    "(!isFinished(job.state) || job.holder !== undefined)",
+    QUEUE,
+    "!isFinished(job.state) || job.holder !== undefined",
     "!isFinished(job.state)",
   ),
   mutant(
@@ -115,5 +123,55 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     MACHINE,
     'tables.sessions.has(session) ? [{ type: "resync" }] : []',
     "void [tables, session] ?? []",
+  ),
+  mutant(
+    "a job that is handed back loses an attempt",
+    [27],
+    ATTEMPTS,
+    "...requeued(job), attempt: job.attempt - 1",
+    "...requeued(job)",
+  ),
+  mutant("a paused queue starts jobs", [35], STARTING, "if (settings.isPaused) return 0;", ""),
+  mutant("the concurrency limits only one call", [35], STARTING, " - ready.held", ""),
+  mutant(
+    "a group runs one job too many",
+    [35],
+    READY,
+    "group.held >= this.#groupLimit",
+    "group.held > this.#groupLimit",
+  ),
+  mutant(
+    "the rate forgets the earlier starts of its window",
+    [35],
+    RATE,
+    "[...starts, [date, count]]",
+    "[[date, count]]",
+  ),
+  mutant("priority counts only within a group", [36], READY, "priority: job.extras.priority ?? 0", "priority: 0"),
+  mutant("an old worker gets a job with a time limit", [37], ROWS, "extras.timeLimitMs ?? ", ""),
+  mutant("a worker ignores the time limit", [37], ATTEMPT, "if (timeLimitMs !== undefined)", "if (false)"),
+  mutant("a time limit frees the job without aborting its handler", [28], ATTEMPT, "this.abort(error);", ""),
+  mutant("a step is recorded twice", [38], CHECKPOINTS, "if (isIn(job.extras.steps, input.name))", "if (false)"),
+  mutant(
+    "an attempt that has ended records a step",
+    [38],
+    MACHINE,
+    "heldJob(step.tables, session, input)",
+    "step.tables.job(input.queue, input.id)",
+  ),
+  mutant("a failed attempt loses the job's steps", [38], ATTEMPTS, "{ failures }", "{ failures, steps: undefined }"),
+  mutant(
+    "a message that is sent before the wait is lost",
+    [38],
+    CHECKPOINTS,
+    "withExtras(job.extras, { messages })",
+    "job.extras",
+  ),
+  mutant(
+    "a message does not end the wait for it",
+    [38],
+    CHECKPOINTS,
+    "if (awaits === name) tables",
+    "if (false) tables",
   ),
 ];

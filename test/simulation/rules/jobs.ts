@@ -1,25 +1,28 @@
 /**
- * Rules 27 to 29. A plain model follows the committed commands of the jobs machine and their replies. It says what each job's
+ * Rules 27 to 29 and 35 to 38. A plain model follows the committed commands of the jobs machine and their replies. It says what each job's
  * state must be, and the oracle's own replica is compared with it.
  * @module
  */
 import type {
   Added,
   AddInput,
+  AttemptOutcome,
   FireInput,
   FoundSchedule,
   JobCounts,
   JobInfo,
+  JobPage,
   JobRef,
   ScheduleInfo,
   ScheduleInput,
-  TakenJob,
   WorkInput,
   WorkReply,
 } from "../../../src/jobs/machine/calls.ts";
+import type { AddManyInput, AttemptRef, ConfigureInput, StepValue } from "../../../src/jobs/machine/control-calls.ts";
 import { decodeCall, decodeReply } from "../../../src/protocol/calls.ts";
 import { sessionIdOf } from "../../../src/protocol/session.ts";
 import type { Rule, Violated, Watcher } from "../../../src/simulator/oracle/rule.ts";
+import { type ModelJob, QueueModel } from "./job-control.ts";
 
 export const JOBS_MACHINE = "viewstampJobs";
 
@@ -27,26 +30,22 @@ const STATEMENTS = {
   27: "An acknowledged job is never lost, and has one outcome.",
   28: "A job has one live attempt, and the jobs of a key run one at a time and in order.",
   29: "A slot gives one job, unless it falls into a gap.",
+  35: "No job starts in a paused queue, or beyond the limits on concurrency, rate and groups.",
+  36: "No job starts before one of a higher priority that could start.",
+  37: "An attempt's signal aborts at its time limit.",
+  38: "A step is recorded once, by the live attempt, and no step or message is lost.",
 } as const;
 
 type RuleNumber = keyof typeof STATEMENTS;
 type Ask = (query: string, input: unknown) => unknown;
 
-export interface ModelJob extends JobRef {
-  readonly key: string | undefined;
-  readonly attempts: number;
-  state: "pending" | "running" | "done" | "failed" | "cancelled";
-  order: number;
-  attempt: number;
-  result?: unknown;
-  /** The live attempt. A cancelled job has one until its worker lets go. */
-  live?: { readonly token: bigint; readonly session: string; readonly worker: number } | undefined;
-}
-
 export class JobModel {
   /** Fired slots that gave a job. */
   slots = 0;
   readonly #jobs: Map<string, ModelJob> = new Map();
+  readonly #queues: Map<string, QueueModel> = new Map();
+  /** The workers of version 2, which hand their jobs back when they close. */
+  readonly #newWorkers: Set<string> = new Set();
   readonly #schedules: Map<string, { nextAt: number; revision?: number }> = new Map();
   readonly #reporters: Map<RuleNumber, Violated> = new Map();
   #ask: Ask = () => undefined;
@@ -54,7 +53,7 @@ export class JobModel {
   #lastToken = 0n;
 
   rules(): Rule[] {
-    return ([27, 28, 29] as const).map((number) => ({
+    return ([27, 28, 29, 35, 36, 37, 38] as const).map((number) => ({
       number,
       statement: STATEMENTS[number],
       watch: (facts, violated) => {
@@ -83,7 +82,9 @@ export class JobModel {
     return {
       applied: (entry, { reply, duplicate }) => {
         const session = sessionIdOf(entry.session);
-        if (entry.kind === "end") this.#lose((live) => live.session === session);
+        for (const queue of this.#queues.values())
+          queue.advance(() => (this.#ask("getSchedule", "-") as FoundSchedule).date);
+        if (entry.kind === "end") this.#lose((live) => live.session === session, entry.body.length === 0);
         if (entry.kind !== "command" || duplicate || reply === undefined) return;
         const { machine, name, input } = decodeCall(entry.body);
         const outcome = machine === JOBS_MACHINE ? decodeReply(reply) : undefined;
@@ -101,37 +102,93 @@ export class JobModel {
     else if (name === "cancel" || name === "retry") this.#manage(name, input, reply);
     else if (name === "schedule") this.#declare(input, reply);
     else if (name === "fire") this.#fire(input, reply);
+    else if (name === "addMany") this.#addMany(input, reply);
+    else if (name === "configure") this.#configure(input);
+    else if (name === "pause" || name === "resume") this.#queue(input).isPaused = name === "pause";
+    else if (name === "step") this.#step(input, session);
+    else if (name === "send") this.#send(input, reply);
   }
 
-  #add({ queue, key, attempts = 3 }: AddInput, { id, added }: Added): void {
+  #queue(name: string): QueueModel {
+    const queue = this.#queues.get(name) ?? new QueueModel((rule, text) => this.#violated(rule, text));
+    this.#queues.set(name, queue);
+    return queue;
+  }
+
+  #configure({ queue, ...limits }: ConfigureInput): void {
+    Object.assign(this.#queue(queue).limits, limits);
+  }
+
+  #step(step: AttemptRef & StepValue, session: string): void {
+    const job = this.job(step.queue, step.id) as ModelJob;
+    const isLive = job.state === "running" && job.live?.token === step.token && job.live.session === session;
+    this.#queue(step.queue).stepRecorded(job, step, isLive);
+  }
+
+  #send({ queue, id, name, value }: JobRef & StepValue, isAccepted: boolean): void {
+    const job = this.job(queue, id) as ModelJob;
+    if (isAccepted) job.messages.set(name, value);
+    this.#compare(job);
+    const isWanted = ["pending", "running"].includes(job.state) && !job.messages.has(name) && !job.steps.has(name);
+    if (isWanted) this.#violated(38, `${id} refuses the message ${name}`);
+  }
+
+  #addMany({ queue, jobs }: AddManyInput, added: readonly Added[]): void {
+    for (const [index, job] of jobs.entries()) this.#add({ queue, ...job }, added[index] as Added);
+  }
+
+  #add({ queue, attempts = 3, ...options }: AddInput, { id, added }: Added): void {
     const known = this.job(queue, id);
     if (added === (known !== undefined))
       this.#violated(27, `adding ${id} gives ${added} although it is ${known?.state}`);
-    const job: ModelJob = known ?? { queue, id, key, attempts, state: "pending", order: ++this.#order, attempt: 0 };
+    const job: ModelJob = known ?? {
+      ...options,
+      queue,
+      id,
+      attempts,
+      state: "pending",
+      order: ++this.#order,
+      attempt: 0,
+      steps: new Map(),
+      messages: new Map(),
+    };
+    this.#queue(queue).jobs.set(id, job);
     this.#jobs.set(`${queue}/${id}`, job);
     this.#compare(job);
   }
 
-  #work({ queue, worker, outcomes, running, leave }: WorkInput, { jobs, stale }: WorkReply, session: string): void {
+  #work(
+    { queue, worker, outcomes, running, leave, host }: WorkInput,
+    { jobs, stale, date }: WorkReply,
+    session: string,
+  ): void {
     const touched: ModelJob[] = [];
-    for (const { id, token, ok, result } of outcomes) {
+    for (const { id, token, ok, result, next } of outcomes) {
       const job = this.job(queue, id) as ModelJob;
       const isLive = job.live?.token === token && job.live.session === session && job.live.worker === worker;
       if (isLive === stale.includes(token))
         this.#violated(27, `the ${isLive ? "live" : "stale"} outcome of ${id} is ${isLive ? "refused" : "accepted"}`);
-      if (isLive) endAttempt(job, ok, result);
+      if (isLive && next !== undefined && job.state === "running") this.#queue(queue).suspended(job, next);
+      if (isLive) endAttempt(job, ok, result, next);
       touched.push(job);
     }
     if (leave === true || running !== undefined)
       this.#lose(
         (live) => live.session === session && live.worker === worker && (leave || !running?.includes(live.token)),
+        leave === true,
         touched,
       );
-    for (const taken of jobs) touched.push(this.#begin(queue, taken, session, worker));
-    for (const job of touched) this.#compare(job);
+    if (host !== undefined) this.#newWorkers.add(`${session}/${worker}`);
+    const started = jobs.map((taken) => {
+      this.#queue(queue).starting(this.job(queue, taken.id) as ModelJob, taken, date, host === undefined);
+      return this.#begin(queue, taken, session, worker);
+    });
+    if (started.length > 0 && host !== undefined)
+      this.#queue(queue).checkPriority(started, this.#ask("list", { queue, state: "waiting" }) as JobPage);
+    for (const job of [...touched, ...started]) this.#compare(job);
   }
 
-  #begin(queue: string, { id, token }: TakenJob, session: string, worker: number): ModelJob {
+  #begin(queue: string, { id, token }: WorkReply["jobs"][number], session: string, worker: number): ModelJob {
     const job = this.job(queue, id) as ModelJob;
     if (job.live !== undefined) this.#violated(28, `${id} gets a second live attempt`);
     else if (job.state !== "pending") this.#violated(27, `${id} runs although it is ${job.state}`);
@@ -146,10 +203,12 @@ export class JobModel {
   }
 
   /** Compares the jobs at once, unless the caller collects them because the entry goes on. */
-  #lose(isLost: (live: NonNullable<ModelJob["live"]>) => boolean, touched?: ModelJob[]): void {
+  #lose(isLost: (live: NonNullable<ModelJob["live"]>) => boolean, isOrderly: boolean, touched?: ModelJob[]): void {
     for (const job of this.#jobs.values()) {
       if (job.live === undefined || !isLost(job.live)) continue;
-      endAttempt(job, false, undefined);
+      const isHandedBack = isOrderly && this.#newWorkers.has(`${job.live.session}/${job.live.worker}`);
+      if (!isOrderly) job.wasLost = true;
+      endAttempt(job, false, undefined, isHandedBack ? { type: "handBack" } : undefined);
       if (touched === undefined) this.#compare(job);
       else touched.push(job);
     }
@@ -208,9 +267,15 @@ export class JobModel {
     if (jobs !== this.slots) this.#violated(29, `${this.slots} slots of ${name} have given ${jobs} jobs`);
   }
 
-  #compare({ queue, id, state, attempt, result }: ModelJob): void {
+  #compare(model: ModelJob): void {
+    const { queue, id, state, attempt, result, awaits } = model;
     const job = this.#ask("get", { queue, id }) as JobInfo | undefined;
     if (job === undefined) return this.#violated(27, `${id} is gone`);
+    // A tick may have ended the wait, and cancelling the job abandons it.
+    if (job.steps?.some(({ name }) => name === awaits)) this.#queue(queue).endWait(model);
+    else if (state === "cancelled") model.awaits = undefined;
+    else if (awaits !== undefined && model.messages.has(awaits))
+      this.#violated(38, `${id} misses the message ${awaits}`);
     const found = ["waiting", "delayed", "blocked"].includes(job.state) ? "pending" : job.state;
     if (found !== state || job.attempt !== attempt || job.result !== result)
       this.#violated(
@@ -224,9 +289,11 @@ export class JobModel {
   }
 }
 
-function endAttempt(job: ModelJob, ok: boolean, result: unknown): void {
+function endAttempt(job: ModelJob, ok: boolean, result: unknown, next?: AttemptOutcome["next"]): void {
   job.live = undefined;
   if (job.state === "cancelled") return;
   if (ok) Object.assign(job, { state: "done", result });
+  else if (next?.type === "fail") job.state = "failed";
+  else if (next !== undefined) Object.assign(job, { state: "pending", attempt: job.attempt - 1 });
   else job.state = job.attempt < job.attempts ? "pending" : "failed";
 }

@@ -4,9 +4,11 @@
  * @module
  */
 import { JobClient } from "../../../src/jobs/client/client.ts";
+import { PermanentError, RetryAfter } from "../../../src/jobs/client/failures.ts";
 import type { ScheduleOptions } from "../../../src/jobs/client/types.ts";
 import type { Job } from "../../../src/jobs/client/work-types.ts";
-import { ViewstampError } from "../../../src/protocol/errors.ts";
+import type { QueueLimits } from "../../../src/jobs/machine/calls.ts";
+import { hasCode, ViewstampError } from "../../../src/protocol/errors.ts";
 import type { ClientProcess, Violated } from "../../../src/simulator/workload/contract.ts";
 import type { Random } from "../../../src/simulator/world/random.ts";
 import { JOBS_MACHINE, type JobModel } from "../rules/jobs.ts";
@@ -19,11 +21,22 @@ const SLOTS_PER_CLIENT = 2;
 const RETRY_MS = 100;
 /** The number of a worker that the jobs client never has. */
 const STRAY_WORKER = 999;
+/** The data of a job whose handler has a step, a sleep and a wait. */
+const WITH_STEPS = "with steps";
 
 export const jobLoad: LoadFactory = ({ plan, random, violated, jobModel }) => {
   if (!plan.hasJobs) return undefined;
   const timing = random.pick([{ everyMs: 300 }, { everyMs: 700 }, { everyMs: 700 }, { cron: "* * * * * *" }]);
-  return new JobLoad(jobModel, violated, { queue: SLOT_QUEUE, ...timing, missed: random.pick(["once", "skip"]) });
+  const limits = {
+    concurrency: random.pick([null, null, 3]),
+    groupConcurrency: random.pick([null, 1, 2]),
+    rate: random.pick([null, { limit: 3, perMs: 150 }]),
+  };
+  return new JobLoad(jobModel, violated, limits, {
+    queue: SLOT_QUEUE,
+    ...timing,
+    missed: random.pick(["once", "skip"]),
+  });
 };
 
 class JobLoad implements Load {
@@ -31,11 +44,13 @@ class JobLoad implements Load {
   answered = 0;
   readonly #model: JobModel;
   readonly #violated: Violated;
+  readonly #limits: QueueLimits;
   readonly #schedule: ScheduleOptions;
   /** The ids that each client has begun to add. A later process of the client waits for them too. */
   readonly #ids: Map<number, string[]> = new Map();
 
-  constructor(model: JobModel, violated: Violated, schedule: ScheduleOptions) {
+  constructor(model: JobModel, violated: Violated, limits: QueueLimits, schedule: ScheduleOptions) {
+    this.#limits = limits;
     this.#model = model;
     this.#violated = violated;
     this.#schedule = schedule;
@@ -54,6 +69,8 @@ class JobLoad implements Load {
     const work = () => this.#work(client, jobs, QUEUE, random.pick([1, 1, 3]));
     let worker = work();
     const results = ids.map((id) => this.#awaitResult(jobs, id));
+    // An earlier process of this client may have died during its pause.
+    await ifUpgraded(client, () => jobs.resume(QUEUE));
     while (ids.length < JOBS_PER_CLIENT) {
       await client.sleep(random.pick([0, 0, 30, 500]));
       const id = `${client.number}.${ids.length}`;
@@ -65,8 +82,16 @@ class JobLoad implements Load {
         attempts: random.pick([1, 2, 4]),
         backoffMs: random.pick([0, 50, 600]),
       };
-      await insist(client, () => jobs.add(QUEUE, id, options));
+      const data = random.chance(0.25) ? WITH_STEPS : id;
+      const control = {
+        priority: random.pick([0, 0, 1, -1]),
+        group: random.pick([undefined, "g", "h"]),
+        timeLimitMs: random.pick([undefined, undefined, 150]),
+      };
+      const added = await ifUpgraded(client, () => jobs.add(QUEUE, data, { ...options, ...control }));
+      if (added === undefined) await insist(client, () => jobs.add(QUEUE, id, options));
       results.push(this.#awaitResult(jobs, id));
+      if (added !== undefined) await this.#control(client, jobs, random, data === WITH_STEPS ? id : undefined);
       if (random.chance(0.3)) {
         const managed = random.pick(ids.slice(-3));
         await client.sleep(random.pick([0, 20, 100]));
@@ -80,6 +105,26 @@ class JobLoad implements Load {
     }
     await Promise.all(results);
     await worker.close();
+  }
+
+  async #control(client: ClientProcess, jobs: JobClient, random: Random, recipient: string | undefined): Promise<void> {
+    if (random.chance(0.2)) await insist(client, () => jobs.configure(QUEUE, this.#limits));
+    if (random.chance(0.1)) await this.#workAsOldWorker(client).catch(() => {});
+    if (random.chance(0.1)) {
+      await insist(client, () => jobs.pause(QUEUE));
+      await client.sleep(200);
+      await insist(client, () => jobs.resume(QUEUE));
+    }
+    if (recipient === undefined) return;
+    await client.sleep(random.pick([0, 200]));
+    await insist(client, () => jobs.send(QUEUE, recipient, "message", recipient));
+  }
+
+  /** Takes a job as a worker of version 1 does, and leaves with it. */
+  async #workAsOldWorker({ core }: ClientProcess): Promise<void> {
+    const input = { queue: QUEUE, worker: STRAY_WORKER + 1, outcomes: [], take: 1 };
+    for (const leave of [false, true])
+      await core.execute(JOBS_MACHINE, "work", { ...input, leave }, { timeoutMs: Infinity });
   }
 
   async #scheduleLane(client: ClientProcess, jobs: JobClient): Promise<void> {
@@ -99,17 +144,31 @@ class JobLoad implements Load {
     return jobs.work(queue, (job) => this.#handle(client, random, queue, job), { concurrency, onError });
   }
 
-  async #handle(client: ClientProcess, random: Random, queue: string, { id, token, signal }: Job): Promise<bigint> {
+  async #handle(client: ClientProcess, random: Random, queue: string, job: Job): Promise<bigint> {
+    const { id, token, signal } = job;
     const isTrusted = (): boolean => {
       if (signal.aborted) return false;
       if (this.#model.job(queue, id)?.live?.token !== token)
         this.#violated(28, `client ${client.number} runs ${id} with token ${token}, and that attempt has ended`);
       return true;
     };
+    const recordStep = (name: string) =>
+      client.core.execute(JOBS_MACHINE, "step", { queue, id, token, name }).catch(() => {});
+    if (job.data === WITH_STEPS) {
+      await job.step("first", () => `${token}`);
+      // The real client never records a step twice.
+      if (random.chance(0.2)) await recordStep("first");
+      await job.sleep("sleep", 20);
+      await job.waitFor("message", { timeoutMs: 300 });
+    }
     const stepMs = queue === QUEUE ? random.pick([0, 0, 10, 100, 700]) : 0;
     for (let step = 0; step < 3 && isTrusted(); step++) await client.sleep(stepMs);
     // The real client never sends the outcome of an attempt that it has lost, so the refusal needs a call of its own.
     if (!isTrusted()) void this.#sendStaleOutcome(client, queue, id, token);
+    else if (stepMs > (this.#model.job(queue, id)?.timeLimitMs ?? Infinity))
+      this.#violated(37, `${id} runs past its time limit`);
+    if (signal.aborted) void recordStep(`late ${token}`);
+    if (random.chance(0.05)) throw random.pick([new PermanentError("planned"), new RetryAfter(30)]);
     if (random.chance(0.25)) throw new Error("planned");
     return token;
   }
@@ -132,6 +191,13 @@ class JobLoad implements Load {
     }
     this.answered++;
   }
+}
+
+/** `undefined` while the cluster runs version 1 of the machine. */
+function ifUpgraded<Result>(client: ClientProcess, call: () => Promise<Result>): Promise<Result | undefined> {
+  return insist(client, () =>
+    call().catch((error) => (hasCode(error, "WrongMachine") ? undefined : Promise.reject(error))),
+  );
 }
 
 /** Every call of this workload is safe to repeat. */

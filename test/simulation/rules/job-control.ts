@@ -1,0 +1,92 @@
+/**
+ * The part of the jobs model for rules 35 to 38: a queue's limits, priorities, time limits, steps and messages.
+ * @module
+ */
+import type { JobPage, JobRef, QueueLimits, RunOptions, WorkReply } from "../../../src/jobs/machine/calls.ts";
+import type { NextRun, StepValue } from "../../../src/jobs/machine/control-calls.ts";
+
+export interface ModelJob extends JobRef, RunOptions {
+  readonly attempts: number;
+  state: "pending" | "running" | "done" | "failed" | "cancelled";
+  order: number;
+  attempt: number;
+  result?: unknown;
+  /** The live attempt. A cancelled job has one until its worker lets go. */
+  live?: { readonly token: bigint; readonly session: string; readonly worker: number } | undefined;
+  /** The retry of a lost attempt may have to wait for others, whatever its priority. */
+  wasLost?: true;
+  readonly steps: Map<string, unknown>;
+  readonly messages: Map<string, unknown>;
+  awaits?: string | undefined;
+}
+
+export class QueueModel {
+  readonly jobs: Map<string, ModelJob> = new Map();
+  limits: QueueLimits = {};
+  isPaused = false;
+  /** The dates of the starts that count towards the rate. */
+  #starts: number[] = [];
+  readonly #violated: (rule: 35 | 36 | 37 | 38, text: string) => void;
+
+  constructor(violated: (rule: 35 | 36 | 37 | 38, text: string) => void) {
+    this.#violated = violated;
+  }
+
+  /** Call before each entry. A start that has left the window stays out, even if the date then steps back. */
+  advance(dateOf: () => number): void {
+    if (this.#starts.length === 0) return;
+    const from = dateOf() - (this.limits.rate?.perMs ?? 0);
+    this.#starts = this.#starts.filter((at) => at > from);
+  }
+
+  starting(job: ModelJob, taken: WorkReply["jobs"][number], date: number, isOldWorker: boolean): void {
+    const { concurrency, rate } = this.limits;
+    const { id, timeLimitMs } = job;
+    if (this.isPaused) this.#violated(35, `${id} starts in a paused queue`);
+    if (concurrency && this.#live().length >= concurrency) this.#violated(35, `${id} exceeds the concurrency`);
+    if (rate && this.#starts.push(date) > rate.limit) this.#violated(35, `jobs start at ${this.#starts}`);
+    if (this.#isGroupFull(job)) this.#violated(35, `${id} exceeds the concurrency of group ${job.group}`);
+    if (timeLimitMs !== (isOldWorker ? undefined : taken.timeLimitMs))
+      this.#violated(37, `${id} starts without its time limit`);
+    this.endWait(job);
+    const given = JSON.stringify((taken.steps ?? []).map(({ name, value }) => [name, value]));
+    const recorded = JSON.stringify([...job.steps]);
+    if (given !== recorded) this.#violated(38, `${id} starts with the steps ${given}, not ${recorded}`);
+  }
+
+  /** `waiting` has the jobs that the worker has left behind. */
+  checkPriority(started: readonly ModelJob[], waiting: JobPage): void {
+    const lowest = Math.min(...started.map(({ priority = 0 }) => priority));
+    for (const { id } of waiting.jobs) {
+      const job = this.jobs.get(id) as ModelJob;
+      if ((job.priority ?? 0) > lowest && !job.wasLost && !this.#isGroupFull(job))
+        this.#violated(36, `a job of priority ${lowest} starts before ${id}, which has ${job.priority}`);
+    }
+  }
+
+  stepRecorded(job: ModelJob, { name, value }: StepValue, isLive: boolean): void {
+    if (!isLive) this.#violated(38, `an attempt of ${job.id} that has ended records step ${name}`);
+    if (job.steps.has(name)) this.#violated(38, `step ${name} of ${job.id} is recorded twice`);
+    job.steps.set(name, value);
+  }
+
+  suspended(job: ModelJob, next: NextRun): void {
+    if (next.type === "sleep") this.stepRecorded(job, { name: next.name }, true);
+    if (next.type === "wait") job.awaits = next.name;
+  }
+
+  /** The job has its message, or has waited long enough. */
+  endWait(job: ModelJob): void {
+    if (job.awaits !== undefined) job.steps.set(job.awaits, job.messages.get(job.awaits));
+    job.awaits = undefined;
+  }
+
+  #isGroupFull({ group }: ModelJob): boolean {
+    const running = this.#live().filter((other) => other.group === group).length;
+    return group !== undefined && running >= (this.limits.groupConcurrency ?? Infinity);
+  }
+
+  #live(): ModelJob[] {
+    return [...this.jobs.values()].filter(({ live }) => live !== undefined);
+  }
+}
