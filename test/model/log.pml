@@ -123,12 +123,12 @@ inline shrinkOrTakeOver(others) {
   }
 }
 
-/* A proposal outlives its proposer, because another may adopt it. */
-inline decideAdmission() {
+/* A proposal outlives its proposer, because another may adopt it. It may drop the member that is not the primary. */
+inline decideAdmission(drops) {
   d_step {
     me == 0 && newest < VIEWS && view[newest].admitted != 0 ->
     newest++;
-    view[newest].members = view[newest - 1].members | view[newest - 1].admitted;
+    view[newest].members = (drops -> only(view[newest - 1].primary) : view[newest - 1].members) | view[newest - 1].admitted;
     view[newest].primary = view[newest - 1].primary;
     endStep()
   }
@@ -286,7 +286,7 @@ active [NODES] proctype node() {
   /* Starting with a learner leaves room for a view change after its admission. */
   :: bootstrap(7) :: bootstrap(3)
   ANY_INDEX(shrinkOrTakeOver)
-  :: decideAdmission()
+  :: decideAdmission(false) :: decideAdmission(true)
   ANY_VIEW(learn)
   :: append()
   ANY_INDEX(commit)
