@@ -5,18 +5,18 @@
  */
 
 import type { Environment, Timer } from "../../protocol/environment.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
+import { assert, ViewstampError } from "../../protocol/errors.ts";
 import type { Rejection, Welcome } from "../../protocol/hello.ts";
 import type { SupportedVersions } from "../../protocol/machine.ts";
 import type { PeerMessage } from "../../protocol/messages.ts";
-import type { Closed, Connection, ConnectionHandler, Transport } from "../../protocol/transport.ts";
+import type { Connection, Transport } from "../../protocol/transport.ts";
 import type { ClusterId, Identity, NodeId } from "../../protocol/view.ts";
-import { backoffMs } from "../../util/backoff.ts";
 import type { Address } from "../contract.ts";
 import { forOldPeer } from "./downgrade.ts";
 import { type LocalNode, machinesToList, refuseCluster } from "./handshake.ts";
 import { Outbox, type Outgoing, type Sink } from "./outbox.ts";
 import { DialerHandshake, type DialerStep } from "./peer-proof.ts";
+import { RedialBackoff } from "./redial-backoff.ts";
 
 /** Receives the events of a link. */
 export interface LinkOwner {
@@ -45,16 +45,33 @@ export interface LinkSetup {
 export const PROBE: Uint8Array = new Uint8Array(0);
 const MAX_UNANSWERED_PROBES = 3;
 
-const FIRST_RETRY_MS = 10;
-const MAX_RETRY_MS = 500;
-/** A rejected handshake needs an operator, so it is retried rarely. */
-const FIRST_REJECTED_MS = 1_000;
-const MAX_REJECTED_MS = 10_000;
-/**
- * A connection that lasts less than this counts as a failure, from the second such connection on. Otherwise two nodes
- * that close each other's connections would redial in a tight loop.
- */
-const STEADY_MS = 1_000;
+interface Dialing {
+  readonly phase: "dialing";
+  readonly connection: Connection;
+  readonly handshake: DialerHandshake;
+  /** The machines that the hello listed. */
+  machines: readonly SupportedVersions[];
+}
+
+interface Up {
+  readonly phase: "up";
+  readonly connection: Connection;
+  readonly outbox: Outbox<PeerMessage>;
+  /** The cluster id in the peer's welcome. */
+  readonly clusterId: ClusterId | undefined;
+  readonly isProven: boolean;
+  readonly since: number;
+  unansweredProbes: number;
+}
+
+type State = Dialing | Up | { readonly phase: "waiting" | "closed"; readonly connection?: undefined };
+
+const NEXT_PHASES: Record<State["phase"], readonly State["phase"][]> = {
+  waiting: ["dialing", "closed"],
+  dialing: ["up", "waiting", "closed"],
+  up: ["waiting", "closed"],
+  closed: [],
+};
 
 export class Link implements Address {
   readonly id: NodeId;
@@ -66,24 +83,11 @@ export class Link implements Address {
   #dialed: string;
   readonly #setup: LinkSetup;
   readonly #owner: LinkOwner;
-  /** The handler of the current dial or connection. Events from older handlers are ignored. */
-  #handler: ConnectionHandler | undefined;
-  #connection: Connection | undefined;
-  /** The cluster id in the peer's welcome. */
-  #clusterId: ClusterId | undefined;
-  /** The machines that the latest hello listed. */
-  #listedMachines: readonly SupportedVersions[] = [];
-  /** Exists from a successful handshake until the connection ends. */
-  #outbox: Outbox<PeerMessage> | undefined;
-  /** The next dial, the deadline of the one under way, or the next probe. */
+  readonly #backoff: RedialBackoff;
+  /** The owner may close the link from any of its callbacks, so the state must be read again after each. */
+  #state: State = { phase: "waiting" };
+  /** Ends with the phase. It is the next dial, the deadline of the one under way, or the next probe. */
   #timer: Timer | undefined;
-  #isProven = false;
-  #upSince = 0;
-  #failures = 0;
-  #shortConnections = 0;
-  #rejections = 0;
-  #rejectedAt = 0;
-  #unansweredProbes = 0;
   /** The state that was last reported to the core. */
   #reported: "up" | "down" | "refused" | undefined;
   /**
@@ -91,8 +95,6 @@ export class Link implements Address {
    * process is gone.
    */
   #wasUp = false;
-  /** Set by `close`, which the owner may call from any of its callbacks. */
-  #isClosed = false;
 
   constructor({ id, url }: Address, listed: string, setup: LinkSetup, owner: LinkOwner) {
     this.id = id;
@@ -101,130 +103,136 @@ export class Link implements Address {
     this.#dialed = url;
     this.#setup = setup;
     this.#owner = owner;
+    this.#backoff = new RedialBackoff(setup.environment);
     this.#dial();
   }
 
   /** Where messages for the peer go now; `undefined` without an open connection, or to a node of another cluster. */
   get sink(): Sink<PeerMessage> | undefined {
-    return refuseCluster(this.#setup.credentials, this.#clusterId) === undefined ? this.#outbox : undefined;
+    const state = this.#state;
+    if (state.phase !== "up") return undefined;
+    return refuseCluster(this.#setup.credentials, state.clusterId) === undefined ? state.outbox : undefined;
   }
 
   /** Whether the link is up to a peer that has not proved the secret. */
   get isAnonymous(): boolean {
-    return this.#outbox !== undefined && !this.#isProven;
+    return this.#state.phase === "up" && !this.#state.isProven;
   }
 
   /** Closes the link permanently, and notifies the core if the link was up. */
   close(reason: string, abrupt: boolean): void {
-    this.#isClosed = true;
-    const connection = this.#connection;
-    this.#release();
+    const { phase, connection } = this.#state;
+    if (phase === "closed") return;
+    this.#enter({ phase: "closed" });
     connection?.close(reason, abrupt);
     if (this.#reported === "up") this.#report("down");
   }
 
-  /**
-   * Redials early after a rejection, because the peer has just connected and the cause may be fixed. The minimum wait
-   * keeps two nodes from triggering each other in a loop.
-   */
-  retryEarly(): void {
-    if (this.#rejections === 0 || this.#handler !== undefined) return;
-    const { environment } = this.#setup;
-    const early = this.#rejectedAt + FIRST_REJECTED_MS - environment.now();
+  /** The peer has dialed this node, so whatever made the last dials fail may be over. */
+  peerConnected(): void {
+    const { phase } = this.#state;
+    if (phase === "up" || phase === "closed") return;
+    const ms = this.#backoff.afterPeerConnected();
+    if (ms !== undefined && phase === "waiting") this.#dialIn(ms);
+  }
+
+  #enter(next: State): void {
+    const state = this.#state;
+    assert(NEXT_PHASES[state.phase].includes(next.phase), `a link that is ${state.phase} is never ${next.phase} next`);
+    this.#state = next;
     this.#timer?.cancel();
-    if (early <= 0) this.#dial();
-    else this.#timer = environment.setTimer(early, () => this.#dial());
+    if (state.phase === "up") state.outbox.close();
+  }
+
+  #setTimer(ms: number, run: () => void): void {
+    this.#timer?.cancel();
+    this.#timer = this.#setup.environment.setTimer(ms, run);
   }
 
   #dial(): void {
-    const { environment, transport, credentials, helloMs } = this.#setup;
+    const { transport, credentials, helloMs } = this.#setup;
     const handshake = new DialerHandshake(credentials, this.id);
+    let dialing: Dialing | undefined;
     let wasSlow = false;
     // A transport that is still dialing, as during a slow DNS look-up, has a deadline of its own.
-    const armDeadline = (): void => {
-      this.#timer?.cancel();
-      this.#timer = environment.setTimer(helloMs, () => {
-        if (this.#connection?.dialing === undefined) return this.#cut(`no answer within ${helloMs} ms`);
+    const armDeadline = (): void =>
+      this.#setTimer(helloMs, () => {
+        if (connection.dialing === undefined) return this.#cut(`no answer within ${helloMs} ms`);
         wasSlow = true;
         armDeadline();
       });
-    };
-    const handler: ConnectionHandler = {
+    const connection: Connection = transport.dial(this.#dialed, {
       opened: () => {
-        if (this.#handler !== handler) return;
+        if (this.#state !== dialing) return;
         if (wasSlow) armDeadline();
-        this.#listedMachines = machinesToList(credentials, this.#owner.machinesOfOldPeer(this.id));
-        this.#connection?.send(handshake.hello(this.#listedMachines));
+        dialing.machines = machinesToList(credentials, this.#owner.machinesOfOldPeer(this.id));
+        connection.send(handshake.hello(dialing.machines));
       },
       received: (frame) => {
-        if (this.#handler === handler) this.#received(frame, handshake);
+        const state = this.#state;
+        if (dialing === undefined || state.connection !== connection) return;
+        if (state.phase !== "up") this.#onHelloReply(dialing, frame);
+        else if (frame.length === 0) state.unansweredProbes = 0;
+        else this.#misbehaved("it sent a message on a connection that it did not dial");
       },
-      closed: (closed) => {
-        if (this.#handler === handler) this.#lost(closed);
+      closed: ({ refused }) => {
+        if (dialing !== undefined && this.#state.connection === connection) this.#lost(refused);
       },
-    };
-    this.#handler = handler;
-    this.#connection = transport.dial(this.#dialed, handler);
+    });
+    dialing = { phase: "dialing", connection, handshake, machines: [] };
+    this.#enter(dialing);
     armDeadline();
   }
 
-  #received(frame: Uint8Array, handshake: DialerHandshake): void {
-    if (this.#outbox === undefined) this.#onHelloReply(frame, handshake);
-    else if (frame.length === 0) this.#unansweredProbes = 0;
-    else this.#misbehaved("it sent a message on a connection that it did not dial");
-  }
-
-  #onHelloReply(frame: Uint8Array, handshake: DialerHandshake): void {
+  #onHelloReply(dialing: Dialing, frame: Uint8Array): void {
     let step: DialerStep;
     try {
-      step = handshake.received(frame);
+      step = dialing.handshake.received(frame);
     } catch (error) {
       if (!(error instanceof ViewstampError)) throw error;
       this.#misbehaved(error.message);
       return;
     }
-    if (step.kind === "send") this.#connection?.send(step.frame);
+    if (step.kind === "send") dialing.connection.send(step.frame);
     else if (step.kind === "rejected") this.#rejected(step.by, step.rejection);
-    else this.#up(step.welcome, step.isProven);
+    else this.#up(dialing, step.welcome, step.isProven);
   }
 
-  #up({ node, clusterId, protocol }: Welcome, isProven: boolean): void {
-    this.#isProven = isProven;
-    const connection = this.#connection as Connection;
-    const { encode } = this.#setup;
-    const known = this.#listedMachines;
-    this.#outbox = new Outbox({
+  #up({ connection, machines }: Dialing, { node, clusterId, protocol }: Welcome, isProven: boolean): void {
+    const { encode, outgoing, environment } = this.#setup;
+    const outbox = new Outbox<PeerMessage>({
       connection,
-      outgoing: this.#setup.outgoing,
-      encode: protocol > 1 ? encode : (messages) => encode(messages.map((message) => forOldPeer(known, message))),
+      outgoing,
+      encode: protocol > 1 ? encode : (messages) => encode(messages.map((message) => forOldPeer(machines, message))),
       cutOff: (reason) => this.#misbehaved(reason),
     });
-    this.#upSince = this.#setup.environment.now();
-    this.#rejections = 0;
+    const up: Up = {
+      phase: "up",
+      connection,
+      outbox,
+      clusterId,
+      isProven,
+      since: environment.now(),
+      unansweredProbes: 0,
+    };
+    this.#enter(up);
+    this.#backoff.welcomed();
     this.#wasUp = true;
     this.#reported = "up";
-    this.#unansweredProbes = 0;
-    this.#timer?.cancel();
-    this.#probeLater();
-    this.#clusterId = clusterId;
+    this.#probeLater(up);
     this.#owner.linkUp(node);
   }
 
-  #probeLater(): void {
-    this.#timer = this.#setup.environment.setTimer(this.#setup.probeMs, () => {
-      if (this.#unansweredProbes >= MAX_UNANSWERED_PROBES) {
-        this.#cut(`no answer to ${MAX_UNANSWERED_PROBES} heartbeat probes`);
-        return;
-      }
+  #probeLater(up: Up): void {
+    this.#setTimer(this.#setup.probeMs, () => {
+      if (up.unansweredProbes >= MAX_UNANSWERED_PROBES)
+        return this.#cut(`no answer to ${MAX_UNANSWERED_PROBES} heartbeat probes`);
       // Since the hello this node may have joined another cluster than the peer's.
-      const refusal = refuseCluster(this.#setup.credentials, this.#clusterId);
-      if (refusal !== undefined) {
-        this.#rejected("us", refusal);
-        return;
-      }
-      this.#unansweredProbes++;
-      this.#connection?.send(PROBE);
-      this.#probeLater();
+      const refusal = refuseCluster(this.#setup.credentials, up.clusterId);
+      if (refusal !== undefined) return this.#rejected("us", refusal);
+      up.unansweredProbes++;
+      up.connection.send(PROBE);
+      this.#probeLater(up);
     });
   }
 
@@ -234,21 +242,18 @@ export class Link implements Address {
   }
 
   #cut(reason: string): void {
-    this.#connection?.close(reason, true);
-    this.#lost({ refused: false, reason });
+    const { connection } = this.#state;
+    if (connection === undefined) return;
+    connection.close(reason, true);
+    this.#lost(false);
   }
 
-  #lost({ refused }: Closed): void {
-    const wasOpen = this.#outbox !== undefined;
-    if (wasOpen) {
-      const steady = this.#setup.environment.now() - this.#upSince >= STEADY_MS;
-      this.#failures = steady ? 0 : this.#shortConnections;
-      this.#shortConnections = steady ? 0 : this.#shortConnections + 1;
-    }
-    this.#release();
+  #lost(refused: boolean): void {
+    const upSince = this.#state.phase === "up" ? this.#state.since : undefined;
+    this.#enter({ phase: "waiting" });
     if (refused && this.#wasUp) this.#report("refused");
-    else if (wasOpen || this.#reported === undefined) this.#report("down");
-    this.#redial(this.#retryMs());
+    else if (upSince !== undefined || this.#reported === undefined) this.#report("down");
+    this.#redial(this.#backoff.afterLoss(upSince));
   }
 
   #report(state: "down" | "refused"): void {
@@ -258,35 +263,21 @@ export class Link implements Address {
   }
 
   #rejected(by: "us" | "them", rejection: Rejection): void {
-    this.#connection?.close(rejection.text);
-    this.#release();
+    this.#state.connection?.close(rejection.text);
+    this.#enter({ phase: "waiting" });
     if (this.#reported === "up") this.#report("down");
     this.#owner.linkRejected(this, by, rejection);
-    this.#rejectedAt = this.#setup.environment.now();
-    this.#redial(backoffMs(FIRST_REJECTED_MS, this.#rejections++, { maxMs: MAX_REJECTED_MS }));
-  }
-
-  /** The first redial is immediate: it finds out whether the peer's process is gone. */
-  #retryMs(): number {
-    const failures = this.#failures++;
-    if (failures === 0) return 0;
-    return backoffMs(FIRST_RETRY_MS, failures - 1, { maxMs: MAX_RETRY_MS, jitter: this.#setup.environment.random() });
+    this.#redial(this.#backoff.afterRejection());
   }
 
   #redial(ms: number): void {
-    if (this.#isClosed) return;
+    if (this.#state.phase === "closed") return;
     if (!this.#wasUp) this.#dialed = this.#dialed === this.url ? this.#listed : this.url;
-    if (ms === 0) this.#dial();
-    else this.#timer = this.#setup.environment.setTimer(ms, () => this.#dial());
+    this.#dialIn(ms);
   }
 
-  /** Drops the references to a connection that has closed or is closing. */
-  #release(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    this.#outbox?.close();
-    this.#outbox = undefined;
-    this.#connection = undefined;
-    this.#handler = undefined;
+  #dialIn(ms: number): void {
+    if (ms === 0) this.#dial();
+    else this.#setTimer(ms, () => this.#dial());
   }
 }

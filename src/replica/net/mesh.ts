@@ -70,7 +70,7 @@ export class Mesh implements LinkOwner {
     older?.replace();
     const quota = hello.maxStateBytes === undefined ? {} : { maxStateBytes: hello.maxStateBytes };
     this.#options.accept({ type: "inboundUp", peer: { id, incarnation, url }, ...quota });
-    this.#links.get(id)?.retryEarly();
+    this.#links.get(id)?.peerConnected();
     return peer;
   }
 

@@ -308,6 +308,31 @@ test("a peer that was refused, and is welcomed here now, is dialed without delay
   assert.is(stage.core.of("linkUp").length, 1, "a second after the last refusal, not ten");
 });
 
+test("a restarted peer that connects is dialed at once", async () => {
+  const stage = new Stage();
+  await stage.start();
+  const b = await peerUp(stage);
+  await b.die();
+  await stage.world.run(3000);
+  const dials = stage.net.dialsTo(bUrl).length;
+  while (stage.net.dialsTo(bUrl).length === dials) await stage.world.run(1);
+  await stage.world.run(5);
+  await b.listen();
+  await visit(stage, helloFrom("b", "b1"));
+  await stage.world.run(10);
+  assert.is(stage.core.of("linkUp").length, 2);
+});
+
+test("an unreachable peer that keeps connecting does not cause a dial each time", async () => {
+  const stage = new Stage();
+  await stage.start();
+  await stage.world.run(3000);
+  const before = stage.net.dialsTo(bUrl).length;
+  for (let times = 0; times < 40; times++) await visit(stage, helloFrom("b", "b1"));
+  const dials = stage.net.dialsTo(bUrl).length - before;
+  assert.ok(dials < 10, `${dials} dials`);
+});
+
 test("another node at a peer's address is found out", async () => {
   const stage = new Stage();
   const b = await new FakePeer(stage, "b").listen();
