@@ -18,6 +18,7 @@ import { type Intent, nextView, type OperatorChange, type Situation } from "./ne
 import type { ConfigOutput } from "./output.ts";
 import { Renewals } from "./renewals.ts";
 import type { Suspicions } from "./suspicions.ts";
+import { timeout } from "./timeouts.ts";
 
 export interface CampaignsSetup {
   readonly newest: NewestView;
@@ -28,17 +29,11 @@ export interface CampaignsSetup {
   readonly random: SeededRandom;
 }
 
-/** After this many times `suspectMs` of silence from the primary, every member has had its chance to propose. */
-const ORPHANED_TIMEOUTS = 4;
-
 /**
  * The back-off after a failed ballot doubles at most this often. With slow disks or distant nodes a ballot takes a
  * second or more.
  */
 const MAX_DOUBLINGS = 7;
-
-/** The back-off resets after this many times `suspectMs` without a failed ballot, because a view may last for weeks. */
-const BACKOFF_RESET_TIMEOUTS = 10;
 
 export class Campaigns {
   readonly #newest: NewestView;
@@ -216,7 +211,7 @@ export class Campaigns {
   abandon(now: number): void {
     if (this.#campaign === undefined) return;
     this.#campaign = undefined;
-    if (now - this.#nextAttemptAt > BACKOFF_RESET_TIMEOUTS * this.#options.suspectMs) this.#failures = 0;
+    if (now - this.#nextAttemptAt > timeout(this.#options, "forgetFailedBallots")) this.#failures = 0;
     this.#failures = Math.min(this.#failures + 1, MAX_DOUBLINGS);
     const backOff = backoffMs(this.#options.heartbeatMs / 4, this.#failures);
     this.#nextAttemptAt = now + backOff * (0.5 + this.#random.next());
@@ -256,7 +251,7 @@ export class Campaigns {
     const suspicions = this.#suspicions;
     if (this.#newest.isFromDisk) return { kind: "shrink" };
     if (this.#isHandingOver && suspicions.canSpareSelf(now)) return { kind: "handOver" };
-    if (this.#learner !== undefined) return { kind: "admit", learner: this.#learner };
+    if (this.#learner !== undefined) return { kind: "admit", learner: this.#learner, replaces: suspicions.suspected };
     // Failed members are removed before an operator's change is made, because the change may be impossible while they
     // are in the view.
     if (suspicions.isAny && suspicions.canShrink(now)) return { kind: "shrink" };
@@ -277,7 +272,7 @@ export class Campaigns {
   #isOrphaned(now: number): boolean {
     const { view, acceptor } = this.#newest;
     if (view === undefined || acceptor.accepted === undefined || !this.#newest.isAcceptor()) return false;
-    return this.#suspicions.liveness.silence(primaryOf(view), now) > ORPHANED_TIMEOUTS * this.#options.suspectMs;
+    return this.#suspicions.liveness.silence(primaryOf(view), now) > timeout(this.#options, "orphanedValue");
   }
 
   /** Moves from phase 1 to phase 2, once a majority has promised and the remaining members have answered or timed out. */

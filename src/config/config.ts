@@ -39,6 +39,7 @@ import { NewestView } from "./newest-view.ts";
 import type { OperatorChange } from "./next-view.ts";
 import type { ConfigOutput } from "./output.ts";
 import { Paces } from "./pace.ts";
+import { Removals } from "./removals.ts";
 import { Suspicions } from "./suspicions.ts";
 import { Voting } from "./voting.ts";
 
@@ -69,6 +70,7 @@ export class Config {
   readonly addresses: AddressBook;
   readonly suspicions: Suspicions;
   readonly paces: Paces;
+  readonly removals: Removals;
   readonly #options: CoreOptions;
   readonly #output: ConfigOutput;
   readonly #newest: NewestView;
@@ -99,7 +101,8 @@ export class Config {
     this.#output = output;
     this.#newest = newest;
     this.suspicions = suspicions;
-    this.paces = new Paces(options);
+    this.removals = new Removals(options);
+    this.paces = new Paces(options, this.removals);
     this.addresses = addresses;
     this.#voting = new Voting(newest, suspicions, options, output);
     this.#campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });

@@ -38,8 +38,8 @@ export type Intent =
   | { readonly kind: "passOn"; readonly to: NodeId }
   /** Primary only: leave out these slow members. */
   | { readonly kind: "demote"; readonly ids: readonly NodeId[] }
-  /** Primary only: make one learner a member. */
-  | { readonly kind: "admit"; readonly learner: Member };
+  /** Primary only: make one learner a member, if possible in place of these suspected members. */
+  | { readonly kind: "admit"; readonly learner: Member; readonly replaces?: readonly NodeId[] };
 
 export type SizeOptions = Pick<CoreOptions, "minCopies" | "keepsMajority">;
 
@@ -73,21 +73,26 @@ export interface Situation {
 /** The next view, or `undefined` if the intent cannot be met now. */
 export function nextView(situation: Situation): View | undefined {
   const { intent, leads, returned } = situation;
-  if (intent.kind === "admit") return admit(situation, intent.learner);
+  if (intent.kind === "admit") return admit(situation, intent.learner, intent.replaces ?? []);
   if (intent.kind === "passOn") return passOn(situation, intent.to);
   if (intent.kind === "renew") return leads && returned.size > 0 ? takeOver(situation) : undefined;
   return shrinkOrTakeOver(situation);
 }
 
-function admit(situation: Situation, learner: Member): View | undefined {
-  const { view, self } = situation;
+function admit(situation: Situation, learner: Member, replaces: readonly NodeId[]): View | undefined {
+  const { view, self, responders, unfit, options } = situation;
   if (view.primary !== self.id || !situation.leads) return undefined;
   // An id cannot be admitted while another incarnation of it is a member. A shrink must remove that one first.
   if (findById(view.members, learner.id) !== undefined || view.barred.includes(learner.id)) return undefined;
   const others = view.acceptors.filter((acceptor) => acceptor.id !== learner.id);
+  // The conditions of a shrink apply, with the learner counted. Otherwise all members stay, and a shrink may follow.
+  const fit = view.members.filter(({ id }) => !replaces.includes(id) || (responders.has(id) && !unfit.has(id)));
+  const canShrink =
+    fit.length + 1 >= minMembers(options, others.length + 1) && fit.every(({ id }) => responders.has(id));
+  const members = canShrink ? fit : view.members;
   return finish(situation, {
-    members: [...view.members, learner],
-    acceptors: [...replaceReturned(situation, others, view.members), learner],
+    members: [...members, learner],
+    acceptors: [...replaceReturned(situation, others, members), learner],
     primary: view.primary,
     barred: view.barred,
     invited: view.invited.filter((invitation) => invitation.id !== learner.id),

@@ -6,13 +6,11 @@
 import type { SlowNode } from "../protocol/client-messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { Identity, Incarnation, NodeId } from "../protocol/view.ts";
-import { backoffMs } from "../util/backoff.ts";
+import type { Removals } from "./removals.ts";
+import { timeout } from "./timeouts.ts";
 
 /** The slowest sample is remembered for one to two such windows, which spans snapshots and full garbage collections. */
 const SLOWEST_WINDOW_MS = 120_000;
-
-/** The nodes are compared once per interval, which lasts this many times `suspectMs`. */
-const INTERVAL_TIMEOUTS = 2;
 
 /** An interval is extended until the primary has made this many writes durable. */
 const MIN_WRITES = 4;
@@ -22,13 +20,6 @@ const SLOW_FACTOR = 4;
 
 /** A member counts as slow once the intervals in which it lagged outnumber those in which it kept pace by this many. */
 const MIN_STRIKES = 4;
-
-/** A node stops being slow when it has not lagged for this many intervals. The wait doubles with each relapse. */
-const QUIET_INTERVALS = 10;
-const MAX_DOUBLINGS = 5;
-
-/** A node that becomes slow again within this many intervals of its recovery has relapsed. */
-const RELAPSE_INTERVALS = 600;
 
 export class Pace {
   readonly incarnation: Incarnation;
@@ -40,10 +31,7 @@ export class Pace {
   lastMeanMs = 0;
   /** Rises with each interval in which the node lags, and falls with each in which it keeps pace. */
   strikes = 0;
-  /** How often in a row the node has become slow again soon after it had recovered. */
-  relapses = 0;
   laggedAt: number = Number.NEGATIVE_INFINITY;
-  recoveredAt: number = Number.NEGATIVE_INFINITY;
   #interval = { samples: 0, sum: 0, squares: 0 };
   #slowest = { current: 0, previous: 0, windowEndsAt: Number.NEGATIVE_INFINITY };
 
@@ -54,6 +42,10 @@ export class Pace {
   /** The slowest recent sample as a member. */
   get slowestMs(): number {
     return Math.max(this.#slowest.current, this.#slowest.previous);
+  }
+
+  get isStillSlow(): boolean {
+    return this.slow !== undefined && this.isLagging;
   }
 
   get samples(): number {
@@ -99,7 +91,9 @@ export interface Load {
 
 export class Paces {
   readonly #byId: Map<NodeId, Pace> = new Map();
+  readonly #removals: Removals;
   readonly #intervalMs: number;
+  readonly #probationMs: number;
   readonly #slowNodeMs: number;
   #intervalEndsAt = Number.NEGATIVE_INFINITY;
   #peakBacklogMs = 0;
@@ -107,9 +101,11 @@ export class Paces {
   /** How long this node's latest snapshot took, or has taken so far. */
   #snapshotMs = 0;
 
-  constructor({ suspectMs, slowNodeMs = 0 }: Pick<CoreOptions, "suspectMs" | "slowNodeMs">) {
-    this.#intervalMs = INTERVAL_TIMEOUTS * suspectMs;
-    this.#slowNodeMs = slowNodeMs;
+  constructor(options: Pick<CoreOptions, "suspectMs" | "slowNodeMs">, removals: Removals) {
+    this.#removals = removals;
+    this.#intervalMs = timeout(options, "paceInterval");
+    this.#probationMs = timeout(options, "probation");
+    this.#slowNodeMs = options.slowNodeMs ?? 0;
   }
 
   /** A new incarnation has a new disk, and starts with a clean record. */
@@ -156,6 +152,7 @@ export class Paces {
 
   /** Withdraws all verdicts. Slow learners are then admitted, and stay until they are found slow again. */
   forgive(): void {
+    this.#removals.forgive();
     for (const pace of this.#byId.values()) {
       pace.slow = undefined;
       pace.strikes = 0;
@@ -174,7 +171,9 @@ export class Paces {
     const found: SlowNode[] = [];
     for (const [id, pace] of this.#byId) {
       const isMember = paces.includes(pace);
-      if (pace.samples === 0 || (!isMember && pace.slow === undefined)) continue;
+      // Any other learner lags because it is catching up.
+      const isCompared = isMember || pace.slow !== undefined || this.#removals.isOnProbation(pace, "stalled", now);
+      if (pace.samples === 0 || !isCompared) continue;
       // Under full load the whole backlog queues at the slowest member, even if that member is only slightly slower.
       pace.isLagging = pace.meanMs > limitMs + (isMember ? this.#peakBacklogMs : 0);
       pace.strikes = Math.max(0, pace.strikes + (pace.isLagging ? 1 : -1));
@@ -189,18 +188,14 @@ export class Paces {
   }
 
   #markSlow(pace: Pace, verdict: SlowNode, now: number): void {
-    if (pace.slow === undefined)
-      pace.relapses = now - pace.recoveredAt < RELAPSE_INTERVALS * this.#intervalMs ? pace.relapses + 1 : 0;
+    this.#removals.recordFault(pace, "slow", now);
     pace.slow = verdict;
     pace.isLagging = true;
     pace.laggedAt = now;
   }
 
   #expire(pace: Pace, now: number): void {
-    const relapses = pace.slow === undefined ? 0 : pace.relapses;
-    const quietMs = backoffMs(QUIET_INTERVALS * this.#intervalMs, relapses, { maxDoublings: MAX_DOUBLINGS });
-    if (now - pace.laggedAt < quietMs) return;
-    if (pace.slow !== undefined) pace.recoveredAt = now;
+    if (now - pace.laggedAt < this.#probationMs || this.#removals.isOnProbation(pace, "slow", now)) return;
     pace.slow = undefined;
     pace.strikes = 0;
   }

@@ -10,12 +10,7 @@ import type { Identity, Incarnation, NodeId } from "../protocol/view.ts";
 import { backoffMs } from "../util/backoff.ts";
 import type { NewestView } from "./newest-view.ts";
 import type { Suspicions } from "./suspicions.ts";
-
-/**
- * A new incarnation must stay up for this many times `suspectMs`. Otherwise two processes with the same id would cause
- * endless view changes. A node that catches up sooner is admitted instead.
- */
-const MIN_UPTIME_TIMEOUTS = 4;
+import { timeout } from "./timeouts.ts";
 
 /** The required uptime doubles, at most this often, each time that the node dies again before it becomes a member. */
 const MAX_DOUBLINGS = 6;
@@ -41,8 +36,7 @@ export class Renewals {
     return [...this.#present.values()].some(({ id, since }) => {
       const doublings = this.#times.get(id) ?? 0;
       return (
-        now - since >
-        backoffMs(MIN_UPTIME_TIMEOUTS * this.#options.suspectMs, doublings, { maxDoublings: MAX_DOUBLINGS })
+        now - since > backoffMs(timeout(this.#options, "renewalUptime"), doublings, { maxDoublings: MAX_DOUBLINGS })
       );
     });
   }

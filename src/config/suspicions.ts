@@ -60,6 +60,10 @@ export class Suspicions {
     return this.#suspected.size > 0;
   }
 
+  get suspected(): NodeId[] {
+    return [...this.#suspected];
+  }
+
   isSuspected(id: NodeId): boolean {
     return this.#suspected.has(id) || this.#unfit.has(id);
   }
@@ -92,14 +96,18 @@ export class Suspicions {
 
   /** Clears all suspicions for a newer view, and gives new members and a new primary time to make contact. */
   onView(previous: View | undefined, view: View, now: number): void {
+    const { suspected } = this;
     this.#primarySuspectedSince = undefined;
     this.#unfit.clear();
     this.#suspected.clear();
     this.liveness.newView(previous?.acceptors ?? [], view.acceptors);
-    // Backups talk only to the primary, so silence from before a change of primary means nothing.
+    // Backups talk only to the primary, so silence from before a change of primary means nothing, except for
+    // that of the primary which this node has just replaced.
     if (view.primary !== previous?.primary) {
       this.liveness.grace(view.primary, now);
-      if (this.#newest.isPrimary()) for (const acceptor of view.acceptors) this.liveness.grace(acceptor.id, now);
+      if (this.#newest.isPrimary()) {
+        for (const { id } of view.acceptors) if (!suspected.includes(id)) this.liveness.grace(id, now);
+      }
     }
     for (const member of view.members) {
       if (previous === undefined || !includesIdentity(previous.members, member)) this.liveness.grace(member.id, now);

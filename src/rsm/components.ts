@@ -10,7 +10,6 @@ import { WallClock } from "./calendar/wall-clock.ts";
 import type { Context } from "./context.ts";
 import type { LogDurability } from "./log/durability.ts";
 import { ReplicatedLog } from "./log/replicated-log.ts";
-import { AdmissionBackoff } from "./primary/admission-backoff.ts";
 import { ResultCheck } from "./results/result-check.ts";
 import { ResultExchange } from "./results/result-exchange.ts";
 import { SnapshotManager } from "./snapshots/manager.ts";
@@ -36,7 +35,6 @@ export interface Components extends Context {
   readonly machinesRecord: MachinesRecord;
   readonly results: ResultCheck;
   readonly resultExchange: ResultExchange;
-  readonly admissionBackoff: AdmissionBackoff;
 }
 
 /** The context and the named components. A class declares with this type which components it depends on. */
@@ -81,7 +79,6 @@ export function createComponents(context: Context, stored: StoredNode, clock: Aw
     time: new ReplicatedTime(clock),
     wallClock: new WallClock(clock),
     resultExchange: new ResultExchange({ ...context, log, results, versions }),
-    admissionBackoff: new AdmissionBackoff(options.suspectMs),
   };
 }
 

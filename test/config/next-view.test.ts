@@ -144,6 +144,19 @@ test("only the primary that leads admits", () => {
   assert.is(next("a* b | c", "a", "ab", { ...admit("c"), leads: false }), "none");
 });
 
+test("an admission drops suspected members under the conditions of a shrink", () => {
+  const replacing = (ids: string): Told => ({
+    intent: { kind: "admit", learner: member("d"), replaces: [...ids] },
+    keepsMajority: true,
+  });
+  assert.is(next("a* b c | d e", "a", "abd", replacing("c")), "a* b d | c e");
+  assert.is(next("a* b c | d e", "a", "abc", { ...replacing("c"), unfit: "c" }), "a* b d | c e");
+  assert.is(next("a* b c | d e", "a", "abc", replacing("c")), "a* b c d | e", "c has answered after all");
+  assert.is(next("a* b c | d e", "a", "ade", replacing("c")), "a* b c d | e", "b has not answered");
+  assert.is(next("a* b c | d e", "a", "ade", replacing("bc")), "a* b c d | e", "no majority would remain");
+  assert.is(next("a* b | c ?d", "a", "ac", replacing("b")), "a* b d | c", "d enlarges the majority");
+});
+
 test("an admit keeps all members, whoever has promised", () => {
   assert.is(next("a* b c | d e", "a", "ade", { ...admit("d"), unfit: "b" }), "a* b c d | e");
 });

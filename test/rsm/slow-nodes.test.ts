@@ -87,8 +87,69 @@ test("a slow learner returns at once when a member fails", () => {
   write(6000);
   world.kill("b");
   write(1500);
-  assert.is(view(), "4: a* c");
+  assert.is(view(), "3: a* c");
 });
+
+for (const fault of ["killed", "cut off"]) {
+  test(`a slow learner replaces a primary that is ${fault} in two view changes`, () => {
+    const { world, syncMs, write } = cluster();
+    syncMs["c"] = 100;
+    write(6000);
+    if (fault === "killed") world.kill("a");
+    else world.drop = (from, to) => from === "a" || to === "a";
+    const { core } = world.node("b");
+    world.until("b serves", () => core.isTaking, fault === "killed" ? 800 : 1300);
+    assert.equal([core.view?.vid, world.members("b")], [4, "bc"]);
+  });
+}
+
+/** Gives node c syncs of 800 ms. Like the real storage, it syncs together all writes that arrived during the last sync. */
+function stallSyncs({ world, syncMs }: ReturnType<typeof cluster>) {
+  world.intercept = () => {
+    syncMs["c"] = (world.node("c").writing.length === 0 ? 800 : 1600) - (world.now % 800);
+    return false;
+  };
+}
+
+const mixedReleases = () => [2, 1, 2].map((level) => withSystem(counter, level));
+for (const [when, make, pauseMs, forMs] of [
+  ["under steady writes", () => cluster(), 0, 45_000],
+  ["under rare writes", () => cluster(), 2200, 15_000],
+  ["when slowNodeMs is 0", () => cluster("abc", { slowNodeMs: 0 }), 0, 15_000],
+  ["beside an older release", () => cluster("abc", {}, mixedReleases()), 0, 15_000],
+] as const) {
+  test(`a node whose syncs outlast suspectMs is removed once, and returns when it recovers, ${when}`, () => {
+    const nodes = make();
+    const { world, syncMs, write, view } = nodes;
+    stallSyncs(nodes);
+    for (const end = world.now + forMs; world.now < end; world.run(pauseMs)) write(1000);
+    assert.is(view(), "2: a* b");
+    assert.not(
+      world.sent.some(({ message }) => message.type === "level"),
+      "no admission has paused the requests",
+    );
+    world.intercept = () => false;
+    syncMs["c"] = 2;
+    write(3000);
+    world.run(11_000);
+    assert.is(view(), "3: a* b c");
+  });
+}
+
+for (const [lost, left] of [
+  ["a", "b"],
+  ["b", "a"],
+] as const) {
+  test(`a node whose syncs outlast suspectMs is reported as slow, and still replaces node ${lost}`, () => {
+    const { world, syncMs, write, status } = cluster();
+    syncMs["c"] = 800;
+    write(10_000);
+    const { slow } = status();
+    world.kill(lost);
+    world.until("they serve", () => world.members(left) === `${left}c` && world.node(left).core.isTaking, 6000);
+    assert.is(slow?.[0]?.id, "c");
+  });
+}
 
 test("a slow learner returns when nothing is written, and waits twice as long after a relapse", () => {
   const { world, syncMs, write, view } = cluster();

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { timeout } from "../../config/timeouts.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { CheckedRestoration } from "../../protocol/machine.ts";
 import type { SnapshotChunk, SnapshotOffer } from "../../protocol/messages.ts";
@@ -14,16 +15,8 @@ import type { Uses } from "../components.ts";
 
 type Dependencies = Uses<"log" | "state" | "applier" | "snapshots" | "results">;
 
-/** The timeout for a chunk grows to at most this many times `suspectMs`. */
-const MAX_TIMEOUT_SUSPECT_PERIODS = 8;
-/** After a failed transfer, wait this many times `suspectMs`, because each attempt may cost a whole transfer. */
-const RETRY_SUSPECT_PERIODS = 10;
 /** The wait after a failed transfer doubles at most this often. */
 const MAX_DOUBLINGS = 5;
-/** The wait between two repairs begins at `suspectMs` and doubles this often at most. */
-const MAX_REPAIR_DOUBLINGS = 6;
-/** The wait between repairs resets after this many times `suspectMs` without one. */
-const REPAIR_RESET_SUSPECT_PERIODS = 128;
 
 interface Receiving {
   readonly info: SnapshotInfo;
@@ -197,8 +190,7 @@ export class SnapshotReceiver {
 
   #postpone(now: number): void {
     this.#notBefore =
-      now +
-      backoffMs(RETRY_SUSPECT_PERIODS * this.#node.options.suspectMs, this.#failures, { maxDoublings: MAX_DOUBLINGS });
+      now + backoffMs(timeout(this.#node.options, "snapshotRetry"), this.#failures, { maxDoublings: MAX_DOUBLINGS });
     this.#failures++;
   }
 
@@ -244,9 +236,10 @@ export class SnapshotReceiver {
 
   /** Each repair costs the primary a snapshot, and the cause of the divergence may still be there. */
   #paceRepairs(now: number): void {
-    const { suspectMs } = this.#node.options;
-    if (now - this.#nextRepairAt > REPAIR_RESET_SUSPECT_PERIODS * suspectMs) this.#repairs = 0;
-    this.#nextRepairAt = now + backoffMs(suspectMs, this.#repairs++, { maxDoublings: MAX_REPAIR_DOUBLINGS });
+    const { options } = this.#node;
+    if (now - this.#nextRepairAt > timeout(options, "forgetRepairs")) this.#repairs = 0;
+    this.#nextRepairAt =
+      now + backoffMs(options.suspectMs, this.#repairs++, { maxMs: timeout(options, "longestRepairGap") });
   }
 
   tick(now: number): void {
@@ -256,7 +249,7 @@ export class SnapshotReceiver {
     if (receiving.stored < nextExpected(receiving) || receiving.installing) return;
     receiving.progressAt = now;
     receiving.timeoutMs = backoffMs(receiving.timeoutMs, 1, {
-      maxMs: MAX_TIMEOUT_SUSPECT_PERIODS * this.#node.options.suspectMs,
+      maxMs: timeout(this.#node.options, "longestChunkWait"),
     });
     this.#want(receiving);
   }

@@ -3,6 +3,7 @@
  * @module
  */
 import { minMembers, type OperatorChange, type SizeOptions } from "../../config/next-view.ts";
+import { timeout } from "../../config/timeouts.ts";
 import type { ClientMessage } from "../../protocol/client-messages.ts";
 import { findById, type NodeId, type View } from "../../protocol/view.ts";
 import type { Context } from "../context.ts";
@@ -78,7 +79,7 @@ export class MembershipChanges {
 
   tick(now: number): void {
     const pending = this.#pending;
-    if (pending === undefined || now - pending.since < 4 * this.#node.options.suspectMs) return;
+    if (pending === undefined || now - pending.since < timeout(this.#node.options, "operatorChange")) return;
     this.#pending = undefined;
     this.#node.config.cancelChange(now);
     this.#node.output.decline(

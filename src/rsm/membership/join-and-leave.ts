@@ -4,6 +4,7 @@
  * @module
  */
 
+import { timeout } from "../../config/timeouts.ts";
 import { cannotRun, canRun, versionsText, withoutSystem } from "../../protocol/machine-versions.ts";
 import type { JoinRefused } from "../../protocol/messages.ts";
 import type { Identity } from "../../protocol/view.ts";
@@ -36,13 +37,12 @@ export class JoinAndLeave {
     this.#joinAttempts = 0;
   }
 
-  /** A refusal usually needs an operator, so the next `join` waits long. */
   joinRefused(by: Identity, { reason, running }: JoinRefused, now: number): void {
     const { config, output, state, options, readiness } = this.#node;
     // A node withholds newer versions during its migration dry run. If that caused the refusal, the next `join` may
     // succeed.
     const isInDryRun = reason === "version" && canRun(state.machine.supported, running) && !readiness.hasFailed;
-    this.#joinAt = now + (isInDryRun ? 1 : 10) * options.suspectMs;
+    this.#joinAt = now + (isInDryRun ? options.suspectMs : timeout(options, "refusedJoin"));
     if (config.isMember() || isInDryRun) return;
     if (reason !== "version") return this.#warn(by, reason);
     const refused = `refused by node "${by.id}": the cluster runs`;
@@ -81,7 +81,8 @@ export class JoinAndLeave {
     const { view } = config;
     if (view === undefined || config.isMember() || this.#stoppingSince !== undefined || now < this.#joinAt) return;
     if (!config.liveness.isLinked(view.primary)) return;
-    this.#joinAt = now + backoffMs(options.suspectMs, this.#joinAttempts, { maxDoublings: 3 });
+    this.#joinAt =
+      now + backoffMs(options.suspectMs, this.#joinAttempts, { maxMs: timeout(options, "longestJoinGap") });
     this.#joinAttempts++;
     // A slow node may stay a learner for hours, which must not fill its log.
     if (this.#joinAttempts <= MAX_LOGGED_JOINS) output.happened({ event: "joining", vid: view.vid });

@@ -7,13 +7,15 @@
  * 3. It proposes the view that includes the learner.
  * @module
  */
+
+import { timeout } from "../../config/timeouts.ts";
 import { assert } from "../../protocol/errors.ts";
 import type { Leveled } from "../../protocol/messages.ts";
 import { type Identity, sameIdentity, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
 import type { Progress } from "./progress.ts";
 
-type Dependencies = Uses<"log" | "admissionBackoff">;
+type Dependencies = Uses<"log">;
 
 /**
  * During an admission, requests wait for the entries in flight to the learner, and a process that has just started is slow.
@@ -43,16 +45,17 @@ export class Admission {
     return this.#attempt !== undefined || this.#node.config.isAdmissionSent;
   }
 
-  /** Whether the learner has nearly caught up and may be admitted now. `isNeeded` is as in `AdmissionBackoff.mayBegin`. */
+  /** Whether the learner has nearly caught up and may be admitted now. `isNeeded` is as in `Removals.isAdmissionDue`. */
   isReady(learner: Progress, now: number, isNeeded: boolean): boolean {
-    const { log, config, options, admissionBackoff } = this.#node;
+    const { log, config, options } = this.#node;
     return (
       this.#attempt === undefined &&
       learner.isSentThrough(log.end) &&
-      (learner.inFlight.bytes <= options.maxInvokeBytes || learner.inFlight.drainMs <= options.suspectMs / 2) &&
+      (learner.inFlight.bytes <= options.maxInvokeBytes ||
+        learner.inFlight.drainMs <= timeout(options, "admissionDrain")) &&
       learner.isResponsive(now, options.heartbeatMs) &&
       (isNeeded || this.#isWarmedUp(learner, now)) &&
-      admissionBackoff.mayBegin(learner.peer, now, isNeeded) &&
+      config.removals.isAdmissionDue(learner.peer, now, isNeeded) &&
       config.addresses.mayJoin(learner.peer.id) === "yes" &&
       config.liveness.isLinked(learner.peer.id)
     );
@@ -67,7 +70,7 @@ export class Admission {
     assert(this.#attempt === undefined && learner.isLearner, "one learner is admitted at a time");
     const attempt = { learner, through: this.#node.log.last, startedAt: now, askedAt: now };
     this.#attempt = attempt;
-    this.#node.admissionBackoff.begun(learner.peer, now);
+    this.#node.config.removals.admissionBegan(learner.peer, now);
     this.#askForPromise(attempt);
   }
 
@@ -83,9 +86,9 @@ export class Admission {
     const attempt = this.#attempt;
     if (attempt === undefined) return;
     const { peer } = attempt.learner;
-    const { admissionBackoff, config, options, output } = this.#node;
-    if (now - attempt.startedAt > admissionBackoff.timeoutMs(peer) && config.cancelAdmit(now)) {
-      admissionBackoff.failed(peer, now);
+    const { config, options, output } = this.#node;
+    if (now - attempt.startedAt > config.removals.admissionTimeoutMs(peer, now) && config.cancelAdmit(now)) {
+      config.removals.admissionFailed(peer, now);
       this.#attempt = undefined;
       output.path("admitGivenUp");
     } else if (now - attempt.askedAt >= options.heartbeatMs) {

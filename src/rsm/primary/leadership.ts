@@ -5,6 +5,8 @@
  * Only one process run leads a view. A restarted primary has forgotten what it sent, so it must propose a new view.
  * @module
  */
+
+import { timeout } from "../../config/timeouts.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { assert } from "../../protocol/errors.ts";
@@ -33,12 +35,11 @@ import type { Uses } from "../components.ts";
 import { noLeaderText } from "../results/texts.ts";
 import { Upgrade } from "../upgrade/upgrade.ts";
 import { Admission } from "./admission.ts";
-import { canResumeTransfer, RESUMABLE_SUSPECT_PERIODS, retainsLog } from "./log-retention.ts";
-import { PausedBackups } from "./paused-backups.ts";
+import { canResumeTransfer, retainsLog } from "./log-retention.ts";
 import { Progress } from "./progress.ts";
 import { Repairs } from "./repairs.ts";
-import { SlowNodes } from "./slow-nodes.ts";
 import { continueTransfer, resumeTransfer, startTransfer } from "./transfer.ts";
+import { Verdicts } from "./verdicts.ts";
 
 type Dependencies = Uses<
   | "log"
@@ -51,7 +52,6 @@ type Dependencies = Uses<
   | "machinesRecord"
   | "results"
   | "resultExchange"
-  | "admissionBackoff"
 >;
 
 /**
@@ -59,12 +59,6 @@ type Dependencies = Uses<
  * every `suspectMs`, because a learner could never catch up if the cluster wrote more than one window per round trip.
  */
 const LEARNER_WINDOW_BYTES = 512 * 1024;
-
-/** Forget a learner that has been silent for this many times `suspectMs`. */
-const FORGET_LEARNER_SUSPECT_PERIODS = 20;
-
-/** A healthy follower acknowledges within this share of `suspectMs`, however far away it is. An earlier probe would only delay it. */
-const MAX_ROUND_TRIP_SHARE = 0.8;
 
 /**
  * A view passes through these phases in order:
@@ -83,8 +77,7 @@ export class Leadership {
   readonly #node: Dependencies;
   readonly #progress: Map<NodeId, Progress> = new Map();
   readonly #repairs: Repairs;
-  readonly #pausedBackups: PausedBackups;
-  readonly #slowNodes: SlowNodes;
+  readonly #verdicts: Verdicts;
   readonly #acceptorHeartbeatAt: Map<NodeId, number> = new Map();
   #phase: Phase = "syncing";
   /** Since when uncommitted entries have waited without the commit index advancing. */
@@ -101,8 +94,7 @@ export class Leadership {
     this.start = node.log.end;
     this.#waitingSince = now;
     this.#repairs = new Repairs(node, view);
-    this.#pausedBackups = new PausedBackups(node, view, this.#progress);
-    this.#slowNodes = new SlowNodes(node, view, this.#progress);
+    this.#verdicts = new Verdicts(node, view, this.#progress);
     this.admission = new Admission(node, view.vid);
     this.upgrade = new Upgrade(node, view.vid, this.#progress);
     for (const member of view.members) {
@@ -264,10 +256,9 @@ export class Leadership {
   onInvoked(from: Identity, message: Invoked, now: number): void {
     const progress = this.progressOf(from);
     if (progress === undefined || message.seqno > this.#node.log.end) return;
-    const { suspicions, paces } = this.#node.config;
-    paces.of(from).record(progress.inFlight.lagMs(now), now, progress.isLearner);
+    this.#verdicts.measure(progress, message.seqno, now);
     progress.acknowledged(message.seqno, now);
-    if (progress.connection.waitingSince === undefined) suspicions.markFit(from.id);
+    if (progress.connection.waitingSince === undefined) this.#node.config.suspicions.markFit(from.id);
   }
 
   onSnapshotWant(from: Identity, message: SnapshotWant, now: number): void {
@@ -357,15 +348,13 @@ export class Leadership {
 
   tick(now: number, lateMs: number, impaired: boolean): void {
     this.#dropSilentLearners(now);
-    this.#suspectStalledBackups(now);
-    this.#pausedBackups.tick(now, lateMs);
+    this.#verdicts.tick(now, lateMs, this.isActive);
     for (const progress of this.#progress.values()) {
       const isDue = now - progress.heartbeatAt >= this.#node.options.heartbeatMs;
       if (isDue || progress.commitSent < this.#node.log.commit) this.#heartbeat(progress, now, impaired);
       if (isDue) this.#reprobeIfStalled(progress, now);
     }
     this.#heartbeatIdleAcceptors(now, impaired);
-    if (this.isActive) this.#slowNodes.tick(now);
     this.admission.tick(now);
     this.#maybeAdmit(now);
     if (this.isActive) this.upgrade.tick(now);
@@ -471,7 +460,7 @@ export class Leadership {
   /** Messages can be lost, so a follower that stops acknowledging is probed again. */
   #reprobeIfStalled(progress: Progress, now: number): void {
     const { waitingSince = now } = progress.connection;
-    const timeoutMs = MAX_ROUND_TRIP_SHARE * this.#node.options.suspectMs;
+    const timeoutMs = timeout(this.#node.options, "reprobe");
     if (progress.isReplicating && now - Math.max(waitingSince, progress.reprobedAt) > timeoutMs) {
       this.#node.output.path("relocated");
       progress.reprobe(now);
@@ -483,7 +472,7 @@ export class Leadership {
   #isTransferAlive({ transfer }: Progress, now: number): boolean {
     if (transfer === undefined) return false;
     const { progressAt, locatedAt = progressAt } = transfer;
-    return now - Math.max(progressAt, locatedAt) <= 2 * this.#node.options.suspectMs;
+    return now - Math.max(progressAt, locatedAt) <= timeout(this.#node.options, "idleTransfer");
   }
 
   #heartbeatAll(now: number): void {
@@ -538,31 +527,11 @@ export class Leadership {
     }
   }
 
-  /** A backup can send heartbeats and still block commits: its disk may hang, or the primary may be unable to reach it. */
-  #suspectStalledBackups(now: number): void {
-    const { config, options } = this.#node;
-    for (const { peer, isLearner, connection, disconnectedSince, overdueSince = now } of this.#progress.values()) {
-      if (isLearner) continue;
-      const isLinked = config.liveness.isLinked(peer.id);
-      const isLate = now - ((isLinked ? connection.waitingSince : disconnectedSince) ?? now) > options.suspectMs;
-      // Each new connection restarts the timer above, so the total wait has its own limit.
-      const isStuck = now - overdueSince > 2 * options.suspectMs;
-      if (!isLate && !isStuck) continue;
-      const [why, what] =
-        isLinked || isStuck
-          ? (["idle", "has acknowledged no log entries"] as const)
-          : (["unreachable", "has been unreachable"] as const);
-      config.suspicions.markUnfit(peer.id, why, `${what} for ${options.suspectMs} ms`);
-    }
-  }
-
   #dropSilentLearners(now: number): void {
     const { config, options } = this.#node;
     for (const [id, progress] of this.#progress) {
-      const periods = canResumeTransfer(this.#node, progress)
-        ? RESUMABLE_SUSPECT_PERIODS
-        : FORGET_LEARNER_SUSPECT_PERIODS;
-      if (!progress.isLearner || config.liveness.silence(progress.peer, now) < periods * options.suspectMs) continue;
+      const limitMs = timeout(options, canResumeTransfer(this.#node, progress) ? "resumeTransfer" : "forgetLearner");
+      if (!progress.isLearner || config.liveness.silence(progress.peer, now) < limitMs) continue;
       this.#progress.delete(id);
       this.#repairs.end(id);
     }
@@ -579,7 +548,7 @@ export class Leadership {
     if (this.isActive && suspected && config.suspicions.canShrink(now)) return;
     const isNeeded = !this.isActive || suspected;
     for (const progress of this.#progress.values()) {
-      if (!progress.isLearner || (!isNeeded && this.#slowNodes.excludes(progress))) continue;
+      if (!progress.isLearner || (!isNeeded && this.#verdicts.of(progress, now) !== undefined)) continue;
       if (this.admission.isReady(progress, now, isNeeded)) return this.admission.start(progress, now);
     }
   }

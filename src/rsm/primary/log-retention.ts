@@ -3,17 +3,13 @@
  * compact the entries that the learner needs next.
  * @module
  */
+
+import { timeout } from "../../config/timeouts.ts";
 import { sameViewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
 import type { Progress } from "./progress.ts";
 
 type Dependencies = Uses<"log" | "snapshots">;
-
-/** Retain the log for a stalled learner for this many times `suspectMs`. */
-const STALLED_SUSPECT_PERIODS = 10;
-
-/** The same for a learner that lost its connection in the middle of a transfer, which it can resume. */
-export const RESUMABLE_SUSPECT_PERIODS = 120;
 
 /** For a learner that makes progress, the log may grow by this many times `snapshotEveryBytes`. */
 const RETAINED_SNAPSHOT_INTERVALS = 4;
@@ -30,8 +26,8 @@ export function retainsLog(node: Dependencies, followers: Iterable<Progress>, no
   const { suspectMs, snapshotEveryBytes } = node.options;
   for (const progress of followers) {
     if (!progress.isLearner || progress.isSentThrough(node.log.end)) continue;
-    const periods = canResumeTransfer(node, progress) ? RESUMABLE_SUSPECT_PERIODS : STALLED_SUSPECT_PERIODS;
-    if (now - progress.advancedAt > periods * suspectMs) continue;
+    const limitMs = timeout(node.options, canResumeTransfer(node, progress) ? "resumeTransfer" : "retainLog");
+    if (now - progress.advancedAt > limitMs) continue;
     const loaded = progress.loadedBytes + policy.grownWhileSaved;
     const maxGrowth = RETAINED_SNAPSHOT_INTERVALS * snapshotEveryBytes + RETAINED_PER_LOADED_BYTE * loaded;
     if (policy.grown - policy.grownWhileSaved > maxGrowth) continue;

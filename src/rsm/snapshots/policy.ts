@@ -2,15 +2,14 @@
  * Decides when a node takes a snapshot, from how much its log has grown and how the last attempt went.
  * @module
  */
+
+import { timeout } from "../../config/timeouts.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { Output } from "../output.ts";
 
 /** The approximate size on disk of a record that is not an entry, such as a view with three members. */
 const OTHER_RECORD_BYTES = 256;
-
-/** While a learner needs a snapshot that failed, try again after this many times `suspectMs`. */
-const RETRY_SUSPECT_PERIODS = 10;
 
 export class SnapshotPolicy {
   readonly #options: CoreOptions;
@@ -68,7 +67,7 @@ export class SnapshotPolicy {
    */
   needsNewer(applied: number, now: number): void {
     if (this.#failure === "" || now < this.#nextRetryAt) return;
-    this.#nextRetryAt = now + RETRY_SUSPECT_PERIODS * this.#options.suspectMs;
+    this.#nextRetryAt = now + timeout(this.#options, "snapshotRetry");
     this.#dueThrough = applied;
   }
 

@@ -123,7 +123,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
         replace: "this.#isAdmissionSent = false;",
       },
       // Sooner than it is really: few last for so long.
-      { file: ADMISSION, find: "admissionBackoff.timeoutMs(peer)", replace: "options.heartbeatMs" },
+      { file: ADMISSION, find: "config.removals.admissionTimeoutMs(peer, now)", replace: "options.heartbeatMs" },
     ],
     why: "an admission that takes too long is given up, although its accept may still be chosen",
   },
@@ -167,7 +167,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: "src/rsm/primary/leadership.ts",
-        find: "!isNeeded && this.#slowNodes.excludes(progress)",
+        find: "!isNeeded && this.#verdicts.of(progress, now) !== undefined",
         replace: "false",
       },
     ],
@@ -175,7 +175,7 @@ export const CONFIG_MUTANTS: readonly Mutant[] = [
   {
     name: "a slow primary keeps leading",
     rules: [30],
-    patches: [{ file: "src/rsm/primary/slow-nodes.ts", find: "config.passOn(fastest?.id);", replace: "" }],
+    patches: [{ file: "src/rsm/primary/demotion.ts", find: "config.passOn(fastest?.id);", replace: "" }],
   },
   {
     name: "acceptors always equal to members",

@@ -26,8 +26,10 @@ export function faultOfChange(facts: Facts, proposer: NodeFacts, proposal: Propo
   const removed = base.members.filter((member) => !includesIdentity(value.members, member));
   const [learner] = added;
   if (learner === undefined) return faultOfShrink(facts, proposer, proposal, base, removed);
-  if (added.length > 1 || removed.length > 0) return `with members ${ids(value.members)} after ${ids(base.members)}`;
-  return faultOfAdmission(facts, proposer, base, value, learner);
+  if (added.length > 1) return `with members ${ids(value.members)} after ${ids(base.members)}`;
+  const shrunk = { ...proposal, value: { ...value, members: value.members.filter((member) => member !== learner) } };
+  const fault = removed.length > 0 ? faultOfShrink(facts, proposer, shrunk, base, removed) : undefined;
+  return fault ?? faultOfAdmission(facts, proposer, base, value, learner);
 }
 
 /** Every member is an acceptor in the same incarnation, and no removed node is an acceptor. */

@@ -1,0 +1,128 @@
+/**
+ * The history of each node's removals and returns, which decides when it may be admitted again
+ * (docs/internals/view-change.md). Requests pause when a node is admitted and again when it fails, so each node has one
+ * wait, which doubles with each return. The history outlives views.
+ * @module
+ */
+import type { Identity, Incarnation } from "../protocol/view.ts";
+import { backoffMs } from "../util/backoff.ts";
+import { type Timing, timeout } from "./timeouts.ts";
+
+/** The faults that a node can show outside the view too. Each occurrence restarts its probation. */
+type Fault = "stalled" | "slow";
+
+/** A new incarnation has a new disk, and starts with a clean history. */
+type Node = Pick<Identity, "incarnation">;
+
+interface History {
+  waitMs: number;
+  /** Whether writes have waited for it, as a member, until it was suspected. */
+  hasBlockedWrites: boolean;
+  faultAt: Record<Fault, number>;
+  /** When its last admission began or failed. */
+  admissionAt: number;
+  failedAdmissions: number;
+  expiresAt: number;
+}
+
+const NEVER = Number.NEGATIVE_INFINITY;
+
+export class Removals {
+  readonly #options: Timing;
+  readonly #histories: Map<Incarnation, History> = new Map();
+
+  constructor(options: Timing) {
+    this.#options = options;
+  }
+
+  blockedWrites(node: Node, now: number): void {
+    this.#update(node, now).hasBlockedWrites = true;
+  }
+
+  /** A learner may be late because it is catching up, so this counts only against one that was late as a member too. */
+  acknowledgedLate(node: Node, now: number): void {
+    if (this.#find(node, now)?.hasBlockedWrites === true) this.recordFault(node, "stalled", now);
+  }
+
+  recordFault(node: Node, fault: Fault, now: number): void {
+    this.#update(node, now, "forgetProbation").faultAt[fault] = now;
+  }
+
+  isOnProbation(node: Node, fault: Fault, now: number): boolean {
+    const history = this.#find(node, now);
+    return history !== undefined && now - history.faultAt[fault] < this.#probationMs(history);
+  }
+
+  /** Ends every probation. */
+  forgive(): void {
+    for (const history of this.#histories.values()) {
+      history.hasBlockedWrites = false;
+      history.faultAt = { stalled: NEVER, slow: NEVER };
+    }
+  }
+
+  /** `isNeeded` means that the view is inactive or a member is suspected. The node then waits only `suspectMs`. */
+  isAdmissionDue(node: Node, now: number, isNeeded: boolean): boolean {
+    const history = this.#find(node, now);
+    if (history === undefined) return true;
+    const maxMs = isNeeded ? this.#options.suspectMs : timeout(this.#options, "longestAdmissionGap");
+    return now - history.admissionAt >= Math.min(history.waitMs, maxMs);
+  }
+
+  admissionBegan(node: Node, now: number): void {
+    const history = this.#update(node, now);
+    const faultAt = Math.max(history.faultAt.stalled, history.faultAt.slow);
+    const probationMs = this.#probationMs(history);
+    history.admissionAt = now;
+    if (faultAt === NEVER) {
+      if (history.waitMs < timeout(this.#options, "longestAdmissionGap")) history.waitMs *= 2;
+    } else if (now - faultAt >= probationMs) {
+      // A node that is admitted during its probation, because it is needed, has not claimed to have recovered.
+      history.waitMs = Math.min(2 * probationMs, timeout(this.#options, "longestProbation"));
+      history.faultAt = { stalled: NEVER, slow: NEVER };
+      history.expiresAt = now + timeout(this.#options, "forgetProbation");
+    }
+  }
+
+  admissionFailed(node: Node, now: number): void {
+    const history = this.#update(node, now);
+    history.failedAdmissions++;
+    history.admissionAt = now;
+  }
+
+  /** How long an admission of this node may take. A stalled node is known to need more than the first timeout. */
+  admissionTimeoutMs(node: Node, now: number): number {
+    const maxMs = timeout(this.#options, "longestAdmission");
+    if (this.isOnProbation(node, "stalled", now)) return maxMs;
+    return backoffMs(this.#options.suspectMs, this.#find(node, now)?.failedAdmissions ?? 0, { maxMs });
+  }
+
+  #probationMs({ waitMs }: History): number {
+    return Math.max(waitMs, timeout(this.#options, "probation"));
+  }
+
+  #find({ incarnation }: Node, now: number): History | undefined {
+    const history = this.#histories.get(incarnation);
+    return history !== undefined && now <= history.expiresAt ? history : undefined;
+  }
+
+  /** The node's history, which is then kept for at least `keptFor`. Drops the histories that have expired. */
+  #update(
+    { incarnation }: Node,
+    now: number,
+    keptFor: "forgetAdmission" | "forgetProbation" = "forgetAdmission",
+  ): History {
+    for (const [other, { expiresAt }] of this.#histories) if (now > expiresAt) this.#histories.delete(other);
+    const history = this.#histories.get(incarnation) ?? {
+      waitMs: this.#options.suspectMs,
+      hasBlockedWrites: false,
+      faultAt: { stalled: NEVER, slow: NEVER },
+      admissionAt: NEVER,
+      failedAdmissions: 0,
+      expiresAt: now,
+    };
+    history.expiresAt = Math.max(history.expiresAt, now + timeout(this.#options, keptFor));
+    this.#histories.set(incarnation, history);
+    return history;
+  }
+}

@@ -1,0 +1,38 @@
+// The history that decides when a removed node may return.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { Removals } from "../../src/config/removals.ts";
+
+const node = { incarnation: "c1" };
+
+test("the probation doubles with each relapse, whatever the fault, up to a limit, and is forgotten later", () => {
+  const removals = new Removals({ suspectMs: 500 });
+  let now = 0;
+  const probationSeconds = (round: number) => {
+    const fault = round % 2 === 0 ? "slow" : "stalled";
+    const since = now;
+    removals.recordFault(node, fault, now);
+    while (removals.isOnProbation(node, fault, now)) now += 1000;
+    removals.admissionBegan(node, now);
+    return (now - since) / 1000;
+  };
+  assert.equal([0, 1, 2, 3, 4, 5, 6].map(probationSeconds), [10, 20, 40, 80, 160, 320, 320]);
+  now += 601_000;
+  assert.is(probationSeconds(0), 10);
+});
+
+test("a late acknowledgement counts only against an incarnation that has blocked writes and was not forgiven", () => {
+  const removals = new Removals({ suspectMs: 500 });
+  const counts = (learner: typeof node) => {
+    removals.acknowledgedLate(learner, 0);
+    return removals.isOnProbation(learner, "stalled", 0);
+  };
+  assert.not(counts(node));
+  removals.blockedWrites(node, 0);
+  assert.ok(counts(node));
+  assert.not(counts({ incarnation: "c2" }));
+  removals.forgive();
+  assert.not(counts(node));
+});
+
+test.run();
