@@ -24,7 +24,7 @@ import { kebab } from "../util/spelling.ts";
 import type { NodeSettings } from "./contract.ts";
 
 /** Longer than a previous process takes to close with the default grace. */
-export const DATA_WAIT_MS = 15_000;
+const DATA_WAIT_MS = 15_000;
 /** The rest is the application's, whether the two share a heap or only a container. */
 const NODE_HEAP_SHARE = 1 / 2;
 

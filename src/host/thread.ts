@@ -3,7 +3,7 @@
  * @module
  */
 import process from "node:process";
-import { Worker } from "node:worker_threads";
+import { Worker, type WorkerOptions } from "node:worker_threads";
 import type { TlsOptions } from "../../transports/websocket.ts";
 import { systemEnvironment } from "../entry/environment.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
@@ -36,11 +36,22 @@ export async function startThread(options: ThreadOptions): Promise<Start> {
   let worker: Worker;
   try {
     // A file could not be the entry under an inherited `--input-type`.
-    worker = new Worker(bootstrapOf(options), { eval: true, workerData, name: "viewstamp" });
+    worker = new Worker(bootstrapOf(options), { eval: true, workerData, name: "viewstamp", ...flagsOf(options) });
   } catch (error) {
     return (error as Error).message;
   }
   return new Promise((resolve, reject) => new NodeThread(worker, options, { resolve, reject }));
+}
+
+/**
+ * The application's preloads would run again, and one that opens a port would end the thread. So the thread inherits flags
+ * only if it may need a loader from them, or if they restrict its permissions.
+ */
+function flagsOf({ program, settings }: ThreadOptions): WorkerOptions {
+  const mayNeedLoader = settings.modules.length > 0 || program.endsWith(".ts") || "pnp" in process.versions;
+  return mayNeedLoader || Object.hasOwn(process, "permission")
+    ? {}
+    : { execArgv: [], env: { ...process.env, NODE_OPTIONS: "" } };
 }
 
 function bootstrapOf({ program, settings }: ThreadOptions): string {

@@ -5,7 +5,7 @@
  * Whether an owner in another namespace is alive shows only in whether it renews its lock.
  * @module
  */
-import { readFileSync, readlinkSync } from "node:fs";
+import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { hostname } from "node:os";
 import process from "node:process";
 import { threadId } from "node:worker_threads";
@@ -17,8 +17,12 @@ export interface Owner {
   readonly began: string | undefined;
   /** The scope of `pid`: the kernel's boot id and pid namespace on Linux, otherwise the host name. Lock files store this key. */
   readonly home: string | undefined;
+  /** Tells apart the runs of a program that is restarted within one process. */
+  readonly run?: number;
   /** Absent in the main thread. */
   readonly thread?: number;
+  /** The kernel's id of that thread, on Linux. */
+  readonly task?: number | undefined;
 }
 
 /** `unknown`: the owner may be running where this process cannot see it. */
@@ -29,16 +33,30 @@ export function thisProcess(): Owner {
     pid: process.pid,
     began: startTimeOf(process.pid),
     home: ownPidScope(),
-    ...(threadId > 0 && { thread: threadId }),
+    run: performance.timeOrigin,
+    ...(threadId > 0 && { thread: threadId, task: ownTask() }),
   };
 }
 
-export function verdictOn({ pid, began, home }: Partial<Owner>): Verdict {
+export function verdictOn({ pid, began, home, run, task }: Partial<Owner>): Verdict {
   if (typeof pid !== "number" || home === undefined || home !== ownPidScope()) return "unknown";
   if (!exists(pid) || isZombie(pid)) return "dead";
   const beginning = startTimeOf(pid);
   if (began === undefined || beginning === undefined) return "unknown";
-  return began === beginning ? "alive" : "dead";
+  if (began !== beginning) return "dead";
+  // A process can outlive the owner: Bun's and Deno's `--watch` restart a program within one process.
+  const tasks = typeof task === "number" ? attempt(() => readdirSync(`/proc/${pid}/task`)) : undefined;
+  const isOwn = pid === process.pid;
+  if (tasks === undefined) return isOwn && run !== performance.timeOrigin ? "unknown" : "alive";
+  if (tasks.includes(`${task}`)) return "alive";
+  // Another process may be in the middle of dying, with a write left in its thread pool.
+  return isOwn ? "dead" : "unknown";
+}
+
+/** `undefined` also if `/proc` belongs to another pid namespace. */
+function ownTask(): number | undefined {
+  const [pid, , task] = attempt(() => readlinkSync("/proc/thread-self").split("/").map(Number)) ?? [];
+  return pid === process.pid ? task : undefined;
 }
 
 /** Describes the owner for a message. */
