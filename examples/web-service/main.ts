@@ -1,14 +1,22 @@
 /**
- * Starts a cluster and three copies of service.ts, uses them, and kills one.
+ * Runs server.ts alone and then in four copies, and kills the first.
  * @module
  */
-import { fork } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { connect, memoryStorage, startReplica } from "viewstamp";
-import { viewstampJobs } from "viewstamp/jobs";
-import { type KvEntry, kv } from "viewstamp/kv";
+
+const folder = mkdtempSync(join(tmpdir(), "web-service-"));
+const copies = new Map<
+  string,
+  { readonly child: ChildProcess; readonly port: number; readonly ended: Promise<unknown> }
+>();
 
 async function freePort(): Promise<number> {
   const server = createServer().listen(0, "127.0.0.1");
@@ -18,58 +26,51 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-const ids = ["a", "b", "c"];
-const names = ["web1", "web2", "web3"];
-const ports = await Promise.all([...ids, ...names].map(freePort));
-const cluster = ids.map((id, index) => `${id}=ws://127.0.0.1:${ports[index]}`).join(",");
-const service = fileURLToPath(new URL("service.ts", import.meta.url));
-const copies = names.map((name, index) => fork(service, [name, `${ports[ids.length + index]}`, cluster]));
-
-// In production these are three `viewstamp serve` processes, each with a disk.
-const replicas = await Promise.all(
-  ids.map((id) => startReplica({ id, cluster, machines: [kv, viewstampJobs], storage: memoryStorage() })),
-);
-const store = await connect({ cluster, machine: kv });
-
-/** Waits until the number of keys under a prefix is right, and returns them. */
-async function keysUnder(prefix: string, isRight: (count: number) => boolean): Promise<readonly KvEntry[]> {
-  for await (const { entries } of store.list.live({ prefix }, { signal: AbortSignal.timeout(60_000) })) {
-    if (isRight(entries.length)) return entries;
-  }
-  throw new Error(`the keys under ${prefix} did not change as expected`);
+async function start(name: string, variables: Readonly<Record<string, string>>): Promise<void> {
+  const port = await freePort();
+  const child = spawn(process.execPath, [...process.execArgv, fileURLToPath(new URL("server.ts", import.meta.url))], {
+    env: { ...process.env, PORT: `${port}`, VIEWSTAMP_DATA: join(folder, name), ...variables },
+    stdio: ["ignore", "pipe", "inherit"],
+  });
+  copies.set(name, { child, port, ended: once(child, "exit") });
+  const lines = createInterface(child.stdout).on("line", (line) => console.log(`  ${name}: ${line}`));
+  await once(lines, "line", { signal: AbortSignal.timeout(60_000) });
 }
 
-async function visit({ value: url }: KvEntry, user: string): Promise<string> {
-  const response = await fetch(String(url), { headers: { "x-user": user } });
-  const answer = `${response.status} ${await response.text()}`;
-  console.log(`  ${user} visits ${url}: ${answer}`);
-  return answer;
+async function stop(name: string, signal: NodeJS.Signals): Promise<void> {
+  copies.get(name)?.child.kill(signal);
+  await copies.get(name)?.ended;
+}
+
+async function ask(name: string, method: string, order: string): Promise<string> {
+  return (await fetch(`http://127.0.0.1:${copies.get(name)?.port}/orders/${order}`, { method })).text();
+}
+
+async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
+  for (const end = Date.now() + 60_000; !(await holds()); await sleep(100)) {
+    if (Date.now() > end) throw new Error(`FAIL: waited a minute for ${what}`);
+  }
 }
 
 try {
-  const registered = await keysUnder("copies/", (count) => count === 3);
-  console.log("Three copies have registered. They share a limit of five requests a minute for each user.");
-  const answers: string[] = [];
-  for (const copy of [...registered, ...registered]) answers.push(await visit(copy, "ann"));
+  console.log("One copy takes an order.");
+  await start("a", { VIEWSTAMP_CLUSTER: "" });
+  await ask("a", "POST", "first");
+  await stop("a", "SIGTERM");
 
-  console.log("A flag is switched on. Each copy reads it from its own memory.");
-  await store.put({ key: "flags/french", value: "on" });
+  console.log("The same program and directory become one of three nodes. A fourth copy is a client.");
+  const nodes = await Promise.all(["a", "b", "c"].map(async (id) => ({ id, host: `127.0.0.1:${await freePort()}` })));
+  const cluster = nodes.map(({ id, host }) => `${id}=ws://${host}`).join();
+  await Promise.all(["a", "b", "c", "d"].map((id) => start(id, { VIEWSTAMP_CLUSTER: cluster, VIEWSTAMP_ID: id })));
+  for (const { id, host } of nodes) await until(`${id} to join`, async () => (await fetch(`http://${host}/readyz`)).ok);
 
-  console.log("web1 is killed. The others go on with the job that is scheduled for every second.");
-  copies[0]?.kill("SIGKILL");
-  const survivors = await keysUnder("copies/", (count) => count === 2);
-  const before = await keysUnder("reports/", () => true);
-  for (const { key, value } of await keysUnder("reports/", (count) => count >= before.length + 2)) {
-    console.log(`  the report for ${new Date(Number(key.split("/")[1])).toISOString()} was written by ${value}`);
-  }
-  const greetings = await Promise.all(survivors.map((copy) => visit(copy, "bob")));
-
-  const isLimited = answers.map((answer) => answer.slice(0, 3)).join() === "200,200,200,200,200,429";
-  const isRight = isLimited && greetings.every((answer) => answer.includes("Bonjour"));
-  console.log(isRight ? "ok: one limit, one set of flags, one schedule" : "FAIL: the copies disagree");
-  process.exitCode = isRight ? 0 : 1;
+  console.log("The first copy is killed, and the client takes another order.");
+  await stop("a", "SIGKILL");
+  await ask("d", "POST", "second");
+  for (const order of ["first", "second"])
+    await until(`the ${order} order`, async () => (await ask("b", "GET", order)) === "confirmed");
+  console.log("ok: both orders are confirmed");
 } finally {
-  for (const copy of copies) copy.kill("SIGKILL");
-  await store.close();
-  await Promise.all(replicas.map((replica) => replica.stop()));
+  await Promise.all([...copies.keys()].map((name) => stop(name, "SIGKILL")));
+  rmSync(folder, { recursive: true });
 }

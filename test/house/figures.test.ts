@@ -37,6 +37,11 @@ const tiny = { ...coreMemoryDefaults(0), ...driverMemoryDefaults(0) };
 const shareOf = (limit: string, each?: string) => (small[limit] * (each ? memory(each) : 1)) / HEAP_BYTES;
 
 const CLAIMS = {
+  "reference/open": [
+    says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
+    says`finish for up to ${src("app/app")("DEFAULT_GRACE_MS")},`,
+    says`It allows them ${src("host/leaving")("SKEW_MS")} to`,
+  ],
   "reference/options": [
     says`| id | required | Up to ${src("entry/replica-setup")("MAX_ID_LENGTH")} letters`,
     says`| heartbeatMs | ${core.heartbeatMs} |`,

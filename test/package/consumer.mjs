@@ -48,3 +48,8 @@ const report = await simulate({
 });
 assert.ok(report.ok, report.text);
 console.log("two simulated clusters passed");
+
+const app = await (await import("viewstamp")).open({ data: mkdtempSync("data-") });
+await app.locks.request("greeting", () => app.kv.put({ key: "greeting", value: "from a thread" }));
+assert.equal((await app.node.status()).thread, "own thread");
+await app.close();

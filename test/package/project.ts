@@ -1,9 +1,10 @@
 // A user's project in a temporary folder, for the tests that install real tools.
 import { spawn, spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
+import { root } from "../runtimes.ts";
 
 const LIMIT_MS = 600_000;
 
@@ -38,6 +39,14 @@ export class Project {
 
   install(...packages: string[]): string {
     return this.run("npm", ["install", "--no-audit", "--no-fund", "--prefer-offline", ...packages]);
+  }
+
+  /** Installs the packed checkout, or the file that `VIEWSTAMP_TARBALL` names, and these packages. */
+  installPackage(...packages: string[]): void {
+    const given = process.env["VIEWSTAMP_TARBALL"];
+    if (given === undefined) this.run("npm", ["pack", "--pack-destination", this.folder], root);
+    this.write({ "package.json": { private: true } });
+    this.install(given ?? `./${readdirSync(this.folder).find((name) => name.endsWith(".tgz"))}`, ...packages);
   }
 
   /** Starts a server on Node, and waits for the line of its output that matches. */

@@ -1,0 +1,20 @@
+import process from "node:process";
+import { isMainThread } from "node:worker_threads";
+import * as v from "valibot";
+import { command, defineMachine, query } from "../../src/machine/define.ts";
+
+export const counter = defineMachine({
+  name: "counter",
+  version: 1,
+  init: () => ({ count: 0 }),
+  commands: { add: command(v.number(), (state, by) => (state.count += by)) },
+  queries: {
+    isInMainThread: query(v.undefined(), () => isMainThread),
+    endThread: query(v.picklist(["exit", "throw"]), (_, how) => {
+      setTimeout(() => {
+        if (how === "exit") process.exit(3);
+        throw new Error("thrown in the thread");
+      }, 20);
+    }),
+  },
+});

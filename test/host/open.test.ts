@@ -1,0 +1,156 @@
+import { once } from "node:events";
+import { existsSync, readdirSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { generateSecret, startReplica } from "../../mod.ts";
+import { builtInMachines } from "../../src/host/machines.ts";
+import { fileStorage } from "../../src/storage/file.ts";
+import { counter } from "./counter.ts";
+import { closeAll, clusterOf, newDirectory, opened, rejection, until } from "./support.ts";
+
+test.after.each(closeAll);
+
+test("a single node has no port, and keeps its data", async () => {
+  const data = newDirectory();
+  const first = await opened({ data });
+  assert.equal([first.role, first.node.url], ["node", undefined]);
+  await first.locks.request("a", () => first.kv.put({ key: "k", value: "v" }));
+  await first.close();
+  assert.is(await first.node.stopped, undefined);
+  assert.is((await (await opened({ data })).kv.get("k")).value, "v");
+});
+
+test("listen serves other processes and HTTP, and the secret is all that a handle needs", async () => {
+  const secret = generateSecret();
+  const app = await opened({ data: newDirectory(), listen: 0, secret });
+  assert.match(app.node.url, /^ws:\/\/127\.0\.0\.1:[1-9]/);
+  await app.kv.put({ key: "k", value: "v" });
+  const client = await opened({ cluster: app.node.url, secret });
+  assert.equal([client.role, client.node, (await client.kv.get("k")).value], ["client", undefined, "v"]);
+  assert.is((await rejection((await opened({ cluster: app.node.url })).kv.get("k"))).code, "Unauthorized");
+  assert.match(await (await fetch(`${app.node.url.replace("ws", "http")}/ui`)).text(), "<!doctype html>");
+});
+
+test("invalid options are named, and leave the directory free", async () => {
+  const data = newDirectory();
+  assert.match((await rejection(opened({}))).message, /data: .* cluster: /);
+  const invalid = {
+    data: "",
+    id: "a b",
+    listen: 1e6,
+    dataWaitMs: -1,
+    suspectMs: 1,
+    timeoutMs: 0,
+    machines: [1],
+    machinesUrl: 1,
+    observer: 1,
+    dta: "x",
+  };
+  for (const [name, value] of Object.entries(invalid)) {
+    const error = await rejection(opened({ data, [name]: value }));
+    assert.equal([error.code, error.data.option], ["InvalidOptions", name]);
+  }
+  await opened({ data, dataWaitMs: 0 });
+});
+
+test("variables fill in the options that are not given", async () => {
+  const { a, b, c } = await clusterOf("a", "b", "c");
+  const variables = { DATA: newDirectory(), CLUSTER: `a=${a},b=${b},c=${c}`, ID: "b", MAX_CLIENTS: "77", SECRET: "" };
+  for (const [name, value] of Object.entries(variables)) process.env[`VIEWSTAMP_${name}`] = value;
+  try {
+    assert.match((await rejection(opened({}))).message, "VIEWSTAMP_SECRET");
+    delete process.env.VIEWSTAMP_SECRET;
+    const { node } = await opened({ id: undefined });
+    assert.equal([node.id, node.url], ["b", b]);
+    assert.ok((await node.status()).gauges.some(({ limit }) => limit === 77));
+    assert.is((await opened({ id: "c", data: newDirectory() })).node.id, "c");
+  } finally {
+    for (const name of Object.keys(variables)) delete process.env[`VIEWSTAMP_${name}`];
+  }
+});
+
+test("the host's name is the default id, and an unlisted copy says that it is a client", async () => {
+  const cluster = await clusterOf(hostname(), "b", "c");
+  assert.is((await opened({ cluster, data: newDirectory() })).node.id, hostname());
+  const data = newDirectory();
+  const fourth = await opened({ cluster, data, id: "d" });
+  assert.equal([fourth.role, existsSync(data)], ["client", false]);
+  assert.match(fourth.events[0].text, 'is a client, because "d"');
+});
+
+test("a directory in use is waited for, up to dataWaitMs", async () => {
+  const data = newDirectory();
+  const other = await startReplica({
+    id: "a",
+    cluster: await clusterOf("a"),
+    machines: builtInMachines,
+    storage: fileStorage(data),
+  });
+  try {
+    assert.is((await rejection(opened({ data, dataWaitMs: 100 }))).code, "DataInUse");
+    const app = await opened({ data, observer: ({ text }) => /is in use/.test(text) && other.stop() });
+    assert.is(app.node.id, "a");
+  } finally {
+    await other.stop();
+  }
+});
+
+test("handles on one directory share a node, which stops with the last", async () => {
+  const data = newDirectory();
+  const [first, second] = await Promise.all([opened({ data }), opened({ data: `${data}/.` })]);
+  assert.is(first.node.stopped, second.node.stopped);
+  assert.match((await rejection(opened({ data, listen: 0 }))).message, "another value of listen");
+  await first.close();
+  await second.kv.put({ key: "k", value: "v" });
+  await second.close();
+  assert.is((await rejection(second.node.status())).code, "Closed");
+});
+
+test("machines without a module, and a shared server, run in the main thread, and status says why", async () => {
+  const app = await opened({ data: newDirectory(), machines: [counter] });
+  assert.is(await app.machines.counter.add(2), 2);
+  assert.match((await app.node.status()).thread, /^main thread: .*machinesUrl/);
+  const server = createServer((_, response) => response.end()).listen(0, "127.0.0.1");
+  await once(server.unref(), "listening");
+  const listen = `ws://127.0.0.1:${server.address().port}/viewstamp`;
+  const shared = await opened({ data: newDirectory(), server, listen });
+  await (await opened({ cluster: listen })).kv.put({ key: "k", value: "v" });
+  assert.match((await shared.node.status()).thread, /^main thread: .*server/);
+});
+
+test("a single node with corrupt data refuses to open, each time", async () => {
+  const data = newDirectory();
+  const app = await opened({ data });
+  await app.kv.put({ key: "k", value: "v" });
+  await app.close();
+  writeFileSync(
+    join(
+      data,
+      readdirSync(data).find((name) => name.startsWith("log-")),
+    ),
+    "x".repeat(300),
+  );
+  for (let run = 0; run < 2; run++) assert.match((await rejection(opened({ data }))).message, "viewstamp recover");
+});
+
+test("when all copies close at once, the nodes stay until the last job is recorded", async () => {
+  const cluster = await clusterOf("a", "b", "c");
+  const copies = ["a", "b", "c", "d"].map((id) => ({ cluster, id, data: newDirectory() }));
+  const apps = await Promise.all(copies.map(opened));
+  let runs = 0;
+  apps[3].jobs.work("slow", async () => {
+    runs++;
+    // Longer than nodes wait for a copy that has not said that it drains.
+    await new Promise((resolve) => setTimeout(resolve, 1200));
+  });
+  await apps[0].jobs.add("slow", undefined, { id: "1" });
+  await until("the job runs", () => runs === 1);
+  await Promise.all(apps.map((app) => app.close()));
+  const [again] = await Promise.all(copies.map(opened));
+  assert.is((await again.jobs.get("slow", "1")).state, "done");
+});
+
+test.run();
