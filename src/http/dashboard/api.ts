@@ -144,20 +144,46 @@ export interface Steal {
 
 export interface JobSearch {
   readonly queue: string;
-  /** Only this job; empty for all. */
-  readonly id: string;
+  /** A part of the id; empty for all. */
+  readonly search: string;
   readonly state?: JobState | undefined;
+  readonly newestFirst?: boolean | undefined;
   readonly after?: string | undefined;
 }
 
-/** The data and the result are the beginning of their JSON. */
-export type JobRow = JobInfo<string | undefined, string>;
-
-export type ScheduleRow = Omit<ScheduleInfo, "data">;
-
-export interface JobAction extends JobRef {
-  readonly action: "retry" | "cancel";
+/** The data, the result and the progress are the beginning of their JSON. */
+export interface JobDetail extends JobInfo<string | undefined, string> {
+  readonly progress: string | undefined;
+  readonly mayWrite: boolean;
 }
+
+export type JobRow = Omit<JobDetail, "data" | "result" | "failures" | "steps" | "mayWrite">;
+
+export interface FailedJobs {
+  /** In the queues that the caller may read. */
+  readonly total: number;
+  readonly rows: readonly JobRow[];
+}
+
+export interface QueueDetail {
+  /** Absent if the queue does not exist yet. */
+  readonly info?: QueueInfo | undefined;
+  readonly mayWrite: boolean;
+}
+
+export interface ScheduleRow extends Omit<ScheduleInfo, "data"> {
+  readonly mayWrite: boolean;
+}
+
+export type JobAction = { readonly queue: string } & (
+  | { readonly action: "retry" | "cancel"; readonly id: string }
+  | { readonly action: "retryAll" | "cancelAll"; readonly state: JobState }
+  | { readonly action: "pause" | "resume" }
+  | { readonly action: "configure"; readonly limits: object }
+  | { readonly action: "add"; readonly json: string; readonly options: object }
+  | { readonly action: "runSchedule"; readonly name: string }
+  | { readonly action: "setOverlap"; readonly name: string; readonly overlap: "allow" | "skip" }
+);
 
 /** The input and the result of each `POST /ui/api/NAME`. */
 export interface Calls {
@@ -171,6 +197,9 @@ export interface Calls {
   readonly queues: [input: { readonly after?: string | undefined }, result: Page<QueueInfo, string>];
   readonly schedules: [input: { readonly after?: string | undefined }, result: Page<ScheduleRow, string>];
   readonly jobs: [input: JobSearch, result: Page<JobRow, string>];
-  readonly job: [input: JobAction, result: { readonly isChanged: boolean }];
+  readonly queue: [input: { readonly queue: string }, result: QueueDetail];
+  readonly job: [input: JobRef, result: JobDetail | null];
+  readonly failed: [input: object, result: FailedJobs];
+  readonly act: [input: JobAction, result: { readonly isChanged: boolean }];
   readonly steal: [input: Steal, result: { readonly isStolen: boolean }];
 }

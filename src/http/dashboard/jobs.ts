@@ -1,40 +1,153 @@
+/**
+ * Reads and changes queues, jobs and schedules. Until every node is upgraded, the machine may be of version 1.
+ * @module
+ */
+import { type MachineClient, typedClient } from "../../client/connect.ts";
 import { toJson } from "../../client/http/json.ts";
-import type { JobInfo, JobPage, NamePage, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
-import { viewstampJobs } from "../../jobs/machine/machine.ts";
-import { type JobAction, type JobRow, type JobSearch, PAGE_ROWS, type Page, type ScheduleRow } from "./api.ts";
-import type { Caller } from "./caller.ts";
+import { JobClient } from "../../jobs/client/client.ts";
+import type { JobInfo, JobPage, JobRef, NamePage, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
+import { type JobsMachine, viewstampJobs } from "../../jobs/machine/machine.ts";
+import type { Need } from "../../protocol/access.ts";
+import { inputOf } from "../api/request.ts";
+import {
+  type FailedJobs,
+  type JobAction,
+  type JobDetail,
+  type JobRow,
+  type JobSearch,
+  PAGE_ROWS,
+  type Page,
+  type QueueDetail,
+  type ScheduleRow,
+} from "./api.ts";
+import { CALL_TIMEOUT_MS, type Caller } from "./caller.ts";
 
 const MACHINE = viewstampJobs.name;
-const PREVIEW_LENGTH = 4000;
+const PREVIEW_LENGTH = 20_000;
+const SHOWN_FAILURES = 5;
+/** A search or large jobs give short pages. One request reads at most this many of them. */
+const MAX_PAGES = 10;
+
+export function queueRight(mode: "read" | "write", queue: string): Need {
+  return { machine: MACHINE, mode, name: queue, isPrefix: false };
+}
 
 export async function listQueues(caller: Caller, after: string | undefined): Promise<Page<QueueInfo, string>> {
   const { items, next } = await caller.query<NamePage<QueueInfo>>(MACHINE, "queues", { after });
   return { rows: items, next };
 }
 
+export async function* allQueues(caller: Caller): AsyncGenerator<QueueInfo> {
+  let after: string | undefined;
+  do {
+    const page = await listQueues(caller, after);
+    yield* page.rows;
+    after = page.next;
+  } while (after !== undefined);
+}
+
+export async function readQueue(caller: Caller, queue: string): Promise<QueueDetail> {
+  caller.require(queueRight("read", queue));
+  const mayWrite = caller.may(queueRight("write", queue));
+  if ((await caller.versionOf(MACHINE)) > 1) return { mayWrite, info: await caller.query(MACHINE, "queue", queue, 2) };
+  for await (const info of allQueues(caller)) if (info.name === queue) return { mayWrite, info };
+  return { mayWrite };
+}
+
 export async function listSchedules(caller: Caller, after: string | undefined): Promise<Page<ScheduleRow, string>> {
   const { items, next } = await caller.query<NamePage<ScheduleInfo>>(MACHINE, "schedules", { after });
-  return { rows: items.map(({ data, ...row }) => row), next };
+  const rows = items.map(({ data, ...row }) => ({ ...row, mayWrite: caller.may(queueRight("write", row.queue)) }));
+  return { rows, next };
 }
 
-export async function listJobs(caller: Caller, { queue, id, ...page }: JobSearch): Promise<Page<JobRow, string>> {
-  caller.require({ machine: MACHINE, mode: "read", name: queue, isPrefix: false });
-  if (id !== "") {
-    const job = await caller.query<JobInfo | undefined>(MACHINE, "get", { queue, id });
-    return { rows: job === undefined ? [] : [rowOf(job)] };
+/** Version 1 lists only the oldest first, and cannot search, so its pages are filtered here. */
+export async function listJobs(
+  caller: Caller,
+  { queue, state, search, newestFirst, after }: JobSearch,
+  wanted: number = PAGE_ROWS,
+): Promise<Page<JobRow, string>> {
+  caller.require(queueRight("read", queue));
+  const version = await caller.versionOf(MACHINE);
+  if (version === 1 && search !== "") {
+    const exact = await caller.query<JobInfo | undefined>(MACHINE, "get", { queue, id: search });
+    if (exact !== undefined) return { rows: [rowOf(exact)] };
   }
-  const { jobs, next } = await caller.query<JobPage>(MACHINE, "list", { queue, ...page, limit: PAGE_ROWS });
-  return { rows: jobs.map(rowOf), next };
+  const filter = { queue, state, ...(version > 1 && { newestFirst, search: search || undefined }) };
+  const rows: JobRow[] = [];
+  for (let pages = 1, next = after; ; pages++) {
+    const page = await caller.query<JobPage>(MACHINE, "list", { ...filter, after: next, limit: wanted - rows.length });
+    rows.push(...page.jobs.filter(({ id }) => id.includes(search)).map(rowOf));
+    next = page.next;
+    if (next === undefined || rows.length === wanted || pages === MAX_PAGES) return { rows, next };
+  }
 }
 
-export async function actOnJob(caller: Caller, { action, queue, id }: JobAction): Promise<boolean> {
-  caller.require({ machine: MACHINE, mode: "write", name: queue, isPrefix: false });
+/** The newest failed jobs can only be in the queues that failed last. */
+export async function listFailedJobs(caller: Caller): Promise<FailedJobs> {
+  const queues: { readonly name: string; readonly at: number }[] = [];
+  let total = 0;
+  for await (const { name, counts, lastFailedAt = 0 } of allQueues(caller)) {
+    total += counts.failed;
+    if (counts.failed > 0) queues.push({ name, at: lastFailedAt });
+  }
+  const rows: JobRow[] = [];
+  for (const { name: queue } of newestOf(queues)) {
+    const page = await listJobs(caller, { queue, state: "failed", search: "", newestFirst: true }, SHOWN_FAILURES);
+    rows.push(...page.rows);
+  }
+  return { total, rows: newestOf(rows) };
+}
+
+function newestOf<Row extends { readonly at: number }>(rows: Row[]): Row[] {
+  return rows.sort((a, b) => b.at - a.at).slice(0, SHOWN_FAILURES);
+}
+
+export async function readJob(caller: Caller, { queue, id }: JobRef): Promise<JobDetail | null> {
+  caller.require(queueRight("read", queue));
+  const job = await caller.query<JobInfo | undefined>(MACHINE, "get", { queue, id });
+  if (job === undefined) return null;
+  const [data, result, progress] = [job.data, job.result, job.progress].map(previewOf);
+  return { ...job, data, result, progress, mayWrite: caller.may(queueRight("write", queue)) };
+}
+
+/** Returns whether anything changed. */
+export async function actOnJobs(caller: Caller, input: JobAction): Promise<boolean> {
+  const { queue } = input;
+  caller.require(queueRight("write", queue));
   const core = await caller.connect(viewstampJobs);
-  return (await core.execute(MACHINE, action, { queue, id }).finally(() => core.close())) === true;
+  const client = typedClient(core, viewstampJobs) as MachineClient<JobsMachine>;
+  await using jobs = new JobClient(core, { timeoutMs: CALL_TIMEOUT_MS });
+  switch (input.action) {
+    case "retry":
+    case "cancel":
+      return await client[input.action]({ queue, id: input.id });
+    case "pause":
+    case "resume":
+      return await client[input.action](queue);
+    case "retryAll":
+    case "cancelAll":
+      return (await jobs[input.action](queue, input.state as never)) > 0;
+    case "configure":
+      await client.configure({ ...input.limits, queue });
+      return true;
+    case "add": {
+      const data = inputOf(new TextEncoder().encode(input.json));
+      return (await client.add({ ...input.options, queue, data })).added || "debounce" in input.options;
+    }
+    case "runSchedule":
+      return (await client.runSchedule({ queue, name: input.name }))?.added === true;
+    case "setOverlap": {
+      const { schedule } = await client.getSchedule(input.name);
+      if (schedule?.queue !== queue) return false;
+      const { lastSlot, ...spec } = schedule;
+      await client.schedule({ ...spec, overlap: input.overlap, replaces: queue, fits: true });
+      return true;
+    }
+  }
 }
 
-function rowOf({ data, result, ...job }: JobInfo): JobRow {
-  return { ...job, data: previewOf(data), result: previewOf(result) };
+function rowOf({ data, result, failures, steps, progress, ...job }: JobInfo): JobRow {
+  return { ...job, progress: previewOf(progress) };
 }
 
 function previewOf(value: unknown): string | undefined {

@@ -12,7 +12,7 @@ import { ViewstampError } from "../../protocol/errors.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { type Calls, PAGE_ROWS } from "./api.ts";
 import { Caller } from "./caller.ts";
-import { actOnJob, listJobs, listQueues, listSchedules } from "./jobs.ts";
+import { actOnJobs, listFailedJobs, listJobs, listQueues, listSchedules, readJob, readQueue } from "./jobs.ts";
 import { listKeys, readKey, writeKey } from "./keys.ts";
 import { searchLocks } from "./locks.ts";
 import { listMachines } from "./machines.ts";
@@ -80,13 +80,24 @@ export function dashboardRoutes(node: HttpNode): Hono {
   call("key", v.object({ key: keySchema }), (caller, { key }) => readKey(caller, key));
   // The jobs machine checks the lengths of these texts.
   const after = v.optional(v.string());
-  const job = { queue: v.string(), id: v.string() };
+  const [queue, state] = [v.string(), v.picklist(JOB_STATES)];
   call("queues", v.object({ after }), (caller, page) => listQueues(caller, page.after));
   call("schedules", v.object({ after }), (caller, page) => listSchedules(caller, page.after));
-  call("jobs", v.object({ ...job, state: v.optional(v.picklist(JOB_STATES)), after }), listJobs);
-  call("job", v.object({ ...job, action: v.picklist(["retry", "cancel"]) }), async (caller, action) => ({
-    isChanged: await actOnJob(caller, action),
-  }));
+  call("queue", v.object({ queue }), (caller, input) => readQueue(caller, input.queue));
+  const filter = { search: v.string(), state: v.optional(state), newestFirst: v.optional(v.boolean()) };
+  call("jobs", v.object({ queue, ...filter, after }), listJobs);
+  call("job", v.object({ queue, id: v.string() }), readJob);
+  call("failed", v.object({}), listFailedJobs);
+  const action = v.variant("action", [
+    v.object({ action: v.picklist(["retry", "cancel"]), queue, id: v.string() }),
+    v.object({ action: v.picklist(["retryAll", "cancelAll"]), queue, state }),
+    v.object({ action: v.picklist(["pause", "resume"]), queue }),
+    v.object({ action: v.literal("configure"), queue, limits: v.looseObject({}) }),
+    v.object({ action: v.literal("add"), queue, json: v.string(), options: v.looseObject({}) }),
+    v.object({ action: v.literal("runSchedule"), queue, name }),
+    v.object({ action: v.literal("setOverlap"), queue, name, overlap: v.picklist(["allow", "skip"]) }),
+  ]);
+  call("act", action, async (caller, input) => ({ isChanged: await actOnJobs(caller, input) }));
   const lockName = v.pipe(name, v.regex(/^(?!-)/));
   call("steal", v.object({ name: lockName, session: v.string() }), async (caller, steal) => ({
     isStolen: await stealLock(caller, steal),

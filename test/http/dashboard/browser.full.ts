@@ -36,7 +36,8 @@ async function open(url: string, hash = ""): Promise<Page> {
     if (message.type() === "error" && !message.text().startsWith("Failed to load")) faults.push(message.text());
   });
   page.on("request", (request) => {
-    if (!/^(\/api\/[a-z]+)?$/.test(request.url().replace(url, ""))) faults.push(`a request to ${request.url()}`);
+    if (!/^(\/api\/[a-z]+)?$/.test(request.url().split("#")[0]!.replace(url, "")))
+      faults.push(`a request to ${request.url()}`);
   });
   await page.goto(url + hash);
   return page;
@@ -110,9 +111,9 @@ inBrowser("follows a fail-over, the loss of the majority, and the loss of its ow
     .locator(".legends")
     .getByText(/\d\d:\d\d:\d\d/)
     .waitFor();
-  await page.getByRole("button", { name: "Pause" }).click();
-  await health(page, "Paused at");
-  await page.getByRole("button", { name: "Resume" }).click();
+  await page.getByRole("button", { name: "Freeze" }).click();
+  await health(page, "Frozen at");
+  await page.getByRole("button", { name: "Unfreeze" }).click();
 
   clearInterval(writer);
   cluster.isolated.add(first).add(third);
@@ -268,28 +269,115 @@ inBrowser("shows hostile names as text", async () => {
   await row(page, "WWW").waitFor({ state: "detached" });
 });
 
-inBrowser("shows queues, jobs and schedules as text, and retries a failed job", async () => {
+/** Opens a dialog, fills in its fields, and confirms it. */
+async function change(page: Page, name: string, fields: Record<string, string> = {}): Promise<void> {
+  await page.getByRole("button", { name }).click();
+  for (const [label, text] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(text);
+  await page.locator("dialog .danger").click();
+  await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+for (const machine of [viewstampJobs, viewstampJobs.previous]) {
+  inBrowser(`leads from the overview to a failed job and retries it, on version ${machine.version}`, async () => {
+    const cluster = await Cluster.ready(["a"], { ...CALM, machines: [machine] });
+    const jobs = await jobsOf(cluster);
+    const markup = "<img src=x onerror=alert(1)>";
+    const id = "welcome/ada?a=1&id=%2F #+";
+    const worker = jobs.work("mail", () => Promise.reject(new Error(markup)), { onError() {} });
+    await jobs.add("mail", { to: markup }, { id, key: "ada", attempts: 1 });
+    await jobs.result("mail", id).catch(() => worker.close());
+    await jobs.add("mail", 1, { delayMs: 3_600_000 });
+    await jobs.add(markup, 1);
+    await jobs.schedule("digest", { queue: "mail", cron: "0 9 * * *", timeZone: "Europe/Paris" });
+    const page = await open(pageUrl(cluster, "a"), "#jobs");
+    await row(page, "0 9 * * * (Europe/Paris)").waitFor();
+    await row(page, markup).waitFor();
+    await tab(page, "Overview");
+    await page.getByRole("region", { name: "Failed jobs" }).getByText(id).click();
+    await page.reload();
+    await page.getByText(`"to": "${markup}"`).waitFor();
+    await page.getByText(`Error: ${markup}`).waitFor();
+    await change(page, "Retry job…");
+    await page.getByRole("button", { name: "Cancel job…" }).waitFor();
+    assert.is((await jobs.get("mail", id))?.state, "waiting");
+    await page.getByRole("link", { name: "mail" }).click();
+    await change(page, "Add job…");
+    await page.getByText("3 jobs on page 1").waitFor();
+    assert.is(await page.getByRole("button", { name: "Pause queue…" }).count(), machine.version - 1);
+    await page.getByLabel("Part of an id").fill("come/a");
+    await page.getByText("1 job on page 1").waitFor();
+    await page.getByLabel("State").selectOption("delayed");
+    await page.getByText("No job matches.").waitFor();
+  });
+}
+
+inBrowser("shows a job's failures, progress and steps, and operates its queue and schedule", async () => {
   const cluster = await Cluster.ready(["a"], { ...CALM, machines: [viewstampJobs] });
   const jobs = await jobsOf(cluster);
-  const markup = "<img src=x onerror=alert(1)>";
-  const worker = jobs.work("mail", () => Promise.reject(new Error(markup)));
-  await jobs.add("mail", { to: markup }, { id: "welcome/ada", key: "ada", attempts: 1 });
-  await jobs.result("mail", "welcome/ada").catch(() => worker.close());
-  await jobs.add("mail", 1, { delayMs: 3_600_000 });
-  await jobs.add(markup, 1);
-  await jobs.schedule("digest", { queue: "mail", cron: "0 9 * * *", timeZone: "Europe/Paris" });
-  const page = await open(pageUrl(cluster, "a"), "#jobs");
-  await row(page, "0 9 * * * (Europe/Paris)").waitFor();
-  await page.locator(".expander", { hasText: "mail" }).click();
-  await page.locator(".expander", { hasText: "welcome/ada" }).click();
-  await page.locator(".detail").getByText(`{"to":"${markup}"}`).waitFor();
-  assert.is(await page.locator("main img").count(), 0);
-  await look(page, "jobs");
-  await page.getByRole("button", { name: "Retry job" }).click();
-  await page.getByRole("button", { name: "Cancel job" }).waitFor();
-  assert.is((await jobs.get("mail", "welcome/ada"))?.state, "waiting");
+  let isDown = true;
+  const handler = async (job) => {
+    await job.step("reserve", () => 1);
+    await job.step("charge", () => 2);
+    job.progress({ packed: 3, of: 8 });
+    if (job.id === "order/1") await job.waitFor("approved");
+    if (job.id === "order/2") await new Promise(() => {});
+    if (isDown) throw new TypeError("fetch failed", { cause: new Error("connect ECONNREFUSED") });
+  };
+  jobs.work("orders", handler, { concurrency: 4, onError() {} });
+  const options = { group: "acme", priority: 5, attempts: 2, backoffMs: 0, timeLimitMs: 600_000 };
+  for (const n of [1, 2, 3, 4])
+    await jobs.add("orders", { order: n, items: ["bolt"] }, { ...options, id: `order/${n}` });
+  await jobs.configure("orders", { concurrency: 20, maxWaiting: 1000 });
+  await jobs.schedule("sync", { queue: "reports", data: 7, cron: "0 9 * * *", timeZone: "Europe/Paris" });
+  await jobs.result("orders", "order/4").catch(() => {});
+  const page = await open(pageUrl(cluster, "a"));
+  await row(page, "order/4").waitFor();
+  await look(page, "jobs-overview");
+  await page.getByText("order/4").click();
+  await row(page, "charge").waitFor();
+  const failures = await page.getByRole("region", { name: "Failed attempts" }).innerText();
+  assert.match(failures, /Attempt 2 at .* on .*ECONNREFUSED.*Attempt 1/s);
+  await look(page, "jobs-job");
+
+  await page.getByRole("link", { name: "orders" }).click();
+  await row(page, "waits for approved").waitFor();
+  await row(page, 'progress {"packed":3').waitFor();
+  await page.getByRole("button", { name: "Edit limits…" }).click();
+  await jobs.configure("orders", { concurrency: 30 });
+  await page.getByLabel("Max waiting").fill("1O");
+  await page.locator("dialog .danger").click();
+  await page.getByRole("alert").getByText("maxWaiting").waitFor();
+  await look(page, "jobs-limits");
+  const edits = { "Max waiting": "", "Rate: attempts": "100", "Rate: per ms": "1000", "Keep done: jobs": "50" };
+  for (const [label, text] of Object.entries(edits)) await page.getByLabel(label).fill(text);
+  await page.locator("dialog .danger").click();
+  await page.getByText("100 per 1,000 ms").waitFor();
+  const limits = { concurrency: 30, rate: { limit: 100, perMs: 1000 }, retention: { done: { count: 50 } } };
+  assert.equal((await jobs.queues())[0]?.limits, limits);
+
+  await change(page, "Pause queue…");
+  await change(page, "Add job…", { "Data as JSON": "[1]", Id: "12", Priority: "-3", "Delay: ms": "600000" });
+  const added = await jobs.get("orders", "12");
+  assert.equal([added?.data, added?.priority], [[1], -3]);
+  await page.getByText("5 jobs on page 1").waitFor();
+  await look(page, "jobs-queue");
+  await page.getByLabel("State").selectOption("failed");
+  await change(page, "Retry all…");
   await page.getByLabel("State").selectOption("delayed");
-  await page.getByText("1 job on page 1").waitFor();
+  await change(page, "Cancel all…");
+  const { waiting, cancelled } = await jobs.counts("orders");
+  assert.equal([waiting, cancelled], [2, 2]);
+  isDown = false;
+  await change(page, "Resume queue…");
+  await jobs.result("orders", "order/4");
+
+  await tab(page, "Jobs");
+  const [before] = await jobs.schedules();
+  await change(page, "Change…");
+  assert.equal(await jobs.schedules(), [{ ...before, overlap: "skip" }]);
+  await change(page, "Run now…");
+  assert.is((await jobs.counts("reports")).waiting, 1);
+  await look(page, "jobs-all");
 });
 
 inBrowser("browses folders, links to a key, and changes it only when confirmed and unchanged", async () => {

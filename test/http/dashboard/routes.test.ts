@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
-import { viewstampJobs } from "../../../src/entry/jobs.ts";
+import { PermanentError, viewstampJobs } from "../../../src/entry/jobs.ts";
 import { Cluster } from "../cluster.ts";
 import { closeAll, eventually, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
@@ -277,10 +277,35 @@ test("jobs are shown with the right to read their queue, and cancelled with the 
   for (const queue of ["hidden", "mine", "shared"]) await jobs.add(queue, new Map([[1n, queue]]), { id: "j" });
   const call = callerOf(cluster, "a", await credentialOf("viewstampJobs:write:mine", "viewstampJobs:read:shared"));
   assert.equal(namesOf(await call("queues", {})), ["mine", "shared"]);
-  assert.is((await call("jobs", { queue: "hidden", id: "j" })).status, 403);
-  assert.is((await call("jobs", { queue: "shared", id: "" })).rows[0].data, '{"$map":[[{"$bigint":"1"},"shared"]]}');
-  assert.is((await call("job", { queue: "shared", id: "j", action: "cancel" })).status, 403);
-  assert.is((await call("job", { queue: "mine", id: "j", action: "cancel" })).isChanged, true);
+  for (const name of ["jobs", "job", "queue"])
+    assert.is((await call(name, { queue: "hidden", id: "j", search: "" })).status, 403);
+  const { data, mayWrite } = await call("job", { queue: "shared", id: "j" });
+  assert.equal([data, mayWrite], ['{"$map":[[{"$bigint":"1"},"shared"]]}', false]);
+  assert.is((await call("act", { queue: "shared", id: "j", action: "cancel" })).status, 403);
+  assert.is((await call("act", { queue: "mine", id: "j", action: "cancel" })).isChanged, true);
+  for (const queue of ["hidden", "shared"]) {
+    jobs.work(queue, () => Promise.reject(new PermanentError("no")), { onError() {} });
+    await jobs.result(queue, "j").catch(() => {});
+  }
+  const { total, rows } = await call("failed", {});
+  assert.equal([total, rows.map(({ queue }) => queue)], [1, ["shared"]]);
+});
+
+test("a search finds a job beyond the machine's first page, and retry-all ends while its jobs keep failing", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  const many = (length) => Array.from({ length }, (_, n) => ({ id: `job/${n}/`, data: n, attempts: 1 }));
+  await jobs.addMany("long", many(10_100));
+  const found = async (search) =>
+    (await call("jobs", { queue: "long", search, newestFirst: true })).rows.map(({ id }) => id);
+  assert.equal([(await found(""))[0], await found("/7/")], ["job/10099/", ["job/7/"]]);
+
+  await jobs.addMany("failing", many(1100));
+  jobs.work("failing", () => Promise.reject("no"), { concurrency: 512, onError() {} });
+  await jobs.result("failing", "job/1099/").catch(() => {});
+  assert.is((await call("failed", {})).rows[0].id, "job/1099/");
+  assert.is((await call("act", { queue: "failing", action: "retryAll", state: "failed" })).isChanged, true);
+  assert.is((await call("act", { queue: "failing", action: "retryAll", state: "done" })).status, 400);
 });
 
 test.run();

@@ -24,19 +24,25 @@ export function Confirm({ title, content, action, change, outdatedText, onClose 
   const dialog = useRef<HTMLDialogElement>(null);
   const [isBusy, setBusy] = useState(false);
   const [failure, setFailure] = useState("");
+  // Invalid input has changed nothing, so it can be corrected and sent again.
+  const [isCorrectable, setCorrectable] = useState(false);
   useLayoutEffect(() => dialog.current!.showModal(), []);
   const confirm = async (): Promise<void> => {
     setBusy(true);
+    setFailure("");
+    setCorrectable(false);
     try {
       if (await change()) return onClose(true);
       setFailure(outdatedText);
     } catch (error) {
       const { code, message } = error as CallError;
+      setCorrectable(code === "InvalidInput");
       const isUnknown = code === "Timeout" || code === "Unreachable" || code === "SessionExpired";
       setFailure(isUnknown ? `The change may or may not have been made: ${message}` : message);
     }
     setBusy(false);
   };
+  const dismissal = failure === "" && !action.startsWith("Cancel") ? "Cancel" : "Close";
   const onCancel = (event: Event): void => void (isBusy && event.preventDefault());
   return elWith(
     "dialog",
@@ -46,8 +52,8 @@ export function Confirm({ title, content, action, change, outdatedText, onClose 
     failure !== "" && notice("bad", failure),
     el(
       "footer",
-      button(failure === "" ? "Cancel" : "Close", () => dialog.current!.close(), { autofocus: true, disabled: isBusy }),
-      failure === "" && button(action, confirm, { class: "danger", disabled: isBusy }),
+      button(dismissal, () => dialog.current!.close(), { autofocus: true, disabled: isBusy }),
+      (failure === "" || isCorrectable) && button(action, confirm, { class: "danger", disabled: isBusy }),
     ),
   );
 }

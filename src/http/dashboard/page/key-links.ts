@@ -4,15 +4,16 @@
  */
 import { elWith, userText, type View } from "./html.ts";
 
-type Parameter = "folder" | "key";
-
 /** The name is escaped as in JSON first, because a URL cannot carry an unpaired surrogate. */
-export function linkTo(parameter: Parameter, name: string, ...children: View[]): View {
-  const encoded = encodeURIComponent(JSON.stringify(name).slice(1, -1)).replaceAll("%2F", "/");
-  return elWith("a", { href: `#keys?${parameter}=${encoded}` }, ...children);
+export function encodedName(name: string): string {
+  return encodeURIComponent(JSON.stringify(name).slice(1, -1)).replaceAll("%2F", "/");
 }
 
-export function nameIn(query: URLSearchParams, parameter: Parameter): string | undefined {
+export function linkTo(parameter: "folder" | "key", name: string, ...children: View[]): View {
+  return elWith("a", { href: `#keys?${parameter}=${encodedName(name)}` }, ...children);
+}
+
+export function nameIn(query: URLSearchParams, parameter: string): string | undefined {
   const text = query.get(parameter);
   if (text === null) return undefined;
   try {

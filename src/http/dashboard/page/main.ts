@@ -8,11 +8,11 @@ import type { Overview } from "../api.ts";
 import { type CallError, call, hasCredential, setCredential, setPaused, usePoll } from "./api-client.ts";
 import { clock, plural } from "./format.ts";
 import { badge, button, el, elWith, notice, type Tone, userText, type View } from "./html.ts";
-import { JobsTab } from "./jobs.ts";
+import { JobsTab } from "./jobs/tab.ts";
 import { KeysTab } from "./keys.ts";
 import { LocksTab } from "./locks.ts";
 import { MachinesTab } from "./machines.ts";
-import { addressOf, type OverviewProps, OverviewTab, ownStatus, servingPrimary } from "./overview.ts";
+import { addressOf, type OverviewProps, OverviewTab, servingPrimary, versionOf } from "./overview.ts";
 import { sampleOf } from "./samples.ts";
 import { SessionsTab } from "./sessions.ts";
 import { SignIn } from "./sign-in.ts";
@@ -45,8 +45,7 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
 
   const { overview } = data;
   const { isAdmin, self, subject } = overview;
-  const runs = (machine: string): boolean =>
-    ownStatus(overview)?.machines.some(({ name }) => name === machine) ?? false;
+  const runs = (machine: string): boolean => versionOf(overview, machine) > 0;
   const parameters = new URLSearchParams(query);
   const session = parameters.get("session") ?? "";
   const tabs = [
@@ -58,7 +57,11 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
     },
     { label: "Sessions", isOffered: isAdmin, view: h(SessionsTab, { hasLocks: runs("locks") }) },
     { label: "Keys", isOffered: runs("kv"), view: h(KeysTab, { isAdmin, query: parameters }) },
-    { label: "Jobs", isOffered: runs("viewstampJobs"), view: h(JobsTab, {}) },
+    {
+      label: "Jobs",
+      isOffered: runs("viewstampJobs"),
+      view: h(JobsTab, { hasControls: versionOf(overview, "viewstampJobs") > 1, query: parameters }),
+    },
     { label: "Machines", isOffered: true, view: h(MachinesTab, {}) },
   ].filter(({ isOffered }) => isOffered);
   const shown = tabs.find(({ label }) => label.toLowerCase() === tab) ?? tabs[0]!;
@@ -78,12 +81,12 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
       elWith(
         "a.health",
         { href: "#overview", "aria-live": "polite" },
-        isPaused ? badge("plain", `Paused at ${clock(data.wallMs)}`) : badge(tone, health),
+        isPaused ? badge("plain", `Frozen at ${clock(data.wallMs)}`) : badge(tone, health),
       ),
       el(
         "div.tools",
         subject !== undefined && el("span.dim.subject", userText(subject)),
-        button(isPaused ? "Resume" : "Pause", togglePause, { class: "quiet" }),
+        button(isPaused ? "Unfreeze" : "Freeze", togglePause, { class: "quiet" }),
         hasCredential() && button("Sign out", () => signIn(""), { class: "quiet" }),
       ),
     ),

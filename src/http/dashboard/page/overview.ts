@@ -8,6 +8,7 @@ import type { NodeRow, Overview } from "../api.ts";
 import { Chart } from "./chart.ts";
 import { bytes, count, latency } from "./format.ts";
 import { badge, el, elWith, NONE, notice, panel, userText, type View } from "./html.ts";
+import { FailedJobs } from "./jobs/tab.ts";
 import { gaugeOf, type Sample } from "./samples.ts";
 import { table } from "./table.ts";
 import { viewsPanel } from "./views.ts";
@@ -23,12 +24,18 @@ export function servingPrimary({ nodes, primary, serving }: Overview): NodeRow |
   return serving ? nodes.find(({ id }) => id === primary) : undefined;
 }
 
-export function ownStatus({ nodes, self }: Overview): NodeStatus | undefined {
+function ownStatus({ nodes, self }: Overview): NodeStatus | undefined {
   return nodes.find(({ id }) => id === self)?.status;
+}
+
+/** The running version of a machine, or 0 if the cluster does not run it. */
+export function versionOf(overview: Overview, machine: string): number {
+  return ownStatus(overview)?.machines.find(({ name }) => name === machine)?.version ?? 0;
 }
 
 export function OverviewTab({ overview, wallMs, samples }: OverviewProps): View {
   const status = servingPrimary(overview)?.status ?? ownStatus(overview);
+  const jobsVersion = versionOf(overview, "viewstampJobs");
   const latencies = [
     { label: "mean", field: "meanMs" },
     { label: "p99", field: "p99Ms" },
@@ -37,6 +44,7 @@ export function OverviewTab({ overview, wallMs, samples }: OverviewProps): View 
     problems(overview),
     figures(overview, status),
     nodesPanel(overview),
+    jobsVersion > 0 && h(FailedJobs, { hasControls: jobsVersion > 1 }),
     el(
       "div.pair",
       h(Chart, { title: "Commit rate", samples, lines: [{ label: "entries/s", field: "perSecond" }], format: count }),
@@ -70,6 +78,8 @@ function figures({ vid, primary, members, acceptors }: Overview, status: NodeSta
     figure("Sessions", count(status?.sessions ?? 0)),
     gauge("Locks held", "locks.held"),
     gauge("Waiters", "locks.waiters"),
+    gauge("Jobs waiting", "viewstampJobs.waiting"),
+    gauge("Jobs failed", "viewstampJobs.failed"),
   );
 }
 

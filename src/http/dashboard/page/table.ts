@@ -73,7 +73,7 @@ export function listing<Row, Cursor>(
   show: (rows: readonly Row[]) => View,
 ): View {
   const { rows = [], next } = data ?? {};
-  const empty = paging.number > 1 ? `No more ${words.noun}s.` : words.empty;
+  const empty = paging.number > 1 && next === undefined ? `No more ${words.noun}s.` : words.empty;
   return elWith(
     "div.listing",
     { "aria-busy": isLoading },

@@ -1,0 +1,104 @@
+/**
+ * The page of one job, with its failed attempts and its steps.
+ * @module
+ */
+import type { FailedAttempt, JobRef } from "../../../../jobs/machine/calls.ts";
+import { MAX_DATE, SHOWN_STEPS } from "../../../../jobs/machine/limits.ts";
+import type { JobDetail, JobRow } from "../../api.ts";
+import { call, usePoll } from "../api-client.ts";
+import { clock, duration, formattedJson } from "../format.ts";
+import { el, elWith, NONE, notice, panel, userBlock, userText, type View } from "../html.ts";
+import { table } from "../table.ts";
+import { breadcrumbs, type Change, facts, jobLink, queueLink, stateBadge, useChanges } from "./common.ts";
+
+export function JobPage({ queue, id }: JobRef): View {
+  const changes = useChanges();
+  const { data: job, error } = usePoll("listing", changes.count, () => call("job", { queue, id }));
+  const change = job && changeOf(job);
+  const absent = job === null ? "There is no such job, or it is no longer retained." : "Loading…";
+  return [
+    error && error.code !== "Unreachable" && notice("bad", error.message),
+    job?.isDropped && notice("warn", "The cluster has dropped this job's data and result to make room."),
+    elWith(
+      "section.panel",
+      { "aria-label": "Job" },
+      el(
+        "div.toolbar",
+        breadcrumbs(queueLink(queue), jobLink({ queue, id })),
+        job && stateBadge(job.state),
+        change && changes.offer(`${change.action}…`, () => change),
+      ),
+      job ? el("div.pair", factsOf(job), valuesOf(job)) : !error && el("p.empty", absent),
+    ),
+    job && [failuresPanel(job), stepsPanel(job)],
+    changes.dialog,
+  ];
+}
+
+/** A job that waits for a message without a timeout has no time. */
+export function timeOf({ at }: JobRow): string {
+  return at >= MAX_DATE ? NONE : clock(at);
+}
+
+function factsOf(job: JobDetail): View {
+  const text = (value: string | undefined): View => value !== undefined && userText(value, 512);
+  const isFinished = ["done", "failed", "cancelled"].includes(job.state);
+  return facts({
+    Attempt: `${job.attempt} of ${job.attempts}`,
+    Added: clock(job.addedAt),
+    [isFinished ? "Ended" : job.state === "running" ? "Started" : "Due"]: timeOf(job),
+    "Waits for": text(job.awaits),
+    Slot: job.slot && clock(job.slot),
+    Key: text(job.key),
+    Group: text(job.group),
+    Priority: job.priority,
+    "Time limit": job.timeLimitMs && duration(job.timeLimitMs),
+    Debounce: text(job.debounceId),
+  });
+}
+
+function valuesOf({ data, progress, result, error, failures }: JobDetail): View {
+  const ownError = error === failures?.at(-1)?.error ? undefined : error;
+  const blocks = Object.entries({ Data: data, Progress: progress, Result: result, Error: ownError });
+  return el(
+    "div.body.blocks",
+    blocks.map(([title, text]) => text !== undefined && [el("h3", title), userBlock(formattedJson(text) ?? text)]),
+  );
+}
+
+function failuresPanel({ failures = [] }: JobDetail): View {
+  const block = ({ attempt, at, host, error, detail }: FailedAttempt): View => [
+    el("h3", `Attempt ${attempt}`, el("span.dim", ` at ${clock(at)}`, host && [" on ", userText(host)])),
+    userBlock(detail ? `${error}\n${detail}` : error),
+  ];
+  if (failures.length === 0) return null;
+  return panel("Failed attempts", "newest first", el("div.body.blocks", failures.map(block).reverse()));
+}
+
+function stepsPanel({ steps = [] }: JobDetail): View {
+  if (steps.length === 0) return null;
+  return panel(
+    "Steps",
+    steps.length === SHOWN_STEPS ? `the last ${SHOWN_STEPS}` : "with sleeps and messages",
+    table(
+      [
+        { label: "Step", style: ".mono", cell: ({ name }) => userText(name) },
+        { label: "Recorded", style: ".number", width: "10rem", cell: ({ at }) => clock(at) },
+      ],
+      steps,
+      ({ name }) => name,
+    ),
+  );
+}
+
+function changeOf({ queue, id, state, mayWrite, isDropped }: JobDetail): Change | undefined {
+  if (!mayWrite || isDropped || state === "done") return undefined;
+  const isRetry = state === "failed" || state === "cancelled";
+  const effect = isRetry ? " gets a new set of attempts." : " ends now, and a running handler is aborted.";
+  return {
+    action: isRetry ? "Retry job" : "Cancel job",
+    content: el("p", el("b.mono", userText(id)), effect),
+    input: () => ({ action: isRetry ? "retry" : "cancel", queue, id }),
+    outdatedText: "Nothing was done: the job has changed, or its handler is still stopping.",
+  };
+}

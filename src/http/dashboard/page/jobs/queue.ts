@@ -1,0 +1,174 @@
+/**
+ * The page of one queue: its limits, its controls and its jobs.
+ * @module
+ */
+import { h } from "preact";
+import { useState } from "preact/hooks";
+import type { JobState, QueueInfo } from "../../../../jobs/machine/calls.ts";
+import type { JobRow } from "../../api.ts";
+import { call, usePoll } from "../api-client.ts";
+import { bytes, count, duration, plural } from "../format.ts";
+import { badge, el, elWith, notice, userText, type View } from "../html.ts";
+import { type Column, listing, table, usePaging, useSearchBox } from "../table.ts";
+import {
+  age,
+  breadcrumbs,
+  type Change,
+  type Changes,
+  facts,
+  type JobsProps,
+  jobLink,
+  optionalText,
+  queueHash,
+  queueLink,
+  STATES,
+  stateBadge,
+  useChanges,
+} from "./common.ts";
+import { addJob, editLimits } from "./forms.ts";
+import { timeOf } from "./job.ts";
+
+interface QueueProps extends JobsProps {
+  readonly queue: string;
+  readonly state: JobState | undefined;
+}
+
+export function QueuePage(props: QueueProps): View {
+  const { queue, hasControls } = props;
+  const changes = useChanges();
+  const { data } = usePoll("listing", changes.count, () => call("queue", { queue }));
+  const { info, mayWrite = false } = data ?? {};
+  const mayControl = mayWrite && hasControls;
+  return [
+    !hasControls && notice("plain", "Limits, pause and bulk changes appear once every node is upgraded."),
+    !!info?.needNewerWorker && notice("warn", `A newer worker is needed for ${plural(info.needNewerWorker, "job")}.`),
+    elWith(
+      "section.panel",
+      { "aria-label": "Queue" },
+      el(
+        "div.toolbar",
+        breadcrumbs(queueLink(queue)),
+        info?.isPaused && badge("warn", "paused"),
+        mayControl && [
+          changes.offer(info?.isPaused ? "Resume queue…" : "Pause queue…", () => togglePause(queue, info)),
+          changes.offer("Edit limits…", () => editLimits(queue, info?.limits ?? {})),
+        ],
+        mayWrite && changes.offer("Add job…", () => addJob(queue)),
+      ),
+      info && el("div.pair", activityOf(info), hasControls && limitsOf(info)),
+    ),
+    h(Jobs, { ...props, info, changes, mayControl }),
+    changes.dialog,
+  ];
+}
+
+function activityOf(info: QueueInfo): View {
+  return facts({
+    Workers: count(info.workers),
+    "Oldest due": age(info.oldestDueMs),
+    "Longest run": age(info.oldestRunningMs),
+    "Oldest blocked": age(info.oldestBlockedMs),
+    Memory: info.bytes && bytes(info.bytes),
+  });
+}
+
+function limitsOf({ limits = {} }: QueueInfo): View {
+  const { concurrency, groupConcurrency, rate, maxWaiting, retention } = limits;
+  const limit = (value: number | null | undefined): string => (typeof value === "number" ? count(value) : "no limit");
+  const kept = Object.entries(retention ?? {}).map(([state, { count: jobs, ms } = {}]) => {
+    const bounds = [jobs === undefined ? [] : plural(jobs, "job"), ms === undefined ? [] : duration(ms)].flat();
+    return el("span", `${state}: ${bounds.join(", ") || "default"}`);
+  });
+  return facts({
+    Concurrency: limit(concurrency),
+    "Group concurrency": limit(groupConcurrency),
+    Rate: rate ? `${count(rate.limit)} per ${count(rate.perMs)} ms` : "no limit",
+    "Max waiting": limit(maxWaiting),
+    Retention: kept.length === 0 ? "default" : kept,
+  });
+}
+
+const COLUMNS: readonly Column<JobRow>[] = [
+  { label: "Id", style: ".mono", width: "20%", cell: jobLink },
+  { label: "State", width: "6.5rem", cell: ({ state }) => stateBadge(state) },
+  { label: "Key", style: ".mono", width: "9%", cell: ({ key }) => optionalText(key) },
+  { label: "Group", style: ".mono", width: "9%", cell: ({ group }) => optionalText(group) },
+  { label: "Priority", style: ".number", width: "5rem", cell: ({ priority = 0 }) => priority },
+  { label: "Attempt", style: ".number", width: "6rem", cell: (job) => `${job.attempt} of ${job.attempts}` },
+  { label: "Time", style: ".number", width: "9rem", cell: timeOf },
+  { label: "Note", cell: (job) => optionalText(noteOf(job)) },
+];
+
+function noteOf({ state, awaits, progress, error }: JobRow): string | undefined {
+  if (awaits !== undefined) return `waits for ${awaits}`;
+  return state === "running" && progress !== undefined ? `progress ${progress}` : error;
+}
+
+interface ListProps extends QueueProps {
+  readonly info: QueueInfo | undefined;
+  readonly changes: Changes;
+  readonly mayControl: boolean;
+}
+
+function Jobs({ queue, state, hasControls, info, changes, mayControl }: ListProps): View {
+  const [search, searchBox] = useSearchBox("Part of an id");
+  const [newestFirst, setNewestFirst] = useState(true);
+  const filter = { queue, state, search, newestFirst };
+  const paging = usePaging<string>([filter, hasControls]);
+  const wanted = { ...filter, after: paging.cursor };
+  const polled = usePoll("listing", [wanted, changes.count], () => call("jobs", wanted));
+  const onState = ({ target }: Event): void => {
+    location.hash = queueHash(
+      queue,
+      STATES.find((one) => one === (target as HTMLSelectElement).value),
+    );
+  };
+  const options = STATES.map((value) => elWith("option", { value }, `${value} (${count(info?.counts[value] ?? 0)})`));
+  const order = elWith("input", {
+    type: "checkbox",
+    checked: newestFirst,
+    onChange: () => setNewestFirst(!newestFirst),
+  });
+  // During a search, "all" would seem to mean the matches.
+  const total = mayControl && search === "" && state !== undefined && state !== "done" ? (info?.counts[state] ?? 0) : 0;
+  const verb = state === "failed" || state === "cancelled" ? "Retry" : "Cancel";
+  const empty = polled.data?.next === undefined ? "No job matches." : "No match so far. Next continues the search.";
+  return elWith(
+    "section.panel",
+    { "aria-label": "Jobs" },
+    el(
+      "div.toolbar",
+      searchBox,
+      elWith(
+        "select",
+        { "aria-label": "State", value: state ?? "", onChange: onState },
+        elWith("option", { value: "" }, "all states"),
+        options,
+      ),
+      hasControls && el("label", order, "Newest first"),
+      total > 0 && changes.offer(`${verb} all…`, () => changeAll(verb, queue, state!, total)),
+    ),
+    listing(polled, paging, { noun: "job", empty }, (rows) => table(COLUMNS, rows, (job) => job.id)),
+  );
+}
+
+function togglePause(queue: string, info: QueueInfo | undefined): Change {
+  const effect = info?.isPaused
+    ? " starts jobs again."
+    : " starts no more jobs. Running jobs finish, and new ones wait.";
+  return {
+    action: info?.isPaused ? "Resume queue" : "Pause queue",
+    content: el("p", el("b.mono", userText(queue)), effect),
+    input: () => ({ action: info?.isPaused ? "resume" : "pause", queue }),
+    outdatedText: "This has been done already.",
+  };
+}
+
+function changeAll(verb: "Retry" | "Cancel", queue: string, state: JobState, total: number): Change {
+  return {
+    action: `${verb} all ${state} jobs`,
+    content: el("p", el("b.mono", userText(queue)), ` has ${plural(total, `${state} job`)} now.`),
+    input: () => ({ action: verb === "Retry" ? "retryAll" : "cancelAll", queue, state }),
+    outdatedText: "Nothing was done: the jobs have changed, or their data was dropped.",
+  };
+}
