@@ -4,24 +4,17 @@
  */
 
 import { Hono } from "hono";
-import { readScope } from "../auth/rights.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import { readableStatus } from "../protocol/memory-uses.ts";
-import type { HttpNode, Inspection } from "../replica/monitor.ts";
-import { authenticate } from "./authentication.ts";
+import type { HttpNode } from "../replica/monitor.ts";
+import { Caller } from "./dashboard/caller.ts";
+import { allQueues, queueRight } from "./dashboard/jobs.ts";
 import { metricsOf } from "./metrics.ts";
-import { PROMETHEUS_TYPE, prometheusText } from "./prometheus.ts";
+import { type Family, PROMETHEUS_TYPE, prometheusText } from "./prometheus.ts";
+import { queueFamilies } from "./queue-metrics.ts";
 
 const NOT_RUNNING = "this node is starting or stopping";
 
 export function monitoringRoutes(node: HttpNode): Hono {
-  // Any valid credential will do, whatever its rights: status and metrics contain no key, lock name or value.
-  const inspectFor = async (request: Request): Promise<Inspection> => {
-    const principal = await authenticate(node, request);
-    const inspection = await node.inspect();
-    if (inspection === undefined) throw new ViewstampError("Closed", `${NOT_RUNNING}: try again, or ask another node`);
-    return { ...inspection, status: readableStatus(inspection.status, principal && readScope(principal.rights)) };
-  };
   const app = new Hono();
   // Load balancers differ in their default method: HAProxy sends OPTIONS.
   app.all("/livez", (context) => context.json({ live: true }));
@@ -29,10 +22,25 @@ export function monitoringRoutes(node: HttpNode): Hono {
     const { obstacle: reason } = (await node.inspect()) ?? { obstacle: NOT_RUNNING };
     return reason === undefined ? context.json({ ready: true }) : context.json({ ready: false, reason }, 503);
   });
-  app.get("/status", async ({ req }) => Response.json((await inspectFor(req.raw)).status));
+  // Any valid credential will do: these contain no key, lock name or value, and name only the queues that it may read.
+  app.get("/status", async ({ req }) => Response.json((await (await Caller.of(node, req.raw)).inspect()).status));
   app.get("/metrics", async ({ req }) => {
-    const text = prometheusText(metricsOf(await inspectFor(req.raw)));
+    const caller = await Caller.of(node, req.raw);
+    const text = prometheusText([...metricsOf(await caller.inspect()), ...(await queueMetrics(caller))]);
     return new Response(text, { headers: { "Content-Type": PROMETHEUS_TYPE } });
   });
   return app;
+}
+
+async function queueMetrics(caller: Caller): Promise<Family[]> {
+  const { node } = caller;
+  if (!node.local.versions().some(({ name }) => name === "viewstampJobs")) return [];
+  try {
+    const queues = allQueues(new Caller(node, undefined, undefined));
+    return await queueFamilies(queues, (queue) => caller.may(queueRight("read", queue)));
+  } catch (error) {
+    // A node that cannot read its state, for example during a restore, must still show its other metrics.
+    if (error instanceof ViewstampError) return [];
+    throw error;
+  }
 }

@@ -37,7 +37,7 @@ tests:
       - { series: 'viewstamp_view_changes_total{job="viewstamp", instance="a"}', values: 0+2x30 }
       - { series: 'viewstamp_backup_lag_entries{job="viewstamp", instance="a", backup="b"}', values: 20000x30 }
       - { series: 'viewstamp_usage_ratio{job="viewstamp", instance="a", resource="state_bytes"}', values: 1x30 }
-      - { series: 'viewstamp_jobs_oldest_due_seconds{job="viewstamp", instance="a"}', values: 0+60x30 }
+      - { series: 'viewstamp_queue_oldest_due_seconds{job="viewstamp", instance="a"}', values: 0+60x30 }
       - { series: 'viewstamp_refusals_total{job="viewstamp", instance="a", code="QUOTA_EXCEEDED"}', values: 0+600x30 }
       - { series: 'viewstamp_commit_duration_seconds_bucket{job="viewstamp", instance="a", le="1"}', values: 0+60x30 }
       - { series: 'viewstamp_commit_duration_seconds_bucket{job="viewstamp", instance="a", le="+Inf"}', values: 0+60x30 }
@@ -91,3 +91,26 @@ tests:
         eval_time: 3m
         exp_samples:
           - { labels: '{alertname="ViewstampCertificateExpiring"}', value: 1 }
+
+  - name: each fault of a queue is raised with its name, but not an old failure or the state of a lagging backup
+    interval: 1m
+    input_series:
+      - { series: 'viewstamp_role{job="viewstamp", instance="a", role="primary"}', values: 1x70 }
+      - { series: 'viewstamp_role{job="viewstamp", instance="b", role="primary"}', values: 0x70 }
+      - { series: 'viewstamp_queue_oldest_due_seconds{job="viewstamp", instance="a", queue="idle"}', values: 0+60x70 }
+      - { series: 'viewstamp_queue_oldest_due_seconds{job="viewstamp", instance="b", queue="fine"}', values: 0+60x70 }
+      - { series: 'viewstamp_queue_oldest_running_seconds{job="viewstamp", instance="a", queue="sync"}', values: 0+60x70 }
+      - { series: 'viewstamp_queue_oldest_blocked_seconds{job="viewstamp", instance="a", queue="sync"}', values: 0+60x70 }
+      - { series: 'viewstamp_queue_last_failure_timestamp_seconds{job="viewstamp", instance="a", queue="mail"}', values: _x65 3900x5 }
+      - { series: 'viewstamp_queue_last_failure_timestamp_seconds{job="viewstamp", instance="a", queue="fine"}', values: 60x70 }
+      - { series: 'viewstamp_queue_paused{job="viewstamp", instance="a", queue="held"}', values: 1x70 }
+      - { series: 'viewstamp_queue_paused{job="viewstamp", instance="a", queue="fine"}', values: 0x60 1x10 }
+    promql_expr_test:
+      - expr: count by (alertname, queue) (ALERTS{alertstate="firing"})
+        eval_time: 68m
+        exp_samples:
+          - { labels: '{alertname="ViewstampJobsOverdue", queue="idle"}', value: 1 }
+          - { labels: '{alertname="ViewstampJobHung", queue="sync"}', value: 1 }
+          - { labels: '{alertname="ViewstampJobsBlocked", queue="sync"}', value: 1 }
+          - { labels: '{alertname="ViewstampJobFailed", queue="mail"}', value: 1 }
+          - { labels: '{alertname="ViewstampQueuePaused", queue="held"}', value: 1 }

@@ -1,6 +1,7 @@
 // Real nodes in this process, on loopback ports, with links that a test can cut.
+
+import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { type Replica, type ReplicaOptions, startReplica } from "../../src/entry/replica.ts";
-import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { defineMachine } from "../../src/machine/define.ts";
@@ -102,5 +103,7 @@ export async function fullMetrics(): Promise<string> {
   cluster.certificate = () => ({ expiresAt: Date.now() + 1e9, state: "valid", text: "" });
   for (const id of ids) await cluster.start(id);
   for (const id of ids) await cluster.until(id, "/readyz", /"ready":true/);
+  await using jobs = await connectJobs({ cluster: cluster.urls });
+  await jobs.add('a "queue"\\\n', undefined);
   return (await cluster.get(await cluster.primary(), "/metrics")).text;
 }

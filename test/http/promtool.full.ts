@@ -52,7 +52,7 @@ test("each alert fires on the fault that it is for, and none on a healthy cluste
 test("every query of the dashboard is valid", () => {
   const { panels } = JSON.parse(readFileSync(join(scratch, "grafana-dashboard.json"), "utf8"));
   const rules = panels
-    .flatMap((panel: { targets: unknown[] }) => panel.targets)
+    .flatMap((panel: { targets?: unknown[] }) => panel.targets ?? [])
     .map(({ expr }: { expr: string }, at: number) => ({
       record: `q${at}`,
       expr: expr.replaceAll("$__rate_interval", "1m"),

@@ -120,13 +120,47 @@ groups:
           description: 'Check the limits, or the credentials of the clients.'
 
       - alert: ViewstampJobsOverdue
-        expr: max by (job) (viewstamp_jobs_oldest_due_seconds and on (job, instance) viewstamp_role{role="primary"} == 1) > 300
+        expr: max by (job, queue) (viewstamp_queue_oldest_due_seconds and on (job, instance) viewstamp_role{role="primary"} == 1) > 300
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'A job of {{ $labels.job }} has been due for more than five minutes.'
-          description: 'A queue has no worker, or too few. Run viewstamp jobs to see which.'
+          summary: 'A job of {{ or $labels.queue "a queue" }} in {{ $labels.job }} has been due for more than five minutes.'
+          description: 'The queue has too few workers, or its limits hold it back. Run "viewstamp jobs".'
+
+      - alert: ViewstampJobFailed
+        expr: time() - max by (job, queue) (viewstamp_queue_last_failure_timestamp_seconds and on (job, instance) viewstamp_role{role="primary"} == 1) < 900
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A job of {{ or $labels.queue "a queue" }} in {{ $labels.job }} has failed its last attempt.'
+          description: 'The dashboard shows why. The alert ends after 15 minutes, or when the job is retried or removed.'
+
+      - alert: ViewstampJobHung
+        expr: max by (job, queue) (viewstamp_queue_oldest_running_seconds and on (job, instance) viewstamp_role{role="primary"} == 1) > 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: 'An attempt of {{ or $labels.queue "a queue" }} in {{ $labels.job }} has run for more than an hour.'
+          description: 'Run "viewstamp jobs list QUEUE --state running", and consider timeLimitMs.'
+
+      - alert: ViewstampJobsBlocked
+        expr: max by (job, queue) (viewstamp_queue_oldest_blocked_seconds and on (job, instance) viewstamp_role{role="primary"} == 1) > 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A job of {{ or $labels.queue "a queue" }} in {{ $labels.job }} has waited for its key for more than an hour.'
+          description: 'An earlier job of that key is delayed, keeps failing, or hangs.'
+
+      - alert: ViewstampQueuePaused
+        expr: max by (job, queue) (viewstamp_queue_paused and on (job, instance) viewstamp_role{role="primary"} == 1) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The pause of {{ or $labels.queue "a queue" }} in {{ $labels.job }} has lasted for an hour.'
+          description: 'A paused queue raises no alert for its overdue jobs. Run "viewstamp jobs resume QUEUE".'
 
       - alert: ViewstampReplicaDiverged
         # The count outlasts the repair, which may be over between two scrapes.
