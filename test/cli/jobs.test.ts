@@ -1,8 +1,9 @@
 // `viewstamp jobs` against a real node.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { connectJobs } from "../../src/entry/jobs.ts";
-import { cleanUp, saysOnly, serve, viewstampWith } from "./support.ts";
+import { memoryStorage, startReplica } from "../../mod.ts";
+import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
+import { cleanUp, piped, saysOnly, serve, viewstampWith } from "./support.ts";
 
 let url = "";
 const jobs = (...args: string[]) => viewstampWith({ VIEWSTAMP_CLUSTER: url }, "jobs", ...args);
@@ -34,12 +35,68 @@ test("shows and deletes a schedule", async () => {
   saysOnly(await jobs("unschedule", "digest"), 5, /no schedule "digest"/);
 });
 
+test("sets, shows and removes limits, and pauses a queue", async () => {
+  const configure = async (...flags: string[]) => JSON.parse((await jobs("configure", "sms", ...flags)).out);
+  const kept = { rate: { limit: 100, perMs: 1000 }, retention: { done: { count: 5 } } };
+  saysOnly(await jobs("pause", "sms"), 0, /has no job, worker or schedule yet/);
+  await configure("--concurrency", "2", "--rate", "100/1000", "--retention", '{"done":{"count":5}}');
+  assert.equal(await configure(), { ...kept, concurrency: 2 });
+  assert.equal(await configure("--concurrency", "none", "--max-waiting", "9"), { ...kept, maxWaiting: 9 });
+  assert.match((await jobs()).out, /^sms .* paused$/m);
+  assert.is((await jobs("resume", "sms", "--json")).out, '{"queue":"sms","changed":true}');
+});
+
+test("adds many jobs, searches them, and cancels and retries them all", async () => {
+  const lines = Array.from({ length: 1500 }, (_, n) => JSON.stringify({ id: `user/${n}`, at: "2001-01-01T00:00Z" }));
+  const addMany = (last: string) => piped([...lines, last].join("\r\n"), "jobs", "add-many", "bulk", "--cluster", url);
+  assert.match(addMany("{").err, "line 1501 is not JSON");
+  assert.match(String(addMany(lines[0]!).out), /user\/1499 +true\nuser\/0 +false\n$/);
+  const { out } = await jobs("list", "bulk", "--search", "499", "--newest-first");
+  assert.equal(out.match(/^user\S+/gm), ["user/1499", "user/499"]);
+  assert.is((await jobs("cancel-all", "bulk", "waiting")).out, "1500");
+  assert.is((await jobs("retry-all", "bulk", "cancelled")).out, "1500");
+});
+
+test("debounces a job with a priority, a group and a time limit, and sends it a message", async () => {
+  const flags = "--priority=-1 --group g --time-limit-ms 5 --debounce-id d --debounce-ms 600000".split(" ");
+  const { out: id } = await jobs("add", "index", "1", ...flags);
+  assert.equal(await jobs("add", "index", "2", ...flags), { code: 0, out: id, err: "" });
+  const { data, priority, group, timeLimitMs } = JSON.parse((await jobs("get", "index", id)).out);
+  assert.equal([data, priority, group, timeLimitMs], [2, -1, "g", 5]);
+  assert.is((await jobs("send", "index", id, "approved", "true")).code, 0);
+  saysOnly(await jobs("send", "index", id, "approved"), 1, /already/);
+  saysOnly(await jobs("send", "index", "other", "approved"), 5, /has no job/);
+});
+
+test("declares a schedule and runs it now", async () => {
+  const declared = await jobs("schedule", "sync", "sync", "7", "--cron", "0 0 1 1 *", "--overlap", "skip");
+  assert.match(declared.out, /-01-01T00:00:00.000Z$/);
+  assert.match((await jobs("schedules")).out, /^sync .* skip$/m);
+  const { out: id } = await jobs("run-schedule", "sync");
+  assert.is(JSON.parse((await jobs("get", "sync", id)).out).data, 7);
+  saysOnly(await jobs("run-schedule", "other"), 5, /no schedule "other"/);
+});
+
 test("explains a wrong command line", async () => {
   saysOnly(await jobs("mail"), 2, /no action "mail"; it has queues, list/);
   saysOnly(await jobs("cancel", "mail"), 2, /takes QUEUE ID/);
   saysOnly(await jobs("cancel", "mail", "a", "--key", "k"), 2, /does not take --key/);
   saysOnly(await jobs("add", "mail", "{to:1}"), 2, /not JSON/);
   saysOnly(await jobs("add", "mail", "--at", "2030-02-30T09:00:00Z"), 2, /--at must be a date/);
+  saysOnly(await jobs("add", "mail", "--debounce-id", "d"), 2, /--debounce-ms is missing/);
+  saysOnly(await jobs("configure", "mail", "--rate", "100/s"), 2, /such as 100\/1000/);
+  saysOnly(await jobs("retry-all", "mail", "done"), 2, /must be failed or cancelled/);
+  saysOnly(await jobs("schedule", "s", "mail"), 2, /either --cron or --every-ms/);
+});
+
+test("on version 1 of the machine the released actions work, and the others ask for an upgrade", async () => {
+  const options = { id: "a", cluster: { a: "ws://127.0.0.1:0" }, storage: memoryStorage() };
+  await using node = await startReplica({ ...options, machine: viewstampJobs.previous });
+  const old = (line: string) => jobs(...line.split(" "), "--cluster", node.url);
+  for (const line of ["add q --id a", "list q", "queues", "schedule s q --every-ms 1000", "schedules", "cancel q a"])
+    assert.is((await old(line)).code, 0, line);
+  for (const line of ["pause q", "add q --priority 1", "list q --search a"])
+    assert.match((await old(line)).err, /upgrade/i);
 });
 
 test.after(cleanUp);

@@ -2,11 +2,13 @@
  * `viewstamp jobs`: shows and manages queues, jobs and schedules.
  * @module
  */
-import { fromJson, toJson } from "../../client/http/json.ts";
+import process from "node:process";
+import { text as readAll } from "node:stream/consumers";
+import { toJson } from "../../client/http/json.ts";
 import { connectJobs, type JobClient, type JobInfo, type JobState } from "../../entry/jobs.ts";
 import { parseDate } from "../../jobs/client/dates.ts";
-import { MAX_ATTEMPTS, MAX_BATCH, MAX_DELAY_MS } from "../../jobs/machine/limits.ts";
-import { isFinished, JOB_STATES } from "../../jobs/machine/rows.ts";
+import { MAX_BATCH } from "../../jobs/machine/limits.ts";
+import { JOB_STATES } from "../../jobs/machine/rows.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
@@ -14,6 +16,18 @@ import { exitCode, UsageError } from "../exit-codes.ts";
 import type { OptionSpecs } from "../option-spec.ts";
 import { columns } from "../output/table.ts";
 import type { Terminal } from "../output/terminal.ts";
+import {
+  ADD_FLAGS,
+  addOptionsOf,
+  choiceOf,
+  dataOf,
+  LIMIT_FLAGS,
+  limitsOf,
+  oneOf,
+  SCHEDULE_FLAGS,
+  scheduleOptionsOf,
+  textOf,
+} from "./job-options.ts";
 
 interface Action {
   /** The arguments after the action's name. An optional one is in brackets. */
@@ -30,34 +44,41 @@ interface Context {
 }
 
 const MAX_SHOWN_ERROR_LENGTH = 80;
+const UNFINISHED: JobState[] = ["waiting", "delayed", "blocked", "running"];
 
 const ACTIONS: Readonly<Record<string, Action>> = {
   queues: { takes: [], help: "print each queue's workers and counts (the default)", run: queues },
   list: {
     takes: ["QUEUE"],
     help: "print the queue's jobs",
-    options: { state: { type: "string", value: "STATE", help: `list: only ${JOB_STATES.join(", ")}` } },
+    options: {
+      state: { type: "string", value: "STATE", help: `list: only ${JOB_STATES.join(", ")}` },
+      search: { type: "string", value: "TEXT", help: "list: only ids that contain TEXT" },
+      "newest-first": { type: "boolean", help: "list: reverse the order within each state" },
+    },
     run: list,
   },
-  get: { takes: ["QUEUE", "ID"], help: "print a job with its data and result, as JSON", run: get },
-  add: {
-    takes: ["QUEUE", "[JSON]"],
-    help: "add a job and print its id",
-    options: {
-      id: { type: "string", value: "ID", help: "add: the job's id, which is added once" },
-      key: { type: "string", value: "KEY", help: "add: run the job after the others of this key" },
-      "delay-ms": { type: "string", value: "MS", help: "add: run the job after MS" },
-      at: { type: "string", value: "DATE", help: "add: run the job at a date such as 2030-01-31T09:00:00Z" },
-      attempts: { type: "string", value: "N", help: "add: fail the job after N attempts (default 3)" },
-      "backoff-ms": { type: "string", value: "MS", help: "add: the first delay between attempts (default 1000)" },
-    },
-    run: add,
-  },
+  get: { takes: ["QUEUE", "ID"], help: "print a job with its data, result, failures and steps, as JSON", run: get },
+  add: { takes: ["QUEUE", "[JSON]"], help: "add a job and print its id", options: ADD_FLAGS, run: add },
+  "add-many": { takes: ["QUEUE"], help: 'add a job for each line of input, such as {"data":1,"id":"a"}', run: addMany },
+  send: { takes: ["QUEUE", "ID", "NAME", "[JSON]"], help: "send a message to a job's waitFor", run: send },
   retry: change("retry", "run a failed or cancelled job again"),
   cancel: change("cancel", "cancel an unfinished job"),
   remove: change("remove", "delete a finished job, which frees its id"),
-  prune: { takes: ["QUEUE", "STATE"], help: "delete the done, failed or cancelled jobs; print how many", run: prune },
+  "retry-all": changeAll("retryAll", "retried", ["failed", "cancelled"], "retry the failed or cancelled jobs"),
+  "cancel-all": changeAll("cancelAll", "cancelled", UNFINISHED, "cancel the jobs of an unfinished state"),
+  prune: changeAll("prune", "deleted", ["done", "failed", "cancelled"], "delete the done, failed or cancelled jobs"),
+  pause: switchQueue("pause", "start no more of the queue's jobs"),
+  resume: switchQueue("resume", "end a pause"),
+  configure: { takes: ["QUEUE"], help: "set the given limits, and print all", options: LIMIT_FLAGS, run: configure },
   schedules: { takes: [], help: "print the schedules", run: schedules },
+  schedule: {
+    takes: ["NAME", "QUEUE", "[JSON]"],
+    help: "declare or replace a schedule, and print its next slot",
+    options: SCHEDULE_FLAGS,
+    run: schedule,
+  },
+  "run-schedule": { takes: ["NAME"], help: "add a job of the schedule now, and print its id", run: runSchedule },
   unschedule: { takes: ["NAME"], help: "delete a schedule", run: unschedule },
 };
 
@@ -66,7 +87,7 @@ const ACTION_OPTIONS: OptionSpecs = Object.assign({}, ...Object.values(ACTIONS).
 export const jobs: Command = {
   name: "jobs",
   summary: "Show and manage queues, jobs and schedules",
-  positionals: ["[ACTION]", "[QUEUE]", "[ID]"],
+  positionals: ["[ACTION]", "[ARGUMENT …]"],
   expects: (name) => 1 + (actionOf(name)?.takes.length ?? 0),
   options: clientOptions({
     ...ACTION_OPTIONS,
@@ -101,24 +122,27 @@ function actionOf(name: string): Action | undefined {
 }
 
 async function queues(context: Context): Promise<undefined> {
-  const head = ["QUEUE", "WORKERS", "OLDEST DUE", ...JOB_STATES.map((state) => state.toUpperCase())];
-  print(context, head, await context.client.queues(), ({ name, workers, oldestDueMs, counts }) => [
-    name,
-    workers,
-    oldestDueMs === 0 ? undefined : `${Math.floor(oldestDueMs / 1000)} s`,
-    ...JOB_STATES.map((state) => counts[state]),
+  const states = JOB_STATES.map((state) => state.toUpperCase());
+  const head = ["QUEUE", "WORKERS", "OLDEST DUE", ...states, "LONGEST RUN", "NOTE"];
+  const age = (ms = 0): string | undefined => (ms === 0 ? undefined : `${Math.floor(ms / 1000)} s`);
+  print(context, head, await context.client.queues(), (queue) => [
+    queue.name,
+    queue.workers,
+    age(queue.oldestDueMs),
+    ...JOB_STATES.map((state) => queue.counts[state]),
+    age(queue.oldestRunningMs),
+    queue.isPaused ? "paused" : queue.needNewerWorker ? "needs a newer worker" : undefined,
   ]);
 }
 
 /** Prints page by page, so that a long queue needs little memory. */
 async function list(context: Context, queue: string): Promise<undefined> {
   const { client, args } = context;
-  const state = args.has("state") ? (args.text("state") as JobState) : undefined;
-  if (state !== undefined && !JOB_STATES.includes(state))
-    throw new UsageError(`${args.label("state")} must be one of ${JOB_STATES.join(", ")}`);
+  const state = choiceOf(args, "state", JOB_STATES);
+  const filter = { state, search: textOf(args, "search"), newestFirst: args.has("newest-first") || undefined };
   let after: string | undefined;
   do {
-    const page = await client.list(queue, { state, after, limit: MAX_BATCH });
+    const page = await client.list(queue, { ...filter, after, limit: MAX_BATCH });
     const head = after === undefined ? ["ID", "STATE", "ATTEMPT", "TIME", "KEY", "ERROR"] : undefined;
     print(context, head, page.jobs, cellsOf);
     after = page.next;
@@ -137,31 +161,30 @@ async function get({ client, terminal }: Context, queue: string, id: string): Pr
 }
 
 async function add({ client, args, terminal }: Context, queue: string): Promise<undefined> {
-  const text = (name: string): string | undefined => (args.has(name) ? args.text(name) : undefined);
-  const whole = (name: string, min: number, max: number): number | undefined =>
-    args.has(name) ? args.integer(name, undefined, min, max) : undefined;
-  const at = parseDate(text("at") ?? "");
-  if (args.has("at") && at === undefined)
-    throw new UsageError(`${args.label("at")} must be a date with a time zone, such as 2030-01-31T09:00:00Z`);
-  const result = await client.add(queue, dataOf(args.positionals[2]), {
-    id: text("id"),
-    key: text("key"),
-    delayMs: whole("delay-ms", 0, MAX_DELAY_MS),
-    at,
-    attempts: whole("attempts", 1, MAX_ATTEMPTS),
-    backoffMs: whole("backoff-ms", 0, MAX_DELAY_MS),
-  });
+  const result = await client.add(queue, dataOf(args.positionals[2]), addOptionsOf(args));
   terminal.data(args.has("json") ? jsonOf(result) : result.id);
-  if (!result.added) terminal.message("viewstamp: the queue already has a job with this id, so nothing was added");
+  if (!result.added && !args.has("debounce-id"))
+    terminal.message("viewstamp: the queue already has a job with this id, so nothing was added");
 }
 
-function dataOf(json: string | undefined): unknown {
-  try {
-    return json === undefined ? undefined : fromJson(JSON.parse(json));
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
-    throw new UsageError(`the data is not JSON; quote it for the shell, as in '{"to":"ada"}' or '"text"'`);
-  }
+/** Reads all lines first, so that a malformed one adds nothing. */
+async function addMany(context: Context, queue: string): Promise<undefined> {
+  if (process.stdin.isTTY) throw new UsageError("jobs add-many reads its jobs from a pipe or a file: add < FILE");
+  const jobs = (await readAll(process.stdin)).split("\n").flatMap((line, index) => {
+    if (line.trim() === "") return [];
+    const job = dataOf(line, `line ${index + 1}`) as { readonly at?: unknown } | null;
+    return [typeof job?.at === "string" ? { ...job, at: parseDate(job.at) ?? job.at } : job];
+  });
+  print(context, ["ID", "ADDED"], await context.client.addMany(queue, jobs as never), ({ id, added }) => [id, added]);
+}
+
+async function send({ client, args, terminal }: Context, queue: string, id: string): Promise<number> {
+  const [name = "", json] = args.positionals.slice(3);
+  if ((await client.get(queue, id)) === undefined) return noSuchJob(terminal, queue, id);
+  const changed = await client.send(queue, id, name, dataOf(json));
+  if (args.has("json")) terminal.data(jsonOf({ queue, id, changed }));
+  if (!changed) terminal.message("viewstamp: the job has finished, or has already got a message of this name");
+  return changed ? exitCode.ok : exitCode.failed;
 }
 
 function change(method: "retry" | "cancel" | "remove", help: string): Action {
@@ -179,15 +202,55 @@ function change(method: "retry" | "cancel" | "remove", help: string): Action {
   return { takes: ["QUEUE", "ID"], help, run };
 }
 
-async function prune({ client, args, terminal }: Context, queue: string, state: string): Promise<undefined> {
-  const finished = state as JobState;
-  if (!isFinished(finished)) throw new UsageError("the state must be done, failed or cancelled");
-  const deleted = await client.prune(queue, finished);
-  terminal.data(args.has("json") ? jsonOf({ queue, state, deleted }) : String(deleted));
+/** `field` names the count in the JSON output. */
+function changeAll(
+  method: "retryAll" | "cancelAll" | "prune",
+  field: string,
+  states: JobState[],
+  help: string,
+): Action {
+  const run = async ({ client, args, terminal }: Context, queue: string, state: string): Promise<undefined> => {
+    const count = await client[method](queue, oneOf("the state", state, states) as never);
+    terminal.data(args.has("json") ? jsonOf({ queue, state, [field]: count }) : String(count));
+  };
+  return { takes: ["QUEUE", "STATE"], help: `${help}; print how many`, run };
+}
+
+function switchQueue(method: "pause" | "resume", help: string): Action {
+  const run = async ({ client, args, terminal }: Context, queue: string): Promise<undefined> => {
+    // A queue may be paused before its first job, but in an incident a misspelt name must not pass in silence.
+    const isKnown = (await client.queues()).some(({ name }) => name === queue);
+    const changed = await client[method](queue);
+    if (args.has("json")) terminal.data(jsonOf({ queue, changed }));
+    if (!isKnown) terminal.message(`viewstamp: queue ${JSON.stringify(queue)} has no job, worker or schedule yet`);
+  };
+  return { takes: ["QUEUE"], help, run };
+}
+
+/** Without a flag it only reads, and so needs no right to write. */
+async function configure({ client, args, terminal }: Context, queue: string): Promise<undefined> {
+  const limits = Object.keys(LIMIT_FLAGS).some(args.has)
+    ? await client.configure(queue, limitsOf(args))
+    : (await client.queues()).find(({ name }) => name === queue)?.limits;
+  terminal.data(JSON.stringify(limits ?? {}));
+}
+
+async function schedule({ client, args, terminal }: Context, name: string, queue: string): Promise<undefined> {
+  const spec = { ...scheduleOptionsOf(args), queue, data: dataOf(args.positionals[3]) };
+  const { nextAt } = await client.schedule(name, spec, { timeoutMs: timeoutOf(args) });
+  terminal.data(args.has("json") ? jsonOf({ name, nextAt }) : dateText(nextAt)!);
+}
+
+async function runSchedule({ client, args, terminal }: Context, name: string): Promise<number> {
+  const result = await client.runSchedule(name);
+  if (result === undefined) return noSuchSchedule(terminal, name);
+  terminal.data(args.has("json") ? jsonOf(result) : result.id);
+  if (!result.added) terminal.message("viewstamp: this job of the schedule is unfinished, so nothing was added");
+  return result.added ? exitCode.ok : exitCode.failed;
 }
 
 async function schedules(context: Context): Promise<undefined> {
-  const head = ["SCHEDULE", "QUEUE", "SLOTS", "MISSED", "LAST", "NEXT"];
+  const head = ["SCHEDULE", "QUEUE", "SLOTS", "MISSED", "LAST", "NEXT", "OVERLAP"];
   print(context, head, await context.client.schedules(), (row) => [
     row.name,
     row.queue,
@@ -195,14 +258,19 @@ async function schedules(context: Context): Promise<undefined> {
     row.missed,
     dateText(row.lastSlot),
     dateText(row.nextAt),
+    row.overlap ?? "allow",
   ]);
 }
 
 async function unschedule({ client, args, terminal }: Context, name: string): Promise<number> {
   const changed = await client.unschedule(name);
   if (args.has("json")) terminal.data(jsonOf({ name, changed }));
-  if (!changed) terminal.message(`viewstamp: there is no schedule ${JSON.stringify(name)}`);
-  return changed ? exitCode.ok : exitCode.notFound;
+  return changed ? exitCode.ok : noSuchSchedule(terminal, name);
+}
+
+function noSuchSchedule(terminal: Terminal, name: string): number {
+  terminal.message(`viewstamp: there is no schedule ${JSON.stringify(name)}`);
+  return exitCode.notFound;
 }
 
 function print<Row>(

@@ -1,0 +1,138 @@
+/**
+ * The flags of `viewstamp jobs` that describe a job, a schedule or a queue's limits, and their readers.
+ * @module
+ */
+import { fromJson } from "../../client/http/json.ts";
+import { parseDate } from "../../jobs/client/dates.ts";
+import type { AddOptions } from "../../jobs/client/types.ts";
+import type { Debounce, QueueLimits, RunOptions, ScheduleSpec } from "../../jobs/machine/calls.ts";
+import {
+  MAX_ATTEMPTS,
+  MAX_DELAY_MS,
+  MAX_PRIORITY,
+  MAX_TIME_LIMIT_MS,
+  MIN_EVERY_MS,
+} from "../../jobs/machine/limits.ts";
+import type { Arguments } from "../arguments.ts";
+import { UsageError } from "../exit-codes.ts";
+import type { OptionSpecs } from "../option-spec.ts";
+
+const flag = (value: string, help: string): OptionSpecs[string] => ({ type: "string", value, help });
+
+const RUN_FLAGS: OptionSpecs = {
+  key: flag("KEY", "add, schedule: run the job after the others of this key"),
+  attempts: flag("N", "add, schedule: fail the job after N attempts (default 3)"),
+  "backoff-ms": flag("MS", "add, schedule: the first delay between attempts (default 1000)"),
+  priority: flag("N", "add, schedule: higher runs first (default 0; a negative one is --priority=-1)"),
+  group: flag("NAME", "add, schedule: the job's group; groups take turns"),
+  "time-limit-ms": flag("MS", "add, schedule: fail an attempt after MS"),
+};
+
+export const ADD_FLAGS: OptionSpecs = {
+  id: flag("ID", "add: the job's id, which is added once"),
+  "delay-ms": flag("MS", "add: run the job after MS"),
+  at: flag("DATE", "add: run the job at a date such as 2030-01-31T09:00:00Z"),
+  "debounce-id": flag("ID", "add: replace the pending job of this series"),
+  "debounce-ms": flag("MS", "add: run the series' job MS after its last add"),
+  "debounce-max-ms": flag("MS", "add: run it at most MS after its first add"),
+  ...RUN_FLAGS,
+};
+
+export const SCHEDULE_FLAGS: OptionSpecs = {
+  ...RUN_FLAGS,
+  cron: flag("EXPR", "schedule: the slots, such as '0 9 * * *'"),
+  "time-zone": flag("ZONE", "schedule: the time zone of --cron (default UTC)"),
+  "every-ms": flag("MS", "schedule: a slot every MS"),
+  missed: flag("HOW", "schedule: after a gap, run once (default) or skip"),
+  overlap: flag("HOW", "schedule: allow (default) or skip a slot while the last job is unfinished"),
+};
+
+export const LIMIT_FLAGS: OptionSpecs = {
+  concurrency: flag("N", "configure: the most attempts at once, or none"),
+  "group-concurrency": flag("N", "configure: the most attempts of one group at once, or none"),
+  rate: flag("N/MS", "configure: at most N attempts in MS, or none"),
+  "max-waiting": flag("N", "configure: refuse add while N jobs wait, or none"),
+  retention: flag("JSON", 'configure: such as {"done":{"count":100,"ms":60000}}, or none for the default'),
+};
+
+export function addOptionsOf(args: Arguments): AddOptions {
+  const at = parseDate(args.text("at", ""));
+  if (args.has("at") && at === undefined)
+    throw new UsageError(`${args.label("at")} must be a date with a time zone, such as 2030-01-31T09:00:00Z`);
+  const delayMs = wholeOf(args, "delay-ms", 0);
+  return { ...runOptionsOf(args), id: textOf(args, "id"), delayMs, at, debounce: debounceOf(args) };
+}
+
+export function scheduleOptionsOf(args: Arguments): Omit<ScheduleSpec, "queue" | "data"> {
+  if (args.has("cron") === args.has("every-ms")) throw new UsageError("a schedule needs either --cron or --every-ms");
+  return {
+    ...runOptionsOf(args),
+    cron: textOf(args, "cron"),
+    timeZone: textOf(args, "time-zone"),
+    everyMs: wholeOf(args, "every-ms", MIN_EVERY_MS),
+    missed: choiceOf(args, "missed", ["once", "skip"]),
+    overlap: choiceOf(args, "overlap", ["allow", "skip"]),
+  };
+}
+
+export function limitsOf(args: Arguments): QueueLimits {
+  const limit = <Value>(name: string, read: (name: string) => Value): Value | null | undefined => {
+    if (!args.has(name)) return undefined;
+    return args.text(name) === "none" ? null : read(name);
+  };
+  return {
+    concurrency: limit("concurrency", args.integer),
+    groupConcurrency: limit("group-concurrency", args.integer),
+    rate: limit("rate", (name) => rateOf(args.text(name))),
+    maxWaiting: limit("max-waiting", args.integer),
+    retention: limit("retention", (name) => dataOf(args.text(name), "--retention") as QueueLimits["retention"]),
+  };
+}
+
+export function dataOf(json: string | undefined, what: string = "the data"): unknown {
+  try {
+    return json === undefined ? undefined : fromJson(JSON.parse(json));
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw new UsageError(`${what} is not JSON; quote it for the shell, as in '{"to":"ada"}' or '"text"'`);
+  }
+}
+
+export function choiceOf<Word extends string>(args: Arguments, name: string, words: readonly Word[]): Word | undefined {
+  return args.has(name) ? oneOf(args.label(name), args.text(name), words) : undefined;
+}
+
+export function oneOf<Word extends string>(what: string, text: string, words: readonly Word[]): Word {
+  if (words.includes(text as Word)) return text as Word;
+  throw new UsageError(`${what} must be ${words.slice(0, -1).join(", ")} or ${words.at(-1)}`);
+}
+
+export function textOf(args: Arguments, name: string): string | undefined {
+  return args.has(name) ? args.text(name) : undefined;
+}
+
+function runOptionsOf(args: Arguments): RunOptions {
+  return {
+    key: textOf(args, "key"),
+    attempts: wholeOf(args, "attempts", 1, MAX_ATTEMPTS),
+    backoffMs: wholeOf(args, "backoff-ms", 0),
+    priority: wholeOf(args, "priority", -MAX_PRIORITY, MAX_PRIORITY),
+    group: textOf(args, "group"),
+    timeLimitMs: wholeOf(args, "time-limit-ms", 1, MAX_TIME_LIMIT_MS),
+  };
+}
+
+function debounceOf(args: Arguments): Debounce | undefined {
+  if (!["debounce-id", "debounce-ms", "debounce-max-ms"].some(args.has)) return undefined;
+  return { id: args.text("debounce-id"), ms: args.integer("debounce-ms"), maxMs: wholeOf(args, "debounce-max-ms", 0) };
+}
+
+function rateOf(text: string): QueueLimits["rate"] {
+  const match = /^(\d+)\/(\d+)$/.exec(text);
+  if (match === null) throw new UsageError("--rate must be attempts and milliseconds, such as 100/1000, or none");
+  return { limit: Number(match[1]), perMs: Number(match[2]) };
+}
+
+function wholeOf(args: Arguments, name: string, min: number, max: number = MAX_DELAY_MS): number | undefined {
+  return args.has(name) ? args.integer(name, undefined, min, max) : undefined;
+}
