@@ -1,5 +1,5 @@
 /**
- * Adding and reading jobs over HTTP.
+ * Adding jobs, reading them and sending them messages over HTTP.
  * @module
  */
 import type { AddOptions } from "../jobs/client/types.ts";
@@ -9,15 +9,33 @@ import { checkOptions } from "./checks.ts";
 import type { Settings } from "./send.ts";
 import type { EdgeCalls, EdgeJobs } from "./types.ts";
 
-const ADD_OPTIONS = ["id", "key", "delayMs", "at", "attempts", "backoffMs", "signal", "timeoutMs"];
+const ADD_OPTIONS = [
+  "id",
+  "key",
+  "delayMs",
+  "at",
+  "attempts",
+  "backoffMs",
+  "priority",
+  "group",
+  "timeLimitMs",
+  "debounce",
+  "signal",
+  "timeoutMs",
+];
 
 export function jobCalls(settings: Settings): EdgeJobs {
   const machine = machineCalls(settings, "viewstampJobs", { queries: ["get"] }) as EdgeCalls<JobsMachine>;
+  const version2 = machineCalls(settings, "viewstampJobs", { version: 2 }) as EdgeCalls<JobsMachine>;
   const add = async (queue: string, data: unknown, options: AddOptions = {}) => {
     checkOptions(options, ADD_OPTIONS, "add");
     const { signal, timeoutMs, at, ...job } = options;
     const input = { ...job, queue, data, at: at instanceof Date ? at.getTime() : at };
     return machine.add(input, { signal, timeoutMs } as AddOptions);
   };
-  return { add, get: (queue, id, options) => machine.get({ queue, id }, options) };
+  return {
+    add,
+    get: (queue, id, options) => machine.get({ queue, id }, options),
+    send: (queue, id, name, value, options) => version2.send({ queue, id, name, value }, options),
+  };
 }

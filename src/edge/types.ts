@@ -84,6 +84,8 @@ export interface EdgeJobs<Queues extends object = UntypedQueues> {
     id: string,
     options?: CallOptions,
   ): Promise<JobInfo<Queues[Queue]> | undefined>;
+  /** Sends a message to a job's `waitFor`, as `send` of `connectJobs` does. */
+  send(queue: QueueName<Queues>, id: string, name: string, value?: unknown, options?: CallOptions): Promise<boolean>;
 }
 
 /** What the client cannot know about a machine of which it has only the type. */

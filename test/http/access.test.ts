@@ -18,6 +18,21 @@ const credential = (subject: string, more: object = {}): Promise<string> =>
 /** The operation, the request, and what a caller with another prefix is told. Without that, the caller is served. */
 type Row = readonly [operation: string, route: string, init: Init, lacks?: string];
 
+const queue = "billing/mail";
+const JOB_COMMANDS = {
+  addMany: { queue, jobs: [{}] },
+  configure: { queue, concurrency: 1 },
+  pause: queue,
+  resume: queue,
+  retry: { queue, id: "j" },
+  cancel: { queue, id: "j" },
+  retryAll: { queue, state: "failed" },
+  cancelAll: { queue, state: "waiting" },
+  send: { queue, id: "j", name: "m" },
+  runSchedule: { queue, name: "s" },
+  unschedule: { queue, name: "s" },
+};
+
 const rows: readonly Row[] = [
   ["getKey", "GET /v1/kv/billing/key", {}, "kv:read:billing/key"],
   ["getKey", "GET /v1/kv/shipping/%2E%2E/billing/key", {}, "kv:read:billing/key"],
@@ -38,6 +53,15 @@ const rows: readonly Row[] = [
   ["putKey", "PUT /v1/kv/shipping/key?lease=LEASE", {}, "another subject"],
   ["renewLease", "PUT /v1/leases/LEASE", {}, "another subject"],
   ["releaseLease", "DELETE /v1/leases/LEASE", {}, "another subject"],
+  ["putSchedule", "PUT /v1/schedules/s", { body: { queue, cron: "0 9 * * *" } }, `viewstampJobs:write:${queue}`],
+  ...Object.entries(JOB_COMMANDS).map(
+    ([name, input]): Row => [
+      `jobs_${name}`,
+      `POST /v1/machines/viewstampJobs/${name}`,
+      { body: JSON.stringify(input) },
+      `viewstampJobs:write:${queue}`,
+    ],
+  ),
   ["addJob", "POST /v1/jobs/billing/mail", {}, "viewstampJobs:write:billing/mail"],
   ["callMachine", "POST /v1/machines/kv/deletePrefix", { body: '""' }, "kv:write:*"],
   ["callMachine", "POST /v1/machines/kv/getMany", { body: ["shipping/a", "billing/key"] }, "kv:read:billing/key"],

@@ -9,6 +9,7 @@ import type { AnyMachine } from "../../machine/definition.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { invalidInput } from "../errors.ts";
 import type { ApiCaller } from "./caller.ts";
+import { jobsCall } from "./jobs.ts";
 import { inputOf, parametersOf, percentDecoded, wholeNumber } from "./request.ts";
 
 export async function callMachine(caller: ApiCaller, rest: string): Promise<Response> {
@@ -29,7 +30,8 @@ export async function callMachine(caller: ApiCaller, rest: string): Promise<Resp
     throw invalidInput(`a lock from locks.${name} would end with this request: use POST /v1/locks/NAME`);
   if (machine === "viewstampJobs" && name === "work")
     throw invalidInput("a job from viewstampJobs.work would lose its attempt with this request: use connectJobs");
-  const call = { machine, name, input: inputOf(await caller.body()), version };
+  const input = inputOf(await caller.body());
+  const call = machine === "viewstampJobs" ? jobsCall(name, input, version) : { machine, name, input, version };
   const result = await (kind === "query" ? caller.ask(call) : caller.execute(call));
   if (result === undefined) return Response.json(null, { headers: { "Viewstamp-Result": "undefined" } });
   return Response.json(toJson(result));

@@ -1,26 +1,68 @@
 /**
- * The route `/v1/jobs/QUEUE`.
+ * The routes `/v1/jobs/QUEUE` and `/v1/schedules/NAME`. The other controls are plain calls of the machine.
  * @module
  */
 import { quoted } from "../../auth/rights.ts";
+import { JOB_OPTIONS, RUN_OPTIONS } from "../../jobs/client/adding.ts";
 import { parseDate } from "../../jobs/client/dates.ts";
+import { firstSlot, warnOfTiming } from "../../jobs/client/slots.ts";
+import type { FoundSchedule, ScheduleSpec } from "../../jobs/machine/calls.ts";
 import { viewstampJobs } from "../../jobs/machine/machine.ts";
+import { checkInput } from "../../machine/input.ts";
+import type { Call } from "../../protocol/calls.ts";
+import { hasCode } from "../../protocol/errors.ts";
 import { invalidInput } from "../errors.ts";
-import type { ApiCaller } from "./caller.ts";
+import { type ApiCaller, cancelledError } from "./caller.ts";
 import { inputOf, nameOf, parametersOf } from "./request.ts";
 
-const FIELDS = ["data", "id", "key", "delayMs", "at", "attempts", "backoffMs"];
+const JOB_FIELDS = ["data", ...JOB_OPTIONS];
+const SCHEDULE_FIELDS = ["queue", "data", "cron", "timeZone", "everyMs", "missed", "overlap", ...RUN_OPTIONS];
 
 export async function addJob(caller: ApiCaller, rest: string): Promise<Response> {
   const queue = nameOf(rest, parametersOf(caller.request, ["queue"]), "queue");
-  const body = inputOf(await caller.body()) ?? {};
-  if (Object.getPrototypeOf(body) !== Object.prototype)
-    throw invalidInput('the body must be a JSON object, such as {"data":{"to":"ada"}}');
-  const unknown = Object.keys(body).find((field) => !FIELDS.includes(field));
+  const job = fieldsOf("a job", inputOf(await caller.body()) ?? {}, JOB_FIELDS);
+  return Response.json(await caller.execute(jobsCall("add", withDate({ ...job, queue }))));
+}
+
+/** A declaration is safe to repeat, but its command differs each time, so an `Idempotency-Key` is not used. */
+export async function putSchedule(caller: ApiCaller, rest: string): Promise<Response> {
+  const name = nameOf(rest, parametersOf(caller.request, ["name"]), "name");
+  const spec = { ...(fieldsOf("a schedule", inputOf(await caller.body()), SCHEDULE_FIELDS) as ScheduleSpec), name };
+  const callWith = (nextAt: number, replaces?: string): Call =>
+    jobsCall("schedule", { ...spec, nextAt: spec.cron === undefined ? undefined : nextAt, replaces });
+  // Parsing takes the node's time, so the expression's length and the caller's right are checked first.
+  checkInput(viewstampJobs, "command", "schedule", callWith(0).input);
+  caller.authorize("command", callWith(0));
+  const { date, schedule: old } = (await caller.ask(jobsCall("getSchedule", name))) as FoundSchedule;
+  const call = callWith(spec.cron === undefined ? 0 : firstSlotOf(spec, date), old?.queue);
+  const body = caller.authorize("command", call);
+  if (caller.request.signal.aborted) throw cancelledError();
+  return Response.json({ nextAt: await caller.send(call, { type: "call", subject: caller.subject, body }) });
+}
+
+/** The call in the lowest version that has it, so that a cluster with an older one answers `WrongMachine`. */
+export function jobsCall(name: string, input: unknown, minVersion: number = 1): Call {
+  const lowest = viewstampJobs.client?.lowestVersion?.(name, input) ?? { version: viewstampJobs.version, input };
+  return { machine: viewstampJobs.name, name, input: lowest.input, version: Math.max(minVersion, lowest.version) };
+}
+
+function firstSlotOf(spec: ScheduleSpec, date: number): number {
+  try {
+    const slot = firstSlot(spec, date);
+    warnOfTiming(spec, slot);
+    return slot;
+  } catch (error) {
+    throw hasCode(error, "InvalidOptions") ? invalidInput((error as Error).message) : error;
+  }
+}
+
+function fieldsOf(what: string, body: unknown, fields: readonly string[]): object {
+  if (body === undefined || body === null || Object.getPrototypeOf(body) !== Object.prototype)
+    throw invalidInput(`${what} must be a JSON object, such as {"data":{"to":"ada"}}`);
+  const unknown = Object.keys(body).find((field) => !fields.includes(field));
   if (unknown !== undefined)
-    throw invalidInput(`a job has no field ${quoted(unknown)}: put it in data. The fields are ${FIELDS.join(", ")}`);
-  const input = withDate({ ...body, queue });
-  return Response.json(await caller.execute({ machine: viewstampJobs.name, name: "add", input, version: 1 }));
+    throw invalidInput(`${what} has no field ${quoted(unknown)}: put it in data. The fields are ${fields.join(", ")}`);
+  return body;
 }
 
 /** The job with its `at` in milliseconds. */

@@ -3,6 +3,7 @@
  * @module
  */
 import { STATUSES } from "../../client/http/statuses.ts";
+import { MAX_BATCH } from "../../jobs/machine/limits.ts";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -26,6 +27,16 @@ const ANY_VALUE = {
   description:
     "Any JSON. An object whose only property is $bytes, $bigint, $undefined, $number, $date, $map, $set or $object stands for a value that JSON lacks.",
 };
+const ADDED = object({ id: TEXT, added: FLAG });
+const RUN_FIELDS = {
+  data: ANY_VALUE,
+  key: { ...TEXT, description: "Jobs with the same key run one at a time, in order." },
+  attempts: { ...WHOLE, minimum: 1, default: 3 },
+  backoffMs: { ...WHOLE, default: 1000, description: "The first delay between attempts. It doubles." },
+  priority: { type: "integer", description: "A higher one runs first. Without it, the priority is 0." },
+  group: { ...TEXT, description: "Groups take turns." },
+  timeLimitMs: { ...WHOLE, minimum: 1, description: "An attempt that takes longer fails." },
+};
 /** The statuses that every route can give. */
 const COMMON_ERRORS = [400, 401, 403, 404, 500, 501, 503];
 const WRITE_ERRORS = [408, 415, 422, 429];
@@ -42,7 +53,7 @@ export function openApi(): Json {
     // Relative to this document, so it also holds under the path of a node's address.
     servers: [{ url: ".." }],
     security: [{ credential: [] }, {}],
-    paths: { ...keyPaths(), ...lockPaths(), ...jobPaths(), ...callPaths() },
+    paths: { ...keyPaths(), ...lockPaths(), ...jobPaths(), ...controlPaths(), ...callPaths() },
     components: {
       securitySchemes: { credential: { type: "http", scheme: "bearer", bearerFormat: "JWT" } },
       schemas: {
@@ -155,15 +166,17 @@ function lockPaths(): Json {
 
 function jobPaths(): Json {
   const fields = {
-    data: ANY_VALUE,
+    ...RUN_FIELDS,
     id: { ...TEXT, description: "An id is added once while its job is retained." },
-    key: { ...TEXT, description: "Jobs with the same key run one at a time, in order." },
     delayMs: { ...WHOLE, description: "The job is due after this many milliseconds." },
     at: { oneOf: [WHOLE, { ...TEXT, format: "date-time" }], description: "The job is due at this date." },
-    attempts: { ...WHOLE, minimum: 1, default: 3 },
-    backoffMs: { ...WHOLE, default: 1000, description: "The first delay between attempts. It doubles." },
+    debounce: {
+      ...object({ id: TEXT, ms: WHOLE }, { maxMs: WHOLE }),
+      description: "Replaces the series' pending job.",
+    },
   };
-  const added = object({ id: TEXT, added: FLAG });
+  const job = { type: "object", properties: fields, additionalProperties: false };
+  const batch = { type: "array", items: { ...job, properties: { ...fields, at: WHOLE } }, maxItems: MAX_BATCH };
   const list = (items: Json, description: string): Json => ({ type: "array", items, maxItems: 1000, description });
   const write = object({ key: TEXT }, { value: VALUE, delete: FLAG, ttlMs: WHOLE, fence: object({ $bigint: TOKEN }) });
   const commit = {
@@ -178,18 +191,75 @@ function jobPaths(): Json {
       post: operation("commit", "Write keys, add jobs and end leases atomically", [...WRITE_ERRORS, 409, 413, 507], {
         parameters: retryParameters(),
         requestBody: json({ type: "object", properties: commit, additionalProperties: false }),
-        ok: json(object({ done: FLAG, version: WHOLE, jobs: list(added, "Empty if a check failed.") })),
+        ok: json(object({ done: FLAG, version: WHOLE, jobs: list(ADDED, "Empty if a check failed.") })),
       }),
     },
     "/v1/jobs/{queue}": {
       parameters: [parameter("path", "queue", TEXT, "The queue's name. It may contain slashes.")],
       post: operation("addJob", "Add a job", [...WRITE_ERRORS, 413, 507], {
         parameters: retryParameters(),
-        requestBody: json({ type: "object", properties: fields, additionalProperties: false }),
-        ok: json(added),
+        requestBody: json(job),
+        ok: json(ADDED),
       }),
     },
+    ...jobsCommand("addMany", "Add jobs, all or none", object({ queue: TEXT, jobs: batch }), {
+      type: "array",
+      items: ADDED,
+    }),
   };
+}
+
+function controlPaths(): Json {
+  const word = (...words: string[]): Json => ({ ...TEXT, enum: words });
+  const nullable = (schema: Json): Json => ({ ...schema, nullable: true });
+  const kept = { type: "object", properties: { count: WHOLE, ms: WHOLE } };
+  const limits = {
+    concurrency: nullable(WHOLE),
+    groupConcurrency: nullable(WHOLE),
+    rate: nullable(object({ limit: WHOLE, perMs: WHOLE })),
+    maxWaiting: nullable(WHOLE),
+    retention: nullable({ type: "object", properties: { done: kept, failed: kept, cancelled: kept } }),
+  };
+  const timing = {
+    cron: TEXT,
+    timeZone: TEXT,
+    everyMs: WHOLE,
+    missed: word("once", "skip"),
+    overlap: word("allow", "skip"),
+  };
+  const [queue, job] = [{ queue: TEXT }, { queue: TEXT, id: TEXT }];
+  const schedule = object({ ...queue, name: TEXT });
+  const batchOf = (...states: string[]): Json =>
+    object({ ...queue, state: word(...states) }, { limit: { ...WHOLE, minimum: 1, maximum: MAX_BATCH } });
+  return {
+    "/v1/schedules/{name}": {
+      parameters: [parameter("path", "name", TEXT, "The schedule's name. It may contain slashes.")],
+      put: operation("putSchedule", "Declare a schedule, with cron or everyMs", [408, 409, 413, 415, 507], {
+        requestBody: json({ ...object(queue, { ...timing, ...RUN_FIELDS }), additionalProperties: false }),
+        ok: json(object({ nextAt: WHOLE })),
+      }),
+    },
+    ...jobsCommand("configure", "Set limits; null removes one", object(queue, limits), {
+      type: "object",
+      properties: limits,
+    }),
+    ...jobsCommand("pause", "Pause the queue of this name", TEXT, FLAG),
+    ...jobsCommand("resume", "Resume the queue of this name", TEXT, FLAG),
+    ...jobsCommand("retry", "Retry a failed or cancelled job", object(job), FLAG),
+    ...jobsCommand("cancel", "Cancel an unfinished job", object(job), FLAG),
+    ...jobsCommand("retryAll", "Retry a batch of jobs", batchOf("failed", "cancelled"), WHOLE),
+    ...jobsCommand("cancelAll", "Cancel a batch of jobs", batchOf("waiting", "delayed", "blocked", "running"), WHOLE),
+    ...jobsCommand("send", "Send a message to a job", object({ ...job, name: TEXT }, { value: ANY_VALUE }), FLAG),
+    ...jobsCommand("runSchedule", "Add a job of a schedule now", schedule, nullable(ADDED)),
+    ...jobsCommand("unschedule", "Delete a schedule", schedule, FLAG),
+  };
+}
+
+/** One case of `callMachine`, with its types. */
+function jobsCommand(name: string, summary: string, input: Json, result: Json): Json {
+  const details = { parameters: retryParameters(), requestBody: json(input), ok: json(result) };
+  const post = operation(`jobs_${name}`, summary, [...WRITE_ERRORS, 409, 413, 507], details);
+  return { [`/v1/machines/viewstampJobs/${name}`]: { post } };
 }
 
 function callPaths(): Json {

@@ -8,7 +8,7 @@ import { HttpError } from "../errors.ts";
 import { ApiCaller } from "./caller.ts";
 import { callMachine } from "./calls.ts";
 import { commit } from "./commit.ts";
-import { addJob } from "./jobs.ts";
+import { addJob, putSchedule } from "./jobs.ts";
 import { deleteKey, getKey, listKeys, putKey } from "./keys.ts";
 import { acquireLock, createLease, releaseLease, renewLease } from "./leases.ts";
 import { listLocks } from "./lock-list.ts";
@@ -30,6 +30,7 @@ const ROUTES: readonly (readonly [RegExp, Readonly<Record<string, Handler>>])[] 
   [/^\/v1\/leases$/, { POST: createLease }],
   [/^\/v1\/leases\/([^/]*)$/, { PUT: renewLease, DELETE: releaseLease }],
   [/^\/v1\/jobs\/(.*)$/, { POST: addJob }],
+  [/^\/v1\/schedules\/(.*)$/, { PUT: putSchedule }],
   [/^\/v1\/commit$/, { POST: commit }],
   [/^\/v1\/machines\/([^/]+\/[^/]+)$/, { POST: callMachine }],
 ];
