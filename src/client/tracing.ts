@@ -22,6 +22,8 @@ export interface TracedAttempt {
 export interface Tracer {
   /** Identifies the caller's span, to be stored with a job. */
   current(): string | undefined;
+  /** Returns a function that restores the caller's trace context, for a call that is sent later. */
+  capture(): TracedWork["within"];
   /** Returns a promise that settles as that of `send` does. */
   call<Result>(machine: string, name: string, input: unknown, send: () => Promise<Result>): Promise<Result>;
   lockWait(names: readonly string[], mode: string): TracedWork | undefined;

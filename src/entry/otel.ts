@@ -53,6 +53,11 @@ function tracerOn(provider: TracerProvider): Tracer {
       return isSampled ? `00-${parent.traceId}-${parent.spanId}-01` : undefined;
     },
 
+    capture() {
+      const active = context.active();
+      return (run) => context.with(active, run);
+    },
+
     call(machine, name, input, send) {
       const method = `${machine}.${name}`;
       if (!isInsideSpan() || SHARED_CALLS.test(method)) return send();

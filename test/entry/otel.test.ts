@@ -98,6 +98,12 @@ traced("each attempt begins a trace that links to the one that added its job", a
   assert.is(spans("process mail")[0].events[0].attributes["exception.type"], "RangeError");
 });
 
+traced("a call that waits behind others stays in its own trace", async ({ options }) => {
+  await using jobs = await connectJobs({ ...options, maxOutstanding: 2 });
+  const requests = await Promise.all([1, 2, 3].map((data) => inRequest(() => jobs.add("q", data))));
+  assert.equal(requests.map(childrenOf), Array(3).fill(["viewstampJobs.add"]));
+});
+
 traced("jobs that are taken together keep their own links", async ({ jobs, options }) => {
   await using raw = await connect({ ...options, machine: viewstampJobs });
   const requests = await Promise.all(["a", "b"].map((id) => inRequest(() => jobs.addMany("q", [{ id, data: 1 }]))));

@@ -6,6 +6,7 @@
 import { offAbort, onAbort } from "../../client/aborts.ts";
 import type { CallOptions } from "../../client/contract.ts";
 import { checkQueryOptions } from "../../client/options.ts";
+import { type TracedWork, tracing } from "../../client/tracing.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { Added } from "../machine/calls.ts";
 import { MAX_BATCH, MAX_NAME_LENGTH } from "../machine/limits.ts";
@@ -24,6 +25,7 @@ interface Call {
   readonly options: CallOptions;
   readonly bytes: number;
   readonly madeAt: number;
+  readonly inTrace: TracedWork["within"] | undefined;
   readonly resolve: (value: never) => void;
   readonly reject: (error: unknown) => void;
   /** Stops watching the call's own signal and time limit. Set once the call has had to wait. */
@@ -82,7 +84,8 @@ export class CallQueue {
   flush(): void {
     while (this.#waiting.size > 0 && !this.#isHeld && this.#inFlight < this.#maxInFlight) {
       const isOld = !this.#hasVersion2 && this.#connection.timers.now() < this.#refusedVersion2At + VERSION_RECHECK_MS;
-      void this.#send(this.#takeNext(isOld), isOld);
+      const calls = this.#takeNext(isOld);
+      void (calls[0]?.inTrace?.(() => this.#send(calls, isOld)) ?? this.#send(calls, isOld));
     }
   }
 
@@ -102,7 +105,17 @@ export class CallQueue {
         const message = `${this.#waiting.size} calls with ${this.#waitingBytes} bytes wait to be sent; await some, or use addMany`;
         throw new ViewstampError("Overloaded", message);
       }
-      const call: Call = { request, options, bytes, madeAt: timers.now(), resolve, reject, unwatch: undefined };
+      const inTrace = tracing.tracer?.capture();
+      const call: Call = {
+        request,
+        options,
+        bytes,
+        inTrace,
+        madeAt: timers.now(),
+        resolve,
+        reject,
+        unwatch: undefined,
+      };
       this.#waiting.add(call);
       this.#waitingBytes += bytes;
       if (canMerge && this.#inFlight > 0) {
