@@ -120,7 +120,10 @@ const CLAIMS = {
     says`| viewstampJobs.queues |…| ${jobs("MAX_QUEUES")} |`,
     says`| viewstampJobs.schedules |…| ${jobs("MAX_SCHEDULES")} |`,
   ],
+  "reference/metrics": [says`The first ${src("http/queue-metrics")("MAX_LABELLED_QUEUES")} queues`],
   "reference/http-api": [
+    says`and up to ${jobs("MAX_BATCH")} jobs`,
+    says`changes up to ${jobs("MAX_BATCH")} jobs`,
     says`| ttlMs | ${leases("DEFAULT_TTL_MS")} |…(${core.minSessionTtlMs}) to maxSessionTtlMs (${core.maxSessionTtlMs})`,
     says`in the queue, up to ${leases("MAX_WAIT_MS")}.…for up to ${leases("CACHE_ANSWER_MS")},`,
     says`the same answer again for ${src("http/api/caller")("KEY_TTL_MS")},`,

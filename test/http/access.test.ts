@@ -62,6 +62,7 @@ const rows: readonly Row[] = [
       `viewstampJobs:write:${queue}`,
     ],
   ),
+  ["commit", "POST /v1/commit", { body: { writes: [{ key: "billing/key", value: "v" }] } }, "kv:write:billing/key"],
   ["addJob", "POST /v1/jobs/billing/mail", {}, "viewstampJobs:write:billing/mail"],
   ["callMachine", "POST /v1/machines/kv/deletePrefix", { body: '""' }, "kv:write:*"],
   ["callMachine", "POST /v1/machines/kv/getMany", { body: ["shipping/a", "billing/key"] }, "kv:read:billing/key"],
