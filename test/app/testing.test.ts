@@ -155,10 +155,63 @@ scenario(
   { handlerWaitMs: 2 },
 );
 
+scenario("a job goes through a step, a sleep, two messages and its commit", async (app) => {
+  let charges = 0;
+  app.jobs.work("order", async (job) => {
+    await job.step("charge", () => ++charges);
+    await job.sleep("cool-off", DAY);
+    const answers = [await job.waitFor("approved"), await job.waitFor("rated", { timeoutMs: HOUR })];
+    await job.commit({
+      writes: [{ key: "k", value: "v" }],
+      jobs: [{ queue: "mail", data: 1 }],
+      result: [...answers, app.now],
+    });
+  });
+  const { id } = await app.jobs.add("order", null);
+  await app.drain();
+  await app.advance(2 * DAY);
+  await app.jobs.send("order", id, "approved", "yes");
+  await app.advance(DAY);
+  assert.equal((await app.jobs.get("order", id)).result, ["yes", undefined, START + 2 * DAY + HOUR]);
+  assert.equal([charges, (await app.kv.get("k")).value, (await app.jobs.counts("mail")).waiting], [1, "v", 1]);
+});
+
+scenario("a rate limit follows the clock", async (app) => {
+  let runs = 0;
+  await app.jobs.configure("q", { rate: { limit: 1, perMs: HOUR } });
+  app.jobs.work("q", () => void runs++);
+  await app.jobs.addMany("q", Array(5).fill({ data: null }));
+  await app.drain();
+  assert.is(runs, 1);
+  await app.advance(2.5 * HOUR);
+  assert.is(runs, 3);
+});
+
+scenario(
+  "a time limit ends an attempt at its time",
+  async (app) => {
+    app.jobs.work("q", forEver, quiet);
+    const { id } = await app.jobs.add("q", null, { timeLimitMs: HOUR, attempts: 1 });
+    await app.advance(HOUR - 1);
+    assert.is((await app.jobs.get("q", id)).state, "running");
+    await app.advance(1);
+    assert.is((await app.jobs.get("q", id)).state, "failed");
+  },
+  { handlerWaitMs: 2 },
+);
+
+scenario("a commit is fenced once its lock's session is lost", async (app) => {
+  const commit = { holding: [await app.locks.acquire("a")], writes: [{ key: "k", value: "v" }] };
+  assert.ok((await app.commit(commit)).done);
+  await app.loseSession();
+  assert.is(await codeOf(app.commit(commit)), "Fenced");
+});
+
 const alarm = defineMachine({
   name: "alarm",
   version: 1,
   calendar: true,
+  queues: ["ring"],
   init: () => ({ at: undefined, session: "" }),
   commands: {
     set: command(v.number(), (state, ms, ctx) => void Object.assign(state, { at: ctx.now + ms, session: ctx.session })),
@@ -168,17 +221,19 @@ const alarm = defineMachine({
     if (state.at === undefined || state.at > ctx.now) return;
     state.at = undefined;
     ctx.notify(state.session, ctx.date);
+    ctx.addJob("ring", "job");
   },
 });
 
 scenario(
-  "a user's machine gets its ticks, the date and its notices",
+  "a user's machine gets its ticks, and sends notices and jobs",
   async (app) => {
     const notices = [];
     app.machines.alarm.onNotice((notice) => notices.push(notice));
+    app.jobs.work("ring", ({ data }) => void notices.push(data));
     await app.machines.alarm.set(HOUR);
     await app.advance(DAY);
-    assert.equal(notices, [START + HOUR]);
+    assert.equal(notices, [START + HOUR, "job"]);
   },
   { machines: [alarm] },
 );

@@ -1,4 +1,5 @@
-// Runs the manual's client recipes, as printed, through an outage. Only their addresses and imports are rewritten.
+// Runs the manual's client recipes, as printed, through an outage. Only their imports are rewritten, and their
+// `data` or address becomes the address of the test's node.
 //
 // Each recipe runs twice at once: against a node that starts late, and against one that stops under it. The outage lasts 95 s,
 // because the run-once recipe makes its first call after 60 s and that call fails 30 s later. The whole run takes two minutes.
@@ -38,17 +39,18 @@ const PAGES = [
 const AFTER_OUTAGE = {
   'elect("scheduler")': /leading[\s\S]*scheduler on host 5|scheduler on host 5[\s\S]*leading/,
   runOnce: /sent/,
-  "client.watch(": /the configuration is/,
-  "client.count.live(": /\d/,
+  "kv.watch(": /the configuration is/,
+  "count.live(": /\d/,
   "client.borrow": /the ticket is yours/,
 };
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-recipes-"));
 const entries = JSON.parse(readFile("deno.json")).exports;
-const recipes = ["getting-started", ...PAGES.map((page) => `guides/${page}`)]
+const recipes = PAGES.map((page) => `guides/${page}`)
   .flatMap((page) => samplesIn(`docs/${page}.md`, readFile(`docs/${page}.md`)))
-  .filter(({ code }) => /await connect(Locks|Jobs<.*>)?\(/.test(code));
-const urls = (await freePorts(5)).map((port) => `ws://127.0.0.1:${port}`);
+  .filter(({ code }) => /await (open|connect(Locks|Jobs)?)(<.*>)?\(/.test(code));
+const urls = (await freePorts(2)).map((port) => `ws://127.0.0.1:${port}`);
+const isSingleCall = (place) => /\/(kv|adapters)\.md/.test(place);
 const runs = [];
 const crashes = [];
 process.on("unhandledRejection", (error) => crashes.push(format(error)));
@@ -67,12 +69,12 @@ async function load(code, scope = {}) {
 }
 
 /** Starts a recipe, with stand-ins for the application's own functions. */
-function start({ place, code }, label, addressOf, argument = "") {
+function start({ place, code }, label, url) {
   const run = { name: `${place} (${label})`, code, lines: [], hasEnded: false };
   const log = (...values) => void run.lines.push(format(...values));
   const scope = {
     console: { log, warn: log, error: log },
-    process: { argv: ["", "", argument], once: () => {}, exit: () => crashes.push(`${run.name} exited`) },
+    process: { once: () => {}, exit: () => crashes.push(`${run.name} exited`) },
     fetch: async () => {},
     sendReminders: async () => {},
     refresh: () => sleep(5000, { accessToken: "token" }),
@@ -81,7 +83,8 @@ function start({ place, code }, label, addressOf, argument = "") {
       return sleep(3600_000, undefined, { signal });
     },
   };
-  load(code.replace(/"ws:\/\/[^"]*"/g, addressOf), scope).then(
+  const access = `cluster: "${url}", onTrouble() {}${isSingleCall(place) ? ", timeoutMs: 600_000" : ""}`;
+  load(code.replace(/"ws:\/\/[^"]*"/g, `"${url}"`).replace(/data: "\.\/[\w-]*data"/, access), scope).then(
     () => (run.hasEnded = true),
     (error) => crashes.push(`${run.name}: ${error.stack}`),
   );
@@ -95,10 +98,11 @@ async function until(what, isDone) {
   assert.equal(crashes, []);
 }
 
-const stock = recipes.find(({ code }) => code.includes("startReplica"));
+// Its machine has the name of the live query's, and it makes only single calls.
+const stock = recipes.find(({ code }) => code.includes("OUT_OF_STOCK"));
 const deskCode = recipes.find(({ code }) => code.includes("const desk")).code;
-const { desk } = await load(`${deskCode.slice(0, deskCode.indexOf("const client"))}export { desk };`);
-const liveCode = recipes.find(({ code }) => code.includes("client.count.live(")).code;
+const { desk } = await load(`${deskCode.slice(0, deskCode.indexOf("const app"))}export { desk };`);
+const liveCode = recipes.find(({ code }) => code.includes("count.live(")).code;
 const { stock: liveStock } = await load(`${liveCode.slice(0, liveCode.indexOf("await using"))}export { stock };`);
 const startNode = (url, data) =>
   startReplica({
@@ -108,8 +112,7 @@ const startNode = (url, data) =>
     storage: fileStorage(data),
   });
 const startClients = (url, label) =>
-  recipes.filter((recipe) => recipe !== stock).map((recipe) => start(recipe, label, () => `"${url}"`));
-const startStock = (id) => start(stock, `node ${id}`, (address) => `"${urls[Number(address.at(-2)) + 1]}"`, id);
+  recipes.filter((recipe) => recipe !== stock).map((recipe) => start(recipe, label, url));
 const expectedOf = ({ code }) => Object.entries(AFTER_OUTAGE).find(([text]) => code.includes(text))?.[1];
 
 test("every client recipe survives an outage", async () => {
@@ -119,17 +122,16 @@ test("every client recipe survives an outage", async () => {
   const isHolding = (text) => interrupted.some(({ lines }) => lines.some((line) => line.includes(text)));
   await until(
     () => "the first grants",
-    () => ["leading", "the ticket is", "holding the lock"].every(isHolding),
+    () => ["leading", "the ticket is"].every(isHolding),
   );
   // These are single calls. One that an outage interrupts rejects with an unknown outcome, as their pages say.
-  const calls = interrupted.filter(({ name }) => /\/(kv|adapters)\.md/.test(name));
+  const calls = interrupted.filter(({ name }) => isSingleCall(name));
   await until(
     () => "the single calls",
     () => calls.every(({ hasEnded }) => hasEnded),
   );
   await node.stop();
   startClients(urls[0], "started early");
-  startStock("a");
 
   await sleep(OUTAGE_MS);
   assert.equal(crashes, []);
@@ -138,8 +140,6 @@ test("every client recipe survives an outage", async () => {
   // The watch and the live query that were interrupted yield only when something changes.
   const writer = await connect({ cluster: urls[1], machines: [kv, liveStock] });
   await Promise.all([writer.kv.put({ key: "config/size", value: "2" }), writer.stock.add("bolt")]);
-  startStock("b");
-  startStock("c");
   const unfinished = () => runs.filter((run) => !(expectedOf(run)?.test(run.lines.join("\n")) ?? run.hasEnded));
   await until(
     () => format(unfinished().map(({ name, lines }) => [name, lines])),

@@ -1,9 +1,10 @@
 // `openTest` from the packed tarball under each test runner: with real timers, and with fake ones that are installed
-// before or after the import.
+// before or after the import. The first programs of the README and of getting-started run here too, as printed.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { freePorts } from "../harness/ports.ts";
 import { root } from "../runtimes.ts";
 import { Project } from "./project.ts";
 
@@ -89,5 +90,22 @@ for (const [name, runner] of Object.entries(RUNNERS)) {
     });
   }
 }
+
+test("the README's first sample runs, and runs again on its data", () => {
+  project.write({ "app.mjs": /```ts\n(.*?)```/s.exec(readFileSync(join(root, "README.md"), "utf8"))[1] });
+  for (let run = 0; run < 2; run++) assert.is(project.node("app.mjs"), "mailed ada\n");
+});
+
+test("the shop of getting-started passes its test, and knows an order after a kill", async () => {
+  const page = readFileSync(join(root, "docs/getting-started.md"), "utf8");
+  for (const [, file, code] of page.matchAll(/```js\n\/\/ (\S+)\n(.*?)```/gs)) project.write({ [file]: code });
+  assert.match(project.node("--test", "service.test.mjs"), "pass 1");
+  for (const status of [201, 200]) {
+    project.env.PORT = String(await freePorts(1));
+    const server = await project.start(["server.mjs"], /serving as a node/);
+    const response = await fetch(`http://127.0.0.1:${project.env.PORT}/42`, { method: "POST" }).finally(server.stop);
+    assert.is(response.status, status);
+  }
+});
 
 test.run();
