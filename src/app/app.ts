@@ -4,7 +4,7 @@
  */
 import { type MachineClient, typedClient } from "../client/connect.ts";
 import type { CallOptions, ClientCore } from "../client/contract.ts";
-import type { CalledMachine } from "../client/options.ts";
+import { type CalledMachine, MAX_SLOTS } from "../client/options.ts";
 import { commit } from "../commit/client.ts";
 import type { Commit, Committed } from "../commit/types.ts";
 import { JobClient, type JobClientSetup } from "../jobs/client/client.ts";
@@ -77,9 +77,13 @@ export const DEFAULT_GRACE_MS = 8000;
 /** Every closing handle holds this lock, shared, until its session ends. A stopping node waits for the holders. */
 export const DRAINING_LOCK = "~viewstamp/draining";
 
-/** Their clients release locks and report outcomes, and bound how many such commands they have in progress. */
-export function machinesWithReserve(): readonly string[] {
-  return [LOCK_MACHINE.name, viewstampJobs.name, SYSTEM_MACHINE];
+/** The slots above these are for the lock client, which has at most 256 commands in progress, and one for each worker. */
+export const MAX_SHARED_SLOTS: number = MAX_SLOTS - 511;
+
+/** Steps and fenced commits also finish work, but an application can start any number of them, so they get less. */
+export function reservedSlots(machine: string, command: string): number | undefined {
+  if (machine === LOCK_MACHINE.name || (machine === viewstampJobs.name && command === "work")) return MAX_SLOTS;
+  return machine === viewstampJobs.name || machine === SYSTEM_MACHINE ? MAX_SHARED_SLOTS : undefined;
 }
 
 /**

@@ -48,7 +48,7 @@ const optionNames = [
   "environment",
   "machines",
   "requiredMachines",
-  "machinesWithReserve",
+  "reservedSlots",
   "warn",
   ...TUNING_NAMES,
 ];
@@ -112,7 +112,7 @@ export type CallEngine = Pick<
 export class PromiseClient implements AdminCore, EngineObserver {
   readonly environment: Environment;
   readonly #engine: CallEngine;
-  readonly #machinesWithReserve: readonly string[];
+  readonly #reservedSlots: ClientOptions["reservedSlots"];
   readonly #sessionHandlers: Handlers<[SessionChange]>;
   readonly #noticeHandlers = new Map<string, Handlers<[unknown, SessionId]>>();
   readonly #machines: ReadonlyMap<string, CalledMachine>;
@@ -120,14 +120,14 @@ export class PromiseClient implements AdminCore, EngineObserver {
   #closing: Promise<void> | undefined;
 
   constructor(
-    options: Pick<ClientOptions, "environment" | "machines" | "machinesWithReserve">,
+    options: Pick<ClientOptions, "environment" | "machines" | "reservedSlots">,
     timeoutMs: number,
     makeEngine: (observer: EngineObserver) => CallEngine,
   ) {
     this.environment = options.environment;
     this.#machines = new Map([COMMITS, ...options.machines].map((machine) => [machine.name, machine]));
     this.#timeoutMs = timeoutMs;
-    this.#machinesWithReserve = options.machinesWithReserve ?? [];
+    this.#reservedSlots = options.reservedSlots;
     this.#sessionHandlers = new Handlers(options.environment);
     this.#engine = makeEngine(this);
     this.#engine.start();
@@ -157,7 +157,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
     return new Promise((resolve, reject) => {
       checkCallOptions(options);
       const opened = (): void => resolve(this.#engine.opened as LiveSession);
-      const slots = this.#machinesWithReserve.length > 0 ? MAX_SLOTS : undefined;
+      const slots = this.#reservedSlots === undefined ? undefined : MAX_SLOTS;
       const call = this.#engine.begin("opening a session", options, opened, reject, slots);
       if (call !== undefined) this.#engine.openSession(call);
     });
@@ -169,7 +169,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
       const body = this.#encode(machine, command, input);
       const what = `${machine}.${command}`;
       const { session } = options;
-      const slots = session !== undefined && this.#machinesWithReserve.includes(machine) ? MAX_SLOTS : undefined;
+      const slots = session === undefined ? undefined : this.#reservedSlots?.(machine, command);
       const call = this.#engine.begin(what, options, this.#resolver(machine, what, true, resolve), reject, slots);
       if (call !== undefined) this.#engine.execute(call, body, session, slots);
     });

@@ -78,8 +78,8 @@ export interface ClientOptions extends ClientTuning {
   readonly machines: readonly CalledMachine[];
   /** A node that lacks one of these refuses the client. Default: `machines`. */
   readonly requiredMachines?: readonly MachineVersion[];
-  /** Commands to these machines that name their session may pass `maxOutstanding`, up to `MAX_SLOTS`. So may opening one. */
-  readonly machinesWithReserve?: readonly string[];
+  /** What replaces `maxOutstanding` for a command that names its session. Opening a session then gets `MAX_SLOTS`. */
+  readonly reservedSlots?: (machine: string, command: string) => number | undefined;
   /** Reports a long outage if there is no `onTrouble`. */
   readonly warn?: (text: string) => void;
 }

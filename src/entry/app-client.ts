@@ -3,11 +3,19 @@
  * @module
  */
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
-import { type App, appOn, calledMachines, DEFAULT_GRACE_MS, machinesWithReserve, type OwnNode } from "../app/app.ts";
+import {
+  type App,
+  appOn,
+  calledMachines,
+  DEFAULT_GRACE_MS,
+  MAX_SHARED_SLOTS,
+  type OwnNode,
+  reservedSlots,
+} from "../app/app.ts";
 import { appCredential } from "../auth/app-credential.ts";
 import { parseSecrets } from "../auth/secrets.ts";
 import { startCore } from "../client/core.ts";
-import { type ClientTuning, type ClusterAddresses, MAX_SLOTS, TUNING_NAMES } from "../client/options.ts";
+import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../client/options.ts";
 import { type LockClientOptions, readClientOptions } from "../locks/client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import { checkWhole, invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
@@ -37,9 +45,6 @@ export const APP_OPTION_NAMES: readonly string[] = [
   ...TUNING_NAMES.filter((name) => name !== "lazy"),
 ];
 
-/** The lock client has at most 256 commands in progress, and each worker one. */
-const MIN_RESERVED_SLOTS = 511;
-
 /**
  * Returns at once; calls wait for the cluster. It reads no environment variable.
  * @throws {ViewstampError} `InvalidOptions`
@@ -52,8 +57,7 @@ export function startApp(options: AppOptions, node?: OwnNode): App {
       "cluster",
       'pass the addresses of the nodes as { cluster: "ws://host:7001" }, or set VIEWSTAMP_CLUSTER',
     );
-  if (tuning.maxOutstanding !== undefined)
-    checkWhole("maxOutstanding", tuning.maxOutstanding, 1, MAX_SLOTS - MIN_RESERVED_SLOTS);
+  if (tuning.maxOutstanding !== undefined) checkWhole("maxOutstanding", tuning.maxOutstanding, 1, MAX_SHARED_SLOTS);
   readClientOptions({ owner, cache });
   const secrets = secret === undefined ? undefined : parseSecrets(secret);
   const core = startCore({
@@ -64,7 +68,7 @@ export function startApp(options: AppOptions, node?: OwnNode): App {
     environment: systemEnvironment,
     machines: calledMachines(machines),
     requiredMachines: [],
-    machinesWithReserve: machinesWithReserve(),
+    reservedSlots,
     warn,
   });
   const jobOptions = { ...options, host: processName() };

@@ -15,11 +15,10 @@
 
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
 import { connectCore } from "../client/core.ts";
-import { TUNING_NAMES } from "../client/options.ts";
+import { MAX_SLOTS, TUNING_NAMES } from "../client/options.ts";
 import { JobClient } from "../jobs/client/client.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import { viewstampJobs } from "../jobs/machine/machine.ts";
-import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import { refuseUnknown } from "../protocol/option-checks.ts";
 import type { ClusterConnection } from "./client.ts";
 import { systemEnvironment, warn } from "./environment.ts";
@@ -48,7 +47,7 @@ export async function connectJobs<Queues extends object = UntypedQueues, Returns
     transport: options.transport ?? webSocketDialer(),
     environment: systemEnvironment,
     machines: [viewstampJobs],
-    machinesWithReserve: [viewstampJobs.name, SYSTEM_MACHINE],
+    reservedSlots: () => MAX_SLOTS,
     warn,
   });
   return new JobClient(core, { ...options, host: processName() });

@@ -12,7 +12,7 @@
  * ```
  * @module
  */
-import { type App, appOn, calledMachines, machinesWithReserve } from "../app/app.ts";
+import { type App, appOn, calledMachines, reservedSlots } from "../app/app.ts";
 import { typedClient } from "../client/connect.ts";
 import { PromiseClient } from "../client/core.ts";
 import { withSystem } from "../gateway/system.ts";
@@ -95,7 +95,7 @@ export async function openTest<
   );
   checkNumber("handlerWaitMs", handlerWaitMs, 0, MAX_TIMEOUT_MS);
   checkNumber("timeoutMs", timeoutMs, 1, MAX_TIMEOUT_MS);
-  const called = { machines: calledMachines(machines), machinesWithReserve: machinesWithReserve() };
+  const called = { machines: calledMachines(machines), reservedSlots };
 
   const { maxBodyBytes } = CORE_DEFAULTS;
   const machine = replicated(withSystem([locks, kv, viewstampJobs, ...machines]), {
@@ -119,11 +119,12 @@ export async function openTest<
     timeoutMs,
   });
 
+  // A mirror confirms its freshness every few seconds. On the moving clock, `advance` would have to stop that often.
+  const stoppedClock = new TestClock({ ...real, setTimer: () => ({ cancel() {} }) }, date);
   const testApp: TestApp = {
     ...app,
     role: "node",
-    // A mirror confirms its freshness every few seconds. On the moving clock, `advance` would have to stop that often.
-    kv: typedClient(coreOn(new TestClock(real, date)), kv, async () => {}) as App["kv"],
+    kv: typedClient(coreOn(stoppedClock), kv, async () => {}) as App["kv"],
     get now() {
       return clock.wallNow();
     },

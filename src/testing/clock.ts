@@ -62,6 +62,8 @@ export class TestClock implements Environment {
     };
     const timer = { dueAt, callback, cancel };
     this.#timers.add(timer);
+    // Fake timers may hold up the real one, and `close` waits for a grace of 0.
+    if (ms <= 0) this.afterIteration(ranOut);
     return timer;
   }
 

@@ -207,6 +207,12 @@ scenario("a commit is fenced once its lock's session is lost", async (app) => {
   assert.is(await codeOf(app.commit(commit)), "Fenced");
 });
 
+scenario("a flood of fenced commits leaves room for the lock client", async (app) => {
+  const holding = [await app.locks.acquire("a")];
+  const codes = await Promise.all(Array.from({ length: 2047 }, () => codeOf(app.commit({ holding }))));
+  assert.is(codes.indexOf("Overloaded"), 1536);
+});
+
 const alarm = defineMachine({
   name: "alarm",
   version: 1,

@@ -60,9 +60,10 @@ const program = ({ head, fake, load = "import" }, timers) => `${head}
     app.jobs.work("hung", () => new Promise(() => {}), { onError() {} });
     await app.jobs.schedule("daily", { queue: "report", data: { since: new Date(1) }, cron: "0 9 * * *", timeZone: "Europe/Berlin" });
     await app.jobs.add("hung", null, { timeLimitMs: 60000, attempts: 1 });
-    await app.advance(30 * 86400000);
-    await app.drain();
+    await app.advance(86400000);
     assert.equal((await app.jobs.counts("hung")).failed, 1);
+    await app.advance(29 * 86400000);
+    await app.drain();
     lock.assertHeld();
     await app.loseSession();
     assert.ok(lock.signal.aborted);
