@@ -4,6 +4,7 @@
  */
 import type { CallOptions, ClientCore } from "../client/contract.ts";
 import { checkCallOptions } from "../client/options.ts";
+import { addInputOf } from "../jobs/client/adding.ts";
 import type { Use } from "../locks/client/claim.ts";
 import type { Holding } from "../machine/participants.ts";
 import { hasCode, MachineError, ViewstampError } from "../protocol/errors.ts";
@@ -32,7 +33,7 @@ export async function commit(
   checkOption(Array.isArray(jobs) && jobs.every(isObject), "jobs", "a list of { queue, data }", jobs);
   checkOption(typeof release === "boolean", "release", "true or false", release);
   options.signal?.throwIfAborted();
-  const added = jobs.map(({ at, ...job }) => ({ ...job, at: at instanceof Date ? at.getTime() : at }));
+  const added = jobs.map(({ queue, data, ...job }) => addInputOf(queue, data, job));
 
   const uses = [...locks] as Use[];
   const own = attempt?.session ?? core.session?.id;
