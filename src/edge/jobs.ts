@@ -4,6 +4,7 @@
  */
 import type { AddOptions } from "../jobs/client/types.ts";
 import type { JobsMachine } from "../jobs/machine/machine.ts";
+import { lowestVersionOfInput } from "../jobs/machine/versions.ts";
 import { machineCalls } from "./calls.ts";
 import { checkOptions } from "./checks.ts";
 import type { Settings } from "./send.ts";
@@ -31,7 +32,11 @@ export function jobCalls(settings: Settings): EdgeJobs {
     checkOptions(options, ADD_OPTIONS, "add");
     const { signal, timeoutMs, at, ...job } = options;
     const input = { ...job, queue, data, at: at instanceof Date ? at.getTime() : at };
-    return machine.add(input, { signal, timeoutMs } as AddOptions);
+    const lowest = lowestVersionOfInput("add", input);
+    return (lowest.version === 1 ? machine : version2).add(
+      lowest.input as typeof input,
+      { signal, timeoutMs } as AddOptions,
+    );
   };
   return {
     add,

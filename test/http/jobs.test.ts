@@ -142,7 +142,14 @@ test("on version 1 of the machine the released calls work, and the others ask fo
   const { jobs } = edgeClient({ cluster: cluster.urls });
   await api.ok("POST /v1/jobs/q");
   await api.ok("PUT /v1/schedules/s", { body: { queue: "q", cron: "0 0 1 1 *" } });
-  await jobs.add("q", 1, { priority: undefined });
+  // A node of 0.3.0 refuses the field even without a value, so it must not be sent.
+  const bodies: unknown[] = [];
+  const recording = (url: string, init: RequestInit) => {
+    bodies.push(init.body);
+    return fetch(url, init);
+  };
+  await edgeClient({ cluster: cluster.urls, fetch: recording }).jobs.add("q", 1, { priority: undefined });
+  assert.not.match(bodies.join(), "priority");
   await rejection(jobs.add("q", 1, { priority: 1 }), "WrongMachine");
   assert.match(await api.outcome("POST /v1/jobs/q", { body: { group: "g" } }), "WrongMachine");
   assert.match(await api.outcome(`${CALLS}/pause?version=2`, { body: '"q"' }), "WrongMachine");
