@@ -61,13 +61,10 @@ const METRICS: readonly Metric[] = [
 ];
 
 /** The first readable queues get a label each. The others share the empty label, so that alerts still cover them. */
-export async function queueFamilies(
-  queues: AsyncIterable<QueueInfo>,
-  mayRead: (queue: string) => boolean,
-): Promise<Family[]> {
+export function queueFamilies(queues: readonly QueueInfo[], mayRead: (queue: string) => boolean): Family[] {
   const values = METRICS.map(() => new Map<string, number>());
   let labelled = 0;
-  for await (const queue of queues) {
+  for (const queue of queues) {
     // In UTF-8 all unpaired surrogates are the same character, and Prometheus rejects duplicate series.
     const label =
       labelled < MAX_LABELLED_QUEUES && mayRead(queue.name) && !/\p{Cs}/u.test(queue.name) ? queue.name : "";
