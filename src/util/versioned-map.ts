@@ -58,8 +58,12 @@ const KEY_TYPES: ReadonlySet<string> = new Set(["string", "number", "bigint"]);
  * comparison best when it has seen only one type.
  */
 function rankOf<Key>(keys: readonly Key[], key: Key, compare: Compare<Key>): number {
-  let low = 0;
-  for (let high = keys.length; low < high; ) {
+  // Most maps with an order of their own are queues, which change at their ends.
+  if (keys.length === 0 || compare(keys[keys.length - 1]!, key) <= 0) return keys.length;
+  const first = compare(keys[0]!, key);
+  if (first >= 0) return first === 0 ? 1 : 0;
+  let low = 1;
+  for (let high = keys.length - 1; low < high; ) {
     const middle = (low + high) >>> 1;
     if (compare(keys[middle]!, key) <= 0) low = middle + 1;
     else high = middle;
@@ -94,9 +98,13 @@ function insertAt<Item>(items: Item[], index: number, item: Item): void {
 }
 
 function removeAt(items: unknown[], index: number): void {
+  if (index === 0) return void items.shift();
   for (let at = index + 1; at < items.length; at++) items[at - 1] = items[at];
   items.pop();
 }
+
+/** The first entry of `map.entries(from)`, without the cost of a generator for each level of the tree. */
+export let firstEntry: <Key, Value>(map: VersionedMap<Key, Value>, from?: Key) => [Key, Value] | undefined;
 
 /**
  * A map in the order of its keys: `get`, `has`, `set`, `delete`, `size`, `clear`, and `entries(from)` in O(log n) each;
@@ -116,6 +124,7 @@ function removeAt(items: unknown[], index: number): void {
 export class VersionedMap<Key, Value> {
   static {
     brand(VersionedMap, "VersionedMap");
+    firstEntry = (map, from) => map.#first(map.#root, from);
   }
 
   readonly #compare: Compare<Key>;
@@ -162,7 +171,8 @@ export class VersionedMap<Key, Value> {
 
   /** Deletes a key, and returns whether the map had it. */
   delete(key: Key): boolean {
-    if (!this.has(key)) return false;
+    let root = (this.#root = this.#owned(this.#root));
+    if (!this.#remove(root, key)) return false;
     // Clearing also drops the branches' bounds, so the next key may have another type.
     if (this.#size === 1) {
       this.clear();
@@ -170,8 +180,6 @@ export class VersionedMap<Key, Value> {
     }
     this.#changes++;
     this.#size--;
-    let root = this.#owned(this.#root);
-    this.#remove(root, key);
     while (root.kind === "branch" && root.children.length === 1) root = root.children[0]!;
     this.#root = root;
     return true;
@@ -233,6 +241,17 @@ export class VersionedMap<Key, Value> {
     for (let index = first; index < node.children.length; index++) {
       yield* this.#walk(node.children[index]!, index === first ? from : undefined);
     }
+  }
+
+  #first(node: Node<Key, Value>, from: Key | undefined): [Key, Value] | undefined {
+    let index = from === undefined ? 0 : this.#rank(node.kind === "leaf" ? node.keys : node.bounds, from);
+    if (node.kind === "leaf") {
+      if (from !== undefined && this.#isAt(node, index - 1, from)) index--;
+      return index < node.keys.length ? [node.keys[index]!, node.values[index]!] : undefined;
+    }
+    let entry: [Key, Value] | undefined;
+    while (entry === undefined && index < node.children.length) entry = this.#first(node.children[index++]!, from);
+    return entry;
   }
 
   *#walkBackward(node: Node<Key, Value>, from: Key | undefined): IterableIterator<[Key, Value]> {
@@ -321,18 +340,20 @@ export class VersionedMap<Key, Value> {
     return { bound: branch.bounds.pop()!, node: right };
   }
 
-  /** The node must be owned and contain the key. */
-  #remove(node: Node<Key, Value>, key: Key): void {
+  /** The node must be owned. Returns whether it had the key. */
+  #remove(node: Node<Key, Value>, key: Key): boolean {
     if (node.kind === "leaf") {
       const index = this.#rank(node.keys, key) - 1;
+      if (!this.#isAt(node, index, key)) return false;
       removeAt(node.keys, index);
       removeAt(node.values, index);
-      return;
+      return true;
     }
     const index = this.#rank(node.bounds, key);
     const child = this.#ownedChild(node, index);
-    this.#remove(child, key);
+    if (!this.#remove(child, key)) return false;
     if (sizeOf(child) <= SPARSE) this.#join(node, index === 0 ? 0 : index - 1);
+    return true;
   }
 
   /** Joins child `index` and the one after it, if there is one and both fit into one node. */

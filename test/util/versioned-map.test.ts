@@ -2,7 +2,7 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { VersionedMap } from "../../src/util/versioned-map.ts";
+import { firstEntry, VersionedMap } from "../../src/util/versioned-map.ts";
 import { drain } from "../machine/support.ts";
 
 type Entry = [number, number];
@@ -32,8 +32,8 @@ const step = fc.oneof(
 
 test("it holds what a map holds, in order, and each snapshot what was there when it was taken", () => {
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
-      const map = new VersionedMap<number, number>();
+    fc.property(fc.array(step, { maxLength: 120 }), fc.boolean(), (steps, hasOwnOrder) => {
+      const map = new VersionedMap<number, number>(hasOwnOrder ? (a, b) => a - b : undefined);
       const model = new Map<number, number>();
       const open: { snapshot: Iterator<Entry>; expected: Entry[]; seen: Entry[] }[] = [];
       let writes = 0;
@@ -57,6 +57,7 @@ test("it holds what a map holds, in order, and each snapshot what was there when
         assert.is(map.size, model.size);
         assert.is(map.get(at), model.get(at));
         assert.is(map.has(at), model.has(at));
+        for (const from of [at, undefined]) assert.equal(firstEntry(map, from), map.entries(from).next().value);
       }
       same([...map], sorted(model), "map");
       const from = writes % 400;

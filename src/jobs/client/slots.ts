@@ -55,12 +55,18 @@ function slotAfter(cron: Cron, date: number): number {
   return slot;
 }
 
+/** Programs declare one timing for many customers, and checking a zone costs more than the rest of the call. */
+let lastParsed: { readonly cron: string; readonly timeZone: string; readonly parsed: Cron } | undefined;
+
 function parse({ cron, timeZone = "UTC" }: Timing): Cron {
+  if (lastParsed?.timeZone === timeZone && lastParsed.cron === cron) return lastParsed.parsed;
   // croner would take a text with a colon for a single date.
   checkOption(typeof cron === "string" && !cron.includes(":"), "cron", 'an expression such as "0 9 * * *"', cron);
   checkOption(isTimeZone(timeZone), "timeZone", 'an IANA time zone such as "Europe/Paris"', timeZone);
   try {
-    return new Cron(cron, { timezone: timeZone, mode: "5-or-6-parts", fixedTimeRule: "no-wildcard" });
+    const parsed = new Cron(cron, { timezone: timeZone, mode: "5-or-6-parts", fixedTimeRule: "no-wildcard" });
+    lastParsed = { cron, timeZone, parsed };
+    return parsed;
   } catch (error) {
     throw invalidOption("cron", `cron ${JSON.stringify(cron.slice(0, 100))} is invalid: ${(error as Error).message}`);
   }

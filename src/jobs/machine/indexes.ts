@@ -2,7 +2,7 @@
  * Sorted indexes of rows.
  * @module
  */
-import { VersionedMap } from "../../util/versioned-map.ts";
+import { firstEntry, VersionedMap } from "../../util/versioned-map.ts";
 import type { Position } from "./rows.ts";
 
 /** Rows by position. The keys are separate objects, because the map may retain a deleted key as a bound. */
@@ -13,13 +13,15 @@ export function newIndex<Row>(): Index<Row> {
 }
 
 export function firstOf<Key, Row>(index: VersionedMap<Key, Row>, from?: Key): Row | undefined {
-  return index.size === 0 ? undefined : index.entries(from).next().value?.[1];
+  return firstEntry(index, from)?.[1];
 }
 
 /** The first rows that pass a test. They are copied out, because an index must not change while it is read. */
 export function firstRows<Row>(index: Index<Row> | undefined, limit: number, test: (row: Row) => boolean): Row[] {
   const rows: Row[] = [];
   if (index === undefined || index.size === 0 || limit <= 0) return rows;
+  const first = firstOf(index) as Row;
+  if (limit === 1 && test(first)) return [first];
   for (const [, row] of index) if (test(row) && rows.push(row) >= limit) break;
   return rows;
 }

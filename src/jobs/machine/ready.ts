@@ -3,7 +3,7 @@
  * Only the first jobs of each group compete, so the cost of a job does not grow with the number of groups.
  * @module
  */
-import { VersionedMap } from "../../util/versioned-map.ts";
+import { firstEntry, VersionedMap } from "../../util/versioned-map.ts";
 import { firstOf } from "./indexes.ts";
 import { type Job, needsVersion2 } from "./rows.ts";
 
@@ -112,7 +112,7 @@ export class ReadyJobs {
     let best: [HeadKey, Job] | undefined;
     for (let lane = 0; lane < LANES; lane++) {
       if (this.#laneSizes[lane] === 0 || (lane & VERSION_2 && !hasVersion2)) continue;
-      const head: typeof best = this.#heads.entries({ lane, priority: Infinity, turn: 0 }).next().value;
+      const head = firstEntry(this.#heads, { lane, priority: Infinity, turn: 0 });
       if (head?.[0].lane !== lane || lostAttempts > (head[1].extras.maxLostTogether ?? Infinity)) continue;
       if (best === undefined || precedes(head, best)) best = head;
     }
@@ -132,7 +132,7 @@ export class ReadyJobs {
         // A group that has not had a turn yet has waited since its job was added.
         const head = { lane, priority: job.extras.priority ?? 0, turn: this.#turnOf(name) ?? job.order };
         this.#heads.set(head, job);
-        group.heads = group.heads.concat(head);
+        group.heads = group.heads === NO_HEADS ? [head] : group.heads.concat(head);
       }
     }
     this.#changed.clear();
