@@ -176,6 +176,19 @@ story("at the quota `add` is refused, but an application can start and drain its
   assert.is(await jobs.prune("q", "done"), added.length - 1);
 });
 
+story("a result that was dropped to make room gives JobDataDropped, and its id stays taken", async () => {
+  await using world = await start({ maxStateBytes: 1024 * 1024 });
+  const jobs = await world.connect();
+  jobs.work("q", () => new Uint8Array(50_000));
+  await jobs.add("q", new Uint8Array(5000), { id: "cancelled", delayMs: 1e9 });
+  await jobs.cancel("q", "cancelled");
+  for (let n = 0; !(await jobs.get("q", "0"))?.isDropped; n++)
+    await jobs.result("q", (await jobs.add("q", 0, { id: `${n}` })).id);
+  await rejection(jobs.result("q", "0"), "JobDataDropped");
+  await rejection(jobs.retry("q", "cancelled"), "JobDataDropped");
+  assert.is((await jobs.add("q", 0, { id: "0" })).added, false);
+});
+
 story("bad input gets a typed error that names it, and changes nothing", async () => {
   await using world = await start();
   const jobs: Loose = await world.connect();

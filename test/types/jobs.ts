@@ -29,3 +29,16 @@ compiles("without declared queues, any name and data are accepted", async () => 
   await jobs.add("anything", 1);
   jobs.work("anything", ({ data }) => data.any.member);
 });
+
+compiles("steps keep their types, and `close` still fits a listener", async () => {
+  const jobs = await connectJobs<{ mail: string }>({ cluster: "a:1" });
+  const worker = jobs.work("mail", async ({ step, waitFor }) => {
+    const [charge, answer] = [await step("charge", async () => Math.PI), await waitFor<string>("answer")];
+    yes<Same<typeof charge, number>>();
+    yes<Same<typeof answer, string | undefined>>();
+  });
+  await Promise.resolve("SIGTERM").then(worker.close);
+  await jobs.addMany("mail", [{ data: "ann", priority: 1 }]);
+  // @ts-expect-error: the data is a string
+  await jobs.addMany("mail", [{ data: 1 }]);
+});

@@ -6,11 +6,12 @@
 //   npm install --prefix FOLDER etcd3@1.1.2 node-zookeeper-client@1.1.3 ioredis@6.0.0 @sesamecare-oss/redlock@1.4.0
 //
 //   --peers=FOLDER              has the clients; its subfolder `root` may have the Debian packages, unpacked with `dpkg -x`
-//   --tables=quiet,loaded,gap   what to measure
+//   --tables=quiet,loaded,gap   what to measure; add `jobs` for the rows of ../jobs.ts, beside BullMQ
 //   --rounds=9                  the slices of each product for each row
 //   --ms=400                    the length of a slice; a quiet one is twice as long
 //   --warm-ms=8000              the warm-up of each loaded row; a third of it with 8 or more calls in flight
 //   --kills=3                   how often the primary of a new cluster is killed
+import { execFileSync } from "node:child_process";
 import { resolve } from "node:path";
 import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
@@ -247,5 +248,9 @@ if (wants("gap")) {
     rows.push([product.name, ...[median(gaps), Math.min(...gaps), Math.max(...gaps)].map(shown)]);
   }
   printTable("The longest gap between puts after SIGKILL of the primary", rows);
+}
+if (wants("jobs")) {
+  const program = [resolve(import.meta.dirname, "../jobs.ts"), `--rounds=${options.rounds}`];
+  execFileSync(process.execPath, [...process.execArgv, ...program], { stdio: "inherit" });
 }
 process.exit();
