@@ -19,6 +19,8 @@ import type { FromThread, NodeSettings, RunningNode, ThreadStart, ToThread } fro
 const TLS_REFRESH_MS = 1000;
 /** A thread that takes this much longer than it should is stuck, in a machine's code or on its disk. */
 const STUCK_MS = 5000;
+/** V8 would add a second young generation of up to 192 MiB. A runtime may ignore this; the node's own limits still hold. */
+const RESOURCE_LIMITS = { maxYoungGenerationSizeMb: 12 };
 
 export interface ThreadOptions {
   /** The URL of the thread's program. */
@@ -36,7 +38,13 @@ export async function startThread(options: ThreadOptions): Promise<Start> {
   let worker: Worker;
   try {
     // A file could not be the entry under an inherited `--input-type`.
-    worker = new Worker(bootstrapOf(options), { eval: true, workerData, name: "viewstamp", ...flagsOf(options) });
+    worker = new Worker(bootstrapOf(options), {
+      eval: true,
+      workerData,
+      name: "viewstamp",
+      resourceLimits: RESOURCE_LIMITS,
+      ...flagsOf(options),
+    });
   } catch (error) {
     return (error as Error).message;
   }
