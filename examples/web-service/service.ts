@@ -26,13 +26,16 @@ export function service(app: App<Queues>, sendReceipt: (order: string) => Promis
   );
 
   return {
-    place: (order) =>
-      app.locks.request(`order/${order}`, async () => {
-        if ((await app.kv.get(`orders/${order}`)) !== undefined) return false;
-        await app.jobs.add("receipt", { order }, { id: order });
-        await app.kv.put({ key: `orders/${order}`, value: "placed" });
-        return true;
-      }),
+    async place(order) {
+      const key = `orders/${order}`;
+      // One step, so no crash can leave an order without its job.
+      const { done } = await app.commit({
+        checks: [{ key, version: 0 }],
+        writes: [{ key, value: "placed" }],
+        jobs: [{ queue: "receipt", data: { order } }],
+      });
+      return done;
+    },
 
     async stateOf(order) {
       if ((await app.kv.get(`orders/${order}`)) === undefined) return "unknown";
