@@ -103,6 +103,7 @@ test("each transfer is applied exactly once", async () => {
     for (const [index, fault] of faults.entries()) {
       await retried(() => app.commit({ jobs: jobs.slice(index * batch, (index + 1) * batch) }));
       while ((await counts()).done < (index + 0.2) * batch) await sleep(10);
+      console.log(`${fault.name} after ${(await counts()).done} transfers`);
       await fault();
     }
     while ((await counts()).done < TRANSFERS) await sleep(100);

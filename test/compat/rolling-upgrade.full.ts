@@ -7,6 +7,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
 import { clusterStatus } from "../../src/client/admin/admin.ts";
+import { open } from "../../src/entry/app.ts";
 import { systemEnvironment } from "../../src/entry/environment.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
@@ -101,6 +102,12 @@ for (const release of RELEASE_NAMES) {
           const init = { method: "POST", body: JSON.stringify(body), headers };
           return (await fetch(`${urls[order[0]]!.replace("ws", "http")}/v1/${path}`, init)).json();
         };
+        const app = await opened(open({ cluster: options.cluster }));
+        const commit = () =>
+          app.commit({ writes: [{ key: "committed", value: "x" }] }).then(
+            () => "done",
+            (error) => error.code,
+          );
         const createLease = async () => (await overHttp("leases", {})).code ?? "done";
         const keyedIncrement = () => overHttp("machines/kv/increment", { key: "keyed" }, { "Idempotency-Key": "k" });
         const switched = async () => {
@@ -118,6 +125,8 @@ for (const release of RELEASE_NAMES) {
             await currentClientWorks();
             for (const id of order) {
               assert.is(await putWithTtl(), release === "0.1.0" ? "WrongMachine" : "done");
+              assert.is(await commit(), "WrongMachine");
+              if (id !== order[0]) assert.is((await overHttp("commit", {})).code, "WrongMachine");
               if (id !== order[0] && old.connectJobs) {
                 assert.is(await createLease(), "done");
                 assert.type((await overHttp("jobs/other", {})).id, "string");
@@ -136,6 +145,7 @@ for (const release of RELEASE_NAMES) {
             }
             assert.is(await within(HANG_MS, "the cluster switches to the newest versions", switched()), "done");
             assert.is(await putWithTtl(), "done");
+            assert.is(await commit(), "done");
             const jobs = await opened(connectJobs(options));
             jobs.work("mail", ({ slot }) => slot);
             const { nextAt } = await jobs.schedule("tick", { queue: "mail", everyMs: 100 });
