@@ -6,6 +6,7 @@
 
 import { CommitExecutor } from "../commit/executor.ts";
 import { viewstampJobs } from "../jobs/machine/machine.ts";
+import { batchMemory } from "../jobs/machine/memory.ts";
 import { withAccount } from "../machine/account.ts";
 import { chainOf } from "../machine/chain.ts";
 import { defineMachine } from "../machine/define.ts";
@@ -28,6 +29,10 @@ export function withSystem(
     ...renamed(systemAt(level)),
     intercept: (inner, own) =>
       new Gateway(new CommitExecutor(inner, () => own()?.version ?? 0), own as () => Running<GatewayState> | undefined),
+    contentOf: (input) => {
+      const { body } = Object(input);
+      return body instanceof Uint8Array ? body : batchMemory(input);
+    },
   } satisfies InterceptingMachine);
   return [...withJobsIfNeeded(checkMachines(machines)), system];
 }

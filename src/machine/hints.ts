@@ -13,6 +13,10 @@ export interface Hints<State> {
   readonly canWait?: (state: State, input: unknown) => boolean;
   /** See `ReplicatedMachine.sessionRoom`. */
   readonly sessionRoom?: (state: State, input: unknown, session: SessionId) => number | undefined;
+  /** For a batch: about how much memory it adds beyond that of its input. */
+  readonly overhead?: (state: State, input: unknown) => number;
+  /** See `MachineMemory.accumulates`. The input is valid. */
+  readonly accumulates?: (state: State, input: unknown, session: SessionId) => boolean;
   /** See `CallAccess.reserve`. */
   readonly reserve?: Reserve;
   /** The command adds jobs to the queues in its `names`. See `CallAccess.addsTo`. */

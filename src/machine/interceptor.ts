@@ -38,6 +38,8 @@ export interface Running<State = object> {
 
 /** A machine with an interceptor. `replicated` accepts at most one. */
 export interface InterceptingMachine extends AnyMachine {
+  /** For one of its own commands: the command that it wraps, or else its `Hints.overhead`. The input is unchecked. */
+  readonly contentOf: (input: unknown) => Uint8Array | number;
   /** Wraps the executor of all machines. `own` returns `undefined` until the cluster runs this machine. */
   readonly intercept: (inner: Executor & Participants, own: () => Running | undefined) => Executor;
 }

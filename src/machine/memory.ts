@@ -2,16 +2,27 @@
  * The memory of a cluster's machines. A machine with an `Account` counts its own, and the others are measured.
  * @module
  */
-import type { Counted, MachineMemory, Measured, MemoryUse } from "../protocol/machine-memory.ts";
+import { calleeOf } from "../protocol/calls.ts";
+import {
+  type Counted,
+  type MachineMemory,
+  type Measured,
+  type MemoryUse,
+  measureEncoded,
+} from "../protocol/machine-memory.ts";
+import type { SessionId } from "../protocol/session.ts";
+import { type InterceptingMachine, tryDecodeCall } from "./interceptor.ts";
 import type { Router } from "./router.ts";
 
 const LISTED_QUEUES = 5;
 
 export class CombinedMemory implements MachineMemory {
   readonly #router: Router;
+  readonly #intercepting: InterceptingMachine | undefined;
   readonly #measuredBytes: Map<string, number> = new Map();
 
-  constructor(router: Router) {
+  constructor(router: Router, intercepting: InterceptingMachine | undefined) {
+    this.#intercepting = intercepting;
     this.#router = router;
   }
 
@@ -53,6 +64,33 @@ export class CombinedMemory implements MachineMemory {
     );
   }
 
+  expectedBytes(command: Uint8Array): number {
+    const content = this.#contentOf(command);
+    if (typeof content === "number") return inputBytes(command) + content;
+    // Only one level of wrapping is executed.
+    const inner = this.#contentOf(content);
+    return inputBytes(command) + inputBytes(content) + (typeof inner === "number" ? inner : 0);
+  }
+
+  accumulates(command: Uint8Array, session: SessionId): boolean {
+    const content = this.#contentOf(command);
+    const body = typeof content === "number" ? command : content;
+    const call = tryDecodeCall(body);
+    return (
+      call !== undefined &&
+      this.#router.find(call.machine)?.hint(call.name, "accumulates", () => call.input, session) === true
+    );
+  }
+
+  /** The command that this one wraps, or else its overhead. */
+  #contentOf(command: Uint8Array): Uint8Array | number {
+    const callee = calleeOf(command);
+    if (callee === undefined) return 0;
+    const input = (): unknown => tryDecodeCall(command)?.input;
+    if (callee.machine === this.#intercepting?.name) return this.#intercepting.contentOf(input());
+    return Number(this.#router.find(callee.machine)?.hint(callee.name, "overhead", input, "") ?? 0);
+  }
+
   machines(): MemoryUse[] {
     return this.#router.running.flatMap(({ name: machine, account, state }) => {
       const bytes = account?.bytes(state) ?? this.#measuredBytes.get(machine);
@@ -70,4 +108,13 @@ export class CombinedMemory implements MachineMemory {
 
 function largestFirst(a: MemoryUse, b: MemoryUse): number {
   return b.bytes - a.bytes;
+}
+
+function inputBytes(body: Uint8Array): number {
+  try {
+    return measureEncoded(body);
+  } catch {
+    // A body that does not decode is never executed, and so adds nothing.
+    return 0;
+  }
 }

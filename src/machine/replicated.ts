@@ -85,7 +85,7 @@ class Combination implements ReplicatedMachine {
     // Until a node knows its cluster, it lists the running machines in its hello. A peer of protocol 1 refuses a further one.
     router.runOnly(router.running.filter(({ name }) => hooks.passive?.includes(name) !== true));
     this.#router = router;
-    this.memory = new CombinedMemory(router);
+    this.memory = new CombinedMemory(router, intercepting);
     this.#front = intercepting?.intercept(router, () => router.find(intercepting.name)) ?? router;
     this.#interceptorName = intercepting?.name;
   }

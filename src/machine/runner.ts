@@ -136,7 +136,12 @@ export class MachineRunner {
   }
 
   /** Evaluates a hint of a command. `input` decodes the input, and is called only if the command has the hint. */
-  hint(name: string, hint: "canWait" | "sessionRoom", input: () => unknown, session: SessionId): unknown {
+  hint(
+    name: string,
+    hint: "canWait" | "sessionRoom" | "overhead" | "accumulates",
+    input: () => unknown,
+    session: SessionId,
+  ): unknown {
     const evaluate = this.#parts.commands[name]?.[hint];
     return evaluate && this.#guard(name, undefined, () => evaluate(this.#state, input(), session));
   }

@@ -7,13 +7,15 @@ import type { Reserve } from "./access.ts";
 type Shares<Name extends string> = Readonly<Record<Name, number>>;
 
 /** Room above the quota, as parts of the quota. The three reserves of the locks overlap, so they cost only the largest. */
-export const RESERVES: Shares<Reserve | "droppable"> = {
+export const RESERVES: Shares<Reserve | "workers" | "droppable"> = {
   /** `runOnce` claims and single flights. They outlive their callers, so they must leave room for locks. */
   lockData: 1 / 16,
   /** Lock requests and leases. */
   lockRequests: 1 / 8,
   /** Records of locks that clients already hold. */
   heldLocks: 3 / 16,
+  /** Workers, their queues and the waits for results, without which a full cluster could not run its jobs. */
+  workers: 1 / 32,
   /** The newest finished jobs, so that results still reach their callers on a full cluster. */
   droppable: 1 / 32,
 };
@@ -26,10 +28,10 @@ export const HEAP_SHARES: {
   readonly bursts: Shares<"handshakes" | "idleSockets" | "httpRequests" | "httpEvents">;
   readonly buffers: Shares<"retainedReplies" | "pendingBodies" | "unreadData" | "socketBuffers">;
 } = {
-  /** These add up to 0.84, and can all be full at once. */
+  /** These add up to 0.85, and can all be full at once. */
   lasting: {
     state: 1 / 4,
-    reserves: 7 / 128,
+    reserves: 1 / 16,
     log: 1 / 10,
     connections: 1 / 8,
     sessions: 1 / 8,

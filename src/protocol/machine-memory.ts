@@ -3,7 +3,9 @@
  * byte in a snapshot and about fifty in memory. The figures are rounded up from those of a 64-bit V8.
  * @module
  */
+
 import { censusOf, STATE_DEPTH } from "./codec/values.ts";
+import type { SessionId } from "./session.ts";
 
 /** A reference, with the spare capacity of the array or table that holds it. */
 const SLOT_BYTES = 16;
@@ -52,6 +54,10 @@ export interface MachineMemory {
   /** Measures the other machines in steps; entries may be executed meanwhile. */
   measure(): Iterator<Measured>;
   backlogOf(queue: string): number;
+  /** How much a command is assumed to add until the state is measured again. */
+  expectedBytes(command: Uint8Array): number;
+  /** Whether a command that declares no growth would store a worker, a queue or the like, which must have a bound too. */
+  accumulates(command: Uint8Array, session: SessionId): boolean;
   /** All machines and then the largest queues, each with the largest first. */
   uses(): readonly MemoryUse[];
 }

@@ -125,6 +125,25 @@ test("at the quota settle goes on within a reserve, and a refused lock can still
   assert.is(client.call("locks.settle", single(1)), "ok");
 });
 
+test("a machine that overshoots the quota takes nothing from the locks, nor do runOnce claims", () => {
+  const world = start();
+  const client = sessionAt(world, "a");
+  client.call("own.allocate", 3 * QUOTA);
+  assert.is(client.once(2, "kv.put", put(0)), "QUOTA_EXCEEDED");
+  assert.match(answer(world, "a", "requestRefused").text, "machine own takes 2.9 MiB");
+  const other = sessionAt(world, "a");
+  const name = (index: number) => `${index}`.padEnd(10_000, "-");
+  const options = { mode: "shared", owner: "", how: "wait", keep: false, ageMs: 0 };
+  assert.is(
+    other.fill("locks.once", (index) => ({ key: name(index), id: "i", ttlMs: 1e6 })),
+    7,
+  );
+  assert.is(
+    other.fill("locks.acquire", (index) => ({ name: name(index), xid: index + 1, ...options })),
+    5,
+  );
+});
+
 test("a tick that throws is reported by every node, and does not fill the log", () => {
   const broken = defineMachine({
     name: "broken",

@@ -6,7 +6,7 @@
 import { decode, encode } from "./encoded.ts";
 import { firstOf } from "./indexes.ts";
 import { MAX_BATCH, SHORT_ERROR_LENGTH } from "./limits.ts";
-import { hasPayloadToDrop, isRetained } from "./memory.ts";
+import { hasPayloadToDrop, isRetained, withoutDiagnostics } from "./memory.ts";
 import { type Job, NO_EXTRAS, withExtras } from "./rows.ts";
 import type { Tables } from "./tables.ts";
 
@@ -20,10 +20,9 @@ export function drop(tables: Tables, keepBytes: number): void {
 
 /** A job with a generated id comes up twice: it gives up its payload, and later its row. */
 function remainderOf(tables: Tables, job: Job): Job | undefined {
+  if (!isRetained(job)) return { ...job, error: undefined, extras: withoutDiagnostics(job.extras) };
   // A slice would keep the whole text alive, so it is copied.
   const error = job.error && (decode(encode(job.error.slice(0, SHORT_ERROR_LENGTH))) as string);
-  if (!isRetained(job))
-    return { ...job, error, extras: withExtras(job.extras, { failures: undefined, progress: undefined }) };
   if (!hasPayloadToDrop(job)) return undefined;
   const extras = withExtras(NO_EXTRAS, { retainedMs: job.extras.retainedMs, droppedAt: tables.nextOrder() });
   return { ...job, data: undefined, result: undefined, error, extras };

@@ -19,6 +19,7 @@ import { withHints } from "../../machine/hints.ts";
 import { withOperations } from "../../machine/participants.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { add, addMany } from "./adding.ts";
+import { createsQueue, followAccumulates, workAccumulates } from "./admission.ts";
 import { heldJob } from "./attempts.ts";
 import type {
   Added,
@@ -50,6 +51,7 @@ import { drop } from "./dropping.ts";
 import { cancel, cancelAll, prune, remove, retry, retryAll } from "./lifecycle.ts";
 import { MAX_BATCH } from "./limits.ts";
 import { operationsOf } from "./operations.ts";
+import { batchMemory } from "./memory.ts";
 import { countsOf, findQueue, findSchedule, gaugesOf, infoOf, listJobs, listQueues, listSchedules } from "./queries.ts";
 import { errorOf } from "./refusals.ts";
 import { fire, onSlotTimer, runSchedule, schedule, unschedule } from "./schedules.ts";
@@ -200,12 +202,18 @@ function define(version: 1 | 2): AnyMachine {
       grows: ({ fits, queue, replaces }) => fits !== true || replaces !== queue,
     }),
     unschedule: stepping(scheduleRefSchema, unschedule, evenAtQuota),
-    work: stepping(schemas.work, (step, input, session) => work(step, session, input), evenAtQuota),
+    work: withHints(
+      stepping(schemas.work, (step, input, session) => work(step, session, input), evenAtQuota),
+      { accumulates: workAccumulates },
+    ),
     fire: adding(fireSchema, fire, byQueue),
-    follow: stepping(followSchema, (step, input, session) => follow(step, session, input), {
-      names: ({ queue }) => [{ name: queue, mode: "read" }],
-      grows: false,
-    }),
+    follow: withHints(
+      stepping(followSchema, (step, input, session) => follow(step, session, input), {
+        names: ({ queue }) => [{ name: queue, mode: "read" }],
+        grows: false,
+      }),
+      { accumulates: followAccumulates },
+    ),
   };
   const queries = {
     get: query(jobRefSchema, get, byQueue),
@@ -242,9 +250,12 @@ function define(version: 1 | 2): AnyMachine {
     commands: {
       ...commands,
       add: withOperations(commands.add, operationsOf),
-      addMany: adding(addManySchema, addMany, byQueue),
-      configure: stepping(configureSchema, configure, evenAtQuota),
-      pause: stepping(nameSchema, (step, queue) => setPaused(step, queue, true), { ...named, grows: false }),
+      addMany: withHints(adding(addManySchema, addMany, byQueue), { overhead: (_, input) => batchMemory(input) }),
+      configure: withHints(stepping(configureSchema, configure, evenAtQuota), { accumulates: createsQueue }),
+      pause: withHints(
+        stepping(nameSchema, (step, queue) => setPaused(step, queue, true), { ...named, grows: false }),
+        { accumulates: createsQueue },
+      ),
       resume: stepping(nameSchema, (step, queue) => setPaused(step, queue, false), { ...named, grows: false }),
       retryAll: adding(bulkSchema("failed", "cancelled"), retryAll, byQueue),
       cancelAll: stepping(bulkSchema("waiting", "delayed", "blocked", "running"), cancelAll, evenAtQuota),

@@ -5,7 +5,7 @@
  */
 import { type Encoded, lengthOf } from "./encoded.ts";
 import { SHORT_ERROR_LENGTH } from "./limits.ts";
-import { type Extras, isFinished, type Job, NO_EXTRAS, type Schedule, type Worker } from "./rows.ts";
+import { type Extras, isFinished, type Job, NO_EXTRAS, type Schedule, type Worker, withExtras } from "./rows.ts";
 
 export const QUEUE_MEMORY = 6000;
 export const SETTINGS_MEMORY = 2500;
@@ -34,7 +34,7 @@ export function jobMemory(job: Job): number {
     (key === undefined ? 0 : KEY_MEMORY + memoryOf(key)) +
     (holder === undefined ? 0 : HOLDER_MEMORY) +
     followers.length * (FOLLOWER_MEMORY + names) +
-    2 * Math.min(lengthOf(job.error), SHORT_ERROR_LENGTH) +
+    shortErrorMemory(job) +
     (extras === NO_EXTRAS ? 0 : optionsMemory(queue, extras)) +
     payloadMemory(job) +
     diagnosticsMemory(job)
@@ -50,9 +50,23 @@ export function scheduleMemory({ name, queue, data, cron, timeZone, key, group, 
   return parts.reduce<number>((sum, part) => sum + memoryOf(part), SCHEDULE_MEMORY);
 }
 
+/** About what the jobs of an `addMany` or a commit add beyond their input, which no schema has checked yet. */
+export function batchMemory(input: unknown): number {
+  const { queue, jobs } = Object(input) as Readonly<Record<string, unknown>>;
+  if (!Array.isArray(jobs) || jobs.length === 0) return 0;
+  const furtherQueues = new Set(jobs.map((job) => Object(job).queue)).size - 1;
+  return (
+    jobs.length * (JOB_MEMORY + (typeof queue === "string" ? 2 * memoryOf(queue) : 0)) + furtherQueues * QUEUE_MEMORY
+  );
+}
+
 /** What `drop` can free of a job. */
 export function droppableMemory(job: Job): number {
-  if (!isRetained(job)) return diagnosticsMemory(job);
+  if (!isRetained(job)) {
+    // Failures leave nothing behind, or a full backlog that fails would take its handlers' room.
+    const losesExtras = job.extras !== NO_EXTRAS && withoutDiagnostics(job.extras) === NO_EXTRAS;
+    return diagnosticsMemory(job) + shortErrorMemory(job) + (losesExtras ? EXTRAS_MEMORY : 0);
+  }
   if (hasGeneratedId(job)) return jobMemory(job);
   return hasPayloadToDrop(job) ? payloadMemory(job) + diagnosticsMemory(job) - EXTRAS_MEMORY : 0;
 }
@@ -87,6 +101,14 @@ function payloadMemory({ data, result, extras }: Job): number {
     for (const { name, value, buffers } of records ?? [])
       bytes += STEP_MEMORY + memoryOf(name) + memoryOf(value) + memoryOf(buffers);
   return bytes + memoryOf(extras.buffers) + memoryOf(extras.resultBuffers) + memoryOf(extras.trace);
+}
+
+export function withoutDiagnostics(extras: Extras): Extras {
+  return withExtras(extras, { failures: undefined, progress: undefined });
+}
+
+function shortErrorMemory({ error }: Job): number {
+  return 2 * Math.min(lengthOf(error), SHORT_ERROR_LENGTH);
 }
 
 function diagnosticsMemory({ error, extras: { failures, progress } }: Job): number {

@@ -113,6 +113,9 @@ export type LockMachine = Machine<
   LockNotice
 >;
 
+/** About what the quota counts for a lock with one request. */
+const REQUEST_MEMORY = 750;
+
 /** These commands only end the caller's own grants and requests, so they need no right and work at the quota. */
 const RELEASES: CommandDeclaration<Request> = { names: () => [], grows: false };
 
@@ -197,7 +200,7 @@ function defineVersion1(): Machine<"locks", LockTable, LockCommands, LockQueries
         command(groupAcquisitionSchema, (table: LockTable, all, ctx) => acquireAll(table, ctx.session, all, at(ctx)), {
           names: ({ names }) => names.map(shownName),
         }),
-        { reserve: "lockRequests" },
+        { reserve: "lockRequests", overhead: groupOverhead },
       ),
       release: withOperations(
         command(grantIdSchema, (table: LockTable, grant, ctx) => release(table, ctx.session, grant, at(ctx)), RELEASES),
@@ -262,6 +265,11 @@ function operationsOf(table: LockTable): Operations["locks"] {
     isHeld: (holding) => grantHeld(table, holding) !== undefined,
     release: (holdings, ctx) => releaseAll(table, holdings, at(ctx)),
   };
+}
+
+function groupOverhead(_: LockTable, input: unknown): number {
+  const { names } = Object(input);
+  return Array.isArray(names) ? names.length * REQUEST_MEMORY : 0;
 }
 
 function earlier(one: number | undefined, other: number | undefined): number | undefined {

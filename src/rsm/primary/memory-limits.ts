@@ -8,11 +8,11 @@ import type { CallAccess } from "../../protocol/access.ts";
 import type { RefusalCode, Request } from "../../protocol/client-messages.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { RESERVES } from "../../protocol/heap-shares.ts";
-import { type MemoryUse, measureEncoded } from "../../protocol/machine-memory.ts";
+import type { MemoryUse } from "../../protocol/machine-memory.ts";
 import { isReadable, largestUseText } from "../../protocol/memory-uses.ts";
 import { Queue } from "../../util/queue.ts";
 import type { Uses } from "../components.ts";
-import { maxDroppableBytes, roomForJobs, roomForLocks, type Usage } from "../state/quota.ts";
+import { maxDroppableBytes, roomForJobs, roomForLocks, roomForWorkers, type Usage } from "../state/quota.ts";
 import { retainedBytes } from "../state/sessions.ts";
 import type { Growth } from "../state/state-meter.ts";
 import type { LiveSession } from "./live-sessions.ts";
@@ -46,7 +46,7 @@ export class MemoryLimits {
   readonly #node: Dependencies;
   /** The commands that are appended and not yet executed. */
   readonly #pending: Growth = { commands: 0, bytes: 0 };
-  /** The memory that the input of each of them takes, in the order of the log. */
+  /** The memory that each of them is expected to add, in the order of the log. */
   readonly #inputs: Queue<number> = new Queue();
   /** The first command that this view appended. `#inputs` does not cover earlier ones. */
   #firstSeqno: number | undefined;
@@ -81,7 +81,8 @@ export class MemoryLimits {
     live.overQuota?.delete(entry.number);
     if (entry.kind !== "command") return;
     live.lastCommandAt = entry.seqno;
-    const bytes = this.#node.options.maxStateBytes === undefined ? 0 : inputBytes(entry.body);
+    const { options, state } = this.#node;
+    const bytes = options.maxStateBytes === undefined ? 0 : (state.machine.memory?.expectedBytes(entry.body) ?? 0);
     this.#firstSeqno ??= entry.seqno;
     this.#inputs.push(bytes);
     this.#pending.commands++;
@@ -124,19 +125,20 @@ export class MemoryLimits {
     const fitsAny = usage ? growth < roomForJobs(usage, usage.backlogBytes) : options.maxStateBytes === undefined;
     if (fitsAny && overReplies === undefined) return undefined;
     const access = state.machine.access("command", request.body);
-    if (!access.grows) return undefined;
-    if (fitsAny || (usage !== undefined && growth < this.#roomFor(access, usage)))
-      return access.reserve === "heldLocks" ? undefined : overReplies;
+    const room = usage === undefined ? 0 : this.#roomFor(access, usage);
+    if (fitsAny || growth < room) return access.grows && access.reserve !== "heldLocks" ? overReplies : undefined;
+    if (!access.grows && state.machine.memory?.accumulates(request.body, live.session.id) !== true) return undefined;
     meter.hurry();
     // The estimate of the growth may be too high, so it only makes the client wait.
-    if (usage === undefined || this.#roomFor(access, usage) > 0) return MEASURING;
+    if (usage === undefined || room > 0) return MEASURING;
     // The session's last command may have been a delete that made room. A backlog is counted and needs no measurement,
     // and waiting for one would hold up the handlers that share the session.
     const isBacklog = access.addsTo !== undefined && 2 * usage.backlogBytes > usage.bytes;
     return isBacklog || meter.through >= live.lastCommandAt ? this.#quotaExceeded(request, access) : MEASURING;
   }
 
-  #roomFor({ reserve, addsTo = [] }: CallAccess, usage: Usage): number {
+  #roomFor({ grows, reserve, addsTo = [] }: CallAccess, usage: Usage): number {
+    if (!grows) return roomForWorkers(usage);
     if (reserve !== undefined) return roomForLocks(usage, reserve);
     if (addsTo.length === 0) return usage.quota - usage.bytes;
     const { memory } = this.#node.state.machine;
@@ -188,14 +190,5 @@ export class MemoryLimits {
     if (own < limit / sessions.size) return undefined;
     const text = `unacknowledged replies have reached maxRetainedReplyBytes (${limit}); wait for earlier calls to finish`;
     return { code: "OVERLOADED", text };
-  }
-}
-
-function inputBytes(body: Uint8Array): number {
-  try {
-    return measureEncoded(body);
-  } catch {
-    // A body that does not decode is never executed, and so adds nothing.
-    return 0;
   }
 }

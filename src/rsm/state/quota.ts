@@ -25,6 +25,11 @@ export function roomForJobs({ quota, bytes, backlogBytes }: Usage, ownBacklogByt
   return quota - bytes - Math.ceil((backlogBytes + ownBacklogBytes) / 6);
 }
 
+/** Locks that use their own reserve take nothing from this one. */
+export function roomForWorkers({ quota, bytes, lockBytes }: Usage): number {
+  return quota * (1 + RESERVES.workers) - bytes + Math.min(lockBytes, quota * RESERVES.heldLocks);
+}
+
 /** Finished jobs may fill whatever live data leaves free. */
 export function maxDroppableBytes({ quota, bytes }: Usage): number {
   return Math.max(quota - bytes, quota * RESERVES.droppable);

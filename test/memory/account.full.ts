@@ -1,0 +1,56 @@
+// Drives every built-in command, and compares the memory that it takes with what the quota counts.
+// Arguments: a seed, and a part of the titles to run.
+import { setImmediate } from "node:timers/promises";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { History } from "../../src/kv/history.ts";
+import { collectGarbage } from "../harness/garbage.ts";
+import { Driver, SHAPES } from "./driver.ts";
+import { RECIPES } from "./recipes.ts";
+
+const [seed = 1 + Math.floor(Math.random() * 1e9), only = ""] = process.argv.slice(2);
+const FILL_BYTES = 3_000_000;
+const MAX_ROUNDS = 4000;
+/** Compiled code, and the codec's buffers. */
+const NOISE_BYTES = 400_000;
+/** Very short keys and contended locks take more than they count. Counting more would make stores that fit too large. */
+const TOLERANCE = 1.5;
+
+// The history for watches has a fixed bound of its own, which would hide the figures of so small a state.
+History.prototype.add = () => {};
+
+async function memory() {
+  // Byte arrays are freed some time after the collection that finds them.
+  collectGarbage();
+  await setImmediate();
+  collectGarbage();
+  const { heapUsed, external } = process.memoryUsage();
+  return heapUsed + external;
+}
+
+function fill(driver: Driver, title: string) {
+  for (let round = 0, checkAt = 1; round < MAX_ROUNDS && driver.sentBytes < 2 * FILL_BYTES; round++) {
+    if (round % 200 === 0) driver.newSession();
+    const body = driver.encode(title.split(":")[0], RECIPES[title](driver));
+    driver.apply(body);
+    if (round < checkAt) continue;
+    if (driver.account().all > FILL_BYTES && round > 1) return;
+    checkAt *= 1.5;
+  }
+}
+
+for (const title of Object.keys(RECIPES).filter((one) => one.includes(only))) {
+  for (const shape of SHAPES) {
+    test(`${title}, with ${shape} inputs of seed ${seed}`, async () => {
+      const drivers = [new Driver(shape, Number(seed))];
+      fill(drivers[0], title);
+      const counted = drivers[0].account().all;
+      const full = await memory();
+      drivers.pop();
+      const taken = full - (await memory());
+      assert.ok(taken <= TOLERANCE * counted + NOISE_BYTES, `it takes ${taken} bytes, and counts as ${counted}`);
+    });
+  }
+}
+
+test.run();

@@ -1,0 +1,67 @@
+// Three `viewstamp serve` processes with a small heap.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import * as assert from "uvu/assert";
+import { listOf } from "../compat/release.ts";
+import { Child } from "../harness/child.ts";
+import { freePorts } from "../harness/ports.ts";
+import { patience } from "../harness/within.ts";
+import { getRuntime, root } from "../runtimes.ts";
+
+export const CLI = join(root, "src/cli/main.ts");
+export const IDS = ["a", "b", "c"];
+
+export async function smallNodes(flags: string[] = []) {
+  const folder = mkdtempSync(join(tmpdir(), "viewstamp-memory-"));
+  const ports = await freePorts(IDS.length);
+  const cluster = listOf(Object.fromEntries(IDS.map((id, index) => [id, `ws://127.0.0.1:${ports[index]}`])));
+  const children = new Map<string, Child>();
+  const nodes = {
+    cluster,
+    folder,
+    http: ports.map((port) => `http://127.0.0.1:${port}`),
+    statuses: () =>
+      Promise.all(
+        nodes.http.map((base) =>
+          fetch(`${base}/status`)
+            .then((answer) => answer.json())
+            .catch(() => undefined),
+        ),
+      ),
+    async start(heapMib: number, cli = CLI, ids = IDS) {
+      const { NODE_OPTIONS = "" } = process.env;
+      process.env.NODE_OPTIONS = `--max-old-space-size=${heapMib}`;
+      for (const id of ids) {
+        const args = ["serve", "--id", id, "--cluster", cluster, "--data", join(folder, id), "--json", "--with-parent"];
+        children.set(
+          id,
+          new Child(id, getRuntime("node"), cli, [...args, "--suspect-ms", `${3000 * patience}`, ...flags]),
+        );
+      }
+      process.env.NODE_OPTIONS = NODE_OPTIONS;
+      await nodes.until("all nodes serve", async () =>
+        (await nodes.statuses()).every((one) => one?.active && one.members.length === 3 && one.applied === one.commit),
+      );
+    },
+    /** Fails as soon as a node has died. */
+    async until(what: string, holds: () => unknown) {
+      for (const end = Date.now() + 180_000 * patience; Date.now() < end; await sleep(200)) {
+        for (const { ended, name, complaints } of children.values())
+          assert.not(ended, `${name} died before ${what}: ${complaints.slice(0, 800)}`);
+        if (await holds()) return;
+      }
+      assert.unreachable(`timed out before ${what}`);
+    },
+    async kill(ids = IDS) {
+      for (const id of ids) children.get(id)?.signal("SIGKILL");
+      await Promise.all(ids.map((id) => children.get(id)?.exited));
+    },
+    async [Symbol.asyncDispose]() {
+      await nodes.kill();
+      rmSync(folder, { recursive: true, force: true });
+    },
+  };
+  return nodes;
+}

@@ -1,0 +1,126 @@
+// How jobs, keys and locks share a small quota, on real nodes.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connect, issueCredential } from "../../mod.ts";
+import { builtInMachines } from "../../src/cli/built-in.ts";
+import { connectJobs } from "../../src/entry/jobs.ts";
+import { kv } from "../../src/entry/kv.ts";
+import { connectLocks } from "../../src/entry/locks.ts";
+import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
+import { viewstampWith } from "../cli/support.ts";
+import { Api, until } from "../http/api.ts";
+import { Cluster } from "../http/cluster.ts";
+import { afterwards, cleanUp } from "../transports/recorder.ts";
+
+test.after.each(cleanUp);
+
+const QUOTA = 1_000_000;
+const LARGE = "x".repeat(20_000);
+const secret = "5e".repeat(32);
+
+async function start(ids = ["a"]) {
+  const cluster = await Cluster.ready(ids, { machines: builtInMachines, maxStateBytes: QUOTA, secret });
+  const as = async (rights: string[]) => {
+    const credential = await issueCredential({ secret, subject: "ann", allow: rights });
+    const options = { cluster: cluster.urls, credential };
+    const clients = await Promise.all([
+      connectJobs(options),
+      connectLocks(options),
+      connect({ ...options, machine: kv }),
+      connect({ ...options, machine: viewstampJobs }),
+    ]);
+    for (const client of clients) afterwards(() => client.close());
+    const [jobs, locks, store, machine] = clients;
+    const environment = { VIEWSTAMP_CLUSTER: cluster.urls.join(), VIEWSTAMP_CREDENTIAL: credential };
+    const status = async () => (await viewstampWith(environment, "status")).out;
+    const apis = cluster.urls.map((url) => new Api(url, credential));
+    return { jobs, locks, store, machine, status, apis, api: apis[0] };
+  };
+  return { ...(await as(["admin"])), as };
+}
+
+async function fill(call: (index: number) => Promise<unknown>) {
+  for (let count = 0; count < 200; count++) {
+    const error = await call(count).then(
+      () => undefined,
+      (thrown) => thrown,
+    );
+    if (error === undefined) continue;
+    assert.is(error.code, "QuotaExceeded", error.message);
+    return { count, message: error.message };
+  }
+  throw new Error("the quota was never reached");
+}
+
+test("a backlog stops its own queue first, and leaves room for its handlers", async () => {
+  const { jobs, locks, store, status } = await start();
+  const { count, message } = await fill(() => jobs.add("mail", LARGE));
+  assert.is(count, 36);
+  assert.match(message, /backlog.*machine viewstampJobs takes \d+ KiB, of which queue "mail"/);
+  assert.match(await status(), /backlog_bytes is at its limit.*queue "mail"/);
+  jobs.work(
+    "mail",
+    async ({ id }) => {
+      await locks.request(id, () => store.put({ key: id, value: "sent" }));
+      await jobs.add("audit", id);
+    },
+    { concurrency: 36 },
+  );
+  await until("all are done", async () => (await jobs.counts("mail")).done === count);
+  assert.ok((await jobs.add("mail", LARGE)).added);
+});
+
+test("finished jobs give way to keys on every replica, and locks and leases outlast a full store", async () => {
+  const { jobs, locks, store, status, api, apis } = await start(["a", "b", "c"]);
+  await jobs.addMany(
+    "q",
+    Array.from({ length: 80 }, (_, n) => ({ data: n, id: `${n}` })),
+  );
+  await jobs.add("late", 0, { id: "last" });
+  jobs.work("q", () => LARGE, { concurrency: 20 });
+  await jobs.result("q", "79");
+  const { count, message } = await fill((n) => store.put({ key: `${n}`, value: LARGE }));
+  assert.ok(count >= 45, `${count} keys fit`);
+  assert.match(message, "machine kv takes");
+  assert.is(await jobs.result("q", "0").catch(({ code }) => code), "JobDataDropped");
+  assert.is((await jobs.counts("q")).done, 80);
+  assert.match(await status(), "gave up their data and results");
+  jobs.work("late", () => locks.request("door", () => LARGE));
+  assert.is(await jobs.result("late", "last"), LARGE, "the newest result still arrives");
+  await api.ok("POST /v1/locks/gate");
+  assert.is(await api.outcome("PUT /v1/kv/k", { body: "v" }), "507 QuotaExceeded");
+  await until("every replica has dropped them", async () => {
+    const statuses = await Promise.all(apis.map((one) => one.ok("GET /status")));
+    return statuses.every(({ gauges }) => gauges.find(({ name }) => name === "droppable_bytes").value <= QUOTA / 32);
+  });
+});
+
+test("workers and their queues have a bound above the quota, past which a queue still gets its first workers", async () => {
+  const { jobs, store, machine } = await start();
+  await jobs.add("q", 0, { id: "j" });
+  await fill((n) => store.put({ key: `${n}`, value: LARGE }));
+  const { count } = await fill((worker) => machine.work({ queue: `${worker}`, worker, outcomes: [], take: 1 }));
+  assert.ok(count > 0 && count <= 5, `${count} queues`);
+  assert.is((await fill((n) => jobs.pause(`new/${n}`))).count, 0);
+  jobs.work("q", () => "ran");
+  assert.is(await jobs.result("q", "j"), "ran");
+});
+
+test("a queue is named only to callers that may read it", async () => {
+  const { jobs, api, as } = await start();
+  await fill(() => jobs.add("merger", LARGE));
+  assert.match((await api.send("GET /status")).text, "merger");
+  const other = await as(["kv:write:*"]);
+  for (const text of [
+    (await fill((n) => other.store.put({ key: `${n}`, value: LARGE }))).message,
+    (await other.api.send("PUT /v1/kv/k", { body: "v" })).text,
+    (await other.api.send("GET /status")).text,
+    (await other.api.send("GET /ui/api/overview")).text,
+    await other.status(),
+  ]) {
+    assert.match(text, "viewstampJobs");
+    assert.not.match(text, "merger");
+  }
+});
+
+test.run();
