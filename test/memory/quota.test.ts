@@ -21,7 +21,7 @@ const secret = "5e".repeat(32);
 async function start(ids = ["a"]) {
   const cluster = await Cluster.ready(ids, { machines: builtInMachines, maxStateBytes: QUOTA, secret });
   const as = async (rights: string[]) => {
-    const credential = await issueCredential({ secret, subject: "ann", allow: rights });
+    const credential = await issueCredential({ secret, subject: "ann", rights });
     const options = { cluster: cluster.urls, credential };
     const clients = await Promise.all([
       connectJobs(options),
@@ -115,7 +115,7 @@ test("a queue is named only to callers that may read it", async () => {
     (await fill((n) => other.store.put({ key: `${n}`, value: LARGE }))).message,
     (await other.api.send("PUT /v1/kv/k", { body: "v" })).text,
     (await other.api.send("GET /status")).text,
-    (await other.api.send("GET /ui/api/overview")).text,
+    (await other.api.send("POST /ui/api/overview", { body: {}, headers: { "Content-Type": "application/json" } })).text,
     await other.status(),
   ]) {
     assert.match(text, "viewstampJobs");

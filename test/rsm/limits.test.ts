@@ -129,6 +129,7 @@ test("a machine that overshoots the quota takes nothing from the locks, nor do r
   const world = start();
   const client = sessionAt(world, "a");
   client.call("own.allocate", 3 * QUOTA);
+  world.run(10_000);
   assert.is(client.once(2, "kv.put", put(0)), "QUOTA_EXCEEDED");
   assert.match(answer(world, "a", "requestRefused").text, "machine own takes 2.9 MiB");
   const other = sessionAt(world, "a");
