@@ -46,16 +46,34 @@ test("no node dies when everything is full, and all restart", async () => {
 
   // Results and failures pass the quota. These come to more than twice its size.
   const queues = times(4, (n) => `results/${n}`);
-  for (const queue of queues) await jobs.addMany(queue, times(250, (n) => ({ data: n, id: `${n}` })));
-  await jobs.addMany("failing", times(4000, (n) => ({ data: n, backoffMs: 3_600_000 })));
-  assert.match(await fill(16, () => jobs.addMany("backlog", times(200, (data) => ({ data })))), 'queue "backlog"');
+  for (const queue of queues)
+    await jobs.addMany(
+      queue,
+      times(250, (n) => ({ data: n, id: `${n}` })),
+    );
+  await jobs.addMany(
+    "failing",
+    times(4000, (n) => ({ data: n, backoffMs: 3_600_000 })),
+  );
+  assert.match(
+    await fill(16, () =>
+      jobs.addMany(
+        "backlog",
+        times(200, (data) => ({ data })),
+      ),
+    ),
+    'queue "backlog"',
+  );
   const writes = () => times(200, () => ({ key: `${++unique}`, value: "v", ttlMs: 3_600_000 }));
   await fill(16, () => store.transact({ writes: writes() }));
   const result = times(60_000, () => ({}));
   for (const queue of queues) jobs.work(queue, () => locks.request(`${++unique}`, () => result), { concurrency: 16 });
   jobs.work("failing", () => Promise.reject(new Error("\u20ac".repeat(1000))), { concurrency: 256, onError() {} });
-  await nodes.until("the jobs have run", async () =>
-    (await gauge("viewstampJobs.done")).value === 1000 && (await gauge("viewstampJobs.delayed")).value === 4000);
+  await nodes.until(
+    "the jobs have run",
+    async () =>
+      (await gauge("viewstampJobs.done")).value === 1000 && (await gauge("viewstampJobs.delayed")).value === 4000,
+  );
   await fill(4, () => store.transact({ writes: writes() }));
   assert.is(await jobs.result(queues[0], "0").catch(({ code }) => code), "JobDataDropped");
   const { out } = await viewstamp("status", "--cluster", cluster);

@@ -50,8 +50,8 @@ import type { AddManyInput, AttemptRef, BulkInput, ConfigureInput, StepValue } f
 import { drop } from "./dropping.ts";
 import { cancel, cancelAll, prune, remove, retry, retryAll } from "./lifecycle.ts";
 import { MAX_BATCH } from "./limits.ts";
-import { operationsOf } from "./operations.ts";
 import { batchMemory } from "./memory.ts";
+import { operationsOf } from "./operations.ts";
 import { countsOf, findQueue, findSchedule, gaugesOf, infoOf, listJobs, listQueues, listSchedules } from "./queries.ts";
 import { errorOf } from "./refusals.ts";
 import { fire, onSlotTimer, runSchedule, schedule, unschedule } from "./schedules.ts";

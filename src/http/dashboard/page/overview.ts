@@ -139,6 +139,8 @@ export function addressOf({ url }: NodeRow): View {
 const LIMIT_NAMES: ReadonlyMap<string, string> = new Map([
   ["sessions", "Sessions"],
   ["state_bytes", "State"],
+  ["lock_bytes", "Locks and leases"],
+  ["backlog_bytes", "Job backlog"],
   ["retained_reply_bytes", "Retained replies"],
   ["clients", "Connections"],
   ["subscriptions", "Subscriptions"],
