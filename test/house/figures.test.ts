@@ -6,7 +6,7 @@ import { MAX_SHARED_SLOTS } from "../../src/app/app.ts";
 import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/entry/memory-defaults.ts";
 import { RETAINED_MS } from "../../src/jobs/machine/limits.ts";
 import { semaphoreName } from "../../src/locks/machine/names.ts";
-import { HEAP_SHARES } from "../../src/protocol/heap-shares.ts";
+import { HEAP_SHARES, RESERVES } from "../../src/protocol/heap-shares.ts";
 import { CORE_OPTIONS, CORE_DEFAULTS as core } from "../../src/protocol/options.ts";
 import { DRIVER_LIMITS as driver } from "../../src/replica/contract.ts";
 import { constantsOf, disagreements, figuresIn, plainText, read, says } from "./figures.ts";
@@ -72,6 +72,12 @@ const CLAIMS = {
   ],
   "reference/limits": [
     says`| maxStateBytes | ${shareOf("maxStateBytes")} of the heap limit |`,
+    says`only free room, or ${RESERVES.droppable} of the quota`,
+    says`results beyond ${src("jobs/machine/admission")("EXEMPT_FOLLOWS")} | ${RESERVES.workers} above it`,
+    says`singleFlight | ${RESERVES.lockData} above it`,
+    says`and leases | ${RESERVES.lockRequests} above it`,
+    says`| 512 MiB | ${coreMemoryDefaults(2 ** 28).maxStateBytes} |`,
+    says`| 4 GiB | ${coreMemoryDefaults(2 ** 31).maxStateBytes} |`,
     says`| maxSessions | ${core.maxSessions} |`,
     says`| maxSubscriptions | ${core.maxSubscriptions} |`,
     says`| maxClients | ${driver.maxClients}, …|…have ${src("replica/net/clients")("OPERATOR_CONNECTIONS")} extra`,
