@@ -28,6 +28,11 @@ export function largestUseText(uses: readonly MemoryUse[]): string {
   return `${name} takes ${sizeText(largest.bytes)}${queue}`;
 }
 
+/** Removes the queue from a refusal that quotes `largestUseText`. A refusal has no other field than its text. */
+export function withoutQueue(text: string): string {
+  return text.replace(/, of which queue ".*" takes [\d.]+ [KM]iB/s, "");
+}
+
 export function sizeText(bytes: number): string {
   return bytes < 2 ** 20 ? `${Math.round(bytes / 1024)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 }

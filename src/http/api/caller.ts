@@ -3,6 +3,7 @@
  * primary sees only the node's authority.
  * @module
  */
+
 import { expiredText, type Principal } from "../../auth/credentials.ts";
 import { forbiddenText, invalidInputText, missingRight, quoted, type Right, readScope } from "../../auth/rights.ts";
 import type { ClientCore } from "../../client/contract.ts";
@@ -17,6 +18,7 @@ import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Timer } from "../../protocol/environment.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
+import { withoutQueue } from "../../protocol/memory-uses.ts";
 import type { HttpNode } from "../../replica/monitor.ts";
 import { HttpError, invalidInput } from "../errors.ts";
 import { MAX_KEY_LENGTH } from "./answer-budget.ts";
@@ -230,6 +232,9 @@ export class ApiCaller {
       return await pending;
     } catch (error) {
       const isCommit = machine === SYSTEM_MACHINE;
+      // The node calls as an administrator, so the primary may have named a queue that this caller may not read.
+      if (error instanceof ViewstampError && this.#principal?.rights.includes("admin") === false)
+        error.message = withoutQueue(error.message);
       if (error instanceof ViewstampError) throw reworded(error, isCommit ? name : `${machine}.${name}`);
       if (!(error instanceof MachineError)) throw error;
       throw (

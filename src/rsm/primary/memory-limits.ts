@@ -160,13 +160,11 @@ export class MemoryLimits {
     return room < 0 ? SESSION_MAYBE_FULL : undefined;
   }
 
-  #quotaExceeded({ scope }: Request, { needs, reserve, addsTo }: CallAccess): Refusal {
+  #quotaExceeded({ scope }: Request, { reserve, addsTo }: CallAccess): Refusal {
     const { meter, config, state } = this.#node;
     const usage = meter.usage(config.view);
     if (this.#uses.usage !== usage) this.#uses = { usage, list: state.machine.memory?.uses() ?? [] };
-    // A node calls as an administrator for its HTTP callers, whose rights are unknown here.
-    const readable = needs.includes("admin") ? () => (addsTo ?? []).map((name) => ({ name, isPrefix: false })) : scope;
-    const largest = largestUseText(this.#uses.list.filter((use) => isReadable(use, readable)));
+    const largest = largestUseText(this.#uses.list.filter((use) => isReadable(use, scope)));
     const quota = `quota of ${meter.quota(config.view)} bytes`;
     const cause =
       addsTo !== undefined && usage !== undefined && usage.bytes < usage.quota
