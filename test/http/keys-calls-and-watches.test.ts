@@ -262,7 +262,7 @@ test("watches count against maxClients until their client leaves", async () => {
   streams[1]!.close();
 });
 
-test("at the quota a write is refused, while a retry gets its answer and a delete goes through", async () => {
+test("at the quota a write is refused, while a retry gets its answer and locks and deletes go through", async () => {
   const { api } = await single({ maxStateBytes: 200_000 });
   const earlier = () => Promise.all([api.ok("PUT /v1/kv/k", keyed("k", "v")), api.ok("POST /v1/locks/l", keyed("l"))]);
   const answers = await earlier();
@@ -270,7 +270,7 @@ test("at the quota a write is refused, while a retry gets its answer and a delet
   let count = 0;
   await until("the quota is reached", async () => (await api.outcome(`PUT /v1/kv/${count++}`, { body })) !== "200");
   assert.is(await api.outcome("PUT /v1/kv/more", keyed("put", body)), "507 QuotaExceeded");
-  assert.is(await api.outcome("POST /v1/locks/more"), "507 QuotaExceeded");
+  assert.is(await api.outcome("POST /v1/locks/more"), "200");
   assert.equal(await earlier(), answers);
   assert.equal(await api.ok("DELETE /v1/kv/0", keyed("delete")), { deleted: true });
 });

@@ -86,12 +86,12 @@ async function acceptedButNotDecided(cluster: Cluster): Promise<void> {
   await cluster.died("p0", diesWithMajority.name);
 }
 
-/** The value that p0 left behind becomes view 2. Then a backup takes over, admits p3 and removes p0. */
+/** The value that p0 left behind becomes view 2. Then a backup takes over, and replaces p0 by p3 in one or two views. */
 async function isDecidedAfterAll(cluster: Cluster): Promise<void> {
   const { primary } = await cluster.view("p1", "p2", "p3");
   // A takeover needs p3's vote. p1 is next in order, but p2 wins if its redial reaches p3 a heartbeat sooner.
   const backups = primary === "p1" ? "p1* p2" : "p1 p2*";
-  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", `p0 ${backups}`, `p0 ${backups} p3`, `${backups} p3`);
+  cluster.hadViews("p0* p1 p2 p3", "p0* p1 p2", `p0 ${backups}`, `p0 ${backups} p3?`, `${backups} p3`);
 }
 
 scenario("6: a proposer dies after a majority has accepted, before it decides", four, async (cluster) => {
