@@ -16,6 +16,7 @@ export async function startNodes(runtimes: readonly RuntimeName[], flags: readon
   const children = new Map<string, Child>();
   const nodes = {
     urls: Object.values(urls),
+    folder,
     children,
     async start(...ids: string[]) {
       for (const id of ids) {

@@ -1,0 +1,129 @@
+// A steady load of locks, keys, jobs and steps on heaps of 256 MiB, with a fault in each round. It prints memory and disk use,
+// and fails if a process ends by itself or an order is not applied exactly once. Node a and the first worker are paused but
+// never killed, so that no restart hides a leak.
+//
+//   node --import tsx test/bench/soak/main.ts [--rounds=30] [--round-ms=60000] [--orders-per-second=50]
+import assert from "node:assert/strict";
+import { readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { isTransient } from "../../../src/client/retry.ts";
+import { open } from "../../../src/entry/app.ts";
+import { Child } from "../../harness/child.ts";
+import { within } from "../../harness/within.ts";
+import { IDS, startNodes } from "../../jobs/processes.ts";
+import { getRuntime, root } from "../../runtimes.ts";
+
+const { values: options } = parseArgs({
+  options: {
+    rounds: { type: "string", default: "30" },
+    "round-ms": { type: "string", default: "60000" },
+    "orders-per-second": { type: "string", default: "50" },
+  },
+});
+const ROUND_MS = Number(options["round-ms"]);
+const COUNTERS = Array.from({ length: 200 }, (_, index) => `counter/${index}`);
+/** Longer than a worker's session. */
+const FAULT_MS = 7000;
+const PADDING = "x".repeat(500);
+
+const probe = new URL("heap-probe.mjs", import.meta.url);
+process.env["NODE_OPTIONS"] = `--max-old-space-size=256 --expose-gc --import=${probe}`;
+await using nodes = await startNodes(["node"]);
+const cluster = nodes.urls.join(",");
+await using app = await open({ cluster, onTrouble: () => {} });
+const startWorker = () => new Child("worker", getRuntime("node"), join(root, "test/bench/soak/worker.ts"), [cluster]);
+const workers = [startWorker(), startWorker()];
+let orders = 0;
+
+async function retried<Result>(call: () => Promise<Result>): Promise<Result> {
+  for (; ; await sleep(100)) {
+    try {
+      return await call();
+    } catch (error) {
+      if (!isTransient(error, { SessionExpired: true, LockLost: true })) throw error;
+    }
+  }
+}
+
+/** Every name is new, so whatever a node fails to forget adds up. */
+async function placeOrder(number: number): Promise<void> {
+  const id = `order/${number}`;
+  const data = { counter: COUNTERS[number % COUNTERS.length], padding: PADDING };
+  await retried(() => app.locks.request(id, () => app.kv.put({ key: id, value: PADDING, ttlMs: 30_000 })));
+  await retried(() => app.jobs.add("orders", data, { id, key: id, group: id, attempts: 100 }));
+  if (number % 2 === 0) await retried(() => app.jobs.send("orders", id, "approved", true));
+}
+
+async function load(): Promise<void> {
+  for (const end = performance.now() + ROUND_MS; performance.now() < end; ) {
+    const placed = Array.from({ length: Number(options["orders-per-second"]) }, () => placeOrder(orders++));
+    await Promise.all([...placed, sleep(1000)]);
+  }
+}
+
+async function pause(child: Child): Promise<void> {
+  child.signal("SIGSTOP");
+  await sleep(FAULT_MS);
+  child.signal("SIGCONT");
+}
+
+async function restart(...ids: string[]): Promise<void> {
+  await nodes.kill(...ids);
+  await sleep(FAULT_MS);
+  await nodes.start(...ids);
+}
+
+const faults = Object.entries({
+  "pause a": () => pause(nodes.children.get("a")!),
+  "kill b": () => restart("b"),
+  "pause a worker": () => pause(workers[0]!),
+  "kill c": () => restart("c"),
+  "kill a worker": () => workers.splice(1, 1, startWorker())[0]!.signal("SIGKILL"),
+  "kill b and c": () => restart("b", "c"),
+});
+
+const inMiB = (bytes: number) => (bytes / 2 ** 20).toFixed(1);
+
+async function memoryOf(child: Child): Promise<string> {
+  assert.ok(!child.ended, `${child.name} has ended: ${child.complaints}`);
+  child.signal("SIGUSR2");
+  const { heapUsed, arrayBuffers, rss } = await child.waitFor(({ event }) => event === "memory", child.facts.length);
+  return [heapUsed, arrayBuffers, rss].map(inMiB).join(" / ");
+}
+
+function diskOf(id: string): string {
+  const folder = join(nodes.folder, id);
+  const files = readdirSync(folder, { recursive: true, encoding: "utf8" });
+  return inMiB(
+    files.reduce((sum, file) => sum + (statSync(join(folder, file), { throwIfNoEntry: false })?.size ?? 0), 0),
+  );
+}
+
+async function drain(): Promise<void> {
+  for (; ; await sleep(500)) {
+    const { waiting, delayed, blocked, running } = await retried(() => app.jobs.counts("orders"));
+    if (waiting + delayed + blocked + running === 0) return;
+  }
+}
+
+try {
+  console.log(
+    "round | fault | orders | heap / buffers / resident MiB of a, b, c and two workers | disk MiB of a, b, c",
+  );
+  for (let round = 0; round < Number(options.rounds); round++) {
+    const [name, fault] = faults[round % faults.length]!;
+    await within(ROUND_MS + 60_000, name, Promise.all([load(), sleep(ROUND_MS / 6).then(fault)]));
+    const memory = await Promise.all([...nodes.children.values(), ...workers].map(memoryOf));
+    console.log([round + 1, name, orders, ...memory, IDS.map(diskOf).join(" ")].join(" | "));
+  }
+  await within(120_000, "all orders are finished", drain());
+  assert.deepEqual(
+    (await app.kv.getMany(COUNTERS)).map((found) => Number(found?.value ?? 0)),
+    COUNTERS.map((_, index) => Math.floor((orders + COUNTERS.length - 1 - index) / COUNTERS.length)),
+  );
+  console.log(`each of ${orders} orders was applied exactly once`);
+} finally {
+  for (const worker of workers) worker.signal("SIGKILL");
+}
