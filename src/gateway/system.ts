@@ -12,7 +12,9 @@ import { chainOf } from "../machine/chain.ts";
 import { defineMachine } from "../machine/define.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { InterceptingMachine, Running } from "../machine/interceptor.ts";
+import { CARRIERS } from "../machine/participants.ts";
 import { checkMachines } from "../machine/replicated.ts";
+import { ViewstampError } from "../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import { Gateway } from "./gateway.ts";
 import { GatewayState, restoration, slicesOf } from "./state.ts";
@@ -39,9 +41,13 @@ export function withSystem(
 
 /** Adds the jobs machine if a machine, in any of its versions, declares queues. */
 export function withJobsIfNeeded(machines: readonly AnyMachine[]): readonly AnyMachine[] {
-  const isNeeded = machines.flatMap(chainOf).some(({ queues }) => queues !== undefined);
-  const isListed = machines.some(({ name }) => name === viewstampJobs.name);
-  return isNeeded && !isListed ? checkMachines([...machines, viewstampJobs]) : machines;
+  const adding = machines.flatMap(chainOf).find(({ queues }) => queues !== undefined);
+  if (adding === undefined) return machines;
+  const listed = machines.find(({ name }) => name === viewstampJobs.name);
+  if (listed === undefined) return checkMachines([...machines, viewstampJobs]);
+  if (chainOf(listed).at(-1)?.commands[CARRIERS.viewstampJobs]?.operations !== undefined) return machines;
+  const text = `machine "${adding.name}" has queues, which need the built-in viewstampJobs, not an extension or an older version`;
+  throw new ViewstampError("InvalidOptions", text);
 }
 
 /** Every version has the same state and snapshot format. A later version only adds to what the state may hold. */

@@ -13,7 +13,19 @@ export const MAX_JOB_BYTES_PER_STEP: number = 4 * 1024 * 1024;
 /** Steps that pass the quota add no job while the machine's queues have this much unfinished. */
 export const MAX_BACKLOG_BYTES: number = 8 * 1024 * 1024;
 
-export function isBacklogFull(machines: Participants, queues: readonly string[]): boolean {
+/** Whether `addJob` could refuse a job of a tick for lack of room. */
+export function lacksRoom(machines: Participants, queues: readonly string[]): boolean {
+  const jobs = machines.participant("viewstampJobs")?.operations;
+  try {
+    for (const queue of queues) jobs?.pending().add({ queue });
+  } catch (error) {
+    if (error instanceof MachineError) return true;
+    throw error;
+  }
+  return isBacklogFull(machines, queues);
+}
+
+function isBacklogFull(machines: Participants, queues: readonly string[]): boolean {
   const jobs = machines.participant("viewstampJobs")?.operations;
   return jobs !== undefined && queues.reduce((sum, queue) => sum + jobs.backlogBytes(queue), 0) >= MAX_BACKLOG_BYTES;
 }
@@ -24,8 +36,7 @@ export class JobOutbox {
   readonly #machines: Participants;
   readonly #queues: readonly string[];
   readonly #jobs: Participant<"viewstampJobs"> | undefined;
-  readonly #encoded: Uint8Array[] = [];
-  #pending: PendingJobs | undefined;
+  readonly #added: { readonly encoded: Uint8Array; readonly pending: PendingJobs }[] = [];
   #bytes = 0;
 
   constructor(machines: Participants, queues: readonly string[]) {
@@ -43,22 +54,25 @@ export class JobOutbox {
     if (this.passesQuota && isBacklogFull(this.#machines, this.#queues))
       throw new MachineError("BacklogFull", { maxBytes: MAX_BACKLOG_BYTES });
     const encoded = encodeValue({ ...options, queue, data });
-    if (this.#encoded.length >= MAX_JOBS_PER_STEP || this.#bytes + encoded.length > MAX_JOB_BYTES_PER_STEP)
+    if (this.#added.length >= MAX_JOBS_PER_STEP || this.#bytes + encoded.length > MAX_JOB_BYTES_PER_STEP)
       throw new MachineError("TooManyJobs", { max: MAX_JOBS_PER_STEP, maxBytes: MAX_JOB_BYTES_PER_STEP });
     const { operations } = this.#jobs;
+    // Each job is checked alone, against the queue as the step found it, so a queue never fills halfway through a step.
+    const pending = operations.pending();
     // The job is a copy, because the handler may go on to change its data.
-    (this.#pending ??= operations.pending()).add(operations.parse(decodeValue(encoded)));
-    this.#encoded.push(encoded);
+    pending.add(operations.parse(decodeValue(encoded)));
+    this.#added.push({ encoded, pending });
     this.#bytes += encoded.length;
   }
 
   /** Inserts the jobs of a step that has succeeded. Returns the step's notices, and those that wake workers. */
   insert(context: EntryContext, own: readonly Notice[]): readonly Notice[] {
-    const pending = this.#pending;
-    if (pending === undefined) return own;
+    if (this.#added.length === 0) return own;
     const notices = [...own];
-    this.#jobs?.step("", context, notices, (ctx) => pending.insert(ctx));
-    for (const job of this.#encoded) context.onEffect?.(job);
+    this.#jobs?.step("", context, notices, (ctx) => {
+      for (const { pending } of this.#added) pending.insert(ctx);
+    });
+    for (const { encoded } of this.#added) context.onEffect?.(encoded);
     return notices;
   }
 }

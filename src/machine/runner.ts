@@ -17,7 +17,7 @@ import { exceptionOf } from "./exception.ts";
 import { type Hook, HookFailures } from "./hook-failures.ts";
 import { issueText, parseInput, parseNewInput, replicatedIssueText } from "./input.ts";
 import type { QueryRequest } from "./interceptor.ts";
-import { isBacklogFull, JobOutbox } from "./job-outbox.ts";
+import { JobOutbox, lacksRoom } from "./job-outbox.ts";
 import type { Operations, Participant, Participants } from "./participants.ts";
 import { type Handler, isThenable, type MachineFault, type MachineHooks, type Parts } from "./parts.ts";
 import { copying, emptyState, encodedState, isState, restorationOf, stateOf, watchSnapshot } from "./state.ts";
@@ -148,7 +148,7 @@ export class MachineRunner {
 
   get problem(): string | undefined {
     if (this.#areTicksHeld())
-      return `the ticks of machine "${this.name}" wait until its queues have fewer unfinished jobs; start more workers`;
+      return `the ticks of machine "${this.name}" wait until its queues have room for more jobs; start more workers`;
     // Reading the deadline clears the reported problem of a tick that is no longer due. Only a primary reads it
     // otherwise.
     if (this.#failures.tickDelayMs !== undefined) this.nextDeadline(0);
@@ -318,17 +318,17 @@ export class MachineRunner {
 
   /** The earlier of the machine's two deadlines, in replicated time. */
   #ownDeadline(calendarOffset: number | undefined): number | undefined {
-    if (this.#parts.tick === undefined || this.#lacksDate(calendarOffset) || this.#areTicksHeld()) return undefined;
+    if (this.#parts.tick === undefined || this.#lacksDate(calendarOffset)) return undefined;
     const due = finiteOrNever(this.#callHook("deadline", undefined, this.#deadline));
     const date = this.#parts.calendarDeadline && this.#callHook("calendarDeadline", undefined, this.#calendarDeadline);
     const first = Math.min(due, finiteOrNever(date) - (calendarOffset ?? 0));
-    return first === Number.POSITIVE_INFINITY ? undefined : first;
+    return first === Number.POSITIVE_INFINITY || this.#areTicksHeld() ? undefined : first;
   }
 
   /** Ticks pass the quota. One that failed halfway for lack of room would lose its jobs, so it waits instead. */
   #areTicksHeld(): boolean {
     const { queues, tick } = this.#parts;
-    return queues !== undefined && tick !== undefined && isBacklogFull(this.#others, queues);
+    return queues !== undefined && tick !== undefined && lacksRoom(this.#others, queues);
   }
 
   readonly #deadline = (): unknown => this.#parts.deadline?.(this.#state);

@@ -4,6 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, MachineError } from "../../mod.ts";
+import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { simulate } from "../../src/entry/simulator.ts";
 import { openTest } from "../../src/entry/testing.ts";
 import { encodeValue } from "../../src/protocol/codec/values.ts";
@@ -70,6 +71,31 @@ test("a full backlog holds back ticks and commands that pass the quota, until it
   machines.run("viewstampJobs", "cancelAll", { queue: "q", state: "waiting" });
   machines.tick();
   assert.is(waiting(machines), 1);
+});
+
+test("maxWaiting stops a tick before it runs, and no step halfway through its jobs", () => {
+  let handled = 0;
+  const step = (ctx) => {
+    for (const data of [1, 2, 3]) {
+      ctx.addJob("q", data);
+      handled++;
+    }
+  };
+  const machines = new SteppedMachines([machineOf(step)]);
+  machines.run("viewstampJobs", "configure", { queue: "q", maxWaiting: 2 });
+  for (; machines.now < 3000; machines.now += 1000) machines.tick();
+  assert.is(machines.run("m", "run", 0), "QueueFull");
+  assert.equal([handled, waiting(machines)], [3, 3]);
+  assert.match(machines.machine.problem(), "start more workers");
+  machines.run("viewstampJobs", "configure", { queue: "q", maxWaiting: 4 });
+  machines.tick();
+  assert.equal([handled, waiting(machines)], [6, 6]);
+});
+
+test("queues beside an extension of the jobs machine are refused at the start", () => {
+  const { kind: _, ...parts } = viewstampJobs;
+  const extension = defineMachine({ ...parts, version: 2, previous: viewstampJobs, migrate: (state) => state });
+  assert.throws(() => new SteppedMachines([machineOf(() => {}), extension]), /not an extension/);
 });
 
 test("replicas whose ticks add different jobs have different hashes", () => {
