@@ -7,6 +7,8 @@
 //
 //   --peers=FOLDER              has the clients; its subfolder `root` may have the Debian packages, unpacked with `dpkg -x`
 //   --tables=quiet,loaded,gap   what to measure; add `jobs` for the rows of ../jobs.ts, beside BullMQ
+//   --rows=put,task             only these quiet and loaded rows, of: put, get, lock, handOver, task, idle
+//   --warm-calls=20000          the calls of each row before the second quiet table
 //   --rounds=9                  the slices of each product for each row
 //   --ms=400                    the length of a slice; a quiet one is twice as long
 //   --warm-ms=8000              the warm-up of each loaded row; a third of it with 8 or more calls in flight
@@ -24,6 +26,8 @@ const { values: options } = parseArgs({
   options: {
     peers: { type: "string", default: "." },
     tables: { type: "string", default: "quiet,loaded,gap" },
+    rows: { type: "string" },
+    "warm-calls": { type: "string", default: "20000" },
     rounds: { type: "string", default: "9" },
     ms: { type: "string", default: "400" },
     "warm-ms": { type: "string", default: "8000" },
@@ -34,6 +38,7 @@ const KEYS = 1000;
 /** ZooKeeper's `multi` needs these keys to exist. They are few, so that writing them does not warm up a quiet node. */
 const TASK_KEYS = 64;
 const REST_MS = 20;
+const WARMING_CALLERS = 8;
 
 interface Side {
   readonly product: Product;
@@ -94,6 +99,17 @@ const handOver: Work = {
   },
 };
 
+const WORKS = { put, get, lock, handOver, task };
+const tables = selected(options.tables, ["quiet", "loaded", "gap", "jobs"]);
+const rowNames = selected(options.rows, [...Object.keys(WORKS), "idle"]);
+const isSelected = (work: Work): boolean => rowNames.some((name) => WORKS[name] === work);
+
+function selected(list: string | undefined, known: string[]): string[] {
+  const names = list?.split(",") ?? known;
+  for (const name of names) if (!known.includes(name)) throw new Error(`"${name}" is not one of ${known.join(", ")}`);
+  return names;
+}
+
 const median = (values: readonly number[]): number =>
   quantile(
     values.toSorted((a, b) => a - b),
@@ -107,6 +123,12 @@ async function start(product: Product, timeoutMs?: number): Promise<Side> {
   const client = await retrying(() => cluster.connect(timeoutMs));
   await retrying(() => (client.put === undefined ? lock : put).call(client));
   return { product, cluster, client };
+}
+
+async function startAll(products: readonly Product[]): Promise<Side[]> {
+  const sides: Side[] = [];
+  for (const product of products) sides.push(await start(product));
+  return sides;
 }
 
 async function slice(cluster: Cluster, callers: readonly Client[], work: Work, ms: number, restMs = 0): Promise<Slice> {
@@ -159,13 +181,23 @@ function cells(figures: readonly (readonly number[])[], better: "more" | "less")
 
 const pick = (sides: Slice[][], figure: keyof Slice) => sides.map((slices) => slices.map((one) => one[figure]));
 
-async function quietRows(sides: readonly Side[]): Promise<string[][]> {
+async function warmUp(client: Client, work: Work, count: number): Promise<void> {
+  let left = count;
+  const loop = async (): Promise<void> => {
+    while (left-- > 0) await work.call(client);
+  };
+  await Promise.all(Array.from({ length: WARMING_CALLERS }, loop));
+}
+
+async function quietRows(sides: readonly Side[], warmCalls: number): Promise<string[][]> {
   const rows: string[][] = [];
-  for (const work of [put, lock, task]) {
+  for (const work of [put, lock, task].filter(isSelected)) {
+    for (const { client } of sides) if (client[work.needs]) await warmUp(client, work, warmCalls);
     const slices = await compare(sides, work, 1, REST_MS);
     rows.push([`${work.name}, median ms`, ...cells(pick(slices, "medianMs"), "less")]);
     rows.push([`${work.name}, CPU ms of the three nodes`, ...cells(pick(slices, "cpuMs"), "less")]);
   }
+  if (!rowNames.includes("idle")) return rows;
   const idleMs = Number(options.rounds) * Number(options.ms) * 2;
   const before = await sleep(1000).then(() => sides.map(({ cluster }) => cpuMsOf(cluster)));
   await sleep(idleMs);
@@ -182,6 +214,7 @@ async function loadedRows(sides: readonly Side[]): Promise<string[][]> {
     [handOver, [8]],
     [task, [64]],
   ])) {
+    if (!isSelected(work)) continue;
     for (const inFlight of counts)
       rows.push([
         work.name,
@@ -229,20 +262,29 @@ async function stop({ cluster, client }: Side): Promise<void> {
 process.on("unhandledRejection", () => {});
 const products = installedProducts(resolve(options.peers));
 const names = products.map(({ name }) => name);
-const wants = (table: string): boolean => options.tables.split(",").includes(table);
+const wants = (table: string): boolean => tables.includes(table);
 console.log(products.map(({ name, version }) => `${name} ${version}`.trim()).join(", "));
 
-const sides: Side[] = [];
-for (const product of products) sides.push(await start(product));
-const hasPrimary = sides.map(({ cluster }) => cluster.primary !== undefined);
-if (wants("quiet"))
-  printTable(`Fresh nodes, one call at a time, ${REST_MS} ms apart`, [["work", ...names], ...(await quietRows(sides))]);
-if (wants("loaded")) printTable("Calls per second", [["work", "in flight", ...names], ...(await loadedRows(sides))]);
-await Promise.all(sides.map(stop));
-
+if (wants("quiet")) {
+  const sides = await startAll(products);
+  for (const count of [0, Number(options["warm-calls"])]) {
+    const nodes = count === 0 ? "Fresh nodes" : `After ${count.toLocaleString("en")} calls`;
+    printTable(`${nodes}, one call at a time, ${REST_MS} ms apart`, [
+      ["work", ...names],
+      ...(await quietRows(sides, count)),
+    ]);
+  }
+  await Promise.all(sides.map(stop));
+}
+// New clusters, because the jobs that the quiet rows leave behind would be part of every snapshot.
+if (wants("loaded")) {
+  const sides = await startAll(products);
+  printTable("Calls per second", [["work", "in flight", ...names], ...(await loadedRows(sides))]);
+  await Promise.all(sides.map(stop));
+}
 if (wants("gap")) {
   const rows = [["product", "median ms", "least", "most"]];
-  for (const product of products.filter((_, side) => hasPrimary[side])) {
+  for (const product of products.filter(({ hasFailOver }) => hasFailOver)) {
     const gaps: number[] = [];
     while (gaps.length < Number(options.kills)) gaps.push(await gapAfterKill(product));
     rows.push([product.name, ...[median(gaps), Math.min(...gaps), Math.max(...gaps)].map(shown)]);

@@ -32,6 +32,7 @@ export interface Cluster {
 export interface Product {
   readonly name: string;
   readonly version: string;
+  readonly hasFailOver?: true;
   start(): Promise<Cluster>;
 }
 
@@ -72,6 +73,7 @@ function viewstamp(): Product {
   const client = import(bundle("test/bench/peers/viewstamp-client.ts"));
   return {
     name: "viewstamp",
+    hasFailOver: true,
     version: `${versionIn([process.execPath, cli, "--version"])} on Node ${process.versions.node}`,
     async start() {
       const { urls, servers } = await startViewstamp([cli]);
@@ -107,7 +109,7 @@ function etcd(program: string, load: NodeRequire): Product {
     await primary();
     return { servers, primary, connect: (timeoutMs) => etcdClient(load, urls.slice(0, 3), timeoutMs) };
   }
-  return { name: "etcd", version: versionIn([program, "--version"]), start };
+  return { name: "etcd", hasFailOver: true, version: versionIn([program, "--version"]), start };
 }
 
 /** One lease per client. The client's own `lock` takes a lease for each lock, and is slower. */
@@ -149,15 +151,8 @@ async function etcdClient(load: NodeRequire, hosts: string[], timeoutMs?: number
     async task(name, key, value) {
       await take(name);
       const writes = [client.put(key).value(value), client.put(`job-${name}`).value(value), client.delete().key(name)];
-      if (
-        !(
-          await client
-            .if(name, "Lease", "==", lease)
-            .then(...writes)
-            .commit()
-        ).succeeded
-      )
-        throw new Error("the lock is lost");
+      const transaction = client.if(name, "Lease", "==", lease).then(...writes);
+      if (!(await transaction.commit()).succeeded) throw new Error("the lock is lost");
     },
     close: () => client.close(),
   };
@@ -197,7 +192,12 @@ function zooKeeper(jar: string, load: NodeRequire): Product {
     const hosts = THREE.map((index) => `${HOST}:${ports[index]}`).join(",");
     return { servers, primary, connect: () => zooKeeperClient(load("node-zookeeper-client"), hosts) };
   }
-  return { name: "ZooKeeper", version: versionIn([...java, "org.apache.zookeeper.version.VersionInfoMain"]), start };
+  return {
+    name: "ZooKeeper",
+    hasFailOver: true,
+    version: versionIn([...java, "org.apache.zookeeper.version.VersionInfoMain"]),
+    start,
+  };
 }
 
 /** This client has no `sync`, so its reads are local ones, which are not linearizable. */
