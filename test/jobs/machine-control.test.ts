@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { drop } from "../../src/jobs/machine/dropping.ts";
-import { FIRE_TIMEOUT_MS, WAKE_TIMEOUT_MS } from "../../src/jobs/machine/limits.ts";
+import { APART_MS, FIRE_TIMEOUT_MS, WAKE_TIMEOUT_MS } from "../../src/jobs/machine/limits.ts";
 import { done, failed, ids, type Loose, Replica } from "./support.ts";
 
 const [A, B, C] = ["1.1", "1.2", "1.3"];
@@ -111,6 +111,30 @@ test("a job that crashes its process fails alone", () => {
       if (ids({ jobs }).includes("poison")) replica.endSession(A);
     assert.equal([replica.ask("counts", queue).done, replica.stateOf("poison")], [neighbours, "failed"]);
   }
+});
+
+test("a retry that never ends holds up the jobs that were lost with it only for a while", () => {
+  for (const id of ["parent", "child"]) replica.add(id, { attempts: 9 });
+  work(A, 9);
+  replica.endSession(A);
+  // After the second loss the parent stays alone for twice as long as it had run.
+  for (const apartMs of [APART_MS, 2 * APART_MS]) {
+    assert.equal(ids(work(A, 9)), ["parent"]);
+    replica = replica.restored();
+    replica.advance(apartMs - 1);
+    assert.equal(replica.woken(), []);
+    replica.advance(1);
+    assert.equal([replica.woken(), ids(work(A, 9))], [[A], ["child"]]);
+    replica.endSession(A);
+  }
+});
+
+test("a job is never started more often than its attempts allow, even if a neighbour crashed", () => {
+  replica.add("poison");
+  replica.add("at most once", { attempts: 1 });
+  work(A, 9);
+  replica.endSession(A);
+  assert.equal([get("at most once").state, get("at most once").error], ["failed", "the worker's session expired"]);
 });
 
 test("an orderly close uses no attempt and keeps the job's place, except for an old worker", () => {

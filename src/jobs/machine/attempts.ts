@@ -8,7 +8,7 @@ import { suspended } from "./checkpoints.ts";
 import type { AttemptRef } from "./control-calls.ts";
 import { encode, tryEncode } from "./encoded.ts";
 import { finish, releaseCancelled, stateAt } from "./lifecycle.ts";
-import { KEPT_FAILURES, MAX_DOUBLED_BACKOFF_MS, MAX_RESULT_BYTES, RETRY_PARTS } from "./limits.ts";
+import { APART_MS, KEPT_FAILURES, MAX_DOUBLED_BACKOFF_MS, MAX_RESULT_BYTES, RETRY_PARTS } from "./limits.ts";
 import { refusal } from "./refusals.ts";
 import { defined, type Holder, type Job, jobKey, sessionOfWorker, withExtras } from "./rows.ts";
 import type { Step } from "./step.ts";
@@ -50,7 +50,8 @@ export function endAttempt(step: Step, job: Job, outcome: AttemptOutcome, host: 
   if (ok) return succeed(step, job, outcome);
   if (next?.type === "handBack") return handBack(step, job);
   // The handler has ended without taking its process down, so the job need not be kept apart any longer.
-  const ended = { ...job, holder: undefined, extras: withExtras(job.extras, { maxLostTogether: undefined }) };
+  const extras = withExtras(job.extras, { maxLostTogether: undefined, apartMs: undefined });
+  const ended = { ...job, holder: undefined, extras };
   if (next === undefined || next.type === "fail") {
     const at = step.date + backoffOf(job);
     const state = next === undefined ? stateAt(at, step.date) : "failed";
@@ -70,18 +71,26 @@ export function handBack(step: Step, job: Job): void {
 /** The worker is gone. The job gets no backoff, because it has already waited for the worker's session to end. */
 export function loseAttempt(step: Step, job: Job, { suspects, ...failure }: Loss): void {
   if (job.state === "cancelled") releaseCancelled(step, job);
-  else failAttempt(step, job, keptApart(requeued(job), suspects), failure);
+  else failAttempt(step, job, keptApart(requeued(job), suspects, step.date - job.at), failure);
 }
 
 /**
  * Any of the suspects may have crashed the process. Retrying a thousand of them one by one would stall their queue after
- * each kill, so they are split into parts at first. After a second loss, or before its last attempt, a job runs alone.
+ * each kill, so they are split into parts at first. After a second loss, or before its last attempt, a job runs alone,
+ * until it is well past the point at which it was lost.
  */
-function keptApart(job: Job, suspects: number | undefined): Job {
+function keptApart(job: Job, suspects: number | undefined, ranMs: number): Job {
   if (suspects === undefined) return job;
-  const runsAlone = job.extras.maxLostTogether !== undefined || job.attempt + 1 >= job.attempts;
+  const runsAlone = job.extras.apartMs !== undefined || job.attempt + 1 >= job.attempts;
   const maxLostTogether = runsAlone ? 1 : Math.ceil(suspects / RETRY_PARTS);
-  return { ...job, extras: withExtras(job.extras, { maxLostTogether }) };
+  const apartMs = Math.max(APART_MS, runsAlone ? 2 * ranMs : 0);
+  return { ...job, extras: withExtras(job.extras, { maxLostTogether, apartMs }) };
+}
+
+/** A retry must not hold up the others for good: it may run for days, or wait for the result of one of them. */
+export function stopKeepingApart(step: Step, job: Job): void {
+  step.tables.writeJob(job, { ...job, extras: withExtras(job.extras, { maxLostTogether: undefined }) });
+  wakeForLostAttempts(step, sessionOfWorker((job.holder as Holder).worker));
 }
 
 function requeued(job: Job): Job {

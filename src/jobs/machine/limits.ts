@@ -70,6 +70,8 @@ export const WAKE_TIMEOUT_MS = 100;
 export const FIRE_TIMEOUT_MS = 1000;
 /** Attempts that were lost together for the first time are retried in this many parts, one after the other. */
 export const RETRY_PARTS = 8;
+/** The next part starts after this time at the latest. */
+export const APART_MS = 30_000;
 
 /** By default each queue retains its finished jobs of each state up to these bounds, and deletes the oldest first. */
 export const RETAINED_JOBS = 10_000;

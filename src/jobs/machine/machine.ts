@@ -20,7 +20,7 @@ import { withOperations } from "../../machine/participants.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { add, addMany } from "./adding.ts";
 import { createsQueue, followAccumulates, workAccumulates } from "./admission.ts";
-import { heldJob } from "./attempts.ts";
+import { heldJob, stopKeepingApart } from "./attempts.ts";
 import type {
   Added,
   AddInput,
@@ -292,6 +292,7 @@ function tick(step: Step): void {
     if (row === undefined) return;
     if ("id" in row) {
       if (row.state === "delayed") onDue(step, row);
+      else if (row.holder !== undefined) stopKeepingApart(step, row);
       else tables.writeJob(row, undefined);
       wakeForJobs(step, row.queue);
     } else if ("session" in row) onWakeTimeout(step, row);

@@ -61,6 +61,8 @@ export interface Extras extends Pick<RunOptions, "priority" | "group" | "timeLim
   readonly debounceUntil?: number | undefined;
   /** Set after a lost attempt: the most such jobs that one session may run while it runs this one. */
   readonly maxLostTogether?: number | undefined;
+  /** Set with `maxLostTogether`, which is removed when an attempt has run for this long. */
+  readonly apartMs?: number | undefined;
   /** Each is a `FailedAttempt`. */
   readonly failures?: readonly Encoded[] | undefined;
   readonly progress?: Encoded | undefined;

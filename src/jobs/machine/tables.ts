@@ -264,10 +264,11 @@ export class Tables {
   }
 }
 
-/** When a delayed job is due, or a finished job is deleted. */
+/** When a delayed job is due, a retry stops being kept apart, or a finished job is deleted. */
 function timerOf(job: Job): number | undefined {
   const { state, at, extras } = job;
   if (state === "delayed") return extras.awaits !== undefined && at === MAX_DATE ? undefined : at;
+  if (job.holder !== undefined && extras.maxLostTogether !== undefined) return at + (extras.apartMs as number);
   return isRetained(job) ? at + (extras.retainedMs ?? RETAINED_MS[state as FinishedState]) : undefined;
 }
 
