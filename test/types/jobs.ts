@@ -1,4 +1,11 @@
-import { connectJobs } from "viewstamp/jobs";
+import {
+  connectJobs,
+  type Job,
+  type JobHandler,
+  type JobWorker,
+  type RunningJob,
+  type WorkOptions,
+} from "viewstamp/jobs";
 import { compiles, type Same, yes } from "./support.ts";
 
 compiles("each queue has its own data and result", async () => {
@@ -41,4 +48,18 @@ compiles("steps keep their types, and `close` still fits a listener", async () =
   await jobs.addMany("mail", [{ data: "ann", priority: 1 }]);
   // @ts-expect-error: the data is a string
   await jobs.addMany("mail", [{ data: 1 }]);
+});
+
+compiles("a unit test written for 0.3.0 builds its own job and worker", async () => {
+  const { signal } = new AbortController();
+  const job: Job<string> = { id: "1", data: "ann", key: undefined, attempt: 1, token: 1n, slot: undefined, signal };
+  const handler: JobHandler<string, number> = ({ data }) => data.length;
+  const options: WorkOptions<string> = { onError() {} };
+  const worker: JobWorker = { async close() {}, async [Symbol.asyncDispose]() {} };
+  await handler(job);
+  options.onError?.(new Error(), job);
+  await worker.close();
+  const jobs = await connectJobs<{ mail: string }, { mail: number }>({ cluster: "a:1" });
+  jobs.work("mail", handler, options);
+  jobs.work("mail", (running: RunningJob<string>) => running.step("count", () => handler(running)));
 });

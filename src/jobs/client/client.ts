@@ -50,7 +50,7 @@ import { Results } from "./results.ts";
 import { Turns } from "./turns.ts";
 import type { AddOptions, QueueName, ResultOf, ScheduleOptions, UntypedQueues } from "./types.ts";
 import { capture, revive } from "./values.ts";
-import type { Job, JobHandler, JobWorker, WorkOptions } from "./work-types.ts";
+import type { Job, JobWorker, RunningJob, WorkOptions } from "./work-types.ts";
 import { Worker, type WorkerSetup } from "./worker.ts";
 
 const CALL_OPTIONS = ["signal", "timeoutMs"];
@@ -184,7 +184,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
    */
   work<Queue extends QueueName<Queues>>(
     queue: Queue,
-    handler: JobHandler<Queues[Queue], ResultOf<Returns, Queue>>,
+    handler: (job: RunningJob<Queues[Queue]>) => ResultOf<Returns, Queue> | PromiseLike<ResultOf<Returns, Queue>>,
     options: WorkOptions<Queues[Queue]> = {},
   ): JobWorker {
     checkQueue(queue);

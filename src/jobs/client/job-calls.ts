@@ -14,7 +14,7 @@ import { MAX_PROGRESS_BYTES, MAX_RESULT_BYTES, MAX_STEP_BYTES, MAX_STEP_NAME_LEN
 import { backOff, type JobsConnection } from "./connection.ts";
 import { delayOf } from "./failures.ts";
 import { type Captured, capture, revive } from "./values.ts";
-import type { Job } from "./work-types.ts";
+import type { Job, RunningJob } from "./work-types.ts";
 
 /** What these calls need from their attempt. */
 export interface AttemptControl {
@@ -87,7 +87,7 @@ export class JobCalls {
     return this.#suspendOnce({ type: "wait", name, ms });
   }
 
-  async commit(request: Parameters<Job["commit"]>[0] = {}): Promise<Committed> {
+  async commit(request: Parameters<RunningJob["commit"]>[0] = {}): Promise<Committed> {
     checkOption(typeof request === "object" && request !== null, "the commit", "an object", request);
     if (this.#isSuspended) return never();
     this.#checkLive();

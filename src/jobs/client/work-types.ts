@@ -5,7 +5,7 @@
 import type { Commit, Committed } from "../../commit/types.ts";
 import type { TakenJob } from "../machine/calls.ts";
 
-/** One attempt of a job, as its handler gets it. */
+/** One attempt of a job. It has no methods, so a unit test can build one for a handler. */
 export interface Job<Data = unknown> extends TakenJob<Data> {
   /**
    * Aborts if the worker's session is lost, before any other worker can get the job. It also aborts at the time limit, and
@@ -15,6 +15,10 @@ export interface Job<Data = unknown> extends TakenJob<Data> {
   readonly signal: AbortSignal;
   /** The job's group, if any. */
   readonly group?: string | undefined;
+}
+
+/** What `work` gives a handler: the job, and the calls of its attempt. */
+export interface RunningJob<Data = unknown> extends Job<Data> {
   /** Publishes a value of up to 1 KiB for `get` and the dashboard. Of values in quick succession, only the last is sent. */
   progress(value: unknown): void;
   /**
@@ -40,7 +44,7 @@ export interface Job<Data = unknown> extends TakenJob<Data> {
   commit(request?: Commit & { readonly result?: unknown }): Promise<Committed>;
 }
 
-/** Runs one attempt. Returning ends the job as done, and throwing fails the attempt. */
+/** Runs one attempt. Returning ends the job as done, and throwing fails the attempt. For steps, take a `RunningJob`. */
 export type JobHandler<Data = unknown, Result = unknown> = (job: Job<Data>) => Result | PromiseLike<Result>;
 
 /** Options of `work`. */

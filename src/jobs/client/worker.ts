@@ -12,7 +12,7 @@ import { logError, textOf } from "./failures.ts";
 import { Firing } from "./firing.ts";
 import { Registration } from "./registration.ts";
 import type { Captured } from "./values.ts";
-import type { Job, JobHandler, WorkOptions } from "./work-types.ts";
+import type { Job, RunningJob, WorkOptions } from "./work-types.ts";
 
 /** A closing worker gives up after this many refusals in a row. Its attempts then end with the session. */
 const MAX_REFUSALS_WHILE_CLOSING = 7;
@@ -25,7 +25,7 @@ export interface WorkerSetup extends WorkOptions {
   readonly queue: string;
   /** Unique in the client. */
   readonly number: number;
-  readonly handler: JobHandler;
+  readonly handler: (job: RunningJob) => unknown;
   readonly concurrency: number;
 }
 

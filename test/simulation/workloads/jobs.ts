@@ -6,7 +6,7 @@
 import { JobClient } from "../../../src/jobs/client/client.ts";
 import { PermanentError, RetryAfter } from "../../../src/jobs/client/failures.ts";
 import type { ScheduleOptions } from "../../../src/jobs/client/types.ts";
-import type { Job } from "../../../src/jobs/client/work-types.ts";
+import type { Job, RunningJob } from "../../../src/jobs/client/work-types.ts";
 import type { QueueLimits } from "../../../src/jobs/machine/calls.ts";
 import { hasCode, ViewstampError } from "../../../src/protocol/errors.ts";
 import type { ClientProcess, Violated } from "../../../src/simulator/workload/contract.ts";
@@ -144,7 +144,7 @@ class JobLoad implements Load {
     return jobs.work(queue, (job) => this.#handle(client, random, queue, job), { concurrency, onError });
   }
 
-  async #handle(client: ClientProcess, random: Random, queue: string, job: Job): Promise<bigint> {
+  async #handle(client: ClientProcess, random: Random, queue: string, job: RunningJob): Promise<bigint> {
     const { id, token, signal } = job;
     const isTrusted = (): boolean => {
       if (signal.aborted) return false;
