@@ -14,7 +14,7 @@ import { verrouStore } from "../../src/adapters/verrou.ts";
 import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks, ViewstampError } from "../../src/entry/locks.ts";
-import { eventually } from "../kv/support.ts";
+import { until } from "../harness/until.ts";
 
 test("node-cron: of three instances one runs a scheduled time and two skip it", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: locks });
@@ -63,7 +63,7 @@ test("express-rate-limit: a decrement that is made or arrives after its window l
   await using cluster = await startCluster({ nodes: 1, machine: kv });
   const client = await cluster.connect();
   const nextWindow = async (key) => {
-    await eventually("the window ends", async () => (await client.get(`rate-limit/${key}`)) === undefined);
+    await until("the window ends", async () => (await client.get(`rate-limit/${key}`)) === undefined, 30_000);
     await client.increment({ key: `rate-limit/${key}`, by: 2, ttlMs: 600_000 });
   };
   const slowDecrements = async (input) => {

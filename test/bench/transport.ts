@@ -5,8 +5,9 @@ import { fileURLToPath } from "node:url";
 import type { Transport } from "../../src/protocol/transport.ts";
 import { memory } from "../../transports/memory.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { until } from "../harness/until.ts";
 import { getRuntime } from "../runtimes.ts";
-import { bareEcho, eventually, pattern } from "../transports/recorder.ts";
+import { bareEcho, pattern } from "../transports/recorder.ts";
 
 const frameBytes = 128;
 const seconds = Number(process.argv[2] ?? 2);
@@ -52,7 +53,7 @@ for (const name of ["node", "bun", "deno"] as const) {
   const child = spawn(file, [...before, peer, "echo"], { stdio: ["pipe", "pipe", "inherit"] });
   let said = "";
   child.stdout.on("data", (chunk: Uint8Array) => (said += new TextDecoder().decode(chunk)));
-  await eventually(`${name} listens`, () => said.includes("\n"));
+  await until(`${name} listens`, () => said.includes("\n"));
   const url = said.split("\n", 1)[0]!;
   await measure(`WebSocket to ${name}`, webSocket(), url);
   child.kill("SIGKILL");

@@ -1,6 +1,5 @@
 // Replicas that compute other results, as real processes.
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { buildSync } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -9,6 +8,7 @@ import type { ClusterReport } from "../../src/client/admin/cluster-report.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { Child } from "../harness/child.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
+import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
 import { savings } from "./savings-machine.ts";
@@ -57,11 +57,13 @@ async function cluster(name: string) {
       );
     },
     async until(what: string, isSo: (report: ClusterReport) => boolean): Promise<ClusterReport> {
-      for (const end = Date.now() + PROCESS_START_MS; ; await sleep(100)) {
-        const { out } = await status("--json");
-        if (isSo(JSON.parse(out))) return JSON.parse(out);
-        assert.ok(Date.now() < end, `${what}: ${out}`);
-      }
+      let out = "";
+      const holds = async () => {
+        ({ out } = await status("--json"));
+        return isSo(JSON.parse(out));
+      };
+      await until(() => `${what}: ${out}`, holds, PROCESS_START_MS);
+      return JSON.parse(out);
     },
     async using<T>(work: (client: Awaited<ReturnType<typeof connectTo>>) => Promise<T>): Promise<T> {
       const client = await connectTo(urls);

@@ -13,6 +13,7 @@ import { createDirectories, replaceData } from "../../src/cli/new-data.ts";
 import { runCli } from "../../src/cli/run.ts";
 import { firstView, type NewCluster } from "../../src/offline/new-cluster.ts";
 import { Child } from "../harness/child.ts";
+import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
@@ -29,13 +30,6 @@ async function silentNode(): Promise<{ readonly url: string; close(): void }> {
   return { url: `ws://127.0.0.1:${port}`, close: () => server.close() };
 }
 
-async function until(what: string, holds: () => boolean): Promise<void> {
-  const look = async (): Promise<void> => {
-    while (!holds()) await new Promise((again) => setTimeout(again, 5));
-  };
-  await within(PROCESS_START_MS, what, look());
-}
-
 for (const [signal, code] of [
   ["SIGINT", 130],
   ["SIGTERM", 143],
@@ -45,7 +39,7 @@ for (const [signal, code] of [
     mkdirSync(directory);
     const node = await silentNode();
     const saving = start("snapshot", "save", join(directory, "state.backup"), "--cluster", node.url);
-    await until("the file is begun", () => readdirSync(directory).length > 0);
+    await until("the file is begun", () => readdirSync(directory).length > 0, PROCESS_START_MS);
     saving.signal(signal);
     const ended = await within(PROCESS_START_MS, "it ends", saving.exited);
     node.close();
@@ -88,10 +82,10 @@ for (const [signal, code] of [
       });
     });
     process.kill(process.pid, "SIGTERM");
-    await until("it is asked to end", () => isAsked);
+    await until("it is asked to end", () => isAsked, PROCESS_START_MS);
     assert.equal(exits, []);
     process.kill(process.pid, "SIGTERM");
-    await until("it is ended", () => exits.length > 0);
+    await until("it is ended", () => exits.length > 0, PROCESS_START_MS);
     assert.equal(exits, [143]);
     end();
     await working;
@@ -107,8 +101,10 @@ interruption("dev closes its nodes at the first signal, and ends at once at the 
   try {
     const { terminal, messages } = recordingTerminal();
     const running = runCli(["dev", "--port", "0"], commands, terminal);
-    await until("it takes requests", () =>
-      messages.some((line) => line.endsWith("primary in view 1, serving requests")),
+    await until(
+      "it takes requests",
+      () => messages.some((line) => line.endsWith("primary in view 1, serving requests")),
+      PROCESS_START_MS,
     );
     process.emit("SIGINT");
     assert.equal(exits, []);

@@ -10,6 +10,7 @@ import { runCli } from "../../src/cli/run.ts";
 import { type ClusterLocks, connectLocks } from "../../src/entry/locks.ts";
 import { Child } from "../harness/child.ts";
 import type { Fact } from "../harness/control.ts";
+import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { root, thisRuntime } from "../runtimes.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
@@ -42,8 +43,9 @@ function sayingsOf(child: ReturnType<typeof start>): (what: string, since: numbe
     );
 }
 
-async function until(locks: ClusterLocks, pending: number): Promise<void> {
-  while ((await locks.query()).pending.length !== pending);
+async function untilPending(locks: ClusterLocks, pending: number): Promise<void> {
+  const holds = async () => (await locks.query()).pending.length === pending;
+  await until(`${pending} requests wait`, holds, PROCESS_START_MS);
 }
 
 program("names the holder to a waiting lock or elect", async () => {
@@ -56,10 +58,7 @@ program("names the holder to a waiting lock or elect", async () => {
   ];
   for (const [index, name] of ["door", "chief"].entries()) {
     const said = new RegExp(`viewstamp: waiting for the lock "${name}": held by ann for \\d+\\.\\ds\n`);
-    const told = async (): Promise<void> => {
-      while (!said.test(waits[index]!.complaints)) await new Promise((again) => setTimeout(again, 20));
-    };
-    await within(PROCESS_START_MS, `the wait for ${name} is told`, told());
+    await until(`the wait for ${name} is reported`, () => said.test(waits[index]!.complaints), PROCESS_START_MS);
     await held[index]!.release();
     await within(PROCESS_START_MS, "it runs its command", waits[index]!.exited);
     assert.is(waits[index]!.complaints.match(/waiting for/g)?.length, 1, "once");
@@ -85,7 +84,7 @@ program("lists who holds and who waits, and steals", async () => {
   const held = await ann!.acquire("door");
   const window = await ann!.acquire("a window", { mode: "shared" });
   const next = bob!.acquire("door");
-  await until(ann!, 1);
+  await untilPending(ann!, 1);
   const { out } = await viewstamp("locks", "--json", ...cluster);
   const listed = JSON.parse(out) as Listed;
   assert.equal(inShort(listed), ["a window ann :", "door ann : bob"]);
@@ -221,10 +220,10 @@ program("runs a command while elected, and again after a loss", async () => {
   );
 
   const waiter = start(...elect, "--", "true");
-  await until(locks, 1);
+  await untilPending(locks, 1);
   waiter.signal("SIGTERM");
   assert.is((await within(PROCESS_START_MS, "the waiter ends", waiter.exited)).code, 128 + 15);
-  await until(locks, 0);
+  await untilPending(locks, 0);
   candidate.signal("SIGTERM");
   assert.is((await within(PROCESS_START_MS, "the leader ends", candidate.exited)).code, 128 + 15);
   assert.is((await viewstamp(...elect, "--", "sh", "-c", "exit 7")).code, 7, "another can be elected at once");
@@ -240,12 +239,12 @@ program("leaves the queue when its terminal is gone", async () => {
   const held = await locks.acquire("door");
   const how = ["--cluster", url, "--ttl-ms", "60000", "--", "true"];
   const waiters = [start("lock", "door", ...how), start("elect", "door", ...how)];
-  await within(PROCESS_START_MS, "both wait", until(locks, 2));
+  await within(PROCESS_START_MS, "both wait", untilPending(locks, 2));
   for (const waiter of waiters) waiter.signal("SIGHUP");
   for (const waiter of waiters) {
     assert.is((await within(PROCESS_START_MS, "a waiter ends", waiter.exited)).code, 128 + 1);
   }
-  await within(PROCESS_START_MS, "nobody waits", until(locks, 0));
+  await within(PROCESS_START_MS, "nobody waits", untilPending(locks, 0));
   await held.release();
   await locks.close();
 });
@@ -318,7 +317,7 @@ program("stands for election again only when the command of the last term has en
   const ann = await connectLocks({ cluster: [url], owner: "ann" });
   const held = await within(PROCESS_START_MS, "nobody is in the way", ann.acquire("chief"));
   writeFileSync(done, "");
-  await until(ann, 1);
+  await untilPending(ann, 1);
   await held.release();
   await says("leads", 2);
   candidate.signal("SIGTERM");

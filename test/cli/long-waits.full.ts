@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { connectLocks } from "../../src/entry/locks.ts";
+import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp } from "./support.ts";
 
@@ -14,7 +15,7 @@ program(
   async () => {
     const [url, other] = [await freeUrl(), await freeUrl()];
     const node = start("serve", "--id", "a", "--cluster", `a=${url},b=${other}`, "--memory", "--with-parent");
-    while (!node.complaints.includes("waiting for")) await new Promise((resolve) => setTimeout(resolve, 50));
+    await until("it reports the wait", () => node.complaints.includes("waiting for"), PROCESS_START_MS);
     assert.match(node.complaints, `a waiting for b (${other}): a new cluster starts once all its nodes are running`);
     const lock = await viewstamp("lock", "door", "--cluster", url, "--timeout-ms", "1500", "--", "true");
     saysOnly(lock, 3, /no primary is to be found/);
@@ -32,10 +33,7 @@ program("an empty node says that the cluster is no fresh one, where the data of 
   const [a, b] = ["a", "b"].map((id) =>
     start("serve", "--id", id, "--cluster", `a=${url},b=${other}`, "--data", id === "a" ? data : join(folder, "empty")),
   );
-  const heard = async (): Promise<void> => {
-    while (!b!.complaints.includes("waiting for")) await new Promise((resolve) => setTimeout(resolve, 50));
-  };
-  await within(PROCESS_START_MS, "it says for what it waits", heard());
+  await until("it reports the wait", () => b!.complaints.includes("waiting for"), PROCESS_START_MS);
   assert.match(b!.complaints, /b.*waiting for a node with healthy data, .*a: its data was (set aside|quarantined)/);
   for (const child of [a!, b!]) child.signal("SIGTERM");
   await Promise.all([a!.exited, b!.exited]);
@@ -61,12 +59,10 @@ program("keeps a lock away for a while after its holder was killed", async () =>
 program("explains a wait for a lock when no node answers", async () => {
   const [url, node] = await serve("--memory");
   const chief = start("elect", "chief", "--ttl-ms", "500", "--cluster", url, "--", "sleep", "60");
-  const said = async (words: string): Promise<void> => {
-    while (!chief.complaints.includes(words)) await new Promise((again) => setTimeout(again, 20));
-  };
-  await within(PROCESS_START_MS, "it is elected", said("elected"));
+  const said = (words: string) => () => chief.complaints.includes(words);
+  await until("it is elected", said("elected"), PROCESS_START_MS);
   node.signal("SIGKILL");
-  await within(PROCESS_START_MS, "its trouble is told", said('waiting for the lock "chief": no node answers'));
+  await until("its trouble is told", said('waiting for the lock "chief": no node answers'), PROCESS_START_MS);
   chief.signal("SIGTERM");
   await within(PROCESS_START_MS, "it ends", chief.exited);
 });

@@ -5,6 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectLocks } from "../../src/entry/locks.ts";
 import type { Child } from "../harness/child.ts";
+import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { authority } from "../transports/certificates.ts";
 import { cleanUp, fileWith, folder, freeUrl, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
@@ -90,10 +91,8 @@ test("the certificate is verified, and a renewed one is served without a restart
   const trustingNext = () => viewstampWith(base, "health", "--tls-ca", fileWith("next.pem", next.pem));
   assert.match((await trustingNext()).out, /not ready: .*certificate/i);
   install(next);
-  const served = async (): Promise<void> => {
-    while (!node.ended && (await trustingNext()).code !== 0) await new Promise((again) => setTimeout(again, 100));
-  };
-  await within(PROCESS_START_MS, "the new certificate is served", served());
+  const isServed = async () => node.ended || (await trustingNext()).code === 0;
+  await until("the new certificate is served", isServed, PROCESS_START_MS);
   assert.is((await as("admin", "status", "--tls-ca", join(folder, "next.pem"))).code, 0);
   assert.is((await as("admin", "status")).code, 3);
 });

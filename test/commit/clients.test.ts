@@ -7,9 +7,10 @@ import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { clientOf, loseAnswer } from "../edge/support.ts";
+import { rejection } from "../harness/rejection.ts";
 import { Api } from "../http/api.ts";
 import { Cluster } from "../http/cluster.ts";
-import { gate, rejection } from "../jobs/support.ts";
+import { gate } from "../jobs/support.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 
 test.after.each(cleanUp);

@@ -8,11 +8,13 @@ import { kv } from "../../src/kv/machine.ts";
 import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { freePorts } from "../harness/ports.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
 import { Cluster } from "../http/cluster.ts";
 import { authority } from "../transports/certificates.ts";
 import { cleanUp, echo, listen } from "../transports/recorder.ts";
 import { bundle } from "./bundle.ts";
-import { clientOf, failure, hangingAddress, loseAnswer, never, stopPrimary, until } from "./support.ts";
+import { clientOf, hangingAddress, loseAnswer, never, stopPrimary } from "./support.ts";
 
 const secret = "0123456789abcdef".repeat(4);
 const stock = defineMachine({
@@ -43,13 +45,13 @@ test("kv has the calls, results and errors of the other clients", async () => {
   assert.is(await client.kv.get("missing"), undefined);
   assert.is((await client.kv.compareAndSet({ key: "new", version: 0, value: "x" })).done, true);
   assert.is((await client.kv.list({})).entries.length, 2);
-  const fenced = await failure(client.kv.put({ key: "../a?b#c", value: "late", fence: 6n }), "Fenced");
+  const fenced = await rejection(client.kv.put({ key: "../a?b#c", value: "late", fence: 6n }), "Fenced");
   assert.equal({ ...fenced.data }, { key: "../a?b#c", token: 6n, greatest: 7n });
   assert.match(JSON.stringify(fenced.data), '"token":"6"');
-  await failure(client.kv.increment({ key: "new" }), "InvalidInput");
-  await failure(client.kv.put({ key: "big", value: "x".repeat(1_000_000) }), "InvalidInput");
-  await failure(client.kv.put({ key: "e", value: "", ephemeral: true }), "InvalidInput");
-  await failure(client.kv.transact({ writes: [{ key: "e", value: "", ephemeral: true }] }), "InvalidInput");
+  await rejection(client.kv.increment({ key: "new" }), "InvalidInput");
+  await rejection(client.kv.put({ key: "big", value: "x".repeat(1_000_000) }), "InvalidInput");
+  await rejection(client.kv.put({ key: "e", value: "", ephemeral: true }), "InvalidInput");
+  await rejection(client.kv.transact({ writes: [{ key: "e", value: "", ephemeral: true }] }), "InvalidInput");
   assert.is(await client.kv.delete("new"), true);
 });
 
@@ -57,7 +59,7 @@ test("kv knows which of its calls are queries", async () => {
   const fetch = async () => Response.json({ code: "Internal", message: "", outcomeUnknown: true }, { status: 500 });
   const client = edgeClient({ cluster: "a:1", fetch });
   for (const name of Object.keys({ ...kv.commands, ...kv.queries })) {
-    const error = await failure(client.kv[name as "get"]("key"), "Internal");
+    const error = await rejection(client.kv[name as "get"]("key"), "Internal");
     assert.is(error.outcomeUnknown, name in kv.commands, name);
   }
 });
@@ -93,10 +95,10 @@ test("a machine is called by its type, with every kind of value", async () => {
   const refusal = await calls.add(-3).catch((error) => error);
   assert.instance(refusal, MachineError);
   assert.equal([refusal.code, refusal.data], ["LockLost", { have: 2n }]);
-  assert.is((await failure(calls.add("1"), "InvalidInput")).outcomeUnknown, false);
-  assert.is((await failure(calls.crash(), "MachineFailed")).outcomeUnknown, true);
-  await failure(calls.missing(), "UnknownCommand");
-  await failure(client.machine<typeof stock>("stock", { version: 2 }).add(1), "WrongMachine");
+  assert.is((await rejection(calls.add("1"), "InvalidInput")).outcomeUnknown, false);
+  assert.is((await rejection(calls.crash(), "MachineFailed")).outcomeUnknown, true);
+  await rejection(calls.missing(), "UnknownCommand");
+  await rejection(client.machine<typeof stock>("stock", { version: 2 }).add(1), "WrongMachine");
 });
 
 test("bad input is refused before anything is sent", async () => {
@@ -104,9 +106,9 @@ test("bad input is refused before anything is sent", async () => {
   const cycle: unknown[] = [];
   cycle.push(cycle);
   for (const value of [cycle, () => {}, Symbol(), new (class Own {})(), /x/])
-    await failure(client.machine<typeof stock>("stock").echo(value), "InvalidInput");
+    await rejection(client.machine<typeof stock>("stock").echo(value), "InvalidInput");
   for (const options of [{ timeoutMs: "5" }, { timeoutMs: 0 }, { timeout: 5 }, { signal: {} }, null])
-    await failure(client.kv.get("a", options as never), "InvalidOptions");
+    await rejection(client.kv.get("a", options as never), "InvalidOptions");
   const reason = new Error("no longer needed");
   assert.is(await client.kv.get("a", { signal: AbortSignal.abort(reason) }).catch((error) => error), reason);
   assert.equal(client.sent, []);
@@ -208,7 +210,7 @@ test("outcomeUnknown is true only if an attempt may have taken effect", async ()
   const check = async ([answers, code, isUnknown]: (typeof cases)[number]) => {
     let at = 0;
     const fetch = () => answers[Math.min(at++, answers.length - 1)]!();
-    const error = await failure(edgeClient({ cluster: "a:1", fetch, timeoutMs: 1500 }).kv.delete("a"), code);
+    const error = await rejection(edgeClient({ cluster: "a:1", fetch, timeoutMs: 1500 }).kv.delete("a"), code);
     assert.is(error.outcomeUnknown, isUnknown, error.message);
   };
   await Promise.all(cases.map(check));
@@ -218,7 +220,7 @@ test("a timeout names each address and its fault", async () => {
   const [port] = await freePorts(1);
   const hanging = await hangingAddress();
   const client = edgeClient({ cluster: [`127.0.0.1:${port}`, hanging], timeoutMs: 1500, silenceMs: 50 });
-  const error = await failure(client.kv.get("a"), "Timeout");
+  const error = await rejection(client.kv.get("a"), "Timeout");
   assert.match(error.message, `${hanging}: no answer`);
   assert.match(error.message, new RegExp(`${port}: [^;]*refused`, "i"));
   assert.is((error.cause as ViewstampError).code, "NoQuorum");
@@ -227,7 +229,7 @@ test("a timeout names each address and its fault", async () => {
 test("an untrusted certificate fails a call at once, unless another address serves it", async () => {
   const listener = await listen(webSocket({ tls: authority().issue() }), "wss://127.0.0.1:0", echo);
   const { url } = listener.listener;
-  const error = await failure(edgeClient({ cluster: url }).kv.delete("a"), "InvalidOptions");
+  const error = await rejection(edgeClient({ cluster: url }).kv.delete("a"), "InvalidOptions");
   assert.match(error.message, /certificate of https:\S+ is not trusted/);
   assert.is(error.outcomeUnknown, false);
   const { kv } = edgeClient({ cluster: [url, ...(await oneNode()).urls] });
@@ -237,7 +239,7 @@ test("an untrusted certificate fails a call at once, unless another address serv
 test("an error does not repeat the whole URL", async () => {
   const fetch = (url: string) => Promise.reject(new TypeError(`error sending request for url (${url}): reset`));
   const { locks } = edgeClient({ cluster: "a:1", fetch, timeoutMs: 50, silenceMs: 50 });
-  const error = await failure(
+  const error = await rejection(
     locks.request("x".repeat(5000), { steal: true }, () => {}),
     "Timeout",
   );
@@ -263,20 +265,20 @@ test("credentials are sent, refreshed after a refusal, and never shown", async (
   await put(`${good}\n`);
   const given = ["expired", good];
   await put(async () => given.shift());
-  await failure(put(good, "other"), "Forbidden");
+  await rejection(put(good, "other"), "Forbidden");
   for (const credential of [undefined, "wrong", () => "wrong", () => 5, "top\nsecret"])
-    assert.not.match((await failure(put(credential), "Unauthorized")).message, /wrong|top/);
+    assert.not.match((await rejection(put(credential), "Unauthorized")).message, /wrong|top/);
   const cause = new Error("vault is down");
   assert.is(
     (
-      await failure(
+      await rejection(
         put(() => Promise.reject(cause)),
         "Unauthorized",
       )
     ).cause,
     cause,
   );
-  assert.is((await failure(put(never, "app/a", 50), "Timeout")).outcomeUnknown, false);
+  assert.is((await rejection(put(never, "app/a", 50), "Timeout")).outcomeUnknown, false);
 });
 
 test("a bundle with a machine's type holds no machine and no library", async () => {

@@ -4,9 +4,11 @@ import { PendingAcks } from "../../src/edge/acks.ts";
 import { requestLock } from "../../src/edge/locks.ts";
 import { systemClock } from "../../src/entry/clock.ts";
 import { type EdgeLock, edgeClient } from "../../src/entry/edge.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
 import { Cluster } from "../http/cluster.ts";
 import { cleanUp } from "../transports/recorder.ts";
-import { clientOf, failure, gate, loseAnswer, never, sleep, socketLocks, stopPrimary, until } from "./support.ts";
+import { clientOf, gate, loseAnswer, never, sleep, socketLocks, stopPrimary } from "./support.ts";
 
 const oneNode = (options = {}) => Cluster.ready(["a"], options);
 const methods = (client: ReturnType<typeof clientOf>) => client.sent.map(({ method }) => method);
@@ -53,10 +55,10 @@ test("bad requests are refused", async () => {
   const { locks } = clientOf(await oneNode());
   const bad = [{ ttlMs: 1 }, { ttlMs: 1000.5 }, { mode: "both" }, { owner: 5 }, { maxHoldMs: 5 }, { timeoutMs: -1 }];
   for (const options of [...bad, { steal: true, ifAvailable: true }, { steal: true, mode: "shared" }])
-    await failure(locks.request("a", options as never, notCalled), "InvalidOptions");
+    await rejection(locks.request("a", options as never, notCalled), "InvalidOptions");
   for (const name of [5, "\ud800", "-reserved", "x".repeat(100_000)])
-    await failure(locks.request(name as string, notCalled), "InvalidOptions");
-  await failure(locks.request("a", {}, undefined as never), "InvalidOptions");
+    await rejection(locks.request(name as string, notCalled), "InvalidOptions");
+  await rejection(locks.request("a", {}, undefined as never), "InvalidOptions");
 });
 
 test("it shares locks with WebSocket clients, in both modes", async () => {
@@ -69,7 +71,7 @@ test("it shares locks with WebSocket clients, in both modes", async () => {
     );
     assert.is(await locks.request("a b+c", { mode: "shared" }, (lock) => lock.mode), "shared");
     assert.is(await locks.request("a b+c", { ifAvailable: true }, (lock) => lock), null);
-    const error = await failure(locks.request("a b+c", { timeoutMs: 50 }, notCalled), "Timeout");
+    const error = await rejection(locks.request("a b+c", { timeoutMs: 50 }, notCalled), "Timeout");
     assert.is(error.outcomeUnknown, false);
   });
 });
@@ -125,7 +127,7 @@ test("a grant of which the client never learns ends with its TTL", async () => {
   const cluster = await oneNode();
   const sockets = await socketLocks(cluster);
   const client = clientOf(cluster, (request, at) => (at === 0 ? loseAnswer(request) : never()));
-  await failure(client.locks.request("a", { ttlMs: 2000, timeoutMs: 1 }, notCalled), "Timeout");
+  await rejection(client.locks.request("a", { ttlMs: 2000, timeoutMs: 1 }, notCalled), "Timeout");
   assert.is(await sockets.request("a", { timeoutMs: 20_000 }, () => "granted"), "granted");
 });
 
@@ -192,7 +194,7 @@ test("a holder that is cut off knows before the next holder starts", async () =>
     next = sockets.request("a", () => events.push("next"));
     return never();
   });
-  assert.is((await failure(holding, "LockLost")).data["reason"], "session");
+  assert.is((await rejection(holding, "LockLost")).data["reason"], "session");
   await next;
   assert.equal(events, ["LockLost", "next"]);
 });
@@ -214,7 +216,7 @@ test("trust counts from before the renewal was sent, less the drift and the marg
       return lock.signal.aborted;
     });
   };
-  await failure(
+  await rejection(
     requestWithClocks(cluster, { now: () => now, wallNow: () => now }, 100_000, callback, slow),
     "LockLost",
   );
@@ -229,7 +231,7 @@ test("a freeze that only the wall clock sees loses the lock, with or without a c
       return callback();
     };
     const clocks = { wallNow: () => Date.now() + frozenMs };
-    await failure(requestWithClocks(await oneNode(), clocks, LONG.ttlMs, freeze), "LockLost");
+    await rejection(requestWithClocks(await oneNode(), clocks, LONG.ttlMs, freeze), "LockLost");
   }
 });
 
@@ -243,7 +245,7 @@ test("while clocks stand still, renew and the release find that the lease has ex
       if (renews) await lock.renew();
       hasPassed = true;
     };
-    await failure(requestWithClocks(cluster, { now: () => 0, wallNow: () => 0 }, 500, callback), "LockLost");
+    await rejection(requestWithClocks(cluster, { now: () => 0, wallNow: () => 0 }, 500, callback), "LockLost");
     assert.is(hasPassed, !renews);
   }
 });
@@ -251,7 +253,7 @@ test("while clocks stand still, renew and the release find that the lease has ex
 test("a holder learns of a steal at its next renewal", async () => {
   const { locks } = clientOf(await oneNode());
   const held = gate();
-  const holding = failure(
+  const holding = rejection(
     locks.request("a", { ttlMs: 4000 }, () => {
       held.open();
       return never();

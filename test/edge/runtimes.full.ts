@@ -8,11 +8,12 @@ import { edgeClient } from "../../src/entry/edge.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { launchChromium } from "../harness/chromium.ts";
 import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/until.ts";
 import { Cluster } from "../http/cluster.ts";
 import { Project } from "../package/project.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { bundle } from "./bundle.ts";
-import { hangingAddress, stopPrimary, until } from "./support.ts";
+import { hangingAddress, stopPrimary } from "./support.ts";
 
 const secret = "0123456789abcdef".repeat(4);
 const credential = await issueCredential({ secret, subject: "edge", rights: ["admin"] });

@@ -1,9 +1,7 @@
 // What the tests of the edge client share: real nodes, and a network between them and the client that a test can break.
 import { createServer, type Socket } from "node:net";
-import * as assert from "uvu/assert";
-import { type EdgeClientOptions, edgeClient, ViewstampError } from "../../src/entry/edge.ts";
+import { type EdgeClientOptions, edgeClient } from "../../src/entry/edge.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
-import { HANG_MS, patience } from "../harness/within.ts";
 import type { Cluster } from "../http/cluster.ts";
 import { afterwards } from "../transports/recorder.ts";
 
@@ -53,21 +51,6 @@ export function gate() {
   let open!: () => void;
   const opened = new Promise<void>((resolve) => (open = resolve));
   return { open, opened };
-}
-
-export async function until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
-  for (const end = Date.now() + 4 * HANG_MS * patience; !(await isSo()); await sleep(10))
-    assert.ok(Date.now() < end, `never: ${what}`);
-}
-
-export async function failure(promise: Promise<unknown>, code: string): Promise<ViewstampError> {
-  const error = await promise.then(
-    (value) => assert.unreachable(`expected ${code}, got ${String(value)}`),
-    (error) => error,
-  );
-  assert.instance(error, ViewstampError, String(error));
-  assert.is(error.code, code, error.message);
-  return error;
 }
 
 /** The address of a server that accepts connections and never answers, as a paused node does. */

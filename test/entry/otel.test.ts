@@ -8,8 +8,9 @@ import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks } from "../../src/entry/locks.ts";
 import { instrument } from "../../src/entry/otel.ts";
+import { rejection } from "../harness/rejection.ts";
 import { HANG_MS, within } from "../harness/within.ts";
-import { gate, rejection } from "../jobs/support.ts";
+import { gate } from "../jobs/support.ts";
 
 const exporter = new InMemorySpanExporter();
 // An application may well instrument before its SDK has started.

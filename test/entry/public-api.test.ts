@@ -1,22 +1,16 @@
 // What the front doors say to whoever gives them something else than options.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { connect, startCluster, startReplica, ViewstampError } from "../../mod.ts";
+import { connect, startCluster, startReplica } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { simulate } from "../../src/entry/simulator.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { rejection } from "../harness/rejection.ts";
 
 async function refusalOf(act: () => unknown): Promise<string> {
-  try {
-    await act();
-  } catch (error) {
-    assert.instance(error, ViewstampError);
-    assert.is((error as ViewstampError).code, "InvalidOptions");
-    return (error as ViewstampError).message;
-  }
-  throw new Error("it was taken");
+  return (await rejection((async () => act())(), "InvalidOptions")).message;
 }
 
 const url = "ws://127.0.0.1:7001";

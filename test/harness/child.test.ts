@@ -3,6 +3,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { getRuntime, root } from "../runtimes.ts";
 import { Child } from "./child.ts";
+import { rejection } from "./rejection.ts";
 import { PROCESS_START_MS, within } from "./within.ts";
 
 const file = join(root, "test/harness/fake-child.ts");
@@ -21,10 +22,7 @@ async function start(): Promise<Child> {
 }
 
 async function failureOf(promise: Promise<unknown>): Promise<string> {
-  return promise.then(
-    () => "",
-    (error: Error) => error.message,
-  );
+  return (await rejection(promise)).message;
 }
 
 life("tells facts, which wait for whoever asks later", async () => {

@@ -12,10 +12,15 @@ export const HANG_MS = 5_000;
 /** Starting a runtime and loading the program; no part of a scenario's limits. */
 export const PROCESS_START_MS = 30_000;
 
-export async function within<Value>(ms: number, what: string, promise: Promise<Value>): Promise<Value> {
+export async function within<Value>(
+  ms: number,
+  what: string | (() => string),
+  promise: Promise<Value>,
+): Promise<Value> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const limit = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`not within ${ms} ms: ${what}`)), ms * patience);
+    const describe = () => (typeof what === "string" ? what : what());
+    timer = setTimeout(() => reject(new Error(`not within ${ms} ms: ${describe()}`)), ms * patience);
   });
   try {
     return await Promise.race([promise, limit]);

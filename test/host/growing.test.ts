@@ -2,7 +2,9 @@ import { cpSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { webSocket } from "../../transports/websocket.ts";
-import { closeAll, clusterOf, hasMembers, newDirectory, opened, rejection, until } from "./support.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
+import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
 
 test.after.each(closeAll);
 

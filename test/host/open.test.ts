@@ -8,8 +8,10 @@ import * as assert from "uvu/assert";
 import { generateSecret, startReplica } from "../../mod.ts";
 import { builtInMachines } from "../../src/host/machines.ts";
 import { fileStorage } from "../../src/storage/file.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
 import { counter } from "./counter.ts";
-import { closeAll, clusterOf, newDirectory, opened, rejection, until } from "./support.ts";
+import { closeAll, clusterOf, newDirectory, opened } from "./support.ts";
 
 test.after.each(closeAll);
 

@@ -1,10 +1,9 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { open } from "../../mod.ts";
 import { freePorts } from "../harness/ports.ts";
-import { patience } from "../harness/within.ts";
+import { until } from "../harness/until.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-host-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
@@ -29,17 +28,6 @@ export async function clusterOf(...ids) {
   const ports = await freePorts(ids.length);
   return Object.fromEntries(ids.map((id, index) => [id, `ws://127.0.0.1:${ports[index]}`]));
 }
-
-export async function until(what, holds, ms = 20_000) {
-  for (const end = Date.now() + ms * patience; !(await holds()); await sleep(20))
-    if (Date.now() > end) throw new Error(`not within ${ms} ms: ${what}`);
-}
-
-export const rejection = (promise) =>
-  promise.then(
-    () => Promise.reject(new Error("it did not reject")),
-    (error) => error,
-  );
 
 export const hasMembers = (app, count) =>
   until(`${count} members`, async () => {

@@ -3,8 +3,9 @@ import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { rejection } from "../harness/rejection.ts";
 import { counter } from "./counter.ts";
-import { closeAll, clusterOf, hasMembers, newDirectory, opened, rejection } from "./support.ts";
+import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
 
 const own = { machines: [counter], machinesUrl: new URL("./counter.ts", import.meta.url) };
 test.after.each(closeAll);

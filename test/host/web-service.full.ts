@@ -9,10 +9,11 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret } from "../../mod.ts";
 import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/until.ts";
 import { PROCESS_START_MS, within } from "../harness/within.ts";
 import { Project } from "../package/project.ts";
 import { getRuntime, root } from "../runtimes.ts";
-import { clusterOf, until } from "./support.ts";
+import { clusterOf } from "./support.ts";
 
 const project = new Project();
 project.installPackage();

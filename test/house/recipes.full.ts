@@ -17,6 +17,7 @@ import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { fileStorage } from "../../src/storage/file.ts";
 import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";
 import { samplesIn } from "./samples.ts";
 import { readFile } from "./source.ts";
@@ -92,9 +93,8 @@ function start({ place, code }, label, url) {
   return run;
 }
 
-async function until(what, isDone) {
-  for (const end = performance.now() + 60_000; !isDone() && crashes.length === 0; await sleep(20))
-    assert.ok(performance.now() < end, `still waiting for ${what()}`);
+async function untilWithoutCrash(what, isDone) {
+  await until(what, () => isDone() || crashes.length > 0, 60_000);
   assert.equal(crashes, []);
 }
 
@@ -120,13 +120,13 @@ test("every client recipe survives an outage", async () => {
   const node = await startNode(urls[1], "interrupted");
   const interrupted = startClients(urls[1], "interrupted");
   const isHolding = (text) => interrupted.some(({ lines }) => lines.some((line) => line.includes(text)));
-  await until(
+  await untilWithoutCrash(
     () => "the first grants",
     () => ["leading", "the ticket is"].every(isHolding),
   );
   // These are single calls. One that an outage interrupts rejects with an unknown outcome, as their pages say.
   const calls = interrupted.filter(({ name }) => isSingleCall(name));
-  await until(
+  await untilWithoutCrash(
     () => "the single calls",
     () => calls.every(({ hasEnded }) => hasEnded),
   );
@@ -141,7 +141,7 @@ test("every client recipe survives an outage", async () => {
   const writer = await connect({ cluster: urls[1], machines: [kv, liveStock] });
   await Promise.all([writer.kv.put({ key: "config/size", value: "2" }), writer.stock.add("bolt")]);
   const unfinished = () => runs.filter((run) => !(expectedOf(run)?.test(run.lines.join("\n")) ?? run.hasEnded));
-  await until(
+  await untilWithoutCrash(
     () => format(unfinished().map(({ name, lines }) => [name, lines])),
     () => unfinished().length === 0,
   );

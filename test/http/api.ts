@@ -1,7 +1,6 @@
 // A caller of the HTTP API, as a user of `fetch` would write it.
 import * as assert from "uvu/assert";
-
-const PATIENCE_MS = 30_000;
+import { until } from "../harness/until.ts";
 
 export interface Init {
   /** An object is sent as JSON. */
@@ -61,8 +60,8 @@ export class Api {
     return requests.map(({ owner }: { owner: string }) => owner).join(" ");
   }
 
-  untilOwners(wanted: string): Promise<void> {
-    return until(`the locks are held and awaited by "${wanted}"`, async () => (await this.owners()) === wanted);
+  untilOwners(wanted: string) {
+    return until(`the locks are held and awaited by "${wanted}"`, async () => (await this.owners()) === wanted, 30_000);
   }
 
   /** The events of a stream, one for each call of `next`; `undefined` at its end. */
@@ -93,9 +92,4 @@ export class Api {
 
 export function keyed(key: string, body?: unknown, more: Record<string, string> = {}): Init {
   return { body, headers: { "Idempotency-Key": key, ...more } };
-}
-
-export async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
-  for (const end = Date.now() + PATIENCE_MS; !(await holds()); await new Promise((resolve) => setTimeout(resolve, 20)))
-    if (Date.now() > end) throw new Error(`it never happened that ${what}`);
 }

@@ -5,9 +5,9 @@ import { memoryStorage, startReplica } from "../../mod.ts";
 import { nodeAnswer, reportOf } from "../../src/client/admin/cluster-report.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { until } from "../harness/until.ts";
 import { authority } from "../transports/certificates.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
-import { until } from "./api.ts";
 import { seriesOf } from "./cluster.ts";
 
 test.after.each(cleanUp);
@@ -22,7 +22,7 @@ test("a certificate is a note before it expires, a problem after that, and neith
     observer: (event) => void (event.event === "warning" && logged.push(event.text)),
   });
   afterwards(() => replica.stop());
-  await until("the node serves", async () => (await replica.status()).active);
+  await until("the node serves", async () => (await replica.status()).active, 30_000);
 
   for (const [days, noteCount, problemCount] of [
     [2, 1, 0],

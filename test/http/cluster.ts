@@ -9,6 +9,7 @@ import type { Listener, Transport } from "../../src/protocol/transport.ts";
 import { memoryStorage } from "../../src/storage/memory.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/until.ts";
 import { afterwards } from "../transports/recorder.ts";
 
 export class Cluster {
@@ -60,11 +61,13 @@ export class Cluster {
 
   /** Polls until the body matches. */
   async until(id: string, path: string, pattern: RegExp) {
-    for (const end = Date.now() + 20_000; ; await new Promise((resolve) => setTimeout(resolve, 20))) {
+    let text = "";
+    const matching = async () => {
       const answer = await this.get(id, path);
-      if (pattern.test(answer.text)) return answer;
-      if (Date.now() > end) throw new Error(`${path} of ${id} never matched ${pattern}: ${answer.text}`);
-    }
+      text = answer.text;
+      return pattern.test(text) ? answer : undefined;
+    };
+    return until(() => `${path} of ${id} matches ${pattern}: ${text}`, matching);
   }
 
   #transport(id: string): Transport {

@@ -4,7 +4,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { scenario } from "../harness/scenario.ts";
-import { Api, type Init, keyed, until } from "./api.ts";
+import { until } from "../harness/until.ts";
+import { Api, type Init, keyed } from "./api.ts";
 
 const TTL_MS = 5000;
 
@@ -60,7 +61,11 @@ scenario(
 
     const goesOn = (): Promise<void> => {
       const { http, socket } = grants;
-      return until("both kinds get the lock", async () => grants.http > http + 20 && grants.socket > socket + 20);
+      return until(
+        "both kinds get the lock",
+        async () => grants.http > http + 20 && grants.socket > socket + 20,
+        30_000,
+      );
     };
     const contenders = Promise.all([overHttp(), overHttp(), overHttp(), overSocket(), overSocket()]);
     const kills = async (): Promise<void> => {

@@ -4,11 +4,12 @@ import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
 import { edgeClient } from "../../src/entry/edge.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
-import { gate, rejection } from "../jobs/support.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
+import { gate } from "../jobs/support.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster, seriesOf } from "./cluster.ts";
-import { eventually } from "./dashboard/rig.ts";
 
 test.after.each(cleanUp);
 
@@ -123,10 +124,14 @@ test("metrics name a bounded number of readable queues, and still show a hung or
   }
   await jobs.pause("tenant/0");
   const headers = { Authorization: `Bearer ${await credentialOf("viewstampJobs:read:tenant/*")}` };
-  const text = await eventually("the attempt has run for a second", async () => {
-    const text = await (await fetch(`${new Api(cluster.urls[0]!).url}/metrics`, { headers })).text();
-    return /oldest_running_seconds\{queue=""\} [1-9]/.test(text) ? text : "";
-  });
+  const text = await until(
+    "the attempt has run for a second",
+    async () => {
+      const text = await (await fetch(`${new Api(cluster.urls[0]!).url}/metrics`, { headers })).text();
+      return /oldest_running_seconds\{queue=""\} [1-9]/.test(text) ? text : "";
+    },
+    30_000,
+  );
   const value = (name) => seriesOf(text)[`viewstamp_queue_${name}`];
   assert.not.match(text, "hidden");
   assert.is(new Set(text.match(/queue="[^"]+"/g)).size, 100);

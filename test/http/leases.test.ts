@@ -2,8 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connectLocks } from "../../src/entry/locks.ts";
+import { until } from "../harness/until.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
-import { Api, keyed, until } from "./api.ts";
+import { Api, keyed } from "./api.ts";
 import { Cluster } from "./cluster.ts";
 
 test.after.each(cleanUp);
@@ -46,11 +47,15 @@ test("a lock that a client has only cached is available, and shared holders coex
   const locks = await connectLocks({ cluster: cluster.urls, cache: { minReuses: 0, idleMs: 60_000 } });
   afterwards(() => locks.close());
   const untilCached = () =>
-    until("the lock is cached", async () => {
-      await locks.request("jobs/1", () => {});
-      const { requests } = await api.ok("POST /v1/machines/locks/list", { body: { name: "", index: 0 } });
-      return requests[0]?.kept !== undefined;
-    });
+    until(
+      "the lock is cached",
+      async () => {
+        await locks.request("jobs/1", () => {});
+        const { requests } = await api.ok("POST /v1/machines/locks/list", { body: { name: "", index: 0 } });
+        return requests[0]?.kept !== undefined;
+      },
+      30_000,
+    );
   await untilCached();
   await locks.request("jobs/1", async () => assert.is(await api.outcome(LOCK), "409 LockUnavailable"));
   await untilCached();

@@ -4,7 +4,8 @@ import * as assert from "uvu/assert";
 import { connect, generateSecret, issueCredential, memoryStorage, startReplica } from "../../mod.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { kv } from "../../src/kv/machine.ts";
-import { failure } from "../transports/conformance.ts";
+import { ViewstampError } from "../../src/protocol/errors.ts";
+import { rejection } from "../harness/rejection.ts";
 import { mockDns } from "../transports/mock-dns.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 import { Cluster, seriesOf } from "./cluster.ts";
@@ -55,7 +56,7 @@ test("with a secret, probes are open, and status and metrics need a valid creden
   });
   await Promise.all([client.close(), locks.close()]);
   assert.is((await cluster.get("a", `/status?credential=${credential}`)).status, 401);
-  assert.is((await failure(connect({ cluster: cluster.urls, machine: kv }))).code, "Unauthorized");
+  assert.is((await rejection(connect({ cluster: cluster.urls, machine: kv }), ViewstampError)).code, "Unauthorized");
   const series = seriesOf((await cluster.get("a", "/metrics", await bearer())).text);
   assert.is(series['viewstamp_refusals_total{code="UNAUTHORIZED"}'], 6 * 2 + 2);
 });
@@ -202,9 +203,9 @@ test("a node that waits for its own name says so, and its start can be cancelled
       start.abort();
     },
   });
-  assert.is((await failure(starting)).code, "Closed");
+  assert.is((await rejection(starting, ViewstampError)).code, "Closed");
   assert.match(warnings.join(), /waiting.*DNS/);
-  assert.is((await failure(startReplica({ ...options, storage: memoryStorage() }))).code, "Closed");
+  assert.is((await rejection(startReplica({ ...options, storage: memoryStorage() }), ViewstampError)).code, "Closed");
 });
 
 test.run();

@@ -16,6 +16,7 @@ import { webSocket } from "../../transports/websocket.ts";
 import { cleanUp, fileWith, folder, start } from "../cli/support.ts";
 import { launchChromium } from "../harness/chromium.ts";
 import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";
 import { authority } from "../transports/certificates.ts";
 
@@ -32,11 +33,6 @@ const ports = await freePorts(3);
 const ids = ["a", "b", "c"];
 const closers: (() => unknown)[] = [];
 
-async function until(what: string, holds: () => unknown): Promise<void> {
-  for (const end = Date.now() + 90_000; !(await holds()); await sleep(100))
-    assert.ok(Date.now() < end, `never: ${what}`);
-}
-
 function startNode(id: string) {
   const cluster = ids.map((one, at) => `${one}=ws://127.0.0.1:${ports[at]}`).join();
   const files = ["--data", join(folder, id), "--secret-file", fileWith("secret", secret)];
@@ -44,10 +40,14 @@ function startNode(id: string) {
 }
 
 const allReady = () =>
-  until("all nodes are ready", async () => {
-    const answers = ports.map((port) => fetch(`http://127.0.0.1:${port}/readyz`).then((one) => one.json(), Object));
-    return (await Promise.all(answers)).every(({ ready }) => ready);
-  });
+  until(
+    "all nodes are ready",
+    async () => {
+      const answers = ports.map((port) => fetch(`http://127.0.0.1:${port}/readyz`).then((one) => one.json(), Object));
+      return (await Promise.all(answers)).every(({ ready }) => ready);
+    },
+    90_000,
+  );
 
 /** Changes only the addresses and paths of the manual's configuration. */
 async function startProxy(name: "nginx" | "haproxy"): Promise<number> {
@@ -71,13 +71,17 @@ async function startProxy(name: "nginx" | "haproxy"): Promise<number> {
   await once(proxy, "spawn").catch(() => assert.unreachable(`this test needs ${name} on PATH`));
   let log = "";
   proxy.stderr!.on("data", (data) => (log = (log + data).slice(-2000)));
-  await until(`${name} serves`, () => {
-    assert.is(proxy.exitCode, null, log);
-    return pooledFetch()(`https://127.0.0.1:${port}/readyz`, {}).then(
-      ({ ok }) => ok,
-      () => false,
-    );
-  });
+  await until(
+    `${name} serves`,
+    () => {
+      assert.is(proxy.exitCode, null, log);
+      return pooledFetch()(`https://127.0.0.1:${port}/readyz`, {}).then(
+        ({ ok }) => ok,
+        () => false,
+      );
+    },
+    90_000,
+  );
   return port;
 }
 
@@ -173,12 +177,12 @@ test("every client is served through a rolling restart and a 30 s outage", async
     await direct.kv.put({ key: `config/${phase}`, value: "done" });
     const check = counters.map(async (counter) => {
       const before = counter.count;
-      await until(`${counter.key} counts after ${phase}`, () => counter.failure ?? counter.count >= before + 3);
+      await until(`${counter.key} counts after ${phase}`, () => counter.failure ?? counter.count >= before + 3, 90_000);
       assert.is(counter.failure, undefined, `${counter.key} in ${phase}: ${counter.failure}`);
     });
     await Promise.all(check);
     for (const page of pages)
-      await until(`a page shows ${phase}`, async () => (await page.text()) === JSON.stringify(config));
+      await until(`a page shows ${phase}`, async () => (await page.text()) === JSON.stringify(config), 90_000);
   }
 
   await allAreServed("0-start");

@@ -3,8 +3,9 @@ import { Buffer } from "node:buffer";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
+import { rejection } from "../harness/rejection.ts";
 import { start, story } from "./cluster.ts";
-import { type Loose, rejection } from "./support.ts";
+import type { Loose } from "./support.ts";
 
 const range = (length: number) => Array.from({ length }, (_, n) => n);
 const codes = (calls: Promise<unknown>[]) =>

@@ -2,8 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
+import { rejection } from "../harness/rejection.ts";
 import { hold, start, story } from "./cluster.ts";
-import { gate, type Loose, rejection } from "./support.ts";
+import { gate, type Loose } from "./support.ts";
 
 story("workers run each job, at most `concurrency` at once, and callers get the results", async () => {
   await using world = await start();

@@ -7,7 +7,7 @@ import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
 import { memory } from "../../transports/memory.ts";
-import { eventually } from "../kv/support.ts";
+import { until } from "../harness/until.ts";
 
 const embedded = [locks, kv];
 const namesOf = async (replica) => (await replica.status()).machines.map(({ name }) => name);
@@ -34,10 +34,10 @@ test("it opens data in which jobs were added, and keeps them", async () => {
   const storage = memoryStorage();
   const start = (machines) => startReplica({ ...options, id: "a", machines, storage });
   const first = await start(embedded);
-  await eventually("the cluster has begun", async () => (await first.status()).active);
+  await until("the cluster has begun", async () => (await first.status()).active, 30_000);
   await first.stop();
   const served = await start(builtInMachines);
-  await eventually("jobs are added", async () => (await namesOf(served)).includes("viewstampJobs"));
+  await until("jobs are added", async () => (await namesOf(served)).includes("viewstampJobs"), 30_000);
   await using jobs = await connectJobs(options);
   const { id } = await jobs.add("mail", 1);
   await served.stop();

@@ -8,10 +8,11 @@ import { pathToFileURL } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
+import { until } from "../harness/until.ts";
 import { samplesIn } from "../house/samples.ts";
 import { readFile } from "../house/source.ts";
 import { Cluster } from "../http/cluster.ts";
-import { closeAll, eventually, jobsOf } from "../http/dashboard/rig.ts";
+import { closeAll, jobsOf } from "../http/dashboard/rig.ts";
 import { hasPostgres, startPostgres } from "../locks/recipes/postgres.ts";
 import { gate } from "./support.ts";
 
@@ -42,17 +43,17 @@ withPostgres("each committed row gives one job, through a lost forwarder, a fail
     jobs.work("mail", ({ data }) => void seen.push(data), { concurrency: 16 });
     // The first forwarder adds its jobs, and never deletes their rows.
     await forwardOutbox(lost, { query: (sql) => (sql.startsWith("SELECT") ? pool.query(sql) : gate()) });
-    await eventually("its jobs have run", async () => seen.length === 99);
+    await until("its jobs have run", async () => seen.length === 99, 30_000);
     await lost.close();
     await Promise.all([forwardOutbox(jobs, pool), forwardOutbox(other, pool)]);
     await cluster.replicas.get(await cluster.primary())!.stop();
-    await eventually("the other rows have run", async () => seen.length >= 501);
+    await until("the other rows have run", async () => seen.length >= 501, 30_000);
     await late.query("COMMIT");
 
     const left = async () => (await pool.query("SELECT error FROM outbox")).rows;
-    await eventually("only the refused row is left", async () => (await left()).length === 1);
+    await until("only the refused row is left", async () => (await left()).length === 1, 30_000);
     assert.match((await left())[0].error, /bytes/);
-    await eventually("the late row has run", async () => seen.includes("committed late"));
+    await until("the late row has run", async () => seen.includes("committed late"), 30_000);
     const numbers = Array.from({ length: 500 }, (_, at) => at + 1);
     assert.equal(seen.sort(), [{ to: "ada@example.com" }, "committed late", ...numbers].sort());
   } finally {

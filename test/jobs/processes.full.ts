@@ -10,10 +10,10 @@ import { connectJobs } from "../../src/entry/jobs.ts";
 import { buildRelease, serve, serving } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
+import { rejection } from "../harness/rejection.ts";
 import { within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { IDS, startNodes } from "./processes.ts";
-import { rejection } from "./support.ts";
 
 const story = (name: string, body: () => Promise<void>) => test(name, () => within(300_000, name, body()));
 const numbered = (length: number, options = {}) => Array.from({ length }, (_, data) => ({ data, ...options }));

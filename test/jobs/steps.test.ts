@@ -1,8 +1,9 @@
 // Steps, sleeps and messages, as handlers use them.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { rejection } from "../harness/rejection.ts";
 import { start, story } from "./cluster.ts";
-import { gate, type Loose, rejection } from "./support.ts";
+import { gate, type Loose } from "./support.ts";
 
 async function resultOf(handler, attempts = 1) {
   await using world = await start();

@@ -3,7 +3,6 @@ import * as assert from "uvu/assert";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { checkInput } from "../../src/machine/input.ts";
 import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
-import { ViewstampError } from "../../src/protocol/errors.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: tests read decoded replies and pass bad input
 export type Loose = any;
@@ -79,16 +78,6 @@ export class Replica {
 export const done = ({ id, token }, result?: unknown) => ({ id, token, ok: true, result });
 export const failed = ({ id, token }, error = "boom") => ({ id, token, ok: false, error });
 export const ids = ({ jobs }) => jobs.map(({ id }) => id);
-
-export async function rejection(call: Promise<unknown>, code: string): Promise<ViewstampError> {
-  const error = await call.then(
-    (value) => assert.unreachable(`resolved to ${String(value)} instead of ${code}`),
-    (error) => error,
-  );
-  assert.instance(error, ViewstampError);
-  assert.is(error.code, code, error.message);
-  return error;
-}
 
 export function gate<Value = void>() {
   let open!: (value: Value) => void;

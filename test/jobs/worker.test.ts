@@ -7,8 +7,9 @@ import * as assert from "uvu/assert";
 import { PermanentError, RetryAfter } from "../../src/entry/jobs.ts";
 import { detailOf, textOf } from "../../src/jobs/client/failures.ts";
 import { Turns } from "../../src/jobs/client/turns.ts";
+import { rejection } from "../harness/rejection.ts";
 import { hold, start, story } from "./cluster.ts";
-import { gate, type Loose, rejection } from "./support.ts";
+import { gate, type Loose } from "./support.ts";
 
 const quiet = { onError() {} };
 const hang = () => new Promise(() => {});

@@ -3,22 +3,14 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startCluster, ViewstampError } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
+import { rejection } from "../harness/rejection.ts";
 import { HANG_MS, within } from "../harness/within.ts";
-
-const errorOf = async (call: Promise<unknown>): Promise<ViewstampError> => {
-  const error = await call.then(
-    () => undefined,
-    (error: unknown) => error,
-  );
-  assert.instance(error, ViewstampError);
-  return error as ViewstampError;
-};
 
 test("refusals reach the caller as typed errors with its own values", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });
   const client = await cluster.connect();
   await client.put({ key: "a", value: "x".repeat(1000), fence: 7n });
-  const fenced = await errorOf(client.put({ key: "a", value: "y", fence: 6n }));
+  const fenced = await rejection(client.put({ key: "a", value: "y", fence: 6n }), ViewstampError);
   assert.equal([fenced.code, fenced.outcomeUnknown], ["Fenced", false]);
   assert.equal(fenced.data, { key: "a", token: 6n, greatest: 7n });
   assert.is(JSON.stringify(fenced.data), '{"key":"a","token":"6","greatest":"7"}');
@@ -28,7 +20,7 @@ test("refusals reach the caller as typed errors with its own values", async () =
     [() => client.put({ key: "a", value: "", ttlMs: 0 }), "at ttlMs"],
     [() => client.transact({ writes: [{ key: "a", value: "", ttlMs: 0.5 }] }), "at writes[0].ttlMs"],
   ] as const) {
-    const error = await errorOf(call());
+    const error = await rejection(call(), ViewstampError);
     assert.is(error.code, "InvalidInput");
     assert.match(error.message, message);
   }
@@ -70,7 +62,7 @@ test("a client uses a cluster that runs version 1, and is told which calls need 
     const { version } = await client.put({ key: "a", value: "x", ttlMs: undefined, ephemeral: false });
     assert.equal(await client.list({}), { entries: [{ key: "a", value: "x", version }] });
     for (const call of [() => client.put({ key: "a", value: "y", ttlMs: 5 }), () => client.getMany(["a"])]) {
-      const error = await errorOf(call());
+      const error = await rejection(call(), ViewstampError);
       assert.equal([error.code, error.outcomeUnknown], ["WrongMachine", false]);
       assert.match(error.message, "needs version 2");
     }

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { eventually } from "./support.ts";
+import { until } from "../harness/until.ts";
 
 const entry = { key: "services/1", value: "10.0.0.5" };
 
@@ -12,7 +12,7 @@ test("the key is present until the registration is closed, also after someone de
   const registration = await client.register(entry);
   assert.is((await client.get(entry.key)).value, entry.value);
   await client.delete(entry.key);
-  await eventually("the key is back", () => client.get(entry.key));
+  await until("the key is back", () => client.get(entry.key), 30_000);
   await registration.close();
   assert.is(await client.get(entry.key), undefined);
 });
@@ -24,9 +24,9 @@ test("after an outage that ends the session, the key moves to the next session",
   await client.register(entry);
   const { version } = await observer.get(entry.key);
   await cluster.kill("a");
-  await eventually("the session is lost", () => client.session === undefined);
+  await until("the session is lost", () => client.session === undefined, 30_000);
   await cluster.restart("a");
-  await eventually("the key is written again", async () => (await observer.get(entry.key))?.version > version);
+  await until("the key is written again", async () => (await observer.get(entry.key))?.version > version, 30_000);
   await client.close();
   assert.is(await observer.get(entry.key), undefined);
 });
@@ -40,7 +40,7 @@ test("closing leaves the key of a successor, and a survivor takes it back", asyn
   await old.close();
   assert.is((await first.get("k")).value, "third");
   await third.close();
-  await eventually("the survivor has the key", async () => (await first.get("k"))?.value === "second");
+  await until("the survivor has the key", async () => (await first.get("k"))?.value === "second", 30_000);
 });
 
 test("closing in an outage resolves, and the key goes when the cluster is back", async () => {
@@ -50,7 +50,7 @@ test("closing in an outage resolves, and the key goes when the cluster is back",
   await cluster.kill("a");
   await registration.close();
   await cluster.restart("a");
-  await eventually("the key is gone", async () => (await client.get(entry.key)) === undefined);
+  await until("the key is gone", async () => (await client.get(entry.key)) === undefined, 30_000);
 });
 
 test("bad input is refused before anything is written", async () => {

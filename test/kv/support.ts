@@ -49,11 +49,3 @@ export class Kv extends Host {
     return Object.assign(new Kv().restore(drain(this.machine.snapshot())), { now: this.now, seqno: this.seqno });
   }
 }
-
-/** Polls until `holds` returns something truthy. */
-export async function eventually(what: string, holds: () => unknown): Promise<void> {
-  for (const end = performance.now() + 30_000; !(await holds()); ) {
-    if (performance.now() > end) throw new Error(`timed out waiting until ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}

@@ -2,11 +2,11 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import * as assert from "uvu/assert";
 import { listOf } from "../compat/release.ts";
 import { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/until.ts";
 import { patience } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
@@ -47,12 +47,12 @@ export async function smallNodes(flags: string[] = []) {
     },
     /** Fails as soon as a node has died. */
     async until(what: string, holds: () => unknown) {
-      for (const end = Date.now() + 180_000 * patience; Date.now() < end; await sleep(200)) {
+      const check = () => {
         for (const { ended, name, complaints } of children.values())
           assert.not(ended, `${name} died before ${what}: ${complaints.slice(0, 800)}`);
-        if (await holds()) return;
-      }
-      assert.unreachable(`timed out before ${what}`);
+        return holds();
+      };
+      await until(what, check, 180_000);
     },
     async kill(ids = IDS) {
       for (const id of ids) children.get(id)?.signal("SIGKILL");

@@ -8,7 +8,8 @@ import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
 import { viewstampWith } from "../cli/support.ts";
-import { Api, until } from "../http/api.ts";
+import { until } from "../harness/until.ts";
+import { Api } from "../http/api.ts";
 import { Cluster } from "../http/cluster.ts";
 import { afterwards, cleanUp } from "../transports/recorder.ts";
 
@@ -66,7 +67,7 @@ test("a backlog stops its own queue first, and leaves room for its handlers", as
     },
     { concurrency: 36 },
   );
-  await until("all are done", async () => (await jobs.counts("mail")).done === count);
+  await until("all are done", async () => (await jobs.counts("mail")).done === count, 30_000);
   assert.ok((await jobs.add("mail", LARGE)).added);
 });
 
@@ -89,10 +90,14 @@ test("finished jobs give way to keys on every replica, and locks and leases outl
   assert.is(await jobs.result("late", "last"), LARGE, "the newest result still arrives");
   await api.ok("POST /v1/locks/gate");
   assert.is(await api.outcome("PUT /v1/kv/k", { body: "v" }), "507 QuotaExceeded");
-  await until("every replica has dropped them", async () => {
-    const statuses = await Promise.all(apis.map((one) => one.ok("GET /status")));
-    return statuses.every(({ gauges }) => gauges.find(({ name }) => name === "droppable_bytes").value <= QUOTA / 32);
-  });
+  await until(
+    "every replica has dropped them",
+    async () => {
+      const statuses = await Promise.all(apis.map((one) => one.ok("GET /status")));
+      return statuses.every(({ gauges }) => gauges.find(({ name }) => name === "droppable_bytes").value <= QUOTA / 32);
+    },
+    30_000,
+  );
 });
 
 test("workers and their queues have a bound above the quota, past which a queue still gets its first workers", async () => {

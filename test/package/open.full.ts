@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { freePorts } from "../harness/ports.ts";
-import { until } from "../host/support.ts";
+import { until } from "../harness/until.ts";
 import { getRuntime } from "../runtimes.ts";
 import { Project } from "./project.ts";
 

@@ -8,18 +8,9 @@ import { VERSION } from "../../src/protocol/release.ts";
 import { ORIGIN } from "../../src/protocol/view.ts";
 import type { ReplicaEvent } from "../../src/replica/contract.ts";
 import { Replica } from "../../src/replica/replica.ts";
+import { rejection } from "../harness/rejection.ts";
 import { NOTHING_DURABLE, World } from "./kit.ts";
 import { FakePeer, fetchOf, peerUp, Stage, status, visit } from "./stories.ts";
-
-async function failureOf(work: Promise<unknown>): Promise<ViewstampError> {
-  try {
-    await work;
-  } catch (error) {
-    assert.instance(error, ViewstampError);
-    return error as ViewstampError;
-  }
-  throw new Error("it did not fail");
-}
 
 test("new data gets an incarnation, durable before the core wakes", async () => {
   const stage = new Stage();
@@ -98,7 +89,7 @@ test("a node does not start on the data of another, and writes nothing", async (
       identity: { incarnation: "b1", clusterId: "c1" },
       view: { ...view, members },
     };
-    const error = await failureOf(stage.start());
+    const error = await rejection(stage.start(), ViewstampError);
     assert.is(error.code, "InvalidOptions");
     assert.match(error.message, /the data belongs to node "b", but this is node "a"/);
     assert.equal(stage.disk.writes, []);
@@ -116,7 +107,7 @@ test("a program that lacks what its data has promised does not start, and writes
   const stage = new Stage();
   const machines = { origin: [{ name: "kv", version: 1 }], promised: [{ name: "kv", version: 2 }] };
   stage.disk.state = { ...NOTHING_DURABLE, machines };
-  const error = await failureOf(stage.start());
+  const error = await rejection(stage.start(), ViewstampError);
   assert.is(error.code, "WrongMachine");
   assert.match(error.message, /promised .*"kv" version 2.*can run "kv" version 1/);
   assert.equal(stage.disk.writes, []);
@@ -136,7 +127,7 @@ test("a log that goes on with versions that a program has not is a clear error",
   } as const;
   const entry = makeEntry({ ...fields, body: encodeUpgrade({ from: versions(1), to: versions(2) }) });
   stage.disk.state = { ...NOTHING_DURABLE, entries: [entry] };
-  const error = await failureOf(stage.start());
+  const error = await rejection(stage.start(), ViewstampError);
   assert.is(error.code, "WrongMachine");
   assert.match(error.message, /the stored log upgrades to "kv" version 2/);
   const covered = new Stage();
@@ -161,7 +152,7 @@ test("a snapshot of another machine is a clear error", async () => {
       createCore: () => stage.core,
     }),
   };
-  const error = await failureOf(stage.start());
+  const error = await rejection(stage.start(), ViewstampError);
   assert.is(error.code, "WrongMachine");
   assert.ok(error.message.includes('"kv" version 1'));
 });
@@ -169,16 +160,16 @@ test("a snapshot of another machine is a clear error", async () => {
 test("data that cannot be opened, and an address that is taken, are typed failures that leave nothing behind", async () => {
   const unreadable = new Stage();
   unreadable.disk.openError = new Error("EACCES");
-  assert.is((await failureOf(unreadable.start())).code, "StorageFailed");
+  assert.is((await rejection(unreadable.start(), ViewstampError)).code, "StorageFailed");
   const used = new Stage();
   used.disk.openError = new ViewstampError("DataInUse", "process 7 has it");
-  assert.is((await failureOf(used.start())).code, "DataInUse");
+  assert.is((await rejection(used.start(), ViewstampError)).code, "DataInUse");
   assert.equal(used.disk.calls, ["open"]);
   const world = new World();
   const first = new Stage(world);
   await first.start();
   const second = new Stage(world, first.net);
-  assert.is((await failureOf(second.start())).code, "AddressInUse");
+  assert.is((await rejection(second.start(), ViewstampError)).code, "AddressInUse");
   assert.is(second.disk.calls.at(-1), "close");
 });
 
@@ -216,7 +207,7 @@ test("a halt ends everything at once: no vote, no reply, no further step", async
   const steps = stage.core.seen.length;
   await stage.world.run(1000);
   assert.is(stage.core.seen.length, steps);
-  assert.is((await failureOf(replica.status())).code, "Closed");
+  assert.is((await rejection(replica.status(), ViewstampError)).code, "Closed");
 });
 
 test("a core that throws is a bug: the replica stops with Internal", async () => {

@@ -10,6 +10,7 @@ import * as assert from "uvu/assert";
 import { generatePlan } from "../../src/simulator/plan.ts";
 import { Random } from "../../src/simulator/world/random.ts";
 import { CAN_LIST_PROCESSES } from "../gate/process.ts";
+import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { findRuntime, type RuntimeName } from "../runtimes.ts";
 import type { Patch } from "./mutants/patch.ts";
@@ -148,7 +149,11 @@ test("a campaign that is interrupted says how far it has come, and leaves nothin
   let said = "";
   campaign.stderr.on("data", (chunk) => (said += String(chunk)));
   try {
-    await until("its worker is built", () => left().some((name) => readdirSync(join(folder, name)).length > 0));
+    await until(
+      "its worker is built",
+      () => left().some((name) => readdirSync(join(folder, name)).length > 0),
+      LIMIT_MS,
+    );
     campaign.kill("SIGINT");
     const [code] = await within(LIMIT_MS, "it ends", once(campaign, "close"));
     assert.is(code, 130);
@@ -201,9 +206,9 @@ async function endsWithParent(program: string, end: (parent: ChildProcess) => vo
   const [worker] = workersOf(parent.pid!);
   assert.ok(worker !== undefined);
   try {
-    await until("it is at work", () => Number(statOf(worker.pid)?.[11]) > 50);
+    await until("it is at work", () => Number(statOf(worker.pid)?.[11]) > 50, LIMIT_MS);
     end(parent);
-    await until("it ends", () => statOf(worker.pid) === undefined);
+    await until("it ends", () => statOf(worker.pid) === undefined, LIMIT_MS);
   } finally {
     parent.kill("SIGKILL");
     if (statOf(worker.pid) !== undefined) process.kill(worker.pid, "SIGKILL");
@@ -241,13 +246,6 @@ function statOf(pid: number): readonly string[] | undefined {
   } catch {
     return undefined;
   }
-}
-
-async function until(what: string, holds: () => boolean): Promise<void> {
-  const look = async (): Promise<void> => {
-    while (!holds()) await new Promise((again) => setTimeout(again, 20));
-  };
-  await within(LIMIT_MS, what, look());
 }
 
 test.run();

@@ -3,18 +3,9 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import { MAX_FRAME_BYTES, type Transport } from "../../src/protocol/transport.ts";
-import {
-  assertSameBytes,
-  cleanUp,
-  dial,
-  echo,
-  eventually,
-  listen,
-  type Place,
-  pair,
-  pattern,
-  Recorder,
-} from "./recorder.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
+import { assertSameBytes, cleanUp, dial, echo, listen, type Place, pair, pattern, Recorder } from "./recorder.ts";
 
 export interface Fixture {
   readonly name: string;
@@ -109,7 +100,7 @@ export function testTransport(fixture: Fixture): void {
     assert.is(dialer.connection.queuedBytes, 0);
     await dialer.isOpen();
     dialer.connection.send(pattern(20, 2));
-    await eventually("accepted", () => ground.taken.length === 1);
+    await until("accepted", () => ground.taken.length === 1);
     await ground.taken[0]!.has(1);
     assertSameBytes(ground.taken[0]!.frames[0], pattern(20, 2), "the first that arrives");
   });
@@ -121,7 +112,7 @@ export function testTransport(fixture: Fixture): void {
       dialer.onOpened = () => dialer.connection.send(pattern(30, 1));
       dial(ground.transport, ground.listener.url, dialer);
       await dialer.has(1);
-      await eventually("accepted", () => ground.taken.length === 1);
+      await until("accepted", () => ground.taken.length === 1);
       await ground.taken[0]!.has(1);
       assert.equal(dialer.events, ["opened", "received"]);
       assert.equal(ground.taken[0]!.events, ["opened", "received"]);
@@ -138,7 +129,7 @@ export function testTransport(fixture: Fixture): void {
     dial(ground.transport, ground.listener.url, recorder);
     assert.equal(recorder.events, []);
     await recorder.isOpen();
-    await eventually("accepted", () => ground.taken.length === 1);
+    await until("accepted", () => ground.taken.length === 1);
     recorder.connection.send(pattern(10, 1));
     assert.is(ground.taken[0]!.frames.length, 0);
     await ground.taken[0]!.has(1);
@@ -249,7 +240,7 @@ export function testTransport(fixture: Fixture): void {
       const [fence] = await pair(ground.transport, ground);
       assert.equal(dialer.events, ["closed"]);
       fence.connection.close("done");
-      await eventually("nothing left of it", () => ground.taken.every(({ end }) => end !== undefined));
+      await until("nothing left of it", () => ground.taken.every(({ end }) => end !== undefined));
     }
   });
 
@@ -273,7 +264,10 @@ export function testTransport(fixture: Fixture): void {
       assert.match(reason, "not an address");
       assert.is(ground.transport.refusal?.(url), reason, "it is known before");
       assert.equal(dialer.events, ["closed"]);
-      const error = await failure(ground.transport.listen(url, () => new Recorder()));
+      const error = await rejection(
+        ground.transport.listen(url, () => new Recorder()),
+        ViewstampError,
+      );
       assert.is(error.code, "InvalidOptions", url);
       assert.match(error.message, url);
     }
@@ -281,7 +275,7 @@ export function testTransport(fixture: Fixture): void {
 
   on("says which address is in use, and leaves its listener alone", async (ground) => {
     const { url } = ground.listener;
-    const error = await failure(listen(ground.transport, url));
+    const error = await rejection(listen(ground.transport, url), ViewstampError);
     assert.is(error.code, "AddressInUse");
     assert.match(error.message, url);
     assert.equal(error.data, { url });
@@ -334,21 +328,11 @@ export function testTransport(fixture: Fixture): void {
       // A network takes a little more when it is asked again.
       assert.ok(near.connection.queuedBytes >= first + 8 * MAX_FRAME_BYTES, "it does not grow by what is sent");
       await far.has(sent);
-      await eventually("an empty queue", () => near.connection.queuedBytes === 0);
+      await until("an empty queue", () => near.connection.queuedBytes === 0);
       assertSameBytes(far.frames.at(-1), pattern(MAX_FRAME_BYTES, sent - 1), "the last");
       near.connection.close("done");
     }
   });
 
   it.run();
-}
-
-/** The error it fails with; one that it should have failed with, if it does not. */
-export async function failure(promise: Promise<unknown>): Promise<ViewstampError> {
-  const error = await promise.then(
-    () => new Error("it did not fail"),
-    (reason: unknown) => reason,
-  );
-  if (error instanceof ViewstampError) return error;
-  throw error instanceof Error ? error : new Error(String(error));
 }

@@ -5,9 +5,10 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { MAX_FRAME_BYTES } from "../../src/protocol/transport.ts";
 import { webSocket } from "../../transports/websocket.ts";
+import { until } from "../harness/until.ts";
 import { getRuntime, type RuntimeName } from "../runtimes.ts";
 import { converse } from "./peer.ts";
-import { cleanUp, dial, echo, eventually, listen, within } from "./recorder.ts";
+import { cleanUp, dial, echo, listen, within } from "./recorder.ts";
 
 test.after.each(cleanUp);
 
@@ -37,7 +38,7 @@ function start(runtime: RuntimeName, ...args: string[]): Peer {
     lines.push(...complete);
   });
   const line = async (beginning: string): Promise<string> => {
-    await eventually(`${runtime} says "${beginning}"`, () => lines.some((one) => one.startsWith(beginning)));
+    await until(`${runtime} says "${beginning}"`, () => lines.some((one) => one.startsWith(beginning)));
     return lines.find((one) => one.startsWith(beginning))!;
   };
   const ended = (): Promise<void> =>
@@ -105,7 +106,7 @@ for (const other of others) {
       assert.ok(dialer.connection.queuedBytes > 8 * MAX_FRAME_BYTES, `${dialer.connection.queuedBytes}`);
       peer.kill("SIGCONT");
       await dialer.has(frames);
-      await eventually("an empty queue", () => dialer.connection.queuedBytes === 0);
+      await until("an empty queue", () => dialer.connection.queuedBytes === 0);
     }));
 }
 

@@ -3,8 +3,9 @@ import { once } from "node:events";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
+import { until } from "../harness/until.ts";
 import { testTransport } from "./conformance.ts";
-import { assertSameBytes, cleanUp, dial, echo, eventually, listen, pair, pattern } from "./recorder.ts";
+import { assertSameBytes, cleanUp, dial, echo, listen, pair, pattern } from "./recorder.ts";
 
 test.after.each(cleanUp);
 
@@ -74,7 +75,7 @@ test("endless talk lets timers run", async () => {
   await dialer.has(2);
   dialer.connection.close("enough");
   await dialer.isClosed();
-  await eventually("closed", () => place.taken[0]!.end !== undefined);
+  await until("closed", () => place.taken[0]!.end !== undefined);
 });
 
 test.run();

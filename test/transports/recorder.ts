@@ -8,6 +8,7 @@ import type {
   ListenOptions,
   Transport,
 } from "../../src/protocol/transport.ts";
+import { until } from "../harness/until.ts";
 
 const patienceMs = 20_000;
 
@@ -94,14 +95,6 @@ export function within(what: string, start: (done: () => void) => void): Promise
   });
 }
 
-/** For what no event tells. */
-export function eventually(what: string, holds: () => boolean): Promise<void> {
-  return within(what, (done) => {
-    const look = (): void => (holds() ? done() : void setTimeout(look, 1));
-    look();
-  });
-}
-
 export function dial(transport: Transport, url: string, recorder: Recorder = new Recorder()): Recorder {
   recorder.connection = transport.dial(url, recorder);
   return recorder;
@@ -150,7 +143,7 @@ export async function pair(transport: Transport, place: Place): Promise<readonly
   const before = place.taken.length;
   const dialer = dial(transport, place.listener.url);
   await dialer.isOpen();
-  await eventually("accepted", () => place.taken.length > before);
+  await until("accepted", () => place.taken.length > before);
   const taker = place.taken[before]!;
   await taker.isOpen();
   return [dialer, taker];

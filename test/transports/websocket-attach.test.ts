@@ -6,9 +6,11 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, memoryStorage, startReplica } from "../../mod.ts";
 import { kv } from "../../src/kv/machine.ts";
+import { ViewstampError } from "../../src/protocol/errors.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { Api, until } from "../http/api.ts";
-import { failure } from "./conformance.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
+import { Api } from "../http/api.ts";
 import { afterwards, cleanUp } from "./recorder.ts";
 
 test.after.each(cleanUp);
@@ -59,7 +61,7 @@ test("the replica takes what is under its path, and gives it back when it stops"
   const others = ["/", "/status", "/v1/kv/k", "/vsx", "/other/vs"];
   for (const path of others) assert.is(await api.ok(`GET ${path}`), "app");
   assert.equal(seen, others);
-  assert.is((await failure(start("/vs"))).code, "AddressInUse");
+  assert.is((await rejection(start("/vs"), ViewstampError)).code, "AddressInUse");
   await replica.stop();
   assert.equal([await api.ok("GET /vs/v1/kv/k"), server.listenerCount("upgrade")], ["app", 0]);
   await start("/vs");
@@ -100,7 +102,7 @@ test("events stream through the app's server, and a reader that leaves frees its
   const second = await api.events("/vs/v1/watch");
   assert.is(await api.outcome("GET /vs/v1/kv"), "503 Overloaded");
   for (const one of [stream, second]) one.close();
-  await until("there is room", async () => (await api.outcome("GET /vs/v1/kv")) === "200");
+  await until("there is room", async () => (await api.outcome("GET /vs/v1/kv")) === "200", 30_000);
 });
 
 test("something that is not a server is refused", () => {

@@ -1,10 +1,12 @@
 // The WebSocket transport with a slow or failing resolver.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { ViewstampError } from "../../src/protocol/errors.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { failure } from "./conformance.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
 import { mockDns } from "./mock-dns.ts";
-import { cleanUp, dial, echo, eventually, listen, pair } from "./recorder.ts";
+import { cleanUp, dial, echo, listen, pair } from "./recorder.ts";
 
 test.after.each(cleanUp);
 
@@ -18,7 +20,7 @@ test("a look-up may take longer than the dial timeout, and dials share it", asyn
   const asked = mockDns(() => new Promise((resolve) => setTimeout(resolve, 2_200, "127.0.0.1")));
   const transport = webSocket();
   const dialers = [dial(transport, url), dial(transport, url)];
-  await eventually("the look-up", () => asked.length > 0);
+  await until("the look-up", () => asked.length > 0);
   assert.is(dialers[0]!.connection.dialing, 'the DNS look-up of "a.test"');
   for (const dialer of dialers) await dialer.isOpen();
   assert.is(dialers[0]!.connection.dialing, undefined);
@@ -52,7 +54,7 @@ test("the last known address is used while the resolver is down or hangs, but no
 test("a dial can be closed during its look-up", async () => {
   const asked = mockDns(() => new Promise(() => {}));
   const dialer = dial(webSocket(), await namedListener());
-  await eventually("the look-up", () => asked.length > 0);
+  await until("the look-up", () => asked.length > 0);
   dialer.connection.close("no longer needed");
   assert.is((await dialer.isClosed()).reason, "no longer needed");
 });
@@ -72,7 +74,7 @@ test("the signal ends a listener's wait for its name", async () => {
   mockDns(() => "EAI_AGAIN");
   const stop = new AbortController();
   const options = { signal: stop.signal, warn: () => queueMicrotask(() => stop.abort()) };
-  assert.is((await failure(listen(webSocket(), "ws://a.test:0", echo, options))).code, "Closed");
+  assert.is((await rejection(listen(webSocket(), "ws://a.test:0", echo, options), ViewstampError)).code, "Closed");
 });
 
 test.run();

@@ -9,7 +9,8 @@ import { memoryStorage, startReplica } from "../../mod.ts";
 import { kv } from "../../src/kv/machine.ts";
 import { locks } from "../../src/locks/machine/machine.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { Api, until } from "../http/api.ts";
+import { until } from "../harness/until.ts";
+import { Api } from "../http/api.ts";
 import { afterwards, cleanUp } from "./recorder.ts";
 
 test.after.each(cleanUp);
@@ -20,11 +21,15 @@ async function start(transport = webSocket()) {
   const own = { cluster: "a=ws://127.0.0.1:0/vs", machines: [kv, locks], storage: memoryStorage(), transport };
   const replica = await startReplica({ id: "a", ...own });
   afterwards(() => replica.stop());
-  const untilClients = (count: number): Promise<void> =>
-    until(`the node has ${count} clients`, async () => {
-      const { gauges } = await replica.status();
-      return gauges?.find(({ name }) => name === "clients")?.value === count;
-    });
+  const untilClients = (count: number) =>
+    until(
+      `the node has ${count} clients`,
+      async () => {
+        const { gauges } = await replica.status();
+        return gauges?.find(({ name }) => name === "clients")?.value === count;
+      },
+      30_000,
+    );
   return { replica, untilClients };
 }
 

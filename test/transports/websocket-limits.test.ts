@@ -6,8 +6,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type HandshakeLimits, type ListenOptions, webSocket } from "../../transports/websocket.ts";
 import { collectGarbage } from "../harness/garbage.ts";
+import { until } from "../harness/until.ts";
 import { authority } from "./certificates.ts";
-import { afterwards, cleanUp, echo, eventually, listen, type Place, pair, pattern } from "./recorder.ts";
+import { afterwards, cleanUp, echo, listen, type Place, pair, pattern } from "./recorder.ts";
 
 test.after.each(cleanUp);
 
@@ -35,12 +36,12 @@ class Raw {
     socket.on("close", () => (this.isClosed = true));
   }
 
-  says(text: string): Promise<void> {
-    return eventually(`the answer ${text}`, () => this.text.includes(text));
+  says(text: string) {
+    return until(`the answer ${text}`, () => this.text.includes(text));
   }
 
-  closes(what = "the socket"): Promise<void> {
-    return eventually(`the end of ${what}`, () => this.isClosed);
+  closes(what = "the socket") {
+    return until(`the end of ${what}`, () => this.isClosed);
   }
 }
 
@@ -132,7 +133,7 @@ for (const scheme of ["ws", "wss"]) {
       // The header of a 1 MiB frame, and 600 kB of it.
       client.socket.write(Buffer.concat([Buffer.from("82ff000000000010000000000000", "hex"), Buffer.alloc(600_000)]));
     }
-    await eventually("the end of a stalled socket", () => stalled.some(({ isClosed }) => isClosed));
+    await until("the end of a stalled socket", () => stalled.some(({ isClosed }) => isClosed));
     for (let count = 1; count <= 20; count++) dialer.connection.send(pattern(200_000, count));
     await dialer.has(20);
     assert.is(stalled.filter(({ isClosed }) => isClosed).length, 1);
@@ -218,7 +219,7 @@ for (const scheme of ["ws", "wss"]) {
     // The handler has dropped its request, and keeps only a listener on the signal.
     collectGarbage();
     client.socket.destroy();
-    await eventually("the cancellation", () => seen.length === 2);
+    await until("the cancellation", () => seen.length === 2);
   });
 
   test(`${scheme}: a client that does not read its response is dropped`, async () => {
@@ -246,7 +247,7 @@ for (const scheme of ["ws", "wss"]) {
     await once(proxy, "listening");
     const url = `${scheme}://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
     await raw({ listener: { ...listener, url }, taken: [] }, get("/"));
-    await eventually("the cancellation", () => isCancelled);
+    await until("the cancellation", () => isCancelled);
   });
 }
 

@@ -5,10 +5,13 @@ import { type AddressInfo, connect as connectTcp } from "node:net";
 import { connect as connectTls, createServer } from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { ViewstampError } from "../../src/protocol/errors.ts";
 import { type TlsOptions, type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
 import { authority } from "./certificates.ts";
-import { failure, testTransport } from "./conformance.ts";
-import { afterwards, cleanUp, dial, echo, eventually, listen, pair, pattern } from "./recorder.ts";
+import { testTransport } from "./conformance.ts";
+import { afterwards, cleanUp, dial, echo, listen, pair, pattern } from "./recorder.ts";
 
 test.after.each(cleanUp);
 
@@ -68,7 +71,7 @@ test("invalid TLS options are refused without showing the key", async () => {
     [{ ca: ca.pem }, "--tls-cert"],
     [{ cert: own.cert, key: ca.issue().key }, "belongs to the certificate"],
   ] as const) {
-    const error = await failure(listen(webSocket({ tls }), anyPort));
+    const error = await rejection(listen(webSocket({ tls }), anyPort), ViewstampError);
     assert.is(error.code, "InvalidOptions");
     assert.match(error.message, hint);
   }
@@ -137,7 +140,7 @@ test("an intermediate authority alone is trusted, or the reason says that the ro
   const intermediate = ca.intermediate();
   const place = await listen(webSocket({ tls: intermediate.issue() }), anyPort);
   const dialer = dial(webSocket({ tls: { ca: intermediate.pem } }), place.listener.url);
-  await eventually("the dial's outcome", () => place.taken.length > 0 || dialer.end !== undefined);
+  await until("the dial's outcome", () => place.taken.length > 0 || dialer.end !== undefined);
   if (dialer.end !== undefined) assert.match(dialer.end.reason, "the root is missing");
 });
 

@@ -5,11 +5,14 @@ import { networkInterfaces } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import WebSocket, { WebSocketServer } from "ws";
+import { ViewstampError } from "../../src/protocol/errors.ts";
 import { MAX_FRAME_BYTES } from "../../src/protocol/transport.ts";
 import { type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
-import { failure, testTransport } from "./conformance.ts";
+import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
+import { testTransport } from "./conformance.ts";
 import { mockDns } from "./mock-dns.ts";
-import { afterwards, cleanUp, dial, echo, eventually, listen, pair, pattern, type Recorder } from "./recorder.ts";
+import { afterwards, cleanUp, dial, echo, listen, pair, pattern, type Recorder } from "./recorder.ts";
 
 test.after.each(cleanUp);
 
@@ -90,7 +93,7 @@ test("names and IPv6 addresses can be listened at", async () => {
 test("an address that is not of this machine can't be listened at", async () => {
   mockDns(() => "ENOTFOUND");
   for (const url of ["ws://192.0.2.77:7001", "ws://no-such-host.test:7001"]) {
-    const error = await failure(listen(webSocket(), url));
+    const error = await rejection(listen(webSocket(), url), ViewstampError);
     assert.is(error.code, "InvalidOptions");
     assert.match(error.message, url);
   }
@@ -221,7 +224,7 @@ test("a peer that doesn't read is seen in queuedBytes, and can be cut off", asyn
   const { url, sockets } = await strangeServer((socket) => socket.pause());
   const dialer = dial(webSocket(), url);
   await dialer.isOpen();
-  await eventually("accepted", () => sockets.length === 1);
+  await until("accepted", () => sockets.length === 1);
   for (const end of [place.taken[0]!, dialer]) {
     await fillUp(end);
     assert.ok(end.connection.queuedBytes > 4 * MAX_FRAME_BYTES, `${end.connection.queuedBytes}`);

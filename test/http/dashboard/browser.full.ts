@@ -5,8 +5,9 @@ import * as assert from "uvu/assert";
 import { defineMachine, generateSecret, issueCredential } from "../../../mod.ts";
 import { viewstampJobs } from "../../../src/entry/jobs.ts";
 import { launchChromium } from "../../harness/chromium.ts";
+import { until } from "../../harness/until.ts";
 import { Cluster } from "../cluster.ts";
-import { closeAll, closedAfterwards, eventually, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
+import { closeAll, closedAfterwards, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 const CALM = { suspectMs: 20_000 };
 let browser: Browser;
@@ -192,7 +193,7 @@ inBrowser("steals a lock only after the confirmation, and only from the holder t
   await dialog.getByRole("button", { name: "Steal lock" }).click();
   await page.getByText("Stole and released invoice/42").waitFor();
   const next = await waited;
-  await eventually("the holder is notified", async () => held.signal.aborted);
+  await until("the holder is notified", async () => held.signal.aborted, 30_000);
 
   await ask("billing-2");
   await next.release();

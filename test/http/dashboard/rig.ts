@@ -34,12 +34,3 @@ export async function jobsOf(cluster: Cluster, credential?: string) {
 export function pageUrl(cluster: Cluster, id: string): string {
   return `${cluster.addresses[id]!.replace("ws:", "http:")}/ui`;
 }
-
-/** Polls until `look` gives something truthy. */
-export async function eventually<Found>(what: string, look: () => Promise<Found>): Promise<Found> {
-  for (const end = Date.now() + 30_000; Date.now() < end; await new Promise((resume) => setTimeout(resume, 25))) {
-    const found = await look();
-    if (found) return found;
-  }
-  throw new Error(`timed out waiting until ${what}`);
-}

@@ -3,8 +3,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
 import { PermanentError, viewstampJobs } from "../../../src/entry/jobs.ts";
+import { until } from "../../harness/until.ts";
 import { Cluster } from "../cluster.ts";
-import { closeAll, eventually, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
+import { closeAll, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 test.after.each(closeAll);
 
@@ -62,10 +63,14 @@ test("a backup reports every node, the primary's lag and latency, and a node tha
   assert.ok(gauges.find(({ name }) => name === "commit_ms.count").value > 0);
 
   await cluster.replicas.get(primary)!.stop();
-  const after = await eventually("another node serves", async () => {
-    const one = await call("overview", {});
-    return one.serving && one.primary !== primary && one.isCurrent && one;
-  });
+  const after = await until(
+    "another node serves",
+    async () => {
+      const one = await call("overview", {});
+      return one.serving && one.primary !== primary && one.isCurrent && one;
+    },
+    30_000,
+  );
   assert.equal(after.problems, [`${primary}: unreachable, not in the view`]);
   assert.equal([after.views.at(-2).primary, after.views.at(-1).primary], [primary, after.primary]);
 });
@@ -100,10 +105,14 @@ test("locks are searched by prefix, text, holder, session and contention, page b
   const call = callerOf(cluster, "a");
   const search = (wanted: object) => call("locks", { ...ALL, ...wanted });
 
-  const contended = await eventually("all wait", async () => {
-    const page = await search({ onlyContended: true });
-    return page.rows[0]?.waiterCount === 12 && page;
-  });
+  const contended = await until(
+    "all wait",
+    async () => {
+      const page = await search({ onlyContended: true });
+      return page.rows[0]?.waiterCount === 12 && page;
+    },
+    30_000,
+  );
   assert.equal([namesOf(contended), contended.rows[0].waiters.length], [["job/007"], 10]);
   const first = await search({ text: "job/", match: "prefix" });
   const second = await search({ text: "job/", match: "prefix", from: first.next });
@@ -155,7 +164,7 @@ test("each machine is listed with its version, size, gauges and calls", async ()
   await (await kvOf(cluster)).put({ key: "k", value: "v".repeat(50_000) });
   const listed = async (name: string) =>
     (await callerOf(cluster, "a")("machines", {})).rows.find((row) => row.name === name);
-  await eventually("the value is measured", async () => (await listed("kv")).bytes > 50_000);
+  await until("the value is measured", async () => (await listed("kv")).bytes > 50_000, 30_000);
   const { version, gauges, commands, queries } = await listed("kv");
   assert.equal([version, gauges[0]], [2, { name: "keys", value: 1 }]);
   assert.ok(commands.includes("put") && queries.includes("get") && !commands.includes("get"));
@@ -200,7 +209,7 @@ test("a credential sees only what it may read, and only an admin sees sessions o
   const [kv, locks] = [await kvOf(cluster, credential), await locksOf(cluster, "holder", { credential })];
   for (const key of ["hidden", "mine/1", "secret"]) await kv.put({ key, value: "v" });
   const [, mine] = await Promise.all(["hidden", "mine/1", "secret"].map((name) => locks.acquire(name)));
-  await eventually("the backup has the locks", async () => (await admin("locks", ALL)).rows.length === 3);
+  await until("the backup has the locks", async () => (await admin("locks", ALL)).rows.length === 3, 30_000);
 
   for (const name of ["overview", "locks", "sessions", "machines", "keys", "key", "write", "steal"])
     assert.is((await callerOf(cluster, backup)(name, {})).status, 401, name);
@@ -225,7 +234,7 @@ test("a credential sees only what it may read, and only an admin sees sessions o
   assert.is((await admin("steal", { ...steal, session: "9.9" })).isStolen, false);
   assert.is(mine!.signal.aborted, false);
   assert.is((await admin("steal", steal)).isStolen, true);
-  await eventually("the holder is notified", async () => mine!.signal.aborted);
+  await until("the holder is notified", async () => mine!.signal.aborted, 30_000);
   assert.equal((await locks.query({ names: ["mine/1"] })).held, []);
 });
 

@@ -8,20 +8,14 @@ import { fence } from "../../../src/locks/recipes/fence.ts";
 import { fenceSql } from "../../../src/locks/recipes/fence-sql.ts";
 import { Redlock } from "../../../src/locks/recipes/redlock.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
+import { rejection } from "../../harness/rejection.ts";
 import { codeOf, held, inTime } from "../support.ts";
 import { FakeCore, World } from "../world.ts";
 
 function setUp(world = new World()) {
   const core = new FakeCore(world, "1");
   world.cores.push(core);
-  const failureOf = (call) =>
-    inTime(
-      world,
-      (async () => call())().then(
-        () => assert.unreachable("no error"),
-        (error) => error,
-      ),
-    );
+  const failureOf = (call) => inTime(world, rejection((async () => call())()));
   return { world, core, locks: new ClusterLocks(core), failureOf };
 }
 

@@ -10,6 +10,7 @@ import {
   type RedlockSettings,
   ResourceLockedError,
 } from "../../../src/locks/recipes/redlock.ts";
+import { rejection } from "../../harness/rejection.ts";
 import { codeOf, eitherWay, gate, held, inTime, timersLeft, watch } from "../support.ts";
 import { FakeCore, World } from "../world.ts";
 
@@ -64,13 +65,7 @@ test("whoever gives it Redis clients is told what to give", () => {
 });
 
 async function errorOf(world: World, promise: Promise<unknown>): Promise<unknown> {
-  return inTime(
-    world,
-    promise.then(
-      () => "none",
-      (error: unknown) => error,
-    ),
-  );
+  return inTime(world, rejection(promise));
 }
 
 eitherWay("resources are held by one, each with a token, until they are released", async (cache) => {
