@@ -213,6 +213,7 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
       },
       { file: MACHINE, find: "all, at(ctx))", replace: "all, at(ctx, table))" },
       { file: MACHINE, find: "isLost, at(ctx))", replace: "isLost, at(ctx, table))" },
+      { file: MACHINE, find: "holdings, at(ctx))", replace: "holdings, at(ctx, table))" },
       { file: MACHINE, find: "expireDue(table, at(ctx))", replace: "expireDue(table, at(ctx, table))" },
       {
         file: MACHINE,
