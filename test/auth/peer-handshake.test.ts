@@ -14,7 +14,8 @@ import {
   encodeProof,
 } from "../../src/protocol/codec/hello-codec.ts";
 import type { Replica } from "../../src/replica/replica.ts";
-import { type Dial, Net, Puppet, Stage, World } from "../replica/kit.ts";
+import { VirtualClock } from "../harness/virtual-clock.ts";
+import { type Dial, Net, Puppet, Stage } from "../replica/kit.ts";
 import { FakePeer, fetchOf, helloFrom, status, Visitor, visit, welcomeFrom } from "../replica/stories.ts";
 import { OTHER_SECRET, SECRET } from "./kit.ts";
 
@@ -37,12 +38,12 @@ async function start(stage: Stage, { secrets, allowAnonymous = false }: Settings
 }
 
 async function pair(ofA: Settings, ofB: Settings) {
-  const world = new World();
-  const net = new Net(world);
-  const [a, b] = [new Stage(world, net, "a"), new Stage(world, net, "b")];
+  const clock = new VirtualClock();
+  const net = new Net(clock);
+  const [a, b] = [new Stage(clock, net, "a"), new Stage(clock, net, "b")];
   const replicas = [await start(a, ofA), await start(b, ofB)] as const;
-  await world.run(600);
-  return { world, net, a, b, replicas };
+  await clock.advance(600);
+  return { clock, net, a, b, replicas };
 }
 
 /** How many connections each way have reached the core. */
@@ -58,10 +59,10 @@ function verdict(visitor: Puppet): string {
 async function play(stage: Stage, frames: readonly Uint8Array[]): Promise<Visitor> {
   const visitor = new Visitor(stage, stage.setup.listen);
   for (const frame of frames) {
-    await stage.world.run(3);
+    await stage.clock.advance(3);
     visitor.sendFrame(frame);
   }
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   return visitor;
 }
 
@@ -119,16 +120,16 @@ for (const [what, frames] of [
   ["without its challenge", (listener: Uint8Array[]) => listener.slice(1)],
 ] as const) {
   test(`a listener's recorded handshake fails ${what}`, async () => {
-    const { a, net, world, replicas } = await pair(STRICT, STRICT);
+    const { a, net, clock, replicas } = await pair(STRICT, STRICT);
     const recorded = frames(handshakeOf(net.last("fake://b")).listener);
     void replicas[1].kill();
-    await world.run(20);
+    await clock.advance(20);
     await net.listen("fake://b", (connection) => {
       const puppet = new Puppet();
       puppet.onFrame = () => connection.send(recorded[puppet.frames.length - 1]!);
       return puppet;
     });
-    await world.run(600);
+    await clock.advance(600);
     assert.equal(admitted(a), [1, 1]);
     assert.equal([a.of("rejected")[0]?.by, a.of("rejected")[0]?.code], ["us", "Unauthorized"]);
   });
@@ -146,7 +147,7 @@ async function passOn(
     const end = a.net.dial(target, far);
     near.onFrame = (frame) => {
       const changed = change(frame, near.frames.length - 1);
-      a.world.plan(2, () => end.send(changed));
+      a.clock.setTimer(2, () => end.send(changed));
     };
     far.onFrame = (frame) => connection.send(frame);
     onward.push(far);
@@ -169,7 +170,7 @@ for (const [what, change] of [
     const a = new Stage();
     const onward = await passOn(a, "fake://a", change);
     await start(a, STRICT);
-    await a.world.run(50);
+    await a.clock.advance(50);
     assert.is(verdict(onward[0]!), "Unauthorized");
     assert.equal(admitted(a), [0, 0]);
   });
@@ -177,26 +178,26 @@ for (const [what, change] of [
 
 test("a handshake for one node cannot be passed on to another", async () => {
   const a = new Stage();
-  const c = new Stage(a.world, a.net, "c");
+  const c = new Stage(a.clock, a.net, "c");
   c.setup = { ...c.setup, cluster: [] };
   await start(c, STRICT);
   const onward = await passOn(a, "fake://c");
   await start(a, STRICT);
-  await a.world.run(50);
+  await a.clock.advance(50);
   assert.is(verdict(onward[0]!), "Unauthorized");
   assert.equal([admitted(a), admitted(c)].flat(), [0, 0, 0, 0]);
 });
 
 test("a proof covers the versions of the hello", async () => {
   const a = new Stage();
-  const b = new Stage(a.world, a.net, "b");
+  const b = new Stage(a.clock, a.net, "b");
   b.setup = { ...b.setup, cluster: [], listen: "fake://behind" };
   await start(b, STRICT);
   const onward = await passOn(a, "fake://behind", (frame, index) =>
     index > 0 ? frame : encodeHello({ ...decodeHello(frame), protocol: { least: 2, newest: 2 } }),
   );
   await start(a, STRICT);
-  await a.world.run(50);
+  await a.clock.advance(50);
   assert.is(verdict(onward[0]!), "Unauthorized");
 });
 
@@ -231,12 +232,12 @@ test("before its proof a peer learns only a nonce, and its messages do not reach
     [32],
   );
   visitor.say(fetchOf(1));
-  await a.world.run(5);
+  await a.clock.advance(5);
   assert.ok(visitor.lost);
   assert.equal(a.core.of("message"), []);
   assert.is(verdict(await play(a, [encodeHello(hello), encodeProof(new Uint8Array(0))])), "Unauthorized");
   const silent = await visit(a, hello);
-  await a.world.run(2000);
+  await a.clock.advance(2000);
   assert.ok(silent.lost, "the deadline covers the proof");
 });
 

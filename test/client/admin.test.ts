@@ -44,7 +44,7 @@ test("the longest time limit is one: timers fire at once beyond it", async () =>
   const world = new World();
   const a = telling(world, "a");
   const asked = watch(clusterStatus([a.url], world.environment, world.transport, MAX_TIMEOUT_MS));
-  await world.pass(10);
+  await world.clock.advance(10);
   assert.is((asked.value as StatusAnswer[])[0]?.status?.vid, 3);
 });
 
@@ -58,9 +58,9 @@ test("every address says what it is, or why it says nothing", async () => {
   c.answer = () => [];
   d.reply = { accepted: false, code: "WrongProtocol", text: "protocol 2 is spoken here" };
   const asked = watch(clusterStatus([...world.nodes.keys()], world.environment, world.transport, 1500));
-  await world.pass(1499);
+  await world.clock.advance(1499);
   assert.is(asked.state, "waiting");
-  await world.pass(1);
+  await world.clock.advance(1);
   const answers = asked.value as StatusAnswer[];
   assert.equal(
     answers.map(({ url, status, error }) => [url, status?.vid, error?.code]),
@@ -74,7 +74,7 @@ test("every address says what it is, or why it says nothing", async () => {
   assert.equal(answers[0]?.status, statusOf(a));
   assert.match(String(answers[1]?.error?.message), /memory:\/\/b: connection refused/);
   await world.settle();
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
   assert.is(a.open.length + c.open.length + d.open.length, 0);
 });
 
@@ -95,7 +95,7 @@ test("a change of membership finds the primary and gives the view that has it", 
   await world.settle();
   assert.is(changed.value, 9);
   assert.equal(b.taken(), [{ type: "change", xid: 1, action: "remove", id: "c", url: "" }]);
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
   assert.is(a.open.length + b.open.length, 0);
 });
 
@@ -107,7 +107,7 @@ test("a change that may have been decided says so when its time is up", async ()
   const changed = watch(
     changeMembership({ cluster: [a.url], environment, transport, action: "lift", id: "c", timeoutMs: 300 }),
   );
-  await world.pass(300);
+  await world.clock.advance(300);
   assert.is(changed.code, "Timeout");
   assert.is(changed.error?.outcomeUnknown, true);
 });
@@ -122,7 +122,7 @@ test("a change whose connection was lost stays in doubt", async () => {
   );
   await world.settle();
   a.kill();
-  await world.pass(300);
+  await world.clock.advance(300);
   assert.is(changed.code, "Timeout");
   assert.is(changed.error?.outcomeUnknown, true);
 });

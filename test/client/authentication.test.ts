@@ -39,7 +39,7 @@ test("a function renews on the open connection, and the session lives on", async
   const { world, a } = secured();
   const client = world.client({ credential: issuer().credential });
   watch(client.openSession());
-  await world.pass(7000);
+  await world.clock.advance(7000);
   const renewals = a.taken().filter(({ type }) => type === "authenticate");
   assert.equal(
     renewals.map(({ credential }) => credential),
@@ -48,7 +48,7 @@ test("a function renews on the open connection, and the session lives on", async
   assert.equal([a.dials.length, client.session?.id], [1, "1.7"]);
   watch(client.close());
   await world.settle();
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test("a renewal that hangs or fails is repeated before the expiry, and delays no call", async () => {
@@ -58,12 +58,12 @@ test("a renewal that hangs or fails is repeated before the expiry, and delays no
     const client = world.client({ credential: source.credential });
     await world.settle();
     source.instead = instead;
-    await world.pass(2010);
+    await world.clock.advance(2010);
     const call = watch(client.execute("m", "put", 1));
     await world.settle();
     assert.equal([source.calls, call.state], [2, "resolved"]);
     source.instead = undefined;
-    await world.pass(1900);
+    await world.clock.advance(1900);
     assert.ok(types(a.taken()).includes("authenticate"));
   }
 });
@@ -77,7 +77,7 @@ test("a fail-over does not wait for the function while the credential is valid",
   for (const node of [b, c]) node.follow(b, 2);
   a.kill();
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(50);
+  await world.clock.advance(50);
   assert.equal([call.state, presented(b.end.hello)], ["resolved", "c1"]);
 });
 
@@ -93,7 +93,7 @@ test("without a credential, a failing function rejects calls with its error, and
   assert.is(first.error.cause, cause);
   source.instead = undefined;
   const second = watch(client.execute("m", "put", 2));
-  await world.pass(200);
+  await world.clock.advance(200);
   assert.is(second.value, 2);
 });
 
@@ -101,7 +101,7 @@ test("a function that never returns is named as the cause", async () => {
   const { world } = secured();
   const client = world.client({ credential: () => new Promise(() => {}) });
   const [short, long] = [watch(client.connected({ timeoutMs: 500 })), watch(client.connected())];
-  await world.pass(10_000);
+  await world.clock.advance(10_000);
   assert.equal([short.code, short.error.cause.code, long.code], ["Timeout", "Unauthorized", "Unauthorized"]);
   assert.match(long.error.message, /credential function did not return within 10000 ms/);
 });
@@ -122,11 +122,11 @@ test("a refused renewal leaves the old credential in use, and fails calls once t
   a.answer = (message, end) =>
     message.type === "authenticate" ? [{ ...declined, xid: message.xid }] : obey(message, end);
   const client = world.client({ credential: issuer().credential });
-  await world.pass(3000);
+  await world.clock.advance(3000);
   const early = watch(client.ask("m", "get", 1));
-  await world.pass(1100);
+  await world.clock.advance(1100);
   const late = watch(client.ask("m", "get", 1));
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.equal([early.state, late.code], ["resolved", "Unauthorized"]);
   assert.match(late.error.message, /another subject/);
 });
@@ -134,14 +134,14 @@ test("a refused renewal leaves the old credential in use, and fails calls once t
 test("a credential that the next node refuses is replaced once", async () => {
   const { world, a, b, c } = secured(3_600_000);
   const client = world.client({ credential: issuer().credential });
-  await world.pass(5000);
+  await world.clock.advance(5000);
   for (const node of [b, c]) {
     node.follow(b, 2);
     node.greet = (hello) => (presented(hello) === "c1" ? UNAUTHORIZED : undefined);
   }
   a.kill();
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.equal([call.state, presented(b.end.hello)], ["resolved", "c2"]);
 });
 
@@ -151,7 +151,7 @@ test("a refused credential is reported at once, also while a node is down or sil
     a.reply = b.reply = UNAUTHORIZED;
     c[fault] = true;
     const call = watch(world.client({ credential: "old" }).connected());
-    await world.pass(600);
+    await world.clock.advance(600);
     assert.equal([call.code, a.dials.length, b.dials.length], ["Unauthorized", 1, 1]);
   }
 });
@@ -160,7 +160,7 @@ test("a primary's refusal counts although a backup has accepted the client", asy
   const { world, a } = cluster(1);
   a.reply = UNAUTHORIZED;
   const call = watch(world.client().execute("m", "put", 1));
-  await world.pass(50);
+  await world.clock.advance(50);
   assert.is(call.code, "Unauthorized");
 });
 
@@ -173,10 +173,10 @@ test("the newest ticket goes first on each new connection, but not to a node of 
   await world.settle();
   a.end.send(ticket(2), { ...ticket(3), session: { vid: 1, seqno: 99 } });
   for (const node of [a, b, c]) node.follow(b, 2);
-  await world.pass(50);
+  await world.clock.advance(50);
   assert.equal(types(b.taken()), ["keepAlive"]);
   for (const node of [a, b, c]) node.follow(c, 3);
-  await world.pass(50);
+  await world.clock.advance(50);
   const [first, second] = c.taken();
   assert.equal([first.type, [...first.ticket], second.type], ["sessionTicket", [2], "keepAlive"]);
 });
@@ -211,7 +211,7 @@ for (const [code, error] of [
     await world.settle();
     a.answer = (message, end) => (message.skip === false ? [refuse(message, code)] : obey(message, end));
     a.end.close();
-    await world.pass(50);
+    await world.clock.advance(50);
     assert.equal([call.code, call.error.outcomeUnknown], [error, true]);
   });
 
@@ -220,7 +220,7 @@ for (const [code, error] of [
     const a = world.node("a");
     a.answer = ({ xid }) => [{ type: "declined", xid, code, outcomeUnknown: false, text: "no" }];
     const call = watch(world.client().execute("m", "put", 1));
-    await world.pass(5000);
+    await world.clock.advance(5000);
     assert.equal([call.code, types(a.taken())], [error, ["open"]]);
   });
 }

@@ -86,9 +86,9 @@ test("a copy comes from the primary of the newest view, one chunk at a time", as
     () => [],
   );
   const { taken, copied } = copying(world, [a.url, b.url], 20);
-  await world.pass(30);
+  await world.clock.advance(30);
   assert.equal(asked, [0, 1], "the next is asked for when the one before has been taken");
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.equal(copied.value as DownloadedState, {
     at: AT,
     chunks: 3,
@@ -102,7 +102,7 @@ test("a copy comes from the primary of the newest view, one chunk at a time", as
       [0, 1, 2, 3],
     ],
   );
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
   assert.is(b.open.length, 0);
 });
 
@@ -110,7 +110,7 @@ test("a copy may take its time between chunks: the longest limit is one", async 
   const world = new World();
   const node = knowing(world, "a", () => node, 3, chunk);
   const { copied } = copying(world, [node.url], 20, undefined, MAX_TIMEOUT_MS);
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.is((copied.value as DownloadedState).chunks, 3);
 });
 
@@ -125,7 +125,7 @@ test("a primary is asked where it has answered, not where it says that it is", a
       return { ...one, status: { ...one.status, members } };
     });
   const { copied } = copying(world, [a.url]);
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is((copied.value as DownloadedState | undefined)?.chunks, 3);
 });
 
@@ -141,9 +141,9 @@ test("a primary that stays busy may have been replaced: the others are asked who
   );
   const b: Node = knowing(world, "b", () => (isReplaced ? b : a), 4, chunk);
   const { copied } = copying(world, [a.url, b.url], 0, undefined, 10_000);
-  await world.pass(300);
+  await world.clock.advance(300);
   isReplaced = true;
-  await world.pass(3000);
+  await world.clock.advance(3000);
   assert.is((copied.value as DownloadedState | undefined)?.chunks, 3);
 });
 
@@ -158,7 +158,7 @@ test("a busy primary is asked again; one that refuses in the middle ends the cop
     (message) => (busy-- > 0 ? declined(message, "BUSY") : chunk(message)),
   );
   const first = copying(world, [a.url]);
-  await world.pass(450);
+  await world.clock.advance(450);
   assert.is((first.copied.value as DownloadedState).chunks, 3);
   const b = knowing(
     world,
@@ -168,9 +168,9 @@ test("a busy primary is asked again; one that refuses in the middle ends the cop
     (message) => (message.next < 2 ? chunk(message) : declined(message, "INVALID")),
   );
   const second = copying(world, [b.url]);
-  await world.pass(50);
+  await world.clock.advance(50);
   assert.is(second.copied.code, "InvalidInput");
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test("a copy that meets a change of views goes after the primary", async () => {
@@ -190,14 +190,14 @@ test("a copy that meets a change of views goes after the primary", async () => {
     return status.map((one) => ({ type: "status", xid: (message as { xid: number }).xid, status: one }));
   };
   const { copied } = copying(world, [a.url, c.url]);
-  await world.pass(20);
+  await world.clock.advance(20);
   a.kill();
-  await world.pass(200);
+  await world.clock.advance(200);
   assert.equal([copied.value, copied.error], [undefined, undefined]);
   primary = c;
-  await world.pass(200);
+  await world.clock.advance(200);
   assert.is((copied.value as DownloadedState).chunks, 3);
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test("a copy says of which machine versions its state is, or is none", async () => {
@@ -220,9 +220,9 @@ test("a copy says of which machine versions its state is, or is none", async () 
       () => (given >= switchesAt ? 3 : 2),
     );
     const { copied } = copying(world, [node.url]);
-    await world.pass(100);
+    await world.clock.advance(100);
     assert.is(copied.code ?? (copied.value as DownloadedState).machines[0]?.version, outcome);
-    assert.is(world.timers, 0);
+    assert.is(world.clock.timers, 0);
   }
 });
 
@@ -238,7 +238,7 @@ test("another chunk than the next, silence, a lost connection or no primary ends
   for (const [index, answer] of answers.entries()) {
     const node = knowing(world, `n${index}`, () => node, 3, answer);
     const { copied } = copying(world, [node.url]);
-    await world.pass(600);
+    await world.clock.advance(600);
     codes.push(copied.code);
   }
   assert.equal(codes, ["BadMessage", "BadMessage", "Timeout", "Timeout"]);
@@ -252,10 +252,10 @@ test("another chunk than the next, silence, a lost connection or no primary ends
   const { copied } = copying(world, [lost.url]);
   await world.settle();
   lost.kill();
-  await world.pass(200);
+  await world.clock.advance(200);
   assert.is(copied.code, "NoQuorum");
   const nobody = copying(world, [lost.url]);
-  await world.pass(600);
+  await world.clock.advance(600);
   assert.is(nobody.copied.code, "NoQuorum");
   assert.is(nobody.copied.error?.message, `no node answers: ${lost.url}: connection refused`);
   const fresh = knowing(
@@ -270,17 +270,17 @@ test("another chunk than the next, silence, a lost connection or no primary ends
       ? [{ type: "status", xid: message.xid, status: { ...statusOf(fresh, fresh, 0, 1), primary: "", members: [] } }]
       : [];
   const unfounded = copying(world, [lost.url, fresh.url]);
-  await world.pass(600);
+  await world.clock.advance(600);
   assert.is(unfounded.copied.code, "NoQuorum");
   assert.match(unfounded.copied.error?.message ?? "", /^no node that answers knows a primary; unreachable: .*lost/);
   const { answer } = fresh;
   let asked = 0;
   fresh.answer = (...given) => (asked++ < 3 ? answer(...given) : []);
   const cutShort = copying(world, [fresh.url]);
-  await world.pass(600);
+  await world.clock.advance(600);
   assert.ok(asked > 3);
   assert.is(cutShort.copied.error?.message, "no node that answers knows a primary", "not that the last try was short");
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test("a copy that is given up ends at once, whatever it waits for, and asks for nothing more", async () => {
@@ -304,15 +304,15 @@ test("a copy that is given up ends at once, whatever it waits for, and asks for 
     if (!answers) node.answer = () => [];
     const controller = new AbortController();
     const { copied } = copying(world, [node.url], takeMs, controller.signal);
-    await world.pass(100);
+    await world.clock.advance(100);
     controller.abort(new Error("given up"));
     await world.settle();
     assert.is(copied.error?.message, "given up", waitsFor);
     const before = asked.length;
-    await world.pass(1000);
+    await world.clock.advance(1000);
     assert.is(asked.length, before, waitsFor);
     assert.is(node.open.length, 0, waitsFor);
-    assert.is(world.timers, 0, waitsFor);
+    assert.is(world.clock.timers, 0, waitsFor);
   }
   const world = new World();
   const { copied } = copying(world, [world.node("b").url], 0, AbortSignal.abort(new Error("before it began")));

@@ -61,7 +61,7 @@ test("a local query is asked of any replica, also while there is no primary", as
     watch(client.ask("m", "get", "x", { consistency: "local" })),
     watch(client.ask("m", "get", "y")),
   ];
-  await world.pass(500);
+  await world.clock.advance(500);
   assert.is(local.value, "x");
   assert.is(linearizable.state, "waiting");
   assert.is(b.taken().length, 1);
@@ -76,11 +76,11 @@ test("queries are asked again after BUSY and on a new connection", async () => {
       : [];
   const client = world.client();
   const call = watch(client.ask("m", "get", "x"));
-  await world.pass(300);
+  await world.clock.advance(300);
   assert.is(a.taken().length, 4);
   a.kill();
   b.follow(b, 2);
-  await world.pass(300);
+  await world.clock.advance(300);
   assert.is(call.value, "x");
 });
 
@@ -94,7 +94,7 @@ test("a local query that is refused is asked again with pauses", async () => {
   const call = watch(world.client().ask("m", "get", "x", { consistency: "local" }));
   await world.settle();
   assert.ok(refusals < 4, String(refusals));
-  await world.pass(500);
+  await world.clock.advance(500);
   assert.is(call.value, "x");
 });
 
@@ -132,9 +132,9 @@ test("a call without an answer rejects with Timeout, which says whether it may b
   const client = world.client({ silenceMs: 1_000_000 });
   const sent = watch(client.execute("m", "put", 1));
   const query = watch(client.ask("m", "get", 1));
-  await world.pass(29_999);
+  await world.clock.advance(29_999);
   assert.is(sent.state, "waiting");
-  await world.pass(1);
+  await world.clock.advance(1);
   assert.is(sent.code, "Timeout");
   assert.is(sent.error?.outcomeUnknown, true);
   assert.match(String(sent.error?.message), /m\.put had no answer within 30000 ms.*may still be done/);
@@ -149,11 +149,11 @@ test("timeoutMs of a call wins over that of the client", async () => {
     watch(client.execute("m", "put", 1, timeoutMs === undefined ? {} : { timeoutMs })),
   );
   const codes = (): (string | undefined)[] => calls.map(({ code }) => code);
-  await world.pass(150);
+  await world.clock.advance(150);
   assert.equal(codes(), [undefined, "Timeout", undefined]);
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.equal(codes(), ["Timeout", "Timeout", undefined]);
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.equal(codes(), ["Timeout", "Timeout", "Timeout"]);
 });
 
@@ -161,7 +161,7 @@ test("a command that was refused each time it was sent is known not to be done",
   const { world, a } = pair();
   a.answer = (message, end) => (message.type === "request" ? [refuse(message, "BUSY")] : obey(message, end));
   const call = watch(world.client().execute("m", "put", 1, { timeoutMs: 1000 }));
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(call.code, "Timeout");
   assert.is(call.error?.outcomeUnknown, false);
   assert.equal(call.error?.data?.["lastRefusal"], { code: "BUSY", text: "because", forMs: 1000 });
@@ -179,7 +179,7 @@ test("a command that was refused once after it may have been stamped is in doubt
     return [refuse(message, "BUSY", unknown)];
   };
   const call = watch(world.client().execute("m", "put", 1, { timeoutMs: 500 }));
-  await world.pass(500);
+  await world.clock.advance(500);
   assert.is(call.error?.outcomeUnknown, true);
 });
 
@@ -191,7 +191,7 @@ test("a command lost with its connection is in doubt, whatever the next primary 
   await world.settle();
   a.kill();
   b.follow(b, 2);
-  await world.pass(500);
+  await world.clock.advance(500);
   assert.ok(b.requests().length > 1);
   assert.is(call.error?.outcomeUnknown, true);
 });
@@ -201,7 +201,7 @@ test("a Timeout names the addresses that do not answer", async () => {
   a.down = true;
   b.mute = true;
   const call = watch(world.client().execute("m", "put", 1, { timeoutMs: 2999.6 }));
-  await world.pass(3000);
+  await world.clock.advance(3000);
   assert.is(call.code, "Timeout");
   assert.match(String(call.error?.message), /within 3000 ms/);
   assert.is(call.error?.outcomeUnknown, false);
@@ -214,7 +214,7 @@ test("a Timeout without a primary says so", async () => {
   const { world, a } = pair();
   a.down = true;
   const call = watch(world.client().execute("m", "put", 1, { timeoutMs: 1000 }));
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.match(String(call.error?.message), /no primary is to be found; unreachable: memory:\/\/a/);
 });
 
@@ -259,10 +259,10 @@ test("a query given up before it was sent is never sent", async () => {
   const controller = new AbortController();
   watch(client.ask("m", "get", 1, { signal: controller.signal }));
   watch(client.ask("m", "get", 2, { signal: controller.signal, consistency: "local" }));
-  await world.pass(100);
+  await world.clock.advance(100);
   controller.abort();
   a.down = false;
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(a.open.length, 1);
   assert.equal(a.taken(), []);
 });
@@ -295,9 +295,9 @@ test("many calls share one timer", async () => {
   const client = world.client();
   watch(client.openSession());
   await world.settle();
-  const before = world.timers;
+  const before = world.clock.timers;
   for (let n = 0; n < 500; n++) watch(client.execute("m", "put", n, { timeoutMs: 1000 + n }));
-  assert.ok(world.timers <= before + 2, String(world.timers - before));
+  assert.ok(world.clock.timers <= before + 2, String(world.clock.timers - before));
 });
 
 test("wrong options of a call reject before anything is sent", async () => {
@@ -355,7 +355,7 @@ test("close ends the session in good order, then the connections, and leaves no 
     ["end"],
   );
   assert.is(a.open.length, 0);
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test("close without a session is done at once, in every state of the connection", async () => {
@@ -364,15 +364,15 @@ test("close without a session is done at once, in every state of the connection"
     (world) => world.settle(),
     async (world, a) => {
       a.mute = true;
-      await world.pass(100);
+      await world.clock.advance(100);
     },
     async (world, a) => {
       a.down = true;
-      await world.pass(100);
+      await world.clock.advance(100);
     },
     async (world, a) => {
       a.reply = { accepted: false, code: "WrongMachine", text: "" };
-      await world.pass(100);
+      await world.clock.advance(100);
     },
   ];
   for (const [n, reach] of states.entries()) {
@@ -383,10 +383,10 @@ test("close without a session is done at once, in every state of the connection"
     const closed = watch(client.close());
     await world.settle();
     assert.is(closed.state, "resolved", `state ${n}`);
-    assert.is(world.timers, 0, `state ${n}`);
+    assert.is(world.clock.timers, 0, `state ${n}`);
     assert.is(a.open.length, 0, `state ${n}`);
     const dials = a.dials.length;
-    await world.pass(10_000);
+    await world.clock.advance(10_000);
     assert.is(a.dials.length, dials, `state ${n}`);
   }
 });
@@ -398,13 +398,13 @@ test("close waits no longer than closeMs for a cluster that does not answer", as
   await world.settle();
   a.kill();
   b.down = true;
-  await world.pass(100);
+  await world.clock.advance(100);
   const closed = watch(client.close());
-  await world.pass(999);
+  await world.clock.advance(999);
   assert.is(closed.state, "waiting");
-  await world.pass(1);
+  await world.clock.advance(1);
   assert.is(closed.state, "resolved");
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test("close follows the primary to end the session there, also after BUSY", async () => {
@@ -420,7 +420,7 @@ test("close follows the primary to end the session there, also after BUSY", asyn
       : obey(message, end);
   const closed = watch(client.close());
   b.follow(b, 2);
-  await world.pass(500);
+  await world.clock.advance(500);
   assert.is(closed.state, "resolved");
   assert.is(b.taken().filter(({ type }) => type === "end").length, 3);
 });
@@ -478,14 +478,14 @@ test("a long life leaves nothing behind", async () => {
   const client = world.client();
   for (let n = 0; n < 50; n++) {
     const call = watch(client.execute("m", "put", n));
-    await world.pass(n % 5 === 0 ? 700 : 10);
+    await world.clock.advance(n % 5 === 0 ? 700 : 10);
     assert.is(call.value, n);
     const [from, to] = n % 2 === 0 ? [a, b] : [b, a];
     from.follow(to, n + 2);
     to.follow(to, n + 2);
     await world.settle();
   }
-  assert.ok(world.timers <= 3, String(world.timers));
+  assert.ok(world.clock.timers <= 3, String(world.clock.timers));
   assert.is(a.open.length + b.open.length, 1);
 });
 
@@ -493,7 +493,7 @@ test("a session that could not be opened is told in words, and not by the name o
   const world = new World();
   world.node("a").answer = () => [];
   const opened = watch(world.client().openSession({ timeoutMs: 300 }));
-  await world.pass(400);
+  await world.clock.advance(400);
   assert.match(String(opened.error?.message), /^opening a session had no answer within 300 ms/);
 });
 

@@ -164,10 +164,10 @@ test("connect waits for a node that accepts the client", async () => {
   a.down = true;
   const { environment, transport } = world;
   const connecting = watch(connectClient({ cluster: [a.url], machine: stock, environment, transport }));
-  await world.pass(500);
+  await world.clock.advance(500);
   assert.is(connecting.state, "waiting");
   a.down = false;
-  await world.pass(500);
+  await world.clock.advance(500);
   assert.is(connecting.state, "resolved");
 });
 
@@ -178,11 +178,11 @@ test("connect rejects when no node answers in time, and leaves nothing behind", 
   const { environment, transport } = world;
   const options = { cluster: [a.url, "memory://nobody"], machine: stock, environment, transport, timeoutMs: 700 };
   const connecting = watch(connectClient(options));
-  await world.pass(700);
+  await world.clock.advance(700);
   assert.is(connecting.code, "Timeout");
   const missing = connecting.error?.data?.["missing"] as string[] | undefined;
   assert.equal(missing?.toSorted(), ["memory://a", "memory://nobody"]);
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test("connect rejects at once with the reason when every node refuses", async () => {
@@ -194,7 +194,7 @@ test("connect rejects at once with the reason when every node refuses", async ()
   await world.settle();
   assert.is(connecting.code, "WrongMachine");
   assert.match(String(connecting.error?.message), /memory:\/\/a refuses this client: stock 2 is run here/);
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test("impossible options are refused with a text that says what is wrong", async () => {
@@ -238,7 +238,7 @@ test("impossible options are refused with a text that says what is wrong", async
     assert.is(outcome.code, "InvalidOptions", String(text));
     assert.match(String(outcome.error?.message), text);
   }
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test("the untyped core is connected and checked in the same way", async () => {

@@ -41,16 +41,16 @@ test("limits pass in their order, at their time, except those taken out", async 
   for (const item of items) deadlines.add(item);
   const kept = items.filter((_, n) => n % 3 !== 0);
   for (const [n, item] of items.entries()) if (n % 3 === 0) deadlines.remove(item);
-  await world.pass(1500);
+  await world.clock.advance(1500);
   assert.ok(log.length > 0 && log.every((at) => at <= 2500));
   assert.is(log.length, kept.filter(({ dueAt }) => dueAt <= 2500).length);
-  await world.pass(1500);
+  await world.clock.advance(1500);
   assert.equal(
     log,
     kept.map(({ dueAt }) => dueAt).sort((a, b) => a - b),
   );
   assert.is(deadlines.size, 0);
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test("taking out what is not there does nothing", () => {
@@ -67,10 +67,10 @@ test("an earlier limit moves the timer, a later one does not need another", asyn
   const { world, deadlines } = made();
   const log: number[] = [];
   for (const at of [9000, 5000, 7000, 4000]) deadlines.add(new Item(at, log));
-  assert.is(world.timers, 1);
-  await world.pass(3000);
+  assert.is(world.clock.timers, 1);
+  await world.clock.advance(3000);
   assert.equal(log, [4000]);
-  await world.pass(6000);
+  await world.clock.advance(6000);
   assert.equal(log, [4000, 5000, 7000, 9000]);
 });
 
@@ -84,9 +84,9 @@ test("what is added while limits pass has its own time", async () => {
     expired: () => deadlines.add(next),
   };
   deadlines.add(first);
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.equal(log, []);
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.equal(log, [3000]);
 });
 
@@ -94,7 +94,7 @@ test("stop leaves no timer", () => {
   const { world, deadlines } = made();
   deadlines.add(new Item(5000, []));
   deadlines.stop();
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test.run();

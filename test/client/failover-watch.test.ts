@@ -23,9 +23,9 @@ const speak = (node: Node): void => node.tell(node.news);
 for (const successor of ["b", "c"] as const) {
   test(`the client follows a fail-over to ${successor} as soon as it is announced`, async () => {
     const { world, call, open, ...nodes } = await stalled();
-    await world.pass(499);
+    await world.clock.advance(499);
     assert.equal(open(), [1, 0, 0]);
-    await world.pass(21);
+    await world.clock.advance(21);
     assert.equal(open(), [1, 1, 0]);
     for (const node of [nodes.b, nodes.c]) node.follow(nodes[successor], 2);
     await world.settle();
@@ -38,15 +38,15 @@ for (const successor of ["b", "c"] as const) {
 test("a fail-over that is already over is found in the first news", async () => {
   const { world, b, c, call } = await stalled();
   for (const node of [b, c]) node.follow(c, 2);
-  await world.pass(501);
+  await world.clock.advance(501);
   assert.is(call.state, "resolved");
 });
 
 test("a slow primary keeps its connection, also in a newer view", async () => {
   const { world, a, b, open } = await stalled();
-  await world.pass(600);
+  await world.clock.advance(600);
   b.follow(a, 2);
-  await world.pass(300);
+  await world.clock.advance(300);
   assert.equal(open(), [1, 1, 0]);
   speak(a);
   await world.settle();
@@ -56,7 +56,7 @@ test("a slow primary keeps its connection, also in a newer view", async () => {
 
 test("a view of another cluster does not move the client", async () => {
   const { world, b, open } = await stalled();
-  await world.pass(600);
+  await world.clock.advance(600);
   b.tell({ ...b.news, clusterId: "00000000000000dd", vid: 9, primary: "b", primaryUrl: b.url });
   await world.settle();
   assert.is(open()[0], 1);
@@ -65,17 +65,17 @@ test("a view of another cluster does not move the client", async () => {
 test("a node that is down is skipped, and each is dialed once", async () => {
   const { world, b, c, open } = await stalled();
   b.kill();
-  await world.pass(600);
+  await world.clock.advance(600);
   assert.equal(open(), [1, 0, 1]);
   c.kill();
-  await world.pass(300);
+  await world.clock.advance(300);
   assert.equal([b.dials.length, c.dials.length], [1, 1]);
 });
 
 test("a primary that is always slow causes ever fewer dials", async () => {
   const { world, a, b, c } = await stalled({ timeoutMs: 1_000_000 });
   for (let ms = 0; ms < 100_000; ms += 800) {
-    await world.pass(800);
+    await world.clock.advance(800);
     speak(a);
   }
   // After pauses of 7.5, 15 and 30 s; the next is 60 s.
@@ -85,19 +85,19 @@ test("a primary that is always slow causes ever fewer dials", async () => {
 
 test("the wait is half of silenceMs", async () => {
   const { world, open } = await stalled({ silenceMs: 6000 });
-  await world.pass(2999);
+  await world.clock.advance(2999);
   assert.equal(open(), [1, 0, 0]);
-  await world.pass(2);
+  await world.clock.advance(2);
   assert.equal(open(), [1, 1, 0]);
 });
 
 test("closing the client closes the lookout", async () => {
   const { world, client, open } = await stalled();
-  await world.pass(600);
+  await world.clock.advance(600);
   watch(client.close());
   await world.settle();
   assert.equal(open(), [0, 0, 0]);
-  assert.is(world.timers, 0);
+  assert.is(world.clock.timers, 0);
 });
 
 test.run();

@@ -8,7 +8,7 @@ test("bytes that are no message end the connection, not the client", async () =>
   const client = world.client();
   await world.settle();
   a.end.sendBytes(new Uint8Array([255, 1, 2, 3]));
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.is(a.dials.length, 2);
   const call = watch(client.execute("m", "put", 1));
   await world.settle();
@@ -24,7 +24,7 @@ test("a node of another cluster than the first one is refused", async () => {
   a.kill();
   for (const node of [b, c]) node.follow(b, 9);
   const call = watch(client.execute("m", "put", 1, { timeoutMs: 2000 }));
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.is(call.code, "Timeout");
   assert.match(String(call.error?.message), /00000000000000dd/);
   assert.equal(b.taken(), []);
@@ -38,7 +38,7 @@ test("a client that has only met a founder of a cluster that came to nothing tak
   a.kill();
   for (const node of [b, c]) node.follow(b, 9);
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.is(call.state, "resolved");
 });
 
@@ -73,12 +73,12 @@ test("a node that was greeted before its cluster was founded is left when that i
   a.news = { type: "news", vid: 0, clusterId: "", primary: "", primaryUrl: "", active: false, urls: [] };
   if (a.reply.accepted) a.reply = { ...a.reply, clusterId: undefined };
   a.end.close();
-  await world.pass(100);
+  await world.clock.advance(100);
   const call = watch(client.execute("m", "put", 1));
   if (a.reply.accepted) a.reply = { ...a.reply, clusterId: other.clusterId };
   a.news = other;
   a.tell(other);
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(call.code, "WrongCluster");
 });
 
@@ -95,7 +95,7 @@ test("a client that came before there was a cluster belongs to it all the same o
   await world.settle();
   assert.is(opened.state, "resolved");
   a.end.close();
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.equal(
     a.ends.map(({ hello }) => hello?.clusterId),
     [undefined, "00000000000000cc"],
@@ -112,14 +112,14 @@ test("when every address refuses the client, calls reject with that error at onc
     watch(client.openSession()),
     watch(client.connected()),
   ];
-  await world.pass(100);
+  await world.clock.advance(100);
   for (const call of calls) {
     assert.is(call.code, "WrongMachine");
     assert.match(String(call.error?.message), /m is not run here/);
     assert.is(call.error?.outcomeUnknown, false);
   }
   const later = watch(client.execute("m", "put", 1));
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.is(later.code, "WrongMachine");
 });
 
@@ -132,11 +132,11 @@ test("a session outlives a while in which every address refuses the client", asy
   for (const node of [a, b, c]) node.reply = { accepted: false, code: "WrongMachine", text: "m is not run here" };
   a.end.close();
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.is(call.code, "WrongMachine");
   assert.is(client.session?.id, "1.7");
   for (const [n, node] of [a, b, c].entries()) node.reply = welcome[n] as typeof node.reply;
-  await world.pass(2000);
+  await world.clock.advance(2000);
   const next = watch(client.execute("m", "put", 2));
   await world.settle();
   assert.is(next.state, "resolved");
@@ -148,10 +148,10 @@ test("a client that was refused everywhere works once the nodes are of its kind"
   const welcome = [a.reply, b.reply, c.reply];
   for (const node of [a, b, c]) node.reply = { accepted: false, code: "WrongMachine", text: "m is not run here" };
   const client = world.client();
-  await world.pass(100);
+  await world.clock.advance(100);
   for (const [n, node] of [a, b, c].entries()) node.reply = welcome[n] as typeof node.reply;
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.is(call.state, "resolved");
 });
 
@@ -160,7 +160,7 @@ test("one node that refuses is passed over", async () => {
   a.reply = { accepted: false, code: "WrongMachine", text: "m is not run here" };
   for (const node of [b, c]) node.follow(b, 2);
   const call = watch(world.client().execute("m", "put", 1));
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.is(call.state, "resolved");
 });
 
@@ -170,10 +170,10 @@ test("a refusal that passes is no reason to give up", async () => {
   const welcome = a.reply;
   a.reply = { accepted: false, code: "Overloaded", text: "too many connections" };
   const call = watch(world.client().execute("m", "put", 1));
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(call.state, "waiting");
   a.reply = welcome;
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.is(call.state, "resolved");
 });
 
@@ -181,9 +181,9 @@ test("clients that a full primary sends away ask it ever more rarely", async () 
   const { world, a, b, c } = cluster();
   a.reply = { accepted: false, code: "Overloaded", text: "too many connections" };
   const call = watch(world.client().execute("m", "put", 1));
-  await world.pass(1000);
+  await world.clock.advance(1000);
   const { length } = a.dials;
-  await world.pass(28_000);
+  await world.clock.advance(28_000);
   assert.ok(a.dials.length - length <= 8, `${a.dials.length - length} times more`);
   assert.ok(b.dials.length + c.dials.length < 50, "nor are the others bothered");
   for (const node of [b, c, a]) node.follow(b, 2);

@@ -176,14 +176,14 @@ test("a held pull is not silence, but an unanswered heartbeat is", async () => {
   const { world, state, core } = holdingPrimary(2);
   const results = liveQuery(core, "m", "q", null);
   void results.next().then(() => results.next());
-  await world.pass(100_000);
+  await world.clock.advance(100_000);
   assert.equal([state.pulls, core.trouble], [2, undefined]);
   state.isSilent = true;
-  await world.pass(1700);
+  await world.clock.advance(1700);
   assert.is(state.pulls, 3, "the pull is sent again on a new connection");
   void core.close();
-  await world.pass(1);
-  assert.is(world.timers, 0);
+  await world.clock.advance(1);
+  assert.is(world.clock.timers, 0);
 });
 
 test("a primary with many subscribers spaces their heartbeats, which is not a timeout", async () => {
@@ -191,14 +191,14 @@ test("a primary with many subscribers spaces their heartbeats, which is not a ti
   state.intervalMs = 2500;
   const results = liveQuery(core, "m", "q", null, { timeoutMs: 1000 });
   void results.next().then(() => results.next());
-  await world.pass(25_000);
+  await world.clock.advance(25_000);
   assert.equal([state.pulls, state.pings], [2, 10]);
 });
 
 test("a node of protocol 1 is sent nothing new, and the live query fails with WrongProtocol", async () => {
   const { world, state, core } = holdingPrimary(1);
   const code = codeOf(liveQuery(core, "m", "q", null).next());
-  await world.pass(10);
+  await world.clock.advance(10);
   assert.equal([await code, state.pulls], ["WrongProtocol", 0]);
 });
 

@@ -25,10 +25,10 @@ test("a lazy client exists at once, and its calls wait for the cluster within th
   const core = await connectCore({ ...options, lazy: true });
   const short = watch(core.execute("m", "do", 1));
   const long = watch(core.execute("m", "do", 2, { timeoutMs: 90_000 }));
-  await world.pass(60_000);
+  await world.clock.advance(60_000);
   assert.equal([short.code, short.error?.outcomeUnknown, long.state], ["Timeout", false, "waiting"]);
   node.down = false;
-  await world.pass(4000);
+  await world.clock.advance(4000);
   assert.is(long.value, 2);
 });
 
@@ -37,22 +37,22 @@ test("the first call of a lazy client reports why the nodes refuse it", async ()
   node.down = false;
   node.reply = { accepted: false, code: "WrongMachine", text: "no machine m" };
   const core = await connectCore({ ...options, lazy: true });
-  await world.pass(5000);
+  await world.clock.advance(5000);
   const call = watch(core.ask("m", "get", 1));
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.is(call.code, "WrongMachine");
 });
 
 test("a first connection is reported once after 2 s, and again when it succeeds", async () => {
   const { world, node, reports, options } = nodeThatIsDown();
   const connecting = watch(connectCore(options));
-  await world.pass(1999);
+  await world.clock.advance(1999);
   assert.equal(reports, []);
-  await world.pass(1);
+  await world.clock.advance(1);
   assert.equal(reports, ["no node answers: memory://a (connection refused)"]);
-  await world.pass(10_000);
+  await world.clock.advance(10_000);
   node.down = false;
-  while (connecting.state === "waiting") await world.pass(10);
+  while (connecting.state === "waiting") await world.clock.advance(10);
   assert.equal(reports.slice(1), [undefined]);
 });
 
@@ -62,29 +62,29 @@ test("a short outage is not reported, a long one is, and nothing is after close"
   for (const ms of [500, 500, 500, 500, 500, 5000]) {
     assert.equal(reports, []);
     node.kill();
-    await world.pass(ms);
+    await world.clock.advance(ms);
     node.down = false;
-    await world.pass(4000);
+    await world.clock.advance(4000);
   }
   assert.equal([reports.length, reports[1]], [2, undefined]);
   node.kill();
   void core.close();
-  await world.pass(5000);
-  assert.equal([reports.length, world.timers], [2, 0]);
+  await world.clock.advance(5000);
+  assert.equal([reports.length, world.clock.timers], [2, 0]);
 });
 
 test("a first connection fails at once if no node has a trusted certificate", async () => {
   const { world, a, b, c } = cluster();
   for (const node of [a, b, c]) node.untrusted = true;
   const refused = watch(world.client().connected());
-  await world.pass(50);
+  await world.clock.advance(50);
   assert.equal(
     [refused.code, refused.error?.message],
     ["InvalidOptions", "memory://c: the TLS certificate is not trusted"],
   );
   c.untrusted = false;
   const accepted = watch(world.client().connected());
-  await world.pass(50);
+  await world.clock.advance(50);
   assert.is(accepted.state, "resolved");
 });
 
@@ -96,10 +96,10 @@ test("a client that has been connected waits out an untrusted certificate", asyn
   node.untrusted = true;
   node.end.close();
   const call = watch(core.ask("m", "get", 1));
-  await world.pass(5000);
+  await world.clock.advance(5000);
   assert.match(core.trouble?.message, /certificate is not trusted/);
   node.untrusted = false;
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.is(call.value, 1);
 });
 

@@ -10,7 +10,7 @@ test("a client that begins with a backup goes to the primary at once and keeps o
   await world.settle();
   assert.is(call.state, "resolved");
   assert.equal([a.open.length, b.open.length, c.open.length], [1, 0, 0]);
-  assert.is(world.time, 1000, "without a pause");
+  assert.is(world.clock.now(), 1000, "without a pause");
 });
 
 test("the first address is drawn", async () => {
@@ -42,16 +42,16 @@ test("when the primary is killed it waits at another node for the news, without 
   a.kill();
   await world.settle();
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(400);
+  await world.clock.advance(400);
   assert.is(call.state, "waiting");
   assert.equal(b.taken(), [], "commands wait for a primary");
   assert.is(b.open.length, 1, "it stays");
-  const waited = world.time;
+  const waited = world.clock.now();
   b.follow(c, 2);
   c.follow(c, 2);
   await world.settle();
   assert.is(call.state, "resolved");
-  assert.is(world.time, waited, "woken at once");
+  assert.is(world.clock.now(), waited, "woken at once");
 });
 
 test("a node that becomes primary itself is used over the connection that is there", async () => {
@@ -60,7 +60,7 @@ test("a node that becomes primary itself is used over the connection that is the
   watch(client.openSession());
   await world.settle();
   a.kill();
-  await world.pass(300);
+  await world.clock.advance(300);
   const call = watch(client.execute("m", "put", 1));
   const dials = b.dials.length;
   b.follow(b, 2);
@@ -74,7 +74,7 @@ test("a primary that only closed its connection is the first to be tried again",
   watch(world.client().openSession());
   await world.settle();
   a.end.close();
-  await world.pass(50);
+  await world.clock.advance(50);
   assert.equal([a.open.length, b.open.length, c.open.length], [1, 0, 0]);
   assert.is(c.dials.length, 0);
 });
@@ -94,7 +94,7 @@ test("a primary that comes back in a newer view is tried at once", async () => {
   watch(client.openSession());
   await world.settle();
   a.kill();
-  await world.pass(1000);
+  await world.clock.advance(1000);
   const call = watch(client.execute("m", "put", 1));
   a.down = false;
   for (const node of [a, b, c]) node.follow(a, 2);
@@ -110,7 +110,7 @@ test("a search that is under way ends when home becomes the primary", async () =
   c.mute = true;
   a.down = false;
   a.mute = true;
-  await world.pass(300);
+  await world.clock.advance(300);
   assert.is(a.open.length + c.open.length, 1);
   b.follow(b, 2);
   await world.settle();
@@ -145,7 +145,7 @@ for (const stray of ["a", "b", "c"]) {
           : [];
       c.tell({ ...c.news, clusterId, vid: 5, primary: stray, primaryUrl: `memory://${stray}`, active: false });
       const call = watch(world.client().execute("m", "put", 1));
-      await world.pass(3000);
+      await world.clock.advance(3000);
       assert.is(call.state, "resolved", `begins at ${start}`);
       assert.equal([a.open.length, b.open.length, c.open.length], [1, 0, 0]);
     }
@@ -165,7 +165,7 @@ test("when home is dead without a word and the primary of its news knows nothing
   a.down = false;
   c.follow(c, 2);
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.is(call.state, "resolved");
   assert.is(c.open.length, 1);
 });
@@ -179,10 +179,10 @@ test("when home is dead without a word and was no primary, its address is dialed
   await world.settle();
   // Its machine loses power: nobody closes the connection. The node that comes back knows nothing of it.
   a.end.isOpen = false;
-  await world.pass(900);
+  await world.clock.advance(900);
   assert.is(a.dials.length, 1, "a home that may be well is not polled");
   a.news = founded;
-  await world.pass(400);
+  await world.clock.advance(400);
   assert.is(call.state, "resolved");
   assert.is(a.open.length, 1);
 });
@@ -196,10 +196,10 @@ test("a client whose backup lost power during an outage finds the primary when t
   await world.settle();
   // The connection to b stays open, but b refuses every new one.
   b.down = true;
-  await world.pass(10_000);
+  await world.clock.advance(10_000);
   assert.is(call.state, "waiting");
   a.down = false;
-  await world.pass(15_000);
+  await world.clock.advance(15_000);
   assert.is(call.state, "resolved");
 });
 
@@ -209,7 +209,7 @@ test("NOTPRIMARY from a node that the news call primary makes it ask the others"
   const client = world.client();
   const call = watch(client.execute("m", "put", 1));
   b.follow(b, 2);
-  await world.pass(50);
+  await world.clock.advance(50);
   assert.is(call.state, "resolved");
   assert.equal([a.open.length, b.open.length], [0, 1]);
 });
@@ -224,10 +224,10 @@ test("NOTPRIMARY everywhere is asked again with pauses, until someone is primary
     return [{ type: "declined", xid: message.xid, code: "NOTPRIMARY", outcomeUnknown: false, text: "" }];
   };
   const call = watch(world.client().execute("m", "put", 1));
-  await world.pass(3000);
+  await world.clock.advance(3000);
   assert.ok(refusals > 5 && refusals < 60, String(refusals));
   a.answer = healed;
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(call.state, "resolved");
 });
 
@@ -238,9 +238,9 @@ test("a primary that stays BUSY is left when another node knows a newer view", a
   const call = watch(client.execute("m", "put", 1));
   await world.settle();
   for (const node of [b, c]) node.follow(b, 2);
-  await world.pass(190);
+  await world.clock.advance(190);
   assert.is(b.dials.length + c.dials.length, 0, "a short BUSY is no reason to look around");
-  await world.pass(200);
+  await world.clock.advance(200);
   assert.is(call.state, "resolved");
   assert.equal([a.open.length, b.open.length, c.open.length], [0, 1, 0]);
 });
@@ -253,7 +253,7 @@ test("local answers of a BUSY primary do not hide that it cannot serve", async (
   let tries = 0;
   for (let n = 0; n < 100; n++) {
     watch(client.ask("m", "get", 1, { consistency: "local" }));
-    await world.pass(20);
+    await world.clock.advance(20);
     tries += a.requests().length;
   }
   assert.ok(tries < 30, String(tries));
@@ -264,13 +264,13 @@ test("looking around ends when the BUSY primary works again", async () => {
   const { world, a, b, c } = cluster();
   a.answer = (message, end) => (message.type === "request" ? [refuse(message, "BUSY")] : obey(message, end));
   const call = watch(world.client().execute("m", "put", 1));
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.ok(b.dials.length + c.dials.length > 0);
   a.answer = obey;
-  await world.pass(200);
+  await world.clock.advance(200);
   assert.is(call.state, "resolved");
   const dials = b.dials.length + c.dials.length;
-  await world.pass(20_000);
+  await world.clock.advance(20_000);
   assert.is(b.dials.length + c.dials.length, dials);
   assert.equal([a.open.length, b.open.length, c.open.length], [1, 0, 0]);
 });
@@ -282,12 +282,12 @@ test("a primary that leaves questions unanswered and says nothing is given up af
   await world.settle();
   a.mute = true;
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(999);
+  await world.clock.advance(999);
   assert.is(a.open.length, 1);
   for (const node of [b, c]) node.follow(b, 2);
-  await world.pass(2);
+  await world.clock.advance(2);
   assert.is(a.open.length, 0);
-  await world.pass(50);
+  await world.clock.advance(50);
   assert.is(call.state, "resolved");
 });
 
@@ -296,7 +296,7 @@ test("a silent primary is given up also if every call gives up before", async ()
   const client = world.client();
   const read = async (): Promise<string> => {
     const call = watch(client.ask("m", "get", 1, { timeoutMs: 500 }));
-    await world.pass(5000);
+    await world.clock.advance(5000);
     return call.state;
   };
   assert.is(await read(), "resolved");
@@ -315,11 +315,11 @@ test("anything that arrives breaks the silence", async () => {
   a.answer = () => [];
   watch(client.execute("m", "put", 1));
   for (let n = 0; n < 5; n++) {
-    await world.pass(900);
+    await world.clock.advance(900);
     a.tell(a.news);
   }
   assert.is(a.dials.length, 1);
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(a.open.length, 0);
 });
 
@@ -328,19 +328,19 @@ test("silence counts from the question, not from what was said before it", async
   const client = world.client();
   watch(client.openSession());
   await world.settle();
-  await world.pass(950);
+  await world.clock.advance(950);
   a.mute = true;
   watch(client.execute("m", "put", 1));
-  await world.pass(990);
+  await world.clock.advance(990);
   assert.is(a.open.length, 1);
-  await world.pass(10);
+  await world.clock.advance(10);
   assert.is(a.open.length, 0);
 });
 
 test("an idle connection may be silent as long as it likes", async () => {
   const { world, a } = cluster();
   world.client();
-  await world.pass(3_600_000);
+  await world.clock.advance(3_600_000);
   assert.is(a.open.length, 1);
   assert.is(a.dials.length, 1);
 });
@@ -350,9 +350,9 @@ test("a node that takes the connection and never answers the hello is passed ove
   a.mute = true;
   for (const node of [b, a]) node.news = { ...node.news, vid: 2, primary: "b", primaryUrl: b.url };
   const call = watch(world.client().execute("m", "put", 1));
-  await world.pass(499);
+  await world.clock.advance(499);
   assert.is(b.dials.length, 0);
-  await world.pass(10);
+  await world.clock.advance(10);
   assert.is(call.state, "resolved");
 });
 
@@ -364,12 +364,12 @@ test("a primary that says that it serves again is not doubted any more, also if 
       : [];
   const client = world.client();
   const call = watch(client.ask("m", "get", 1, { timeoutMs: 1000 }));
-  await world.pass(3000);
+  await world.clock.advance(3000);
   assert.is(call.state, "rejected");
   a.tell({ ...a.news, active: true });
-  await world.pass(1000);
+  await world.clock.advance(1000);
   const dials = b.dials.length + c.dials.length;
-  await world.pass(60_000);
+  await world.clock.advance(60_000);
   assert.is(b.dials.length + c.dials.length, dials);
 });
 
@@ -377,7 +377,7 @@ test("dead addresses are tried in turn, with pauses that grow to a bound", async
   const { world, a, b, c } = cluster();
   for (const node of [a, b, c]) node.down = true;
   world.client();
-  await world.pass(10_000);
+  await world.clock.advance(10_000);
   const dials = [a, b, c].map((node) => node.dials.length);
   assert.ok(Math.min(...dials) >= 5 && Math.max(...dials) <= 7, String(dials));
   assert.ok(Math.max(...dials) - Math.min(...dials) <= 1, String(dials));
@@ -392,7 +392,7 @@ test("addresses learned from news are kept beside the given ones", async () => {
   a.kill();
   c.follow(c, 2);
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(500);
+  await world.clock.advance(500);
   assert.is(call.state, "resolved");
   assert.ok(c.dials.length > 0);
 });
@@ -406,7 +406,7 @@ test("the addresses of the newest news replace those of older ones, never the gi
   await world.settle();
   a.kill();
   c.down = true;
-  await world.pass(3000);
+  await world.clock.advance(3000);
   assert.is(b.dials.length, 0);
   assert.ok(c.dials.length > 2 && a.dials.length > 2);
 });
@@ -434,7 +434,7 @@ test("a preferred address that fails gives way to the one in the news", async ()
   proxy.down = true;
   const client = world.client({ cluster: { a: proxy.url, b: b.url, c: c.url } });
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(50);
+  await world.clock.advance(50);
   assert.is(call.state, "resolved");
   assert.equal(
     [proxy, a, b, c].map((node) => node.dials.length),
@@ -451,7 +451,7 @@ test("a connection that is accepted and closed again and again is not hammered",
     return [];
   };
   watch(client.execute("m", "put", 1));
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.ok(a.dials.length < 40, String(a.dials.length));
 });
 
@@ -461,13 +461,13 @@ test("the same seed does the same at the same times", async () => {
     world.dice.push(0.1, 0.9, 0.3, 0.7);
     const client = world.client();
     watch(client.execute("m", "put", 1));
-    await world.pass(20);
+    await world.clock.advance(20);
     a.kill();
     c.down = true;
     watch(client.execute("m", "put", 2));
-    await world.pass(700);
+    await world.clock.advance(700);
     b.follow(b, 2);
-    await world.pass(300);
+    await world.clock.advance(300);
     return JSON.stringify([a, b, c].map((node) => [node.dials, node.taken().map(({ type }) => type)]));
   };
   assert.is(await story(), await story());

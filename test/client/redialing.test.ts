@@ -31,7 +31,7 @@ test("with slow DNS the client connects late, and an earlier Timeout names DNS",
   const early = [300, 5000].map((timeoutMs) => watch(client.connected({ timeoutMs })));
   const call = watch(client.execute("m", "put", 1));
   const status = watch(clusterStatus("memory://nobody", world.environment, transport));
-  await world.pass(9100);
+  await world.clock.advance(9100);
   for (const { error } of early) assert.match(error.message, /still waiting for the DNS look-up of "a.test"/);
   assert.is(call.value, 1);
   assert.match(status.value[0].error.message, /connection refused/);
@@ -43,12 +43,12 @@ test("an outage of 20 s stays below the ratio of failed dials at which Chromium 
   watch(client.openSession());
   await world.settle();
   for (const node of [a, b, c]) node.kill();
-  await world.pass(20_000);
+  await world.clock.advance(20_000);
   const failed = a.dials.length + b.dials.length + c.dials.length - 1;
   assert.ok(Math.floor(failed / 2) <= 13, `${failed} failed dials after one that succeeded`);
   for (const node of [a, b, c]) node.down = false;
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(3000);
+  await world.clock.advance(3000);
   assert.is(call.state, "resolved");
 });
 
@@ -58,9 +58,9 @@ test("a session survives an outage of all nodes that ends a tenth of its TTL bef
   watch(client.openSession());
   await world.settle();
   for (const node of [a, b, c]) node.kill();
-  await world.pass(8800);
+  await world.clock.advance(8800);
   for (const node of [a, b, c]) node.down = false;
-  await world.pass(5000);
+  await world.clock.advance(5000);
   assert.is(client.session?.id, "1.7");
 });
 
@@ -72,7 +72,7 @@ test("a Timeout names a silent cluster as its cause, however short it is", async
     await world.settle();
     for (const node of [a, b, c]) node.mute = true;
     const call = watch(client.execute("m", "put", 1, { timeoutMs }));
-    await world.pass(timeoutMs);
+    await world.clock.advance(timeoutMs);
     assert.equal([call.code, call.error.cause.code], ["Timeout", "NoQuorum"]);
     assert.match(call.error.message, /memory:\/\/a/);
     assert.is(client.trouble?.code, timeoutMs < 250 ? undefined : "NoQuorum");
@@ -84,7 +84,7 @@ test("only when nothing answers on loopback does the error suggest viewstamp dev
   for (const [addresses, isSuggested] of Object.entries(hints)) {
     const world = new World();
     const call = watch(world.client({ cluster: addresses }).connected({ timeoutMs: 100 }));
-    await world.pass(100);
+    await world.clock.advance(100);
     assert.is(call.error.message.includes("`viewstamp dev`"), isSuggested, addresses);
   }
 });
@@ -123,10 +123,10 @@ test("an idle client acknowledges large replies once, and small ones not at all"
   const { world, a } = cluster();
   const client = world.client();
   watch(client.execute("m", "put", 1));
-  await world.pass(5000);
+  await world.clock.advance(5000);
   assert.is(numbers(a.requests()), "1");
   watch(client.execute("m", "put", new Uint8Array(5000)));
-  await world.pass(5000);
+  await world.clock.advance(5000);
   const requests = a.requests();
   assert.equal([numbers(requests), requests[1].acknowledgedThrough], ["2 3s", 2]);
 });
@@ -137,12 +137,12 @@ test("an acknowledgement is left to a command that follows soon, and takes no ro
   a.answer = (message, end) => (message.skip ? [] : obey(message, end));
   for (const input of [new Uint8Array(5000), 1]) {
     watch(client.execute("m", "put", input));
-    await world.pass(100);
+    await world.clock.advance(100);
   }
-  await world.pass(500);
+  await world.clock.advance(500);
   assert.is(numbers(a.requests()), "1 2");
   watch(client.execute("m", "put", new Uint8Array(5000)));
-  await world.pass(300);
+  await world.clock.advance(300);
   const call = watch(client.execute("m", "put", 5));
   await world.settle();
   assert.equal([numbers(a.requests()), call.value], ["3 4s 5", 5]);

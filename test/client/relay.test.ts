@@ -129,11 +129,11 @@ test("a relayed client goes direct once it can, with nothing in flight during th
   a.down = true;
   const client = world.client({ cluster: [b.url], silenceMs: 3000 });
   watch(client.openSession());
-  await world.pass(3000);
+  await world.clock.advance(3000);
   b.answer = onlySessions;
   const calls = [watch(client.execute("m", "put", 1))];
   a.down = false;
-  await world.pass(2000);
+  await world.clock.advance(2000);
   calls.push(watch(client.execute("m", "put", 2)));
   await world.settle();
   const [request, ...others] = b.requests();
@@ -147,7 +147,7 @@ test("a client with several addresses asks for a relay only after the primary ha
   const { world, a, b } = relaying();
   a.down = true;
   const call = watch(world.client().execute("m", "put", 1));
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.equal([call.value, b.ends.map(({ hello }) => hello.relay)], [1, [undefined, true]]);
 });
 
@@ -198,7 +198,7 @@ test("the relay forwards the client's own credential, and asks for no further re
   assert.is(decodeHelloReply(seen.frames[0]).relayedBy, "b");
   guest.left();
   await world.settle();
-  assert.equal([a.open.length, relay.count, world.timers], [0, 0, 0]);
+  assert.equal([a.open.length, relay.count, world.clock.timers], [0, 0, 0]);
 });
 
 test("a node relays no client that has not asked, and none while it is the primary or knows none", async () => {
@@ -217,7 +217,7 @@ test("the node serves the client itself if the primary is down, silent or someon
     (a) => (a.reply = { ...a.reply, clusterId: "00000000000000dd" }),
   ]) {
     const { world, seen, relay } = await tunnel(prepare);
-    await world.pass(3000);
+    await world.clock.advance(3000);
     assert.equal([seen.events, seen.frames, relay.count], [["serveHere"], [], 0]);
   }
 });

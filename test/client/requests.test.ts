@@ -22,7 +22,7 @@ test("nothing is sent before there is something to say", async () => {
   const world = new World();
   const a = world.node("a");
   world.client();
-  await world.pass(60_000);
+  await world.clock.advance(60_000);
   assert.equal(a.taken(), []);
   assert.is(a.dials.length, 1);
 });
@@ -163,13 +163,13 @@ test("BUSY is tried again at once, then with growing pauses, in the order of the
   await world.settle();
   assert.is(numbers(a.requests()), "1 2 1 2", "the first retry is immediate");
   const pauses: number[] = [];
-  const from = world.time;
+  const from = world.clock.now();
   for (let ms = 0; ms < 500 && calls[1]?.state === "waiting"; ms++) {
-    await world.pass(1);
+    await world.clock.advance(1);
     const sent = a.requests();
     if (sent.length > 0) {
       assert.is(numbers(sent), "1 2");
-      pauses.push(world.time - from);
+      pauses.push(world.clock.now() - from);
       busy--;
     }
   }
@@ -191,7 +191,7 @@ test("the pause after BUSY ends with a move to another primary", async () => {
   a.answer = (message, end) => (message.type === "request" ? [refuse(message, "BUSY")] : obey(message, end));
   const client = world.client();
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(150);
+  await world.clock.advance(150);
   for (const node of [b, a]) node.follow(b, 2);
   await world.settle();
   assert.is(call.state, "resolved");
@@ -203,7 +203,7 @@ test("news of an active primary end the pause after BUSY at once", async () => {
   a.answer = (message, end) => (message.type === "request" ? [refuse(message, "BUSY")] : obey(message, end));
   const client = world.client();
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(300);
+  await world.clock.advance(300);
   a.taken();
   a.answer = obey;
   a.tell({ ...a.news });
@@ -218,13 +218,13 @@ test("after a refusal nothing overtakes what was refused", async () => {
   a.answer = (message, end) => (message.type === "request" ? [refuse(message, "BUSY")] : obey(message, end));
   const client = world.client();
   watch(client.execute("m", "put", 1));
-  await world.pass(100);
+  await world.clock.advance(100);
   a.taken();
   watch(client.execute("m", "put", 2));
   await world.settle();
   assert.is(numbers(a.requests()), "", "it waits for the pause");
   a.answer = obey;
-  await world.pass(200);
+  await world.clock.advance(200);
   assert.is(numbers(a.requests()), "1 2");
 });
 
@@ -237,7 +237,7 @@ test("a late refusal of what is answered changes nothing", async () => {
   await world.settle();
   const sent = a.requests();
   a.end.send(replyTo(requestOf(sent, 2)), refuse(requestOf(sent, 2), "BUSY"));
-  await world.pass(500);
+  await world.clock.advance(500);
   assert.equal(a.requests(), []);
 });
 
@@ -249,7 +249,7 @@ test("OVERLOADED is tried again later too", async () => {
     message.type === "request" && left-- > 0 ? [refuse(message, "OVERLOADED")] : obey(message, end);
   const client = world.client();
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(call.state, "resolved");
 });
 
@@ -277,12 +277,12 @@ test("a number given up before it was sent goes out as a skip, so that later one
   const controller = new AbortController();
   const first = watch(client.execute("m", "put", 1, { signal: controller.signal }));
   const second = watch(client.execute("m", "put", 2));
-  await world.pass(50);
+  await world.clock.advance(50);
   controller.abort(new Error("enough"));
   await world.settle();
   assert.is(first.error?.message, "enough");
   a.down = false;
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(numbers(a.requests()), "1s 2");
   assert.is(second.state, "resolved");
 });
@@ -296,7 +296,7 @@ test("a number given up after it was sent is resent as a skip only", async () =>
   const client = world.client();
   const first = watch(client.execute("m", "put", 1, { timeoutMs: 100 }));
   const second = watch(client.execute("m", "put", 2));
-  await world.pass(150);
+  await world.clock.advance(150);
   assert.is(first.code, "Timeout");
   assert.is(first.error?.outcomeUnknown, true);
   a.kill();
@@ -335,7 +335,7 @@ test("calls that were given up before there was a primary leave room for others,
   a.news = { ...a.news, primary: "b", primaryUrl: "fake://b" };
   const client = world.client({ maxOutstanding: 3 });
   const before = [1, 2, 3].map((input) => watch(client.execute("m", "put", input, { timeoutMs: 100 })));
-  await world.pass(200);
+  await world.clock.advance(200);
   assert.equal(
     before.map(({ code }) => code),
     ["Timeout", "Timeout", "Timeout"],
@@ -345,7 +345,7 @@ test("calls that were given up before there was a primary leave room for others,
   await world.settle();
   assert.equal([later.state, local.state], ["waiting", "resolved"]);
   a.follow(a, 2);
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(later.state, "resolved");
   assert.is(a.requests().length, 1);
 });
@@ -356,7 +356,7 @@ test("commands that were given up after they were sent leave room for reads, and
   a.answer = onlySessions;
   const client = world.client({ maxOutstanding: 3 });
   const lost = [1, 2, 3].map((input) => watch(client.execute("m", "put", input, { timeoutMs: 100 })));
-  await world.pass(200);
+  await world.clock.advance(200);
   assert.ok(lost.every(({ code, error }) => code === "Timeout" && error?.outcomeUnknown));
   const fourth = watch(client.execute("m", "put", 4));
   const local = watch(client.ask("m", "get", 1, { consistency: "local" }));

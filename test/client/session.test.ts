@@ -59,7 +59,7 @@ test("a command for one session is refused once that is over, and opens no other
   await world.settle();
   assert.is(inTime.state, "resolved");
   a.taken();
-  world.time += 60_000;
+  world.clock.jump(60_000);
   const late = watch(client.execute("m", "c", 2, options));
   await world.settle();
   assert.is(late.code, "SessionExpired");
@@ -68,11 +68,11 @@ test("a command for one session is refused once that is over, and opens no other
 
 test("a session is kept alive every third of its TTL", async () => {
   const { world, a, client } = await opened({ sessionTtlMs: 3000 });
-  await world.pass(999);
+  await world.clock.advance(999);
   assert.is(keepAlives(a), 0);
-  await world.pass(1);
+  await world.clock.advance(1);
   assert.is(keepAlives(a), 1);
-  await world.pass(10_000);
+  await world.clock.advance(10_000);
   assert.is(keepAlives(a), 10);
   assert.ok(client.session !== undefined);
 });
@@ -81,9 +81,9 @@ test("trust counts from before the confirmed keep-alive was sent, shortened by t
   const { world, a, client } = await opened({ sessionTtlMs: 3000 });
   assert.is(client.session?.trustedUntil, 1000 + 2970);
   a.answer = () => [];
-  await world.pass(1000);
+  await world.clock.advance(1000);
   const [question] = a.taken();
-  await world.pass(400);
+  await world.clock.advance(400);
   assert.is(client.session?.trustedUntil, 1000 + 2970, "no answer, no trust");
   a.end.send({ type: "keptAlive", xid: question?.type === "keepAlive" ? question.xid : 0 });
   await world.settle();
@@ -93,7 +93,7 @@ test("trust counts from before the confirmed keep-alive was sent, shortened by t
 test("an answer to another question is no confirmation", async () => {
   const { world, a, client } = await opened({ sessionTtlMs: 3000 });
   a.answer = () => [];
-  await world.pass(1000);
+  await world.clock.advance(1000);
   a.taken();
   a.end.send({ type: "keptAlive", xid: 1 });
   await world.settle();
@@ -108,9 +108,9 @@ test("the session is reported lost when trust ends, before any call is told", as
   const call = client.execute("m", "put", 1, { timeoutMs: 100_000 });
   call.catch(() => order.push("call"));
   const outcome = watch(call);
-  await world.pass(2969);
+  await world.clock.advance(2969);
   assert.is(changes.at(-1)?.type, "opened");
-  await world.pass(1);
+  await world.clock.advance(1);
   assert.equal(changes.at(-1), { type: "lost", id: "1.7", reason: "no keep-alive was confirmed in time" });
   assert.equal(order, ["session lost", "call"]);
   assert.is(outcome.code, "SessionExpired");
@@ -124,7 +124,7 @@ test("a process that was stopped hears of the loss before anything else is done 
   const call = watch(client.execute("m", "put", 1));
   await world.settle();
   // SIGSTOP: time passes, nothing runs; then the reply that lay in the socket comes first.
-  world.time += 60_000;
+  world.clock.jump(60_000);
   a.end.send(...a.requests().map(replyTo));
   world.settleNow();
   assert.is(changes.at(-1)?.type, "lost");
@@ -134,7 +134,7 @@ test("a process that was stopped hears of the loss before anything else is done 
 
 test("whoever looks at the session first after a stop sees that it is over", async () => {
   const { world, client, changes } = await opened({ sessionTtlMs: 3000 });
-  world.time += 2970;
+  world.clock.jump(2970);
   assert.is(client.session, undefined);
   assert.is(changes.at(-1)?.type, "lost");
 });
@@ -151,7 +151,7 @@ test("a wall clock that ran ahead of the monotonic one is a machine that slept",
 test("a machine that slept finds out within a second that its session is over, though nobody asks", async () => {
   const { world, changes } = await opened({ sessionTtlMs: 60_000 });
   world.wallAhead = 120_000;
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(changes.at(-1)?.type, "lost");
 });
 
@@ -164,11 +164,11 @@ test("a machine that wakes while its session lasts keeps it", async () => {
     world.node("a");
     const client = world.client({ sessionTtlMs });
     watch(client.openSession());
-    await world.pass(100);
+    await world.clock.advance(100);
     const { session } = client;
     // The monotonic clock stands still meanwhile.
     world.wallAhead += sleptMs;
-    await world.pass(sessionTtlMs);
+    await world.clock.advance(sessionTtlMs);
     assert.is(client.session, session);
   }
 });
@@ -176,7 +176,7 @@ test("a machine that wakes while its session lasts keeps it", async () => {
 test("a wall clock that was set back changes nothing", async () => {
   const { world, client } = await opened({ sessionTtlMs: 3000 });
   world.wallAhead = -1_000_000;
-  await world.pass(60_000);
+  await world.clock.advance(60_000);
   assert.ok(client.session !== undefined);
 });
 
@@ -184,7 +184,7 @@ test("a wall clock that was set back does not make the session live longer", asy
   const { world, a, changes } = await opened({ sessionTtlMs: 3000, silenceMs: 100_000 });
   a.answer = () => [];
   world.wallAhead = -1_000_000;
-  await world.pass(2970);
+  await world.clock.advance(2970);
   assert.is(changes.at(-1)?.type, "lost");
 });
 
@@ -195,7 +195,7 @@ test("a wall clock that was set back hides no later sleep from who waits for a c
   await world.settle();
   const [claim] = a.requests();
   world.wallAhead = -100_000;
-  await world.pass(1100);
+  await world.clock.advance(1100);
   world.wallAhead += 1000;
   a.end.send({
     type: "reply",
@@ -210,9 +210,9 @@ test("a wall clock that was set back hides no later sleep from who waits for a c
 test("a wall clock that jumps while the session is kept alive counts from the next confirmation", async () => {
   const { world, client } = await opened({ sessionTtlMs: 3000 });
   world.wallAhead = 1500;
-  await world.pass(1000);
+  await world.clock.advance(1000);
   world.wallAhead = 3000;
-  await world.pass(60_000);
+  await world.clock.advance(60_000);
   assert.ok(client.session !== undefined);
 });
 
@@ -249,7 +249,7 @@ test("an expired keep-alive ends the session as well", async () => {
     message.type === "keepAlive"
       ? [{ type: "declined", xid: message.xid, code: "SESSION_EXPIRED", outcomeUnknown: false, text: "" }]
       : obey(message, end);
-  await world.pass(4000);
+  await world.clock.advance(4000);
   assert.is(changes.at(-1)?.type, "lost");
   assert.is(client.session, undefined);
 });
@@ -264,9 +264,9 @@ test("a wall clock that was set back hides no sleep, before it or after it", asy
     assert.ok(client.session !== undefined, "it has slept for less than its session's time");
     if (set === "after") world.wallAhead -= 60_000;
     assert.ok((client.session?.trustedUntil ?? 0) <= 2000);
-    await world.pass(900);
+    await world.clock.advance(900);
     assert.ok(client.session !== undefined);
-    await world.pass(100);
+    await world.clock.advance(100);
     assert.is(client.session, undefined);
   }
 });
@@ -278,7 +278,7 @@ test("what is confirmed late is trusted from when it was asked, also if the mach
     if (message.type === "keepAlive") answer = () => end.send({ type: "keptAlive", xid: message.xid });
     return [];
   };
-  await world.pass(1000);
+  await world.clock.advance(1000);
   world.wallAhead -= 60_000;
   assert.ok(client.session !== undefined);
   world.wallAhead += 1500;
@@ -292,7 +292,7 @@ test("a command that was never sent is known not to be done when the session end
   a.kill();
   await world.settle();
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(3000);
+  await world.clock.advance(3000);
   assert.is(call.code, "SessionExpired");
   assert.is(call.error?.outcomeUnknown, false);
 });
@@ -332,7 +332,7 @@ test("a keep-alive that is BUSY is sent again", async () => {
     message.type === "keepAlive" && busy-- > 0
       ? [{ type: "declined", xid: message.xid, code: "BUSY", outcomeUnknown: false, text: "" }]
       : obey(message, end);
-  await world.pass(1500);
+  await world.clock.advance(1500);
   assert.is(keepAlives(a), 5);
   assert.ok((client.session?.trustedUntil ?? 0) > 2000 + 2970);
 });
@@ -349,7 +349,7 @@ test("an open that is BUSY, or lost with its connection, is sent again", async (
   };
   const client = world.client();
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(100);
+  await world.clock.advance(100);
   assert.is(a.taken().filter(({ type }) => type === "open").length, 3);
   a.kill();
   b.follow(b, 2);
@@ -367,7 +367,7 @@ test("a session that took longer to open than it lives is not believed in", asyn
   const call = watch(client.execute("m", "put", 1));
   await world.settle();
   const [open] = a.taken();
-  await world.pass(990);
+  await world.clock.advance(990);
   a.answer = obey;
   a.end.send({ type: "opened", xid: open?.type === "open" ? open.xid : 0, session: SESSION, ttlMs: 1000 });
   await world.settle();
@@ -400,8 +400,8 @@ test("a handler that loses its session may call the client from there", async ()
   client.onSession(({ type }) => {
     if (type === "lost") calls.push(watch(client.execute("m", "put", 1)));
   });
-  world.time += 3000;
-  await world.pass(1000);
+  world.clock.jump(3000);
+  await world.clock.advance(1000);
   assert.is(calls.length, 1);
   assert.is(calls[0]?.state, "resolved");
 });
@@ -432,7 +432,7 @@ test("a handler that is added meanwhile hears of the next change only", async ()
   const { world, client } = await opened({ sessionTtlMs: 3000 });
   const heard: string[] = [];
   client.onSession(() => client.onSession(({ type }) => heard.push(type)));
-  world.time += 3000;
+  world.clock.jump(3000);
   assert.is(client.session, undefined);
   assert.equal(heard, []);
 });
@@ -445,7 +445,7 @@ test("a handler that throws harms neither the client nor other handlers", async 
     throw new Error("a bug of the user's");
   });
   client.onSession(({ type }) => after.push(type));
-  world.time += 3000;
+  world.clock.jump(3000);
   assert.is(client.session, undefined);
   try {
     world.settleNow();
@@ -465,12 +465,12 @@ test("a call that ends because every node refuses the client says so by the node
   const { reply } = a;
   a.reply = { accepted: false, code: "WrongMachine", text: "another" };
   a.end.close();
-  await world.pass(20);
+  await world.clock.advance(20);
   assert.is(call.code, "WrongMachine");
   assert.is(call.error?.data?.["url"], a.url);
   a.reply = reply;
   a.answer = obey;
-  await world.pass(1500);
+  await world.clock.advance(1500);
   assert.is(changes.length, 1);
   assert.ok(client.session);
 });

@@ -16,13 +16,13 @@ test("addresses of machines long gone do not make fail-overs slower and slower",
     vid++;
     const news = { vid, primary: next.id, primaryUrl: next.url, urls };
     for (const node of nodes) if (!node.mute) node.tell({ ...node.news, ...news });
-    const asked = world.time;
+    const asked = world.clock.now();
     const call = watch(client.execute("m", "put", vid, { timeoutMs: 60_000 }));
-    while (call.state === "waiting") await world.pass(50);
-    assert.ok(round === 0 || world.time - asked < 3000, `${world.time - asked} ms in round ${round}`);
+    while (call.state === "waiting") await world.clock.advance(50);
+    assert.ok(round === 0 || world.clock.now() - asked < 3000, `${world.clock.now() - asked} ms in round ${round}`);
     former.mute = false;
     former.tell({ ...former.news, ...news });
-    await world.pass(20_000);
+    await world.clock.advance(20_000);
   }
 });
 
@@ -38,7 +38,7 @@ test("behind a proxy a node that is far away gets the time that it needs", async
   for (const node of [a, b]) node.tell(news);
   b.welcomeMs = 700;
   const call = watch(world.client({ cluster: { a: a.url, b: b.url } }).execute("m", "put", 1));
-  await world.pass(6000);
+  await world.clock.advance(6000);
   assert.is(call.state, "resolved");
 });
 
@@ -57,11 +57,11 @@ test("nodes behind gateways get the time that they need, also after one that is 
   for (const node of [b, c]) node.welcomeMs = 700;
   const client = world.client({ cluster: { a: a.url, b: b.url, c: c.url } });
   watch(client.execute("m", "put", 1));
-  await world.pass(100);
+  await world.clock.advance(100);
   a.kill();
   tell(2, "b", "memory://inner-b");
   const call = watch(client.execute("m", "put", 2, { timeoutMs: 60_000 }));
-  await world.pass(9000);
+  await world.clock.advance(9000);
   assert.is(call.state, "resolved");
 });
 
@@ -78,11 +78,11 @@ test("a primary behind a gateway is found while others are met where they say", 
     b.welcomeMs = 700;
     const client = world.client({ cluster: { a: a.url, b: b.url, c: c.url } });
     watch(client.execute("m", "put", 1));
-    await world.pass(5000);
+    await world.clock.advance(5000);
     tell(2, "b", "memory://inner-b");
     for (const node of [a, c]) node.answer = () => [];
     const call = watch(client.execute("m", "put", 2, { timeoutMs: 60_000 }));
-    await world.pass(12_000);
+    await world.clock.advance(12_000);
     assert.is(call.state, "resolved", `inner addresses ${isRefused ? "refuse" : "are silent"}`);
   }
 });
@@ -92,7 +92,7 @@ test("a silent node is given 4 s, and dialed anew meanwhile if there is no other
   const a = world.node("a");
   a.mute = true;
   world.client();
-  await world.pass(20_000);
+  await world.clock.advance(20_000);
   const gaps = a.dials.slice(1).map((at, n) => Math.round((at - (a.dials[n] as number)) / 100) * 100);
   assert.ok(
     gaps.every((gap) => gap >= 500 && gap <= 700),
@@ -108,7 +108,7 @@ test("nodes far away that refuse a client are heard, all of them", async () => {
     node.reply = { accepted: false, code: "WrongMachine", text: "there is none" };
   }
   const call = watch(world.client().execute("m", "put", 1, { timeoutMs: 30_000 }));
-  await world.pass(5000);
+  await world.clock.advance(5000);
   assert.is(call.code, "WrongMachine");
 });
 
@@ -119,7 +119,7 @@ test("whoever answers at once is not asked again and again for those that are si
   for (const node of nodes) node.tell({ ...node.news, vid: 1, primary: "a", primaryUrl: "memory://a", urls });
   for (const id of [0, 3, 4]) nodes[id]!.mute = true;
   world.client();
-  await world.pass(20_000);
+  await world.clock.advance(20_000);
   const dials = nodes.slice(1, 3).map((node) => node.dials.length);
   assert.ok(Math.max(...dials) <= 12, String(dials));
 });
@@ -131,16 +131,16 @@ test("a new primary that hears of its view a moment after the others is found at
   for (const node of nodes) node.follow(b, 1);
   const client = world.client();
   watch(client.openSession());
-  await world.pass(2000);
+  await world.clock.advance(2000);
   b.mute = true;
   const call = watch(client.execute("m", "put", 1));
-  await world.pass(1900);
+  await world.clock.advance(1900);
   const home = nodes.find((node) => node !== b && node.open.length > 0);
   const next = home === a ? c : a;
   for (const node of nodes) if (node !== b && node !== next) node.follow(next, 2);
-  await world.pass(5);
+  await world.clock.advance(5);
   next.follow(next, 2);
-  await world.pass(300);
+  await world.clock.advance(300);
   assert.is(call.state, "resolved");
 });
 
@@ -149,9 +149,9 @@ test("nodes far away are found as fast as they answer, and the others are left a
   for (const node of [a, b, c]) node.welcomeMs = 900;
   const call = watch(world.client().execute("m", "put", 1));
   // One tells who is the primary, and that one is dialed.
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.is(call.state, "resolved");
-  await world.pass(2000);
+  await world.clock.advance(2000);
   assert.is(
     [a, b, c].reduce((sum, { open }) => sum + open.length, 0),
     1,
@@ -167,10 +167,10 @@ test("behind gateways a connection that closes is made anew at once", async () =
   const [a] = nodes as [Node];
   const client = world.client({ cluster: nodes.map(({ url }) => url) });
   watch(client.execute("m", "put", 1));
-  await world.pass(15_000);
+  await world.clock.advance(15_000);
   a.end.close();
   const call = watch(client.execute("m", "put", 2));
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.is(call.state, "resolved");
 });
 

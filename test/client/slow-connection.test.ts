@@ -24,8 +24,8 @@ function slowTransport(world: World, rate: number): Transport {
         queuedBytes: 0,
         send: (frame) => {
           const copy = frame.slice();
-          freeAt = Math.max(freeAt, world.time) + frame.length / rate;
-          world.environment.setTimer(freeAt - world.time, () => isOver || connection.send(copy));
+          freeAt = Math.max(freeAt, world.clock.now()) + frame.length / rate;
+          world.environment.setTimer(freeAt - world.clock.now(), () => isOver || connection.send(copy));
         },
         close: (reason, abrupt) => {
           isOver = true;
@@ -41,10 +41,10 @@ test("a large batch does not cost the session: its keep-alives do not wait for a
   const node = world.node("a", { welcome: { maxBodyBytes: 262_144 } });
   const client = world.client({ transport: slowTransport(world, 1250) });
   watch(client.openSession());
-  await world.pass(1000);
+  await world.clock.advance(1000);
   const body = "x".repeat(20_000);
   const calls = Array.from({ length: 1000 }, () => watch(client.execute("m", "put", body)));
-  for (let second = 0; second < 25; second++) await world.pass(1000);
+  for (let second = 0; second < 25; second++) await world.clock.advance(1000);
   assert.ok(calls.every(({ state }) => state === "resolved"));
   assert.is(node.dials.length, 1);
 });
@@ -54,11 +54,11 @@ test("a command that takes long to upload gets through", async () => {
   world.node("a", { welcome: { maxBodyBytes: 262_144 } });
   const client = world.client({ timeoutMs: 8000, transport: slowTransport(world, 100) });
   watch(client.openSession());
-  await world.pass(1000);
+  await world.clock.advance(1000);
   const large = watch(client.execute("m", "put", "x".repeat(120_000)));
-  await world.pass(20);
+  await world.clock.advance(20);
   const small = watch(client.execute("m", "put", "small"));
-  await world.pass(9000);
+  await world.clock.advance(9000);
   assert.equal([large.state, small.state], ["resolved", "resolved"]);
 });
 
@@ -68,7 +68,7 @@ test("a pause of its own, long ago, has no client notice a dead primary too late
   const changes: string[] = [];
   client.onSession(({ type }) => changes.push(type));
   watch(client.openSession());
-  await world.pass(1000);
+  await world.clock.advance(1000);
   let held: Request | undefined;
   a.answer = (message, end) => {
     if (message.type !== "request") return obey(message, end);
@@ -77,22 +77,22 @@ test("a pause of its own, long ago, has no client notice a dead primary too late
   };
   watch(client.execute("m", "put", 1));
   await world.settle();
-  world.time += 4500;
+  world.clock.jump(4500);
   a.end.send(replyTo(held!));
   a.answer = obey;
-  await world.pass(5000);
+  await world.clock.advance(5000);
   for (const node of [b, c]) node.follow(b, 2);
   a.kill();
-  await world.pass(3000);
+  await world.clock.advance(3000);
   a.down = false;
   a.follow(b, 2);
-  await world.pass(20_000);
+  await world.clock.advance(20_000);
   // It loses its power: no connection is closed, nothing is answered.
   b.mute = true;
   for (const end of b.open) end.send = () => {};
-  await world.pass(600);
+  await world.clock.advance(600);
   for (const node of [a, c]) node.follow(c, 3);
-  await world.pass(15_000);
+  await world.clock.advance(15_000);
   assert.equal(changes, ["opened"]);
 });
 
@@ -105,15 +105,15 @@ test("the others are asked ever more rarely about a primary that stays busy", as
   };
   watch(world.client({}).execute("m", "put", 1, { timeoutMs: 1_000_000 }));
   const dials = (): number => b.dials.length + c.dials.length;
-  await world.pass(1000);
+  await world.clock.advance(1000);
   assert.ok(dials() >= 4, "soon at first: it may have been replaced");
-  await world.pass(9000);
+  await world.clock.advance(9000);
   const before = dials();
-  await world.pass(30_000);
+  await world.clock.advance(30_000);
   assert.ok(dials() - before <= 20, `${dials() - before} dials in 30 s`);
   const last = dials();
   a.kill();
-  await world.pass(250);
+  await world.clock.advance(250);
   assert.ok(dials() > last, "home is gone: there is nothing to wait for");
 });
 

@@ -1,4 +1,4 @@
-// A clock that is turned by hand, a network without delay, and nodes that do as each test says.
+// A virtual clock, a network without delay, and nodes that do as each test says.
 
 import { type AdminCore, startCore } from "../../src/client/core.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
@@ -15,29 +15,21 @@ import { decodeClientFrame, encodeServerFrame } from "../../src/protocol/codec/w
 import type { Environment, Timer } from "../../src/protocol/environment.ts";
 import type { Hello, HelloReply, Welcome } from "../../src/protocol/hello.ts";
 import type { Connection, ConnectionHandler, Listener, Transport } from "../../src/protocol/transport.ts";
-
-interface Due {
-  readonly at: number;
-  readonly order: number;
-  readonly callback: () => void;
-  cancelled: boolean;
-}
+import { VirtualClock } from "../harness/virtual-clock.ts";
 
 export class World {
-  time: number = 1000;
+  readonly clock = new VirtualClock({ start: 1000, settle: () => this.settle() });
   /** How much the wall clock is ahead of 1 000 000 + time. */
   wallAhead: number = 0;
   /** What `random()` gives, in turn; 0.5 afterwards. */
   dice: number[] = [];
   readonly nodes: Map<string, Node> = new Map();
-  #timers: Due[] = [];
   #tasks: (() => void)[] = [];
   #ends: (() => void)[] = [];
-  #order = 0;
 
   readonly environment: Environment = {
-    now: () => this.time,
-    wallNow: () => 1_000_000 + this.time + this.wallAhead,
+    now: () => this.clock.now(),
+    wallNow: () => 1_000_000 + this.clock.now() + this.wallAhead,
     setTimer: (ms, callback) => this.#setTimer(ms, callback),
     afterIteration: (callback) => {
       this.#ends.push(callback);
@@ -50,10 +42,6 @@ export class World {
     dial: (url, handler) => new ClientEnd(this, url, handler),
     listen: (): Promise<Listener> => Promise.reject(new Error("these nodes are no listeners")),
   };
-
-  get timers(): number {
-    return this.#timers.filter(({ cancelled }) => !cancelled).length;
-  }
 
   later(task: () => void): void {
     this.#tasks.push(task);
@@ -73,18 +61,6 @@ export class World {
   /** As `settle`, but nothing waits for promises: callbacks only. */
   settleNow(): void {
     while (this.#tasks.length + this.#ends.length > 0) this.#turn();
-  }
-
-  async pass(ms: number): Promise<void> {
-    const until = this.time + ms;
-    await this.settle();
-    for (let next = this.#next(until); next !== undefined; next = this.#next(until)) {
-      this.time = Math.max(this.time, next.at);
-      next.cancelled = true;
-      next.callback();
-      await this.settle();
-    }
-    this.time = until;
   }
 
   node(id: string, options: Partial<NodeOptions> = {}): Node {
@@ -110,18 +86,7 @@ export class World {
 
   #setTimer(ms: number, callback: () => void): Timer {
     if (!(ms >= 0 && ms < 2 ** 31)) throw new Error(`a timer of ${ms} ms`);
-    const due: Due = { at: this.time + ms, order: this.#order++, callback, cancelled: false };
-    this.#timers.push(due);
-    return {
-      cancel: () => {
-        due.cancelled = true;
-      },
-    };
-  }
-
-  #next(until: number): Due | undefined {
-    this.#timers = this.#timers.filter(({ cancelled }) => !cancelled);
-    return this.#timers.filter(({ at }) => at <= until).sort((a, b) => a.at - b.at || a.order - b.order)[0];
+    return this.clock.setTimer(ms, callback);
   }
 }
 
@@ -211,7 +176,7 @@ export class Node {
   }
 
   dialed(client: ClientEnd): NodeEnd | undefined {
-    this.dials.push(this.#world.time);
+    this.dials.push(this.#world.clock.now());
     if (this.down) return undefined;
     const end = new NodeEnd(this.#world, this, client);
     this.ends.push(end);

@@ -10,110 +10,8 @@ import { encodeCall, encodeReply } from "../../src/protocol/calls.ts";
 import type { Environment, Timer } from "../../src/protocol/environment.ts";
 import { type ErrorCode, ViewstampError } from "../../src/protocol/errors.ts";
 import type { SessionId } from "../../src/protocol/session.ts";
+import { VirtualClock } from "../harness/virtual-clock.ts";
 import { LockLog } from "./lock-log.ts";
-
-interface Due {
-  readonly at: number;
-  readonly number: number;
-  readonly callback: () => void;
-  /** It is the cluster's, not one of its clients'. */
-  readonly isBehind: boolean;
-}
-
-/** Time that stands still until it is moved. */
-export class ManualClock implements Environment {
-  #now = 1000;
-  #due: Due[] = [];
-  #made = 0;
-  #seed: number;
-
-  constructor(seed: number) {
-    this.#seed = seed >>> 0;
-  }
-
-  now(): number {
-    return this.#now;
-  }
-
-  wallNow(): number {
-    return this.#now;
-  }
-
-  setTimer(ms: number, callback: () => void): Timer {
-    return this.#set(this.#now + ms, callback, false);
-  }
-
-  /** A timer of the cluster's. */
-  behind(at: number, callback: () => void): Timer {
-    return this.#set(at, callback, true);
-  }
-
-  #set(at: number, callback: () => void, isBehind: boolean): Timer {
-    const due: Due = { at, number: this.#made++, callback, isBehind };
-    this.#due.push(due);
-    return {
-      cancel: () => {
-        this.#due = this.#due.filter((one) => one !== due);
-      },
-    };
-  }
-
-  afterIteration(callback: () => void): void {
-    this.setTimer(0, callback);
-  }
-
-  /** mulberry32. */
-  random(): number {
-    this.#seed = (this.#seed + 0x6d2b79f5) >>> 0;
-    let t = this.#seed;
-    t = Math.imul(t ^ (t >>> 15), t | 1);
-    t ^= t + Math.imul(t ^ (t >>> 7), t | 61);
-    return ((t ^ (t >>> 14)) >>> 0) / 4_294_967_296;
-  }
-
-  randomId(): string {
-    return Math.floor(this.random() * 2 ** 32)
-      .toString(16)
-      .padStart(16, "0");
-  }
-
-  /** Of clients. */
-  get timers(): number {
-    return this.#due.filter(({ isBehind }) => !isBehind).length;
-  }
-
-  /** Moves time on, calling back what is due on the way, and everything that follows from it in between. */
-  async advance(ms: number): Promise<void> {
-    const end = this.#now + ms;
-    await settled();
-    for (let next = this.#next(end); next !== undefined; next = this.#next(end)) {
-      this.#now = Math.max(this.#now, next.at);
-      this.#due = this.#due.filter((one) => one !== next);
-      next.callback();
-      await settled();
-    }
-    this.#now = Math.max(this.#now, end);
-  }
-
-  /** Lets time pass with nobody noticing: a process that was paused. */
-  jump(ms: number): void {
-    this.#now += ms;
-  }
-
-  #next(end: number): Due | undefined {
-    let first: Due | undefined;
-    for (const due of this.#due) {
-      const isEarlier = first === undefined || due.at < first.at || (due.at === first.at && due.number < first.number);
-      if (due.at <= end && isEarlier) first = due;
-    }
-    return first;
-  }
-}
-
-/** All microtasks have run. */
-export function settled(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
-}
 
 /** How late things are, in milliseconds: drawn anew for each. */
 export interface Delays {
@@ -128,7 +26,7 @@ export function eager(cache: LockClientOptions["cache"]): LockClientOptions["cac
 }
 
 export class World {
-  readonly clock: ManualClock;
+  readonly clock: VirtualClock;
   log: LockLog = new LockLog();
   readonly cores: FakeCore[] = [];
   delays: Delays = { request: 0, reply: 0, notice: 0 };
@@ -145,7 +43,7 @@ export class World {
 
   /** `cache`: of its clients. */
   constructor({ seed = 1, cache = false }: { seed?: number; cache?: LockClientOptions["cache"] } = {}) {
-    this.clock = new ManualClock(seed);
+    this.clock = new VirtualClock({ start: 1000, seed });
     this.cache = eager(cache);
   }
 
@@ -185,7 +83,7 @@ export class World {
     this.#ticking = undefined;
     const { deadline } = this.log;
     if (deadline === undefined) return;
-    this.#ticking = this.clock.behind(deadline, () => this.execute((log) => log.tick()));
+    this.#ticking = this.clock.at(deadline, () => this.execute((log) => log.tick()));
   }
 
   /** What the machine says, with fewer tokens in it. */

@@ -26,7 +26,7 @@ test("events that arrive in one turn share one turn event, one write and one fra
   client.ask(1);
   client.ask(2);
   client.ask(3);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(
     stage.core.seen.map((event) => event.type).filter((type) => type !== "tick"),
     ["client", "client", "client", "iterationEnd", "durable", "iterationEnd"],
@@ -50,7 +50,7 @@ test("a core that waits for nothing is not told of the turn's end, and what it s
   stage.core.answer = (event) =>
     event.type === "client" ? [{ type: "send", to: "b", message: fetchOf(1), after: 0 }] : [];
   client.ask(1);
-  await stage.world.run(2);
+  await stage.clock.advance(2);
   assert.equal(
     stage.core.seen.map((event) => event.type).filter((type) => type !== "tick"),
     ["client"],
@@ -70,7 +70,7 @@ test("what the turn event gives leaves in the same batch", async () => {
       : [];
   };
   client.ask(1);
-  await stage.world.run(2);
+  await stage.clock.advance(2);
   const [frame] = b.messageFrames();
   assert.equal(
     decodePeerFrame(frame as Uint8Array).map((message) => message.type === "fetch" && message.vid),
@@ -93,17 +93,17 @@ test("a message is held until every write it promises is durable", async () => {
         ]
       : [];
   client.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   client.ask(2);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.is(stage.disk.writes.length, 2);
   assert.equal(b.messages(), []);
   stage.disk.release(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(b.messages(), [fetchOf(1)]);
   assert.equal(stage.core.of("durable"), [{ type: "durable", write: 1 }]);
   stage.disk.release();
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(b.messages(), [fetchOf(1), fetchOf(2)]);
 });
 
@@ -122,14 +122,14 @@ test("what waits for a disk that hangs is bounded: whoever it was for is cut off
         ]
       : [];
   client.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(stage.of("cutOff"), []);
   client.ask(2);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.match(stage.of("cutOff")[0]?.reason ?? "", "the disk does not finish a write");
-  await stage.world.run(600);
+  await stage.clock.advance(600);
   stage.disk.release();
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(b.messages(), []);
 });
 
@@ -156,7 +156,7 @@ test("an answer and the news wait for the disk too, and later clients are told o
         ]
       : [];
   client.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   const late = await visit(stage);
   assert.equal(
     client.said().map(({ type }) => type),
@@ -167,7 +167,7 @@ test("an answer and the news wait for the disk too, and later clients are told o
     [0],
   );
   stage.disk.release();
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(
     client.said().map(({ type }) => type),
     ["news", "status", "news"],
@@ -201,10 +201,10 @@ test("held messages keep their order, and one that need not wait does not", asyn
         ]
       : [];
   client.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(b.messages(), [fetchOf(3)]);
   stage.disk.release();
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(b.messages(), [fetchOf(3), fetchOf(1), fetchOf(2)]);
 });
 
@@ -222,12 +222,12 @@ test("what is held for a connection is not sent on the next one", async () => {
         ]
       : [];
   client.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   b.drop();
-  await stage.world.run(20);
+  await stage.clock.advance(20);
   assert.is(stage.core.of("linkUp").length, 2);
   stage.disk.release();
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(b.messages(), []);
 });
 
@@ -244,12 +244,12 @@ test("a client that has gone gets nothing, and the core is told", async () => {
         ]
       : [];
   client.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   client.leave();
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(stage.core.of("clientGone"), [{ type: "clientGone", client: 1 }]);
   stage.disk.release();
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(
     client.frames
       .slice(1)
@@ -273,7 +273,7 @@ test("a write that fails stops the replica and releases nothing", async () => {
         ]
       : [];
   client.ask(1);
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.equal(b.messages(), []);
   assert.is((await replica.stopped)?.code, "StorageFailed");
   assert.is(stage.of("stopped")[0]?.error?.code, "StorageFailed");
@@ -285,7 +285,7 @@ test("a replica whose data is another's ends though it has nothing to write: the
   const replica = await stage.start();
   const client = await visit(stage);
   stage.disk.lose(new ViewstampError("DataInUse", "a later one has it"));
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.is((await replica.stopped)?.code, "DataInUse");
   assert.ok(client.lost);
 });
@@ -309,7 +309,7 @@ test("the tap sees each step with its effects", async () => {
 test("time passes in ticks", async () => {
   const stage = new Stage();
   await stage.start();
-  await stage.world.run(500);
+  await stage.clock.advance(500);
   assert.is(stage.core.of("tick").length, 11);
 });
 
@@ -318,7 +318,7 @@ function busy(stage: Stage, slices: number, ms: number): void {
   let left = slices;
   stage.core.answer = (event) => {
     if (event.type !== "client" && event.type !== "continue") return [];
-    stage.world.now += ms;
+    stage.clock.jump(ms);
     return --left > 0 ? [{ type: "continue" }] : [];
   };
 }
@@ -334,7 +334,7 @@ test("a core that has more to do goes on in the same turn while that is short", 
   stage.core.seen.length = 0;
   busy(stage, 5, 0.5);
   client.ask(1);
-  await stage.world.run(20);
+  await stage.clock.advance(20);
   assert.equal(order(stage), ["client", "continue", "continue", "continue", "continue", "iterationEnd"]);
 });
 
@@ -345,7 +345,7 @@ test("a core with much to do gives others their turn in between", async () => {
   stage.core.seen.length = 0;
   busy(stage, 8, 0.4 * DRIVER_LIMITS.sliceMs);
   client.ask(1);
-  await stage.world.run(100);
+  await stage.clock.advance(100);
   const slices = ["continue", "continue", "continue", "iterationEnd"];
   assert.equal(order(stage), [
     "client",
@@ -370,7 +370,7 @@ test("slices that the end of a turn gives rise to leave their answers in that tu
     return event.type === "continue" ? [{ type: "send", to: "b", message: fetchOf(7), after: 0 }] : [];
   };
   client.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(
     b.messages().map((message) => message.type === "fetch" && message.vid),
     [7],

@@ -23,16 +23,16 @@ async function writesOf(...commands: (readonly [atMs: number, kind: number])[]):
   let stamped = 0;
   stage.core.answer = ({ type }) => {
     if (type === "client") {
-      firstAt ??= stage.world.now;
+      firstAt ??= stage.clock.now();
       stamped++;
     }
     if (type !== "iterationEnd" || stamped === 0) return [];
-    writes.push([stage.world.now - firstAt!, stamped]);
+    writes.push([stage.clock.now() - firstAt!, stamped]);
     stamped = 0;
     return [{ type: "write", write: writes.length, records: [{ kind: "truncate", seqno: 0 }] }];
   };
-  for (const [atMs, kind] of commands) stage.world.plan(atMs, () => client.send(request(kind)));
-  await stage.world.run(10);
+  for (const [atMs, kind] of commands) stage.clock.setTimer(atMs, () => client.send(request(kind)));
+  await stage.clock.advance(10);
   assert.is(stage.disk.writes.length, writes.length);
   return writes;
 }

@@ -1,6 +1,5 @@
-// A world for the hands: virtual time, a network that can be cut, a disk that is slow on purpose, a scripted core.
+// Fakes around the replica driver: a network that can be cut, a disk that is slow on purpose, a scripted core.
 import type { ClusterInfo } from "../../src/protocol/client-messages.ts";
-import type { Environment, Timer } from "../../src/protocol/environment.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
 import type { ReplicatedMachine, SupportedVersions } from "../../src/protocol/machine.ts";
 import { CORE_DEFAULTS, type CoreOptions } from "../../src/protocol/options.ts";
@@ -18,66 +17,9 @@ import type {
 import { DRIVER_LIMITS } from "../../src/replica/contract.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import type { CoreEvent, Effect } from "../../src/rsm/events.ts";
+import { VirtualClock } from "../harness/virtual-clock.ts";
 
-export class World {
-  now = 0;
-  #planned: { at: number; order: number; action: () => void }[] = [];
-  #order = 0;
-  #random = 1;
-  #ids = 0;
-  readonly #soon: (() => void)[] = [];
-
-  /** In this turn, but not from inside this call. */
-  soon(action: () => void): void {
-    this.#soon.push(action);
-  }
-
-  plan(ms: number, action: () => void): Timer {
-    const planned = { at: this.now + ms, order: this.#order++, action };
-    this.#planned.push(planned);
-    return {
-      cancel: () => {
-        this.#planned = this.#planned.filter((other) => other !== planned);
-      },
-    };
-  }
-
-  /** Lets `ms` pass; promises come to rest after each event. */
-  async run(ms: number): Promise<void> {
-    const until = this.now + ms;
-    for (;;) {
-      for (let i = 0; i < 6; i++) await undefined;
-      const soon = this.#soon.shift();
-      if (soon !== undefined) {
-        soon();
-        continue;
-      }
-      this.#planned.sort((a, b) => a.at - b.at || a.order - b.order);
-      const next = this.#planned[0];
-      if (next === undefined || next.at > until) break;
-      this.#planned.shift();
-      this.now = Math.max(this.now, next.at);
-      next.action();
-    }
-    this.now = Math.max(this.now, until);
-  }
-
-  environment(): Environment {
-    return {
-      now: () => this.now,
-      wallNow: () => this.now,
-      setTimer: (ms, callback) => this.plan(ms, callback),
-      afterIteration: (callback) => void this.plan(0, callback),
-      random: () => {
-        this.#random = (this.#random * 48271) % 2147483647;
-        return this.#random / 2147483647;
-      },
-      randomId: () => `id${this.#ids++}`,
-    };
-  }
-}
-
-/** One end of a connection in the world. */
+/** One end of a fake connection. */
 export class End implements Connection {
   queuedBytes = 0;
   readonly sent: Uint8Array[] = [];
@@ -86,11 +28,11 @@ export class End implements Connection {
   /** Frames vanish, and nobody is told. */
   silent = false;
   closedWith: string | undefined;
-  readonly #world: World;
+  readonly #clock: VirtualClock;
   #gone = false;
 
-  constructor(world: World) {
-    this.#world = world;
+  constructor(clock: VirtualClock) {
+    this.#clock = clock;
   }
 
   send(frame: Uint8Array): void {
@@ -98,7 +40,7 @@ export class End implements Connection {
     this.sent.push(frame);
     if (this.silent) return;
     const other = this.other;
-    this.#world.plan(1, () => {
+    this.#clock.setTimer(1, () => {
       if (other !== undefined && !other.#gone) other.handler?.received(frame);
     });
   }
@@ -107,13 +49,13 @@ export class End implements Connection {
     if (this.#gone) return;
     this.closedWith = reason;
     this.lose(reason);
-    if (!this.silent) this.#world.plan(1, () => this.other?.lose(reason));
+    if (!this.silent) this.#clock.setTimer(1, () => this.other?.lose(reason));
   }
 
   lose(reason: string): void {
     if (this.#gone) return;
     this.#gone = true;
-    this.#world.plan(0, () => this.handler?.closed({ refused: false, reason }));
+    this.#clock.setTimer(0, () => this.handler?.closed({ refused: false, reason }));
   }
 }
 
@@ -126,23 +68,23 @@ export interface Dial {
 
 export class Net implements Transport {
   readonly dials: Dial[] = [];
-  readonly #world: World;
+  readonly #clock: VirtualClock;
   readonly #accepts: Map<string, (connection: Connection) => ConnectionHandler> = new Map();
   /** Dials to these addresses are never answered. */
   readonly mute: Set<string> = new Set();
 
-  constructor(world: World) {
-    this.#world = world;
+  constructor(clock: VirtualClock) {
+    this.#clock = clock;
   }
 
   dial(url: string, handler: ConnectionHandler): End {
-    const near = new End(this.#world);
-    const far = new End(this.#world);
+    const near = new End(this.#clock);
+    const far = new End(this.#clock);
     near.other = far;
     far.other = near;
     near.handler = handler;
-    this.dials.push({ url, at: this.#world.now, near, far });
-    this.#world.plan(1, () => this.#arrive(url, near, far));
+    this.dials.push({ url, at: this.#clock.now(), near, far });
+    this.#clock.setTimer(1, () => this.#arrive(url, near, far));
     return near;
   }
 
@@ -182,7 +124,7 @@ export class Net implements Transport {
   }
 }
 
-/** A far end that a test plays by hand. */
+/** The far end of a connection, scripted by the test. */
 export class Puppet implements ConnectionHandler {
   readonly frames: Uint8Array[] = [];
   open = false;
@@ -229,11 +171,11 @@ export class Disk implements Storage {
   writeMs = 1;
   /** Says that the data is another's. */
   lose: (error: Error) => void = () => {};
-  readonly #world: World;
+  readonly #clock: VirtualClock;
   #held: (() => void)[] = [];
 
-  constructor(world: World) {
-    this.#world = world;
+  constructor(clock: VirtualClock) {
+    this.#clock = clock;
   }
 
   open(
@@ -242,14 +184,14 @@ export class Disk implements Storage {
   ): void {
     this.lose = failed;
     this.calls.push("open");
-    this.#world.plan(1, () => done(this.openError, this.openError === undefined ? this.state : undefined));
+    this.#clock.setTimer(1, () => done(this.openError, this.openError === undefined ? this.state : undefined));
   }
 
   write(records: readonly StorageRecord[], done: Done): void {
     this.calls.push("write");
     this.writes.push(records);
     const error = this.writeError;
-    const finish = (): void => void this.#world.plan(this.writeMs, () => done(error));
+    const finish = (): void => void this.#clock.setTimer(this.writeMs, () => done(error));
     if (this.hold) this.#held.push(finish);
     else finish();
   }
@@ -264,12 +206,12 @@ export class Disk implements Storage {
     return {
       write: (chunk, done) => {
         chunks.push(chunk);
-        this.#world.soon(() => done(this.writeError));
+        this.#clock.soon(() => done(this.writeError));
       },
       commit: (done) => {
         this.calls.push("commit");
         this.chunks = chunks;
-        this.#world.plan(1, () => done(this.writeError));
+        this.#clock.setTimer(1, () => done(this.writeError));
       },
       abort: () => this.calls.push("abort"),
     };
@@ -281,18 +223,18 @@ export class Disk implements Storage {
     done: (error: Error | undefined, chunk: Uint8Array | undefined) => void,
   ): void {
     const chunk = this.chunks[index];
-    this.#world.plan(1, () => done(chunk === undefined ? new Error("gone") : undefined, chunk));
+    this.#clock.setTimer(1, () => done(chunk === undefined ? new Error("gone") : undefined, chunk));
   }
 
   setAside(reason: string, clusterId: string | undefined, done: Done): void {
     this.calls.push("setAside");
     this.state = { ...NOTHING_DURABLE, identity: undefined, setAside: { reason, clusterId } };
-    this.#world.plan(1, () => done(undefined));
+    this.#clock.setTimer(1, () => done(undefined));
   }
 
   close(done: Done): void {
     this.calls.push("close");
-    this.#world.plan(1, () => done(undefined));
+    this.#clock.setTimer(1, () => done(undefined));
   }
 }
 
@@ -358,9 +300,9 @@ const machine: ReplicatedMachine = {
   restore: () => ({ chunk: () => {}, check: () => {}, finish: () => {} }),
 };
 
-/** A replica "a" at fake://a with a scripted core, in a world of its own or a shared one. */
+/** A replica "a" at fake://a with a scripted core, on a clock of its own or a shared one. */
 export class Stage {
-  readonly world: World;
+  readonly clock: VirtualClock;
   readonly net: Net;
   readonly disk: Disk;
   readonly core: Script = new Script();
@@ -373,16 +315,16 @@ export class Stage {
   readonly lives: CoreStart[] = [];
   setup: ReplicaSetup;
 
-  constructor(world: World = new World(), net: Net = new Net(world), id = "a") {
-    this.world = world;
+  constructor(clock: VirtualClock = new VirtualClock(), net: Net = new Net(clock), id = "a") {
+    this.clock = clock;
     this.net = net;
-    this.disk = new Disk(world);
+    this.disk = new Disk(clock);
     const makeCoreFactory: MakeCoreFactory = () => ({
       restore: () => ({ chunk: (bytes) => this.#restore(bytes), finish: () => {} }),
       createCore: (start) => {
         this.core.start = start;
         this.lives.push(start);
-        this.world.now += this.wakeMs;
+        this.clock.jump(this.wakeMs);
         return this.core;
       },
     });
@@ -396,7 +338,7 @@ export class Stage {
       machine: () => machine,
       options: CORE_DEFAULTS,
       limits: DRIVER_LIMITS,
-      environment: world.environment(),
+      environment: clock,
       runtime: "test",
       makeCoreFactory,
       observer: (event) => void this.events.push(event),
@@ -405,7 +347,7 @@ export class Stage {
   }
 
   #restore(bytes: Uint8Array): void {
-    this.world.now += this.restoreMs;
+    this.clock.jump(this.restoreMs);
     this.restored.push(bytes);
   }
 
@@ -420,7 +362,7 @@ export class Stage {
     const replica = new Replica(this.setup, (error) => {
       failure = error;
     });
-    await this.world.run(20);
+    await this.clock.advance(20);
     if (failure !== undefined) throw failure;
     return replica;
   }

@@ -9,11 +9,11 @@ import { Stage } from "./stories.ts";
 const at = { vid: 1, seqno: 5 };
 const chunk = new Uint8Array([7]);
 
-/** Chunks that each take `ms` of the world's time; says when it was drained or returned. */
+/** Chunks that each take `ms` of the clock's time; says when it was drained or returned. */
 function* chunks(stage: Stage, count: number, ms: number): Generator<Uint8Array, void> {
   try {
     for (let i = 0; i < count; i++) {
-      stage.world.now += ms;
+      stage.clock.jump(ms);
       yield chunk;
     }
   } finally {
@@ -28,14 +28,14 @@ async function perform(stage: Stage, ...effects: Effect[]): Promise<void> {
     done = true;
     return effects;
   };
-  await stage.world.run(51);
+  await stage.clock.advance(51);
 }
 
 test("a snapshot is drained into the storage and reported with its longest pause", async () => {
   const stage = new Stage();
   await stage.start();
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 20, 1) });
-  await stage.world.run(100);
+  await stage.clock.advance(100);
   assert.is(stage.disk.chunks.length, 20);
   const pauseMs = DRIVER_LIMITS.sliceMs;
   assert.equal(stage.core.of("snapshotSaved"), [{ type: "snapshotSaved", snapshot: { at, chunks: 20 }, pauseMs }]);
@@ -46,7 +46,7 @@ test("other work gets its turn between two slices", async () => {
   await stage.start();
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 200, 1) });
   const ticks = stage.core.of("tick").length;
-  await stage.world.run(200);
+  await stage.clock.advance(200);
   assert.ok(stage.core.of("tick").length - ticks >= 3, `${stage.core.of("tick").length - ticks} ticks`);
 });
 
@@ -56,10 +56,10 @@ test("one chunk a turn is written, too, by a disk that takes longer than the tur
   const write = stage.disk.writeSnapshot.bind(stage.disk);
   stage.disk.writeSnapshot = () => {
     const writer = write();
-    return { ...writer, write: (bytes, done) => void stage.world.plan(5, () => writer.write(bytes, done)) };
+    return { ...writer, write: (bytes, done) => void stage.clock.setTimer(5, () => writer.write(bytes, done)) };
   };
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 3, 0) });
-  await stage.world.run(100);
+  await stage.clock.advance(100);
   assert.is(stage.core.of("snapshotSaved").length, 1);
 });
 
@@ -67,16 +67,16 @@ test("a slow chunk, and a slow start, are the pause that is told", async () => {
   const stage = new Stage();
   await stage.start();
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 2, 30) });
-  await stage.world.run(100);
+  await stage.clock.advance(100);
   assert.is(stage.core.of("snapshotSaved")[0]?.pauseMs, 30);
   let saved = false;
   stage.core.answer = (event) => {
     if (event.type !== "tick" || saved) return [];
     saved = true;
-    stage.world.now += 44;
+    stage.clock.jump(44);
     return [{ type: "saveSnapshot", at, chunks: chunks(stage, 2, 1) }];
   };
-  await stage.world.run(200);
+  await stage.clock.advance(200);
   assert.is(stage.core.of("snapshotSaved")[1]?.pauseMs, 44);
 });
 
@@ -88,7 +88,7 @@ test("a snapshot to receive abandons the one that is being taken", async () => {
     { type: "saveSnapshot", at, chunks: chunks(stage, 3, 1) },
     { type: "receiveSnapshot", at: { vid: 2, seqno: 9 } },
   );
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.equal(stage.core.of("snapshotSaved"), []);
   assert.equal(
     stage.disk.calls.filter((call) => call !== "open"),
@@ -101,7 +101,7 @@ test("what is received and not wanted any more leaves the disk, and a snapshot t
   await stage.start();
   await perform(stage, { type: "receiveSnapshot", at }, { type: "dropReception" });
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 3, 1) }, { type: "dropReception" });
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.equal(
     stage.disk.calls.filter((call) => call !== "open" && call !== "write"),
     ["writeSnapshot", "abort", "writeSnapshot", "commit"],
@@ -128,12 +128,12 @@ test("a snapshot that becomes the newest though another is to be received is tol
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 3, 1) });
   await perform(stage, { type: "receiveSnapshot", at: { vid: 2, seqno: 9 } });
   commits[0]?.(undefined);
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.equal(stage.core.of("snapshotSaved"), [{ type: "snapshotSaved", snapshot: { at, chunks: 3 }, pauseMs: 3 }]);
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 3, 1) });
   await perform(stage, { type: "receiveSnapshot", at: { vid: 2, seqno: 9 } });
   commits[1]?.(new Error("this snapshot was aborted"));
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.equal([stage.core.of("snapshotSaved").length, hasStopped], [1, false]);
 });
 
@@ -149,7 +149,7 @@ test("a received snapshot is stored in order and installed after what was writte
     { type: "write", write: 1, records: [{ kind: "truncate", seqno: 0 }] },
     { type: "installSnapshot", at: other },
   );
-  await stage.world.run(20);
+  await stage.clock.advance(20);
   assert.equal(
     stage.disk.chunks.map(([byte]) => byte),
     [1, 2],
@@ -168,7 +168,7 @@ async function withoutRoom(isLogFull: boolean): Promise<{ readonly stage: Stage;
   await stage.start();
   const write = stage.disk.writeSnapshot.bind(stage.disk);
   const full = new Error("no space left");
-  stage.disk.writeSnapshot = () => ({ ...write(), write: (_chunk, done) => stage.world.soon(() => done(full)) });
+  stage.disk.writeSnapshot = () => ({ ...write(), write: (_chunk, done) => stage.clock.soon(() => done(full)) });
   if (isLogFull) stage.disk.writeError = full;
   const makeRoom = (): void => {
     stage.disk.writeSnapshot = write;
@@ -180,7 +180,7 @@ test("a snapshot for which there is no room is given up, and the replica goes on
   for (const isLogFull of [false, true]) {
     const { stage } = await withoutRoom(isLogFull);
     await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 3, 1) });
-    await stage.world.run(50);
+    await stage.clock.advance(50);
     assert.equal(stage.core.of("snapshotFailed"), [{ type: "snapshotFailed", reason: "no space left" }]);
     assert.is(stage.disk.calls.includes("abort"), true);
     assert.is(stage.disk.calls.includes("close"), isLogFull);
@@ -192,7 +192,7 @@ test("so is one that is received, and another can be received later", async () =
     const { stage, makeRoom } = await withoutRoom(isLogFull);
     const chunkOf = (index: number): Effect => ({ type: "storeChunk", at, index, bytes: chunk });
     await perform(stage, { type: "receiveSnapshot", at }, chunkOf(0), chunkOf(1));
-    await stage.world.run(50);
+    await stage.clock.advance(50);
     assert.equal(stage.core.of("receptionFailed"), [{ type: "receptionFailed", at, reason: "no space left" }]);
     assert.is(stage.disk.calls.includes("abort"), true);
     assert.is(stage.disk.calls.includes("close"), isLogFull);
@@ -200,7 +200,7 @@ test("so is one that is received, and another can be received later", async () =
     makeRoom();
     await perform(stage, chunkOf(2));
     await perform(stage, { type: "receiveSnapshot", at }, chunkOf(0), { type: "installSnapshot", at });
-    await stage.world.run(50);
+    await stage.clock.advance(50);
     assert.equal(stage.core.of("snapshotInstalled"), [{ type: "snapshotInstalled", snapshot: { at, chunks: 1 } }]);
   }
 });
@@ -212,13 +212,13 @@ test("what restoring or copying a part of the state took is told", async () => {
   stage.core.answer = (event) => {
     if (event.type !== "tick" || restored) return [];
     restored = true;
-    stage.world.now += 44;
+    stage.clock.jump(44);
     return [
       { type: "measure", work: "restore" },
       { type: "measure", work: "copy" },
     ];
   };
-  await stage.world.run(200);
+  await stage.clock.advance(200);
   assert.equal(stage.core.of("measured"), [
     { type: "measured", work: "restore", ms: 44 },
     { type: "measured", work: "copy", ms: 44 },
@@ -241,7 +241,7 @@ test("a chunk that cannot be read because the storage has failed stops the repli
   const replica = await stage.start();
   stage.disk.writeError = new Error("chunk 0 of snapshot-00000002 is damaged");
   await perform(stage, { type: "readChunk", to: "b", at, index: 0 });
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.is((await replica.stopped)?.code, "StorageFailed");
   assert.equal(stage.core.of("chunkRead"), []);
 });
@@ -251,7 +251,7 @@ test("a snapshot that cannot be written stops the replica", async () => {
   const replica = await stage.start();
   stage.disk.writeError = new Error("ENOSPC");
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 3, 1) });
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.is((await replica.stopped)?.code, "StorageFailed");
   assert.is(stage.of("path").length, 1);
 });
@@ -267,13 +267,13 @@ test("one that a machine cannot make is given up, and the core told why", async 
     },
   };
   await perform(stage, { type: "saveSnapshot", at, chunks: broken });
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.equal(stage.core.of("snapshotFailed"), [{ type: "snapshotFailed", reason: "a bug" }]);
   assert.ok(stage.disk.calls.includes("abort"));
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 3, 1) });
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.is(stage.core.of("snapshotSaved").length, 1);
-  await Promise.all([replica.kill(), stage.world.run(50)]);
+  await Promise.all([replica.kill(), stage.clock.advance(50)]);
 });
 
 test("a replica that ends lets go of the snapshot under way", async () => {
@@ -281,7 +281,7 @@ test("a replica that ends lets go of the snapshot under way", async () => {
   const replica = await stage.start();
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 1000, 4) });
   const killed = replica.kill();
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   await killed;
   assert.ok(stage.disk.calls.includes("abort"));
   assert.is(stage.of("path").length, 1);

@@ -9,18 +9,21 @@ import { ORIGIN } from "../../src/protocol/view.ts";
 import type { ReplicaEvent } from "../../src/replica/contract.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import { rejection } from "../harness/rejection.ts";
-import { NOTHING_DURABLE, World } from "./kit.ts";
+import { VirtualClock } from "../harness/virtual-clock.ts";
+import { NOTHING_DURABLE } from "./kit.ts";
 import { FakePeer, fetchOf, peerUp, Stage, status, visit } from "./stories.ts";
 
 test("new data gets an incarnation, durable before the core wakes", async () => {
   const stage = new Stage();
+  let ids = 0;
+  stage.clock.randomId = () => `id${ids++}`;
   stage.disk.state = { ...NOTHING_DURABLE, identity: undefined };
   stage.disk.hold = true;
   await stage.start();
   assert.equal(stage.disk.writes, [[{ kind: "identity", incarnation: "id0", clusterId: undefined }]]);
   assert.is(stage.core.start, undefined);
   stage.disk.release();
-  await stage.world.run(20);
+  await stage.clock.advance(20);
   assert.is(stage.core.start?.self.incarnation, "id0");
   assert.equal(stage.core.start?.durable.identity, { incarnation: "id0", clusterId: undefined });
   assert.is(stage.core.start?.mayBootstrap, true);
@@ -52,9 +55,9 @@ test("a node whose data was set aside says what to do if nobody has a copy, and 
       return [{ type: "answer", client: event.client, message, after: 0 }];
     };
     await stage.start();
-    await stage.world.run(10 * stage.setup.options.suspectMs - 100);
+    await stage.clock.advance(10 * stage.setup.options.suspectMs - 100);
     assert.is(stage.of("warning").length, 0);
-    await stage.world.run(200);
+    await stage.clock.advance(200);
     const texts = stage.of("warning").map((event) => (event as { text: string }).text);
     assert.is(texts.length, trouble === "" ? 0 : 1);
     for (const said of [/\(rot\)/, missing, "/data/a/aside-*", "log verify /data/a", "recover /data/a", "with --force"])
@@ -165,10 +168,10 @@ test("data that cannot be opened, and an address that is taken, are typed failur
   used.disk.openError = new ViewstampError("DataInUse", "process 7 has it");
   assert.is((await rejection(used.start(), ViewstampError)).code, "DataInUse");
   assert.equal(used.disk.calls, ["open"]);
-  const world = new World();
-  const first = new Stage(world);
+  const clock = new VirtualClock();
+  const first = new Stage(clock);
   await first.start();
-  const second = new Stage(world, first.net);
+  const second = new Stage(clock, first.net);
   assert.is((await rejection(second.start(), ViewstampError)).code, "AddressInUse");
   assert.is(second.disk.calls.at(-1), "close");
 });
@@ -196,7 +199,7 @@ test("a halt ends everything at once: no vote, no reply, no further step", async
       : [];
   client.ask(1);
   client.ask(2);
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.is(stage.core.of("client").length, 1);
   assert.equal(b.messages(), []);
   const stopped = await replica.stopped;
@@ -205,7 +208,7 @@ test("a halt ends everything at once: no vote, no reply, no further step", async
   assert.equal(stage.of("stopped"), [{ event: "stopped", error: { code: "Diverged", text: stopped?.message } }]);
   assert.is(stage.disk.calls.at(-1), "close");
   const steps = stage.core.seen.length;
-  await stage.world.run(1000);
+  await stage.clock.advance(1000);
   assert.is(stage.core.seen.length, steps);
   assert.is((await rejection(replica.status(), ViewstampError)).code, "Closed");
 });
@@ -216,7 +219,7 @@ test("a core that throws is a bug: the replica stops with Internal", async () =>
   stage.core.answer = () => {
     throw new TypeError("x is not a function");
   };
-  await stage.world.run(100);
+  await stage.clock.advance(100);
   const error = await replica.stopped;
   assert.is(error?.code, "Internal");
   assert.instance(error?.cause, TypeError);
@@ -228,7 +231,7 @@ test("data set aside begins a new life in the same replica, at the same address"
   const client = await visit(stage);
   stage.core.answer = (event) => (event.type === "client" ? [{ type: "setAside", reason: "it lacks entry 4" }] : []);
   client.ask(1);
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   assert.ok(client.lost);
   assert.equal(
     stage.disk.calls.filter((call) => call !== "write"),
@@ -256,17 +259,17 @@ test("a disk that takes long to set its data aside is waited for: the data still
       finish = () => setAside(reason, clusterId, done);
     };
     stage.core.answer = (event) => (event.type === "tick" ? [{ type: "setAside", reason: "it lacks entry 4" }] : []);
-    await stage.world.run(10_000);
+    await stage.clock.advance(10_000);
     assert.equal([stage.disk.calls.filter((call) => call === "open").length, stage.of("stopped").length], [1, 0]);
     if (ends === "by a stop") {
       const stopped = replica.stop();
-      await stage.world.run(3100);
+      await stage.clock.advance(3100);
       await stopped;
       assert.is(stage.of("stopped").length, 1);
     }
     stage.core.answer = () => [];
     finish();
-    await stage.world.run(50);
+    await stage.clock.advance(50);
     assert.is(stage.disk.calls.filter((call) => call === "open").length, ends === "by itself" ? 2 : 1);
   }
 });
@@ -281,7 +284,7 @@ test("a graceful stop lets the core hand over, and its last words leave", async 
     return event.type === "stop" ? [{ type: "send", to: "b", message: fetchOf(1), after: 0 }] : [];
   };
   const stopping = replica.stop();
-  await stage.world.run(10);
+  await stage.clock.advance(10);
   assert.equal(b.messages(), [fetchOf(1)]);
   assert.not(client.lost);
   stage.core.answer = (event) =>
@@ -289,7 +292,7 @@ test("a graceful stop lets the core hand over, and its last words leave", async 
       ? [{ type: "answer", client: event.client, message: status(7), after: 0 }, { type: "stopped" }]
       : [];
   client.ask(7);
-  await stage.world.run(20);
+  await stage.clock.advance(20);
   await stopping;
   assert.equal(client.said().at(-1), status(7));
   assert.ok(client.lost);
@@ -301,7 +304,7 @@ test("a stop that the core does not finish is finished for it", async () => {
   const stage = new Stage();
   const replica = await stage.start();
   const stopping = replica.stop();
-  await stage.world.run(1100);
+  await stage.clock.advance(1100);
   await stopping;
   assert.is(stage.core.of("stop").length, 1);
   assert.is(stage.disk.calls.at(-1), "close");
@@ -312,7 +315,7 @@ test("stopping twice, or after the end, is harmless", async () => {
   const replica = await stage.start();
   stage.core.answer = (event) => (event.type === "stop" ? [{ type: "stopped" }] : []);
   const both = [replica.stop(), replica.stop()];
-  await stage.world.run(20);
+  await stage.clock.advance(20);
   await Promise.all(both);
   await replica.stop();
   await replica.kill();
@@ -324,7 +327,7 @@ test("a disk that hangs does not hold up the end for ever", async () => {
   const replica = await stage.start();
   stage.disk.close = () => {};
   const killed = replica.kill();
-  await stage.world.run(3100);
+  await stage.clock.advance(3100);
   await killed;
   assert.is(stage.of("stopped").length, 1);
 });
@@ -336,7 +339,7 @@ test("a replica killed while it opens its data does not wake later", async () =>
   const replica = await stage.start();
   const killed = replica.kill();
   stage.disk.release();
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   await killed;
   assert.is(stage.core.start, undefined);
   assert.is(stage.of("listening").length, 0);
@@ -346,7 +349,7 @@ test("a replica killed while its data opens gives it back", async () => {
   const stage = new Stage();
   const replica = new Replica(stage.setup, () => {});
   const killed = replica.kill();
-  await stage.world.run(50);
+  await stage.clock.advance(50);
   await killed;
   assert.equal(stage.disk.calls, ["open", "close"]);
 });
@@ -387,10 +390,10 @@ for (const wanted of ["setAside", "rejected"]) {
     replica.stopped.then(() => {
       hasStopped = true;
     });
-    await stage.world.run(3000);
+    await stage.clock.advance(3000);
     assert.ok(hasStopped);
     const { length } = stage.net.dials;
-    await stage.world.run(30_000);
+    await stage.clock.advance(30_000);
     assert.is(stage.net.dials.length, length);
   });
 }
@@ -404,7 +407,7 @@ test("an observer that throws stops nothing", async () => {
     },
   };
   await stage.start();
-  await stage.world.run(100);
+  await stage.clock.advance(100);
   assert.is(stage.core.of("tick").length > 2, true);
 });
 

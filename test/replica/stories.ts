@@ -151,7 +151,7 @@ export class FakePeer {
 /** Node b listens, and the replica's link to it is up. */
 export async function peerUp(stage: Stage, id = "b"): Promise<FakePeer> {
   const peer = await new FakePeer(stage, id).listen();
-  await stage.world.run(600);
+  await stage.clock.advance(600);
   return peer;
 }
 
@@ -200,8 +200,8 @@ export class Visitor extends Puppet {
 /** Dials the replica and says hello, by default as a client. */
 export async function visit(stage: Stage, hello: Hello = helloOfClient()): Promise<Visitor> {
   const visitor = new Visitor(stage, stage.setup.listen);
-  await stage.world.run(2);
+  await stage.clock.advance(2);
   visitor.sendFrame(encodeHello(hello));
-  await stage.world.run(4);
+  await stage.clock.advance(4);
   return visitor;
 }

@@ -4,8 +4,8 @@ import * as assert from "uvu/assert";
 import { LockClient } from "../../../src/locks/client/client.ts";
 import type { AcquiredLock, Lock } from "../../../src/locks/client/types.ts";
 import type { ViewstampError } from "../../../src/protocol/errors.ts";
+import { settled } from "../../harness/virtual-clock.ts";
 import { codeOf, held, inTime, watch } from "../support.ts";
-import { settled } from "../world.ts";
 import { keep, setUp, use } from "./cache-support.ts";
 
 test("a kept lock is not used after its session's deadline, not even for a moment", async () => {

@@ -4,8 +4,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { AcquiredLock } from "../../../src/locks/client/types.ts";
 import { processorMs } from "../../harness/processor.ts";
+import { settled } from "../../harness/virtual-clock.ts";
 import { codeOf, gate, held, inTime, timersLeft, watch } from "../support.ts";
-import { settled } from "../world.ts";
 import { keep, setUp, use } from "./cache-support.ts";
 
 test("a kept lock is taken again without a message, under greater tokens", async () => {

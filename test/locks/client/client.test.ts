@@ -4,8 +4,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { AcquiredLock, Lock } from "../../../src/locks/client/types.ts";
 import type { ViewstampError } from "../../../src/protocol/errors.ts";
+import { settled } from "../../harness/virtual-clock.ts";
 import { codeOf, eitherWay, gate, held, inTime, seen, timersLeft, watch } from "../support.ts";
-import { settled, World } from "../world.ts";
+import { World } from "../world.ts";
 
 eitherWay(
   "a request calls back with the lock, gives its result, and the lock is free when it resolves",

@@ -3,8 +3,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { AcquiredLock, Lock } from "../../../src/locks/client/types.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
+import { settled } from "../../harness/virtual-clock.ts";
 import { codeOf, eitherWay, gate, held, inTime, timersLeft, watch } from "../support.ts";
-import { settled, World } from "../world.ts";
+import { World } from "../world.ts";
 
 eitherWay("a grant that comes before the reply, or twice, or after the release is one grant", async (cache) => {
   const world = new World({ cache });

@@ -3,8 +3,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { AcquiredLock, AcquiredLocks } from "../../../src/locks/client/types.ts";
 import type { ViewstampError } from "../../../src/protocol/errors.ts";
+import { settled } from "../../harness/virtual-clock.ts";
 import { codeOf, eitherWay, gate, held, inTime, seen, timersLeft, watch } from "../support.ts";
-import { settled, World } from "../world.ts";
+import { World } from "../world.ts";
 
 eitherWay("several locks are granted together, each with a token of its own", async (cache) => {
   const world = new World({ cache });

@@ -6,8 +6,9 @@ import * as assert from "uvu/assert";
 import type { LockClient } from "../../../src/locks/client/client.ts";
 import type { LockOptions } from "../../../src/locks/client/types.ts";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
+import { settled } from "../../harness/virtual-clock.ts";
 import { codeOf, counted, eitherWay, gate, held, inTime, seen, timersLeft, watch } from "../support.ts";
-import { FakeCore, settled, World } from "../world.ts";
+import { FakeCore, World } from "../world.ts";
 
 eitherWay("arguments are converted from the left, all of them before any is judged", async (cache) => {
   const { locks } = new World({ cache }).client();

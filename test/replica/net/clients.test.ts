@@ -28,7 +28,7 @@ test("what a client asks reaches the core with the number of its connection, and
   const [one, two] = [await visit(stage), await visit(stage)];
   two.ask(5);
   one.ask(6);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(stage.core.of("client"), [
     { type: "client", client: 2, message: { type: "askStatus", xid: 5 } },
     { type: "client", client: 1, message: { type: "askStatus", xid: 6 } },
@@ -78,7 +78,7 @@ test("a body that is too large is refused at the door", async () => {
     { type: "query", xid: 4, consistency: "linearizable", body },
     { type: "query", xid: 5, consistency: "local", body: body.subarray(1) },
   );
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   const text = "the call has 11 bytes, and the limit is 10 (maxBodyBytes)";
   assert.equal(client.said().slice(1), [
     { type: "requestRefused", session, number: 3, code: "INVALID", outcomeUnknown: false, text },
@@ -95,7 +95,7 @@ test("bytes that are no message end the client's connection and nothing else", a
   await stage.start();
   const [bad, good] = [await visit(stage), await visit(stage)];
   bad.sendFrame(new Uint8Array([1, 64]));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.ok(bad.lost);
   assert.not(good.lost);
   assert.equal(stage.core.of("clientGone"), [{ type: "clientGone", client: 1 }]);
@@ -106,7 +106,7 @@ test("a frame with too many messages is none", async () => {
   await stage.start({}, { maxFrameMessages: 2 });
   const client = await visit(stage);
   client.send(...[1, 2, 3].map((xid) => ({ type: "askStatus", xid }) as const));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.ok(client.lost);
   assert.equal(stage.core.of("client"), []);
 });
@@ -120,7 +120,7 @@ test("a client that does not read is cut off", async () => {
   const far = client.connection.other;
   if (far !== undefined) far.queuedBytes = 17 * 1024 * 1024;
   client.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.ok(client.lost);
   assert.is(stage.of("cutOff")[0]?.who, "client 1");
   assert.is(stage.core.of("clientGone").length, 1);
@@ -144,7 +144,7 @@ test("a client that asks for more than it may leave unread is refused the rest, 
       return { type: "request", session, number, acknowledgedThrough: 0, skip: false, body: NOTHING } as const;
     }),
   );
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.not(client.lost);
   assert.equal(stage.of("cutOff"), []);
   const said = client.said().slice(1);
@@ -169,7 +169,7 @@ test("long answers of one turn leave in frames of their own, so that a slow conn
       ? [{ type: "answer", client: event.client, message: { type: "answer", xid: 1, body }, after: 0 }]
       : [];
   client.send(...[1, 2, 3, 4].map((xid) => ({ type: "query", xid, consistency: "local", body: NOTHING }) as const));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   const frames = client.frames.slice(-4);
   assert.is(client.said().filter(({ type }) => type === "answer").length, 4);
   assert.ok(frames.every(({ length }) => length < 64 * 1024));
@@ -182,7 +182,7 @@ test("a query is refused at the door while too much is unread", async () => {
   const far = client.connection.other;
   if (far !== undefined) far.queuedBytes = 9 * 1024 * 1024;
   client.send({ type: "query", xid: 4, consistency: "local", body: NOTHING });
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(stage.core.of("client"), []);
   assert.equal(
     client.said().map((one) => one.type === "declined" && [one.xid, one.code, one.outcomeUnknown]),
@@ -190,7 +190,7 @@ test("a query is refused at the door while too much is unread", async () => {
   );
   if (far !== undefined) far.queuedBytes = 0;
   client.send({ type: "query", xid: 5, consistency: "local", body: NOTHING });
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.is(stage.core.of("client").length, 1);
 });
 
@@ -201,10 +201,10 @@ test("clients are bounded, and peers get in nevertheless", async () => {
   const reply = (await visit(stage)).reply();
   assert.is(!reply.accepted && reply.code, "Overloaded");
   first.leave();
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.ok((await visit(stage)).reply().accepted);
   await new FakePeer(stage, "b").listen();
-  await stage.world.run(600);
+  await stage.clock.advance(600);
   assert.is(stage.core.of("linkUp").length, 1);
 });
 

@@ -47,9 +47,9 @@ test("the listener gets the handshake limits, which are lifted for accepted conn
   for (const [index, hello] of [helloOfClient(), helloOfClient({ clusterId: "c2" }), helloFrom("b", "b1")].entries()) {
     const visitor = new Visitor(stage, stage.setup.listen);
     Object.assign(visitor.connection.other!, { handshakeDone: () => lifted.push(index) });
-    await stage.world.run(2);
+    await stage.clock.advance(2);
     visitor.sendFrame(encodeHello(hello));
-    await stage.world.run(4);
+    await stage.clock.advance(4);
   }
   assert.equal(lifted, [0, 2]);
 });
@@ -62,7 +62,7 @@ test("callers who vary their bad input get at most 100 log lines a minute", asyn
   await call(0);
   await visit(stage, helloOfClient({ protocol: { least: 2, newest: 1 } }));
   assert.equal([stage.of("rejected").length, stage.of("cutOff").length], [100, 0]);
-  await stage.world.run(60_000);
+  await stage.clock.advance(60_000);
   await call(0);
   await call(150);
   assert.is(stage.of("rejected").length, 102);
@@ -77,9 +77,9 @@ test("a connection is closed a minute after its credential has expired", async (
   stage.setup = { ...stage.setup, cluster: [], security: { allowAnonymous: false, verify } as Security };
   await stage.start();
   const client = await visit(stage, helloOfClient({ authentication: new Uint8Array(1) }));
-  await stage.world.run(expiresAt + 59_000);
+  await stage.clock.advance(expiresAt + 59_000);
   assert.not(client.lost);
-  await stage.world.run(1_000);
+  await stage.clock.advance(1_000);
   assert.ok(client.lost);
   assert.is(stage.core.of("clientGone").length, 1);
 });

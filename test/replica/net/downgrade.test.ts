@@ -24,7 +24,7 @@ async function delivered(newest: number, messages: readonly ServerMessage[]): Pr
       : [];
   const client = await visit(stage, helloOfClient({ protocol: { least: 1, newest } }));
   client.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   return client.said().slice(1);
 }
 

@@ -80,11 +80,11 @@ test("a node passes a keep-alive ahead of waiting commands, but not the end of t
   const seen = () => stage.core.of("client").map(({ message }) => message.type);
   Object.assign(stage.core, { backlog: 1e6 });
   client.send(request(1), { type: "end", xid: 3, session }, { type: "keepAlive", xid: 1, session });
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(seen(), ["keepAlive"]);
   Object.assign(stage.core, { backlog: 0 });
   client.ask(2);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(seen(), ["keepAlive", "askStatus", "request", "end"]);
 });
 

@@ -32,7 +32,7 @@ test("the peers of the core replace those of the options", async () => {
   );
   assert.equal(stage.core.of("linkDown"), [{ type: "linkDown", id: "b", refused: false }]);
   assert.is(c.connections.length, 1);
-  await stage.world.run(2000);
+  await stage.clock.advance(2000);
   assert.is(stage.net.dialsTo(bUrl).length, 1);
 });
 
@@ -49,7 +49,7 @@ test("the peers that the core knows from its disk count, however long it took to
     return effects;
   };
   await stage.start();
-  await stage.world.run(100);
+  await stage.clock.advance(100);
   const linked = stage.core.of("linkUp").map(({ peer }) => peer.id);
   assert.equal([linked.sort(), c.connections.length], [["b", "c"], 1]);
   assert.equal(stage.core.of("measured"), [], "there was nothing to restore");
@@ -75,9 +75,9 @@ function knownAt(url: string): Stage {
 test("a peer that is not where the core knows it is dialed where the operator names it", async () => {
   const stage = knownAt("fake://old");
   await stage.start();
-  await stage.world.run(1000);
+  await stage.clock.advance(1000);
   await new FakePeer(stage, "b").listen();
-  await stage.world.run(1000);
+  await stage.clock.advance(1000);
   assert.ok(stage.net.dialsTo("fake://old").length > 0);
   assert.equal(stage.core.of("linkUp"), [{ type: "linkUp", peer: { id: "b", incarnation: "b1" } }]);
 });
@@ -86,10 +86,10 @@ test("a peer that was met is looked for where it was, and nowhere else", async (
   const stage = knownAt("fake://moved");
   const b = await new FakePeer(stage, "b", "fake://moved").listen();
   await stage.start();
-  await stage.world.run(1000);
+  await stage.clock.advance(1000);
   const before = stage.net.dialsTo(bUrl).length;
   await b.die();
-  await stage.world.run(3000);
+  await stage.clock.advance(3000);
   assert.equal(stage.core.of("linkDown").at(-1), { type: "linkDown", id: "b", refused: true });
   assert.is(stage.net.dialsTo(bUrl).length, before);
 });
@@ -100,26 +100,26 @@ test("a process that is gone is noticed at once: its connection is lost and the 
   const b = await peerUp(stage);
   stage.core.seen.length = 0;
   await b.die();
-  await stage.world.run(3);
+  await stage.clock.advance(3);
   assert.equal(stage.core.of("linkDown"), [
     { type: "linkDown", id: "b", refused: false },
     { type: "linkDown", id: "b", refused: true },
   ]);
-  await stage.world.run(3000);
+  await stage.clock.advance(3000);
   assert.is(stage.core.of("linkDown").length, 2);
 });
 
 test("a node that was never there is not reported as gone", async () => {
   const stage = new Stage();
   await stage.start();
-  await stage.world.run(3000);
+  await stage.clock.advance(3000);
   assert.equal(stage.core.of("linkDown"), [{ type: "linkDown", id: "b", refused: false }]);
 });
 
 test("redials back off, doubling from 10 to 500 ms", async () => {
   const stage = new Stage();
   await stage.start();
-  await stage.world.run(5000);
+  await stage.clock.advance(5000);
   const at = stage.net.dialsTo(bUrl).map((dial) => dial.at);
   const gaps = at.slice(1).map((time, i) => time - (at[i] as number) - 1);
   assert.is(gaps[0], 0);
@@ -134,14 +134,14 @@ test("a connection that is lost is dialed again at once, and again at rising dis
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
-  await stage.world.run(1500);
+  await stage.clock.advance(1500);
   const before = stage.net.dialsTo(bUrl).length;
   b.drop();
-  await stage.world.run(2);
+  await stage.clock.advance(2);
   assert.is(stage.net.dialsTo(bUrl).length, before + 1);
   for (let i = 0; i < 40; i++) {
     b.drop();
-    await stage.world.run(20);
+    await stage.clock.advance(20);
   }
   assert.ok(stage.net.dialsTo(bUrl).length - before < 15, `${stage.net.dialsTo(bUrl).length - before} dials`);
 });
@@ -150,7 +150,7 @@ test("a dial without an answer is given up, and is no sign that the process is g
   const stage = new Stage();
   stage.net.mute.add(bUrl);
   await stage.start();
-  await stage.world.run(5000);
+  await stage.clock.advance(5000);
   assert.equal(
     stage.net.dialsTo(bUrl).map(({ at }) => Math.round(at / 1000)),
     [0, 2, 4],
@@ -162,10 +162,10 @@ test("a connection that swallows everything is noticed by its life probes", asyn
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
-  await stage.world.run(30_000);
+  await stage.clock.advance(30_000);
   assert.is(stage.core.of("linkUp").length, 1);
   b.mute();
-  await stage.world.run(4500);
+  await stage.clock.advance(4500);
   assert.is(stage.core.of("linkUp").length, 2);
   assert.equal(stage.core.of("linkDown").at(-1), { type: "linkDown", id: "b", refused: false });
 });
@@ -175,7 +175,7 @@ test("a life probe goes back as it came", async () => {
   await stage.start();
   const visitor = await visit(stage, helloFrom("b", "b1"));
   visitor.sendFrame(new Uint8Array(0));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.is(visitor.frames.at(-1)?.length, 0);
 });
 
@@ -185,7 +185,7 @@ test("messages come over the connection that the peer dialed, with the identity 
   const visitor = await visit(stage, helloFrom("b", "b7"));
   assert.equal(visitor.reply(), welcomeFrom("a", "a1"));
   visitor.say(fetchOf(1), fetchOf(2));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   const from = { id: "b", incarnation: "b7" };
   assert.equal(stage.core.of("inboundUp"), [{ type: "inboundUp", peer: { ...from, url: "fake://b" } }]);
   assert.equal(stage.core.of("message"), [
@@ -193,7 +193,7 @@ test("messages come over the connection that the peer dialed, with the identity 
     { type: "message", from, message: fetchOf(2) },
   ]);
   visitor.leave();
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(stage.core.of("inboundDown"), [{ type: "inboundDown", id: "b" }]);
 });
 
@@ -204,14 +204,14 @@ test("a newer connection of a peer replaces the older, whose late frames are thr
   const newer = await visit(stage, helloFrom("b", "b2"));
   older.say(fetchOf(1));
   newer.say(fetchOf(2));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.ok(older.lost);
   assert.equal(stage.core.of("message"), [
     { type: "message", from: { id: "b", incarnation: "b2" }, message: fetchOf(2) },
   ]);
   assert.equal(stage.core.of("inboundDown"), []);
   newer.leave();
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.is(stage.core.of("inboundDown").length, 1);
 });
 
@@ -220,7 +220,7 @@ test("bytes that are no message end the peer's connection and nothing else", asy
   await stage.start();
   const visitor = await visit(stage, helloFrom("b", "b1"));
   visitor.sendFrame(new Uint8Array([1, 250, 3]));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.ok(visitor.lost);
   assert.equal(stage.core.of("message"), []);
   assert.is(stage.of("cutOff").length, 1);
@@ -234,15 +234,15 @@ test("a stranger that talks nonsense, or says nothing, is sent away", async () =
   const loud = await visit(stage);
   const silent = await visit(stage);
   const nonsense = stage.net.dial("fake://a", silent);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   nonsense.send(new Uint8Array([1, 2, 3]));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(
     stage.of("cutOff").map(({ who }) => who),
     ["an unidentified connection"],
   );
   const mute = stage.net.dial("fake://a", loud);
-  await stage.world.run(2500);
+  await stage.clock.advance(2500);
   assert.is(mute.other?.closedWith, "no handshake within 2000 ms");
 });
 
@@ -250,7 +250,7 @@ test("strangers are bounded", async () => {
   const stage = new Stage();
   await stage.start({}, { maxPendingHandshakes: 2 });
   const held = [1, 2, 3].map(() => stage.net.dial("fake://a", { opened() {}, received() {}, closed() {} }));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(
     held.map(({ other }) => other?.closedWith),
     [undefined, undefined, "too many connections are waiting for their handshake"],
@@ -265,7 +265,7 @@ test("a peer that is too slow is cut off, and dialed anew", async () => {
   const near = b.near;
   stage.core.answer = (event) =>
     event.type === "tick" ? [{ type: "send", to: "b", message: fetchOf(1), after: 0 }] : [];
-  await stage.world.run(60);
+  await stage.clock.advance(60);
   assert.is(near.closedWith, `it reads too slowly: ${17 * 1024 * 1024} bytes are waiting to be sent to it`);
   assert.is(stage.of("cutOff").length, 1);
   assert.is(stage.core.of("linkUp").length, 2);
@@ -277,7 +277,7 @@ test("nodes that may not talk say why, and ask again after a long time", async (
   const b = await new FakePeer(stage, "b").listen();
   b.reply = () => ({ accepted: false, code: "WrongMachine", text: "other machines" });
   await stage.start();
-  await stage.world.run(2500);
+  await stage.clock.advance(2500);
   assert.equal(stage.of("rejected")[0], {
     event: "rejected",
     by: "them",
@@ -297,14 +297,14 @@ test("a peer that was refused, and is welcomed here now, is dialed without delay
   const b = await new FakePeer(stage, "b").listen();
   b.reply = () => ({ accepted: false, code: "OptionsDisagree", text: "other options" });
   await stage.start();
-  await stage.world.run(4500);
+  await stage.clock.advance(4500);
   const before = stage.net.dialsTo(bUrl).length;
   for (let times = 0; times < 3; times++) await visit(stage, helloFrom("b", "b1"));
-  await stage.world.run(10);
+  await stage.clock.advance(10);
   assert.is(stage.net.dialsTo(bUrl).length, before + 1);
   b.reply = () => welcomeFrom("b", "b2");
   await visit(stage, helloFrom("b", "b2"));
-  await stage.world.run(1000);
+  await stage.clock.advance(1000);
   assert.is(stage.core.of("linkUp").length, 1, "a second after the last refusal, not ten");
 });
 
@@ -313,20 +313,20 @@ test("a restarted peer that connects is dialed at once", async () => {
   await stage.start();
   const b = await peerUp(stage);
   await b.die();
-  await stage.world.run(3000);
+  await stage.clock.advance(3000);
   const dials = stage.net.dialsTo(bUrl).length;
-  while (stage.net.dialsTo(bUrl).length === dials) await stage.world.run(1);
-  await stage.world.run(5);
+  while (stage.net.dialsTo(bUrl).length === dials) await stage.clock.advance(1);
+  await stage.clock.advance(5);
   await b.listen();
   await visit(stage, helloFrom("b", "b1"));
-  await stage.world.run(10);
+  await stage.clock.advance(10);
   assert.is(stage.core.of("linkUp").length, 2);
 });
 
 test("an unreachable peer that keeps connecting does not cause a dial each time", async () => {
   const stage = new Stage();
   await stage.start();
-  await stage.world.run(3000);
+  await stage.clock.advance(3000);
   const before = stage.net.dialsTo(bUrl).length;
   for (let times = 0; times < 40; times++) await visit(stage, helloFrom("b", "b1"));
   const dials = stage.net.dialsTo(bUrl).length - before;
@@ -361,11 +361,11 @@ test("the cluster id is said from when it is known", async () => {
   stage.core.id = undefined;
   await stage.start();
   const b = await peerUp(stage);
-  await stage.world.run(1500);
+  await stage.clock.advance(1500);
   stage.core.id = "c9";
   b.reply = () => welcomeFrom("b", "b1", "c9");
   b.drop();
-  await stage.world.run(10);
+  await stage.clock.advance(10);
   assert.equal(
     b.hellos().map(({ clusterId }) => clusterId),
     [undefined, "c9"],
@@ -411,11 +411,11 @@ test("a peer of another cluster is heard no more once this node has a cluster of
   await stage.start();
   const visitor = await visit(stage, helloFrom("b", "b1", { clusterId: "other" }));
   visitor.say(fetchOf(1));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.is(stage.core.of("message").length, 1);
   stage.core.id = "c1";
   visitor.say(fetchOf(2));
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.is(stage.core.of("message").length, 1);
   assert.equal(stage.core.of("inboundDown"), [{ type: "inboundDown", id: "b" }]);
   assert.match(stage.of("cutOff")[0]?.reason ?? "", "belongs to cluster c1");
@@ -432,7 +432,7 @@ test("a node whose cluster is not durable yet says none, and has nothing to do w
     event.type === "tick" ? [{ type: "send", to: "b", message: fetchOf(7), after: 0 }] : [];
   stage.core.newId = "c1";
   early.say(fetchOf(2));
-  await stage.world.run(60);
+  await stage.clock.advance(60);
   assert.equal(stage.core.of("message"), []);
   assert.equal(b.messageFrames(), []);
   const late = await visit(stage, helloFrom("b", "b1", { clusterId: "other" }));
@@ -450,7 +450,7 @@ test("a client of another cluster is heard no more once this node has a cluster 
   const visitor = await visit(stage, helloOfClient({ clusterId: "other" }));
   stage.core.id = "c1";
   visitor.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   assert.equal(stage.core.of("client"), []);
   assert.is(stage.core.of("clientGone").length, 1);
 });
@@ -467,7 +467,7 @@ test("nothing is said to a node of another cluster once this node has a cluster 
     stage.core.id = "c1";
     return [{ type: "send", to: "b", message: fetchOf(7), after: 0 }];
   };
-  await stage.world.run(1000);
+  await stage.clock.advance(1000);
   assert.equal(b.messageFrames(), []);
   assert.equal(stage.core.of("linkDown"), [{ type: "linkDown", id: "b", refused: false }]);
   assert.is(stage.of("rejected")[0]?.code, "WrongCluster");

@@ -49,7 +49,7 @@ test("many clients that each ask for one long answer get no more than half of th
   stage.core.answer = (event) =>
     event.type === "client" ? clients.map((_, at) => ({ type: "answer", client: at + 1, message, after: 0 })) : [];
   clients[0]!.ask(1);
-  await stage.world.run(5);
+  await stage.clock.advance(5);
   const types = clients.map((client) => client.said().at(-1)?.type);
   assert.equal(types, [...Array(6).fill("answer"), ...Array(14).fill("declined")]);
   assert.equal(stage.of("cutOff"), []);
