@@ -15,7 +15,7 @@ import {
 } from "../../src/protocol/codec/hello-codec.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import { VirtualClock } from "../harness/virtual-clock.ts";
-import { type Dial, Net, Puppet, Stage } from "../replica/kit.ts";
+import { type Dial, FakeEndpoint, Net, Stage } from "../replica/kit.ts";
 import { FakePeer, fetchOf, helloFrom, status, Visitor, visit, welcomeFrom } from "../replica/stories.ts";
 import { OTHER_SECRET, SECRET } from "./kit.ts";
 
@@ -51,7 +51,7 @@ function admitted(stage: Stage): [number, number] {
   return [stage.core.of("linkUp").length, stage.core.of("inboundUp").length];
 }
 
-function verdict(visitor: Puppet): string {
+function verdict(visitor: FakeEndpoint): string {
   const reply = decodeHelloReply(visitor.frames.at(-1)!);
   return reply.accepted ? "accepted" : reply.code;
 }
@@ -125,9 +125,9 @@ for (const [what, frames] of [
     void replicas[1].kill();
     await clock.advance(20);
     await net.listen("fake://b", (connection) => {
-      const puppet = new Puppet();
-      puppet.onFrame = () => connection.send(recorded[puppet.frames.length - 1]!);
-      return puppet;
+      const endpoint = new FakeEndpoint();
+      endpoint.onFrame = () => connection.send(recorded[endpoint.frames.length - 1]!);
+      return endpoint;
     });
     await clock.advance(600);
     assert.equal(admitted(a), [1, 1]);
@@ -140,10 +140,10 @@ async function passOn(
   a: Stage,
   target: string,
   change = (frame: Uint8Array, _index: number) => frame,
-): Promise<Puppet[]> {
-  const onward: Puppet[] = [];
+): Promise<FakeEndpoint[]> {
+  const onward: FakeEndpoint[] = [];
   await a.net.listen("fake://b", (connection) => {
-    const [near, far] = [new Puppet(), new Puppet()];
+    const [near, far] = [new FakeEndpoint(), new FakeEndpoint()];
     const end = a.net.dial(target, far);
     near.onFrame = (frame) => {
       const changed = change(frame, near.frames.length - 1);
@@ -204,14 +204,14 @@ test("a proof covers the versions of the hello", async () => {
 test("a listener that returns the dialer's own proof fails", async () => {
   const a = new Stage();
   await a.net.listen("fake://b", (connection) => {
-    const puppet = new Puppet();
-    puppet.onFrame = (frame) =>
+    const endpoint = new FakeEndpoint();
+    endpoint.onFrame = (frame) =>
       connection.send(
-        puppet.frames.length === 1
+        endpoint.frames.length === 1
           ? encodeChallenge(decodeHello(frame).authentication!)
           : encodeHelloReply({ ...welcomeFrom("b", "b1"), authentication: decodeProof(frame) }),
       );
-    return puppet;
+    return endpoint;
   });
   await start(a, TRANSITION);
   assert.equal(admitted(a), [0, 0]);

@@ -9,8 +9,8 @@ import { runHolding } from "../../src/cli/commands/lock.ts";
 import { catchableSignals } from "../../src/cli/signals.ts";
 import { ClusterLocks } from "../../src/locks/cluster-locks.ts";
 import { within } from "../harness/within.ts";
+import { FakeCore, FakeLockService } from "../locks/fake-lock-service.ts";
 import { inTime, watch } from "../locks/support.ts";
-import { FakeCore, World } from "../locks/world.ts";
 import { at, folder, isAlive, print, printed, run, sleep, written } from "./child-support.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 
@@ -106,7 +106,7 @@ test("a command that this user may not stop is waited for, and reported at once"
 });
 
 test("a lock that was stolen while the command ran is lost, also if only the release reveals that", async () => {
-  const world = new World({ cache: false });
+  const world = new FakeLockService({ cache: false });
   const core = new FakeCore(world, "1");
   const locks = new ClusterLocks(core, { cache: false });
   const held = await inTime(world, locks.acquireAll(["door"]));

@@ -5,7 +5,7 @@ import * as assert from "uvu/assert";
 import { changeMembership, clusterStatus, movePrimary, type StatusAnswer } from "../../src/client/admin/admin.ts";
 import type { NodeStatus } from "../../src/protocol/client-messages.ts";
 import { MAX_TIMEOUT_MS } from "../../src/protocol/option-checks.ts";
-import { type Node, obey, World, watch } from "./world.ts";
+import { type Node, obey, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 function statusOf(node: Node): NodeStatus {
   return {
@@ -33,7 +33,7 @@ function statusOf(node: Node): NodeStatus {
   };
 }
 
-function telling(world: World, id: string): Node {
+function telling(world: ScriptedCluster, id: string): Node {
   const node = world.node(id);
   node.answer = (message) =>
     message.type === "askStatus" ? [{ type: "status", xid: message.xid, status: statusOf(node) }] : [];
@@ -41,7 +41,7 @@ function telling(world: World, id: string): Node {
 }
 
 test("the longest time limit is one: timers fire at once beyond it", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = telling(world, "a");
   const asked = watch(clusterStatus([a.url], world.environment, world.transport, MAX_TIMEOUT_MS));
   await world.clock.advance(10);
@@ -49,7 +49,7 @@ test("the longest time limit is one: timers fire at once beyond it", async () =>
 });
 
 test("every address says what it is, or why it says nothing", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = telling(world, "a");
   const b = telling(world, "b");
   const c = telling(world, "c");
@@ -79,7 +79,7 @@ test("every address says what it is, or why it says nothing", async () => {
 });
 
 test("a change of membership finds the primary and gives the view that has it", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const [a, b] = [world.node("a"), world.node("b")];
   a.follow(b, 4);
   b.follow(b, 4);
@@ -100,7 +100,7 @@ test("a change of membership finds the primary and gives the view that has it", 
 });
 
 test("a change that may have been decided says so when its time is up", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = (message, end) => (message.type === "change" ? [] : obey(message, end));
   const { environment, transport } = world;
@@ -113,7 +113,7 @@ test("a change that may have been decided says so when its time is up", async ()
 });
 
 test("a change whose connection was lost stays in doubt", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = () => [];
   const { environment, transport } = world;
@@ -128,7 +128,7 @@ test("a change whose connection was lost stays in doubt", async () => {
 });
 
 test("a primary of an older release is never sent a move", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.reply = { ...a.reply, protocol: 2 };
   const { environment, transport } = world;

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { clusterStatus } from "../../src/client/admin/admin.ts";
-import { cluster, numbers, obey, onlySessions, refuse, SESSION, World, watch } from "./world.ts";
+import { cluster, numbers, obey, onlySessions, refuse, ScriptedCluster, SESSION, watch } from "./scripted-cluster.ts";
 
 const UNAUTHORIZED = { accepted: false, code: "Unauthorized", text: "the credential has expired" };
 const presented = (hello) => new TextDecoder().decode(hello.authentication);
@@ -187,7 +187,7 @@ for (const [code, error] of [
   ["QUOTA_EXCEEDED", "QuotaExceeded"],
 ]) {
   test(`${code} rejects a call at once, and the session's numbering goes on`, async () => {
-    const world = new World();
+    const world = new ScriptedCluster();
     const a = world.node("a");
     a.answer = (message, end) => {
       if (message.type === "query")
@@ -204,7 +204,7 @@ for (const [code, error] of [
   });
 
   test(`${code} has an unknown outcome if an earlier attempt was not answered`, async () => {
-    const world = new World();
+    const world = new ScriptedCluster();
     const a = world.node("a");
     a.answer = onlySessions;
     const call = watch(world.client().execute("m", "put", 1));
@@ -216,7 +216,7 @@ for (const [code, error] of [
   });
 
   test(`${code} on opening a session rejects the waiting calls without a retry`, async () => {
-    const world = new World();
+    const world = new ScriptedCluster();
     const a = world.node("a");
     a.answer = ({ xid }) => [{ type: "declined", xid, code, outcomeUnknown: false, text: "no" }];
     const call = watch(world.client().execute("m", "put", 1));
@@ -226,7 +226,7 @@ for (const [code, error] of [
 }
 
 test("a session that belongs to another subject is lost at once", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const client = world.client();
   watch(client.openSession());

@@ -5,7 +5,7 @@ import * as assert from "uvu/assert";
 import { type DownloadedState, downloadState } from "../../src/client/admin/backup.ts";
 import type { ClientMessage, Copied, NodeStatus, ServerMessage } from "../../src/protocol/client-messages.ts";
 import { MAX_TIMEOUT_MS } from "../../src/protocol/option-checks.ts";
-import { type Node, World, watch } from "./world.ts";
+import { type Node, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 const AT = { vid: 3, seqno: 12 };
 
@@ -23,7 +23,7 @@ type Copy = Extract<ClientMessage, { type: "copy" }>;
 
 /** Knows the primary in view `vid`; what it does with a copy is up to the test. */
 function knowing(
-  world: World,
+  world: ScriptedCluster,
   id: string,
   primary: () => Node,
   vid: number,
@@ -50,7 +50,13 @@ function declined(message: Copy, code: "BUSY" | "INVALID"): ServerMessage[] {
 }
 
 /** Starts a copy; what is taken is kept. */
-function copying(world: World, cluster: readonly string[], takeMs = 0, signal?: AbortSignal, timeoutMs = 500) {
+function copying(
+  world: ScriptedCluster,
+  cluster: readonly string[],
+  takeMs = 0,
+  signal?: AbortSignal,
+  timeoutMs = 500,
+) {
   const taken: number[] = [];
   const { environment, transport } = world;
   const take = (bytes: Uint8Array): Promise<void> => {
@@ -66,7 +72,7 @@ function copying(world: World, cluster: readonly string[], takeMs = 0, signal?: 
 }
 
 test("a copy comes from the primary of the newest view, one chunk at a time", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const asked: number[] = [];
   const b = knowing(
     world,
@@ -107,7 +113,7 @@ test("a copy comes from the primary of the newest view, one chunk at a time", as
 });
 
 test("a copy may take its time between chunks: the longest limit is one", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const node = knowing(world, "a", () => node, 3, chunk);
   const { copied } = copying(world, [node.url], 20, undefined, MAX_TIMEOUT_MS);
   await world.clock.advance(100);
@@ -115,7 +121,7 @@ test("a copy may take its time between chunks: the longest limit is one", async 
 });
 
 test("a primary is asked where it has answered, not where it says that it is", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a: Node = knowing(world, "a", () => a, 3, chunk);
   const { answer } = a;
   a.answer = (message, end) =>
@@ -130,7 +136,7 @@ test("a primary is asked where it has answered, not where it says that it is", a
 });
 
 test("a primary that stays busy may have been replaced: the others are asked who leads now", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   let isReplaced = false;
   const a = knowing(
     world,
@@ -148,7 +154,7 @@ test("a primary that stays busy may have been replaced: the others are asked who
 });
 
 test("a busy primary is asked again; one that refuses in the middle ends the copy", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   let busy = 3;
   const a = knowing(
     world,
@@ -174,7 +180,7 @@ test("a busy primary is asked again; one that refuses in the middle ends the cop
 });
 
 test("a copy that meets a change of views goes after the primary", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = knowing(
     world,
     "a",
@@ -206,7 +212,7 @@ test("a copy says of which machine versions its state is, or is none", async () 
     [2, "Busy"],
     [99, 2],
   ] as const) {
-    const world = new World();
+    const world = new ScriptedCluster();
     let given = 0;
     const node = knowing(
       world,
@@ -227,7 +233,7 @@ test("a copy says of which machine versions its state is, or is none", async () 
 });
 
 test("another chunk than the next, silence, a lost connection or no primary ends the copy", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const codes: unknown[] = [];
   const answers: ((message: Copy) => ServerMessage[])[] = [
     (message) => chunk(message, { index: message.next + 1 }),
@@ -289,7 +295,7 @@ test("a copy that is given up ends at once, whatever it waits for, and asks for 
     ["a chunk", true, 0],
     ["whoever takes the chunk", true, 300],
   ] as const) {
-    const world = new World();
+    const world = new ScriptedCluster();
     const asked: number[] = [];
     const node = knowing(
       world,
@@ -314,7 +320,7 @@ test("a copy that is given up ends at once, whatever it waits for, and asks for 
     assert.is(node.open.length, 0, waitsFor);
     assert.is(world.clock.timers, 0, waitsFor);
   }
-  const world = new World();
+  const world = new ScriptedCluster();
   const { copied } = copying(world, [world.node("b").url], 0, AbortSignal.abort(new Error("before it began")));
   await world.settle();
   assert.is(copied.error?.message, "before it began");

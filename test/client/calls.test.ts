@@ -4,10 +4,10 @@ import * as assert from "uvu/assert";
 import type { SessionChange } from "../../src/client/contract.ts";
 import { encodeReply } from "../../src/protocol/calls.ts";
 import { MachineError, ViewstampError } from "../../src/protocol/errors.ts";
-import { type Node, numbers, obey, onlySessions, refuse, World, watch } from "./world.ts";
+import { type Node, numbers, obey, onlySessions, refuse, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
-function pair(): { world: World; a: Node; b: Node } {
-  const world = new World();
+function pair(): { world: ScriptedCluster; a: Node; b: Node } {
+  const world = new ScriptedCluster();
   const [a, b] = [world.node("a"), world.node("b")];
   a.follow(a, 1);
   b.follow(a, 1);
@@ -359,7 +359,7 @@ test("close ends the session in good order, then the connections, and leaves no 
 });
 
 test("close without a session is done at once, in every state of the connection", async () => {
-  const states: ((world: World, a: Node) => Promise<void> | void)[] = [
+  const states: ((world: ScriptedCluster, a: Node) => Promise<void> | void)[] = [
     () => {},
     (world) => world.settle(),
     async (world, a) => {
@@ -376,7 +376,7 @@ test("close without a session is done at once, in every state of the connection"
     },
   ];
   for (const [n, reach] of states.entries()) {
-    const world = new World();
+    const world = new ScriptedCluster();
     const a = world.node("a");
     const client = world.client();
     await reach(world, a);
@@ -490,7 +490,7 @@ test("a long life leaves nothing behind", async () => {
 });
 
 test("a session that could not be opened is told in words, and not by the name of our own function", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   world.node("a").answer = () => [];
   const opened = watch(world.client().openSession({ timeoutMs: 300 }));
   await world.clock.advance(400);

@@ -8,7 +8,7 @@ import {
   parseNamedCluster,
 } from "../../src/client/connection/cluster-list.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { World } from "./world.ts";
+import { ScriptedCluster } from "./scripted-cluster.ts";
 
 const refusal = (text: RegExp) => (error: { code: string; message: string }) =>
   error.code === "InvalidOptions" && text.test(error.message);
@@ -49,7 +49,7 @@ test("arrays and records take the same spellings, unless their transport accepts
   const urls = (...given: Parameters<typeof addressesOf>) => addressesOf(...given).map(({ url }) => url);
   assert.equal(urls("a=h:1, http://h:2,".split(","), webSocket()), ["ws://h:1", "ws://h:2"]);
   assert.equal(addressesOf({ a: "h:1" }, webSocket()), [{ id: "a", url: "ws://h:1" }]);
-  assert.equal(urls(["http://h/a,b"], new World().transport), ["http://h/a,b"]);
+  assert.equal(urls(["http://h/a,b"], new ScriptedCluster().transport), ["http://h/a,b"]);
 });
 
 test("an ambiguous list is refused with its cause", () => {

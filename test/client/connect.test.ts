@@ -9,7 +9,7 @@ import { RESERVED_NAMES } from "../../src/machine/names.ts";
 import { encodeNotice } from "../../src/protocol/calls.ts";
 import { memory } from "../../transports/memory.ts";
 import { webSocket } from "../../transports/websocket.ts";
-import { type Outcome, SESSION, World, watch } from "./world.ts";
+import { type Outcome, ScriptedCluster, SESSION, watch } from "./scripted-cluster.ts";
 
 const stock = defineMachine({
   name: "stock",
@@ -45,7 +45,7 @@ type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 
 const isTrue = <T extends true>(_: T | undefined = undefined): void => {};
 
 test("a client of one machine has its calls, with their types", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const { environment, transport } = world;
   const connecting = connectClient({ cluster: [a.url], machine: stock, environment, transport });
@@ -75,7 +75,7 @@ test("a client of one machine has its calls, with their types", async () => {
 });
 
 test("a client of several machines has their calls by name", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const { environment, transport } = world;
   const connecting = connectClient({ cluster: { a: a.url }, machines: [stock, clock], environment, transport });
@@ -102,7 +102,7 @@ test("a client of several machines has their calls by name", async () => {
 });
 
 test("notices of one machine need no name, and openSession gives the id", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const { environment, transport } = world;
   const connecting = connectClient({ cluster: [a.url], machine: clock, environment, transport });
@@ -120,7 +120,7 @@ test("notices of one machine need no name, and openSession gives the id", async 
 });
 
 test("input that its schema refuses rejects before anything is sent", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const { environment, transport } = world;
   const connecting = connectClient({ cluster: [a.url], machine: stock, environment, transport });
@@ -135,7 +135,7 @@ test("input that its schema refuses rejects before anything is sent", async () =
 });
 
 test("a client is no promise, and hides no name that a machine may have", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const { environment, transport } = world;
   const connecting = connectClient({ cluster: [a.url], machine: stock, environment, transport });
@@ -159,7 +159,7 @@ test("a client is no promise, and hides no name that a machine may have", async 
 });
 
 test("connect waits for a node that accepts the client", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.down = true;
   const { environment, transport } = world;
@@ -172,7 +172,7 @@ test("connect waits for a node that accepts the client", async () => {
 });
 
 test("connect rejects when no node answers in time, and leaves nothing behind", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.down = true;
   const { environment, transport } = world;
@@ -186,7 +186,7 @@ test("connect rejects when no node answers in time, and leaves nothing behind", 
 });
 
 test("connect rejects at once with the reason when every node refuses", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.reply = { accepted: false, code: "WrongMachine", text: "stock 2 is run here" };
   const { environment, transport } = world;
@@ -198,7 +198,7 @@ test("connect rejects at once with the reason when every node refuses", async ()
 });
 
 test("impossible options are refused with a text that says what is wrong", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const { environment, transport } = world;
   const good = { cluster: ["ws://a:1"], machine: stock, environment, transport };
   const wrong: [object, RegExp][] = [
@@ -242,7 +242,7 @@ test("impossible options are refused with a text that says what is wrong", async
 });
 
 test("the untyped core is connected and checked in the same way", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const { environment, transport } = world;
   const connecting = watch(connectCore({ cluster: [a.url], machines: [], environment, transport }));

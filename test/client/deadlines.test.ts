@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { Deadlines, type HasDeadline } from "../../src/client/session/deadlines.ts";
-import { World } from "./world.ts";
+import { ScriptedCluster } from "./scripted-cluster.ts";
 
 class Item implements HasDeadline {
   heapIndex = -1;
@@ -19,8 +19,8 @@ class Item implements HasDeadline {
   }
 }
 
-function made(): { world: World; deadlines: Deadlines } {
-  const world = new World();
+function made(): { world: ScriptedCluster; deadlines: Deadlines } {
+  const world = new ScriptedCluster();
   const deadlines: Deadlines = new Deadlines(world.environment, () => deadlines.expire());
   return { world, deadlines };
 }

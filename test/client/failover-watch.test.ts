@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { ClientOptions } from "../../src/client/options.ts";
-import { cluster, type Node, watch } from "./world.ts";
+import { cluster, type Node, watch } from "./scripted-cluster.ts";
 
 /** A client whose query the primary, a, leaves unanswered. */
 async function stalled(options: Partial<ClientOptions> = {}) {

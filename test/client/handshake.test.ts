@@ -1,7 +1,7 @@
 // Which nodes a client accepts, and what it does when they refuse it.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { cluster, numbers, World, watch } from "./world.ts";
+import { cluster, numbers, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 test("bytes that are no message end the connection, not the client", async () => {
   const { world, a } = cluster();
@@ -63,7 +63,7 @@ test("the hello says what the client is, and the cluster once that has done some
 });
 
 test("a node that was greeted before its cluster was founded is left when that is another one", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const client = world.client();
   const opened = watch(client.openSession());
@@ -83,7 +83,7 @@ test("a node that was greeted before its cluster was founded is left when that i
 });
 
 test("a client that came before there was a cluster belongs to it all the same once that has done something for it", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const founded = a.news;
   a.news = { type: "news", vid: 0, clusterId: "", primary: "", primaryUrl: "", active: false, urls: [] };
@@ -165,7 +165,7 @@ test("one node that refuses is passed over", async () => {
 });
 
 test("a refusal that passes is no reason to give up", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const welcome = a.reply;
   a.reply = { accepted: false, code: "Overloaded", text: "too many connections" };

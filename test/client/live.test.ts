@@ -6,7 +6,7 @@ import { command, defineMachine, MachineError, query, startCluster } from "../..
 import { liveQuery } from "../../src/client/live.ts";
 import { encodeReply } from "../../src/protocol/calls.ts";
 import { within } from "../harness/within.ts";
-import { World } from "./world.ts";
+import { ScriptedCluster } from "./scripted-cluster.ts";
 
 async function next(iterator) {
   return (await within(20_000, "the live query yields", iterator.next())).value;
@@ -158,7 +158,7 @@ test("a primary that loses its majority says so, and the live query resumes when
 
 /** A primary that answers first pulls and pings, and holds everything else. */
 function holdingPrimary(protocol) {
-  const world = new World();
+  const world = new ScriptedCluster();
   const node = world.node("a", { welcome: { protocol } });
   const state = { isSilent: false, pulls: 0, pings: 0, intervalMs: 0 };
   const body = encodeReply({ type: "ok", value: 1 });

@@ -8,10 +8,10 @@ import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks } from "../../src/entry/locks.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { authority } from "../transports/certificates.ts";
-import { cluster, World, watch } from "./world.ts";
+import { cluster, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 function nodeThatIsDown() {
-  const world = new World();
+  const world = new ScriptedCluster();
   const node = world.node("a");
   node.down = true;
   const reports = [];
@@ -89,7 +89,7 @@ test("a first connection fails at once if no node has a trusted certificate", as
 });
 
 test("a client that has been connected waits out an untrusted certificate", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const node = world.node("a");
   const core = world.client();
   await world.settle();

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Welcome } from "../../src/protocol/hello.ts";
-import { cluster, obey, onlySessions, refuse, World, watch } from "./world.ts";
+import { cluster, obey, onlySessions, refuse, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 test("a client that begins with a backup goes to the primary at once and keeps one connection", async () => {
   const { world, a, b, c } = cluster(1);
@@ -171,7 +171,7 @@ test("when home is dead without a word and the primary of its news knows nothing
 });
 
 test("when home is dead without a word and was no primary, its address is dialed anew, be it the only one", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const founded = a.news;
   a.news = { type: "news", vid: 0, clusterId: "", primary: "", primaryUrl: "", active: false, urls: [] };
@@ -412,7 +412,7 @@ test("the addresses of the newest news replace those of older ones, never the gi
 });
 
 test("the address that a record gives for the primary's id is preferred to the one in the news", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const proxy = world.node("a", { url: "memory://proxy-of-a" });
   const a = world.node("a", { url: "memory://a" });
   const b = world.node("b");
@@ -425,7 +425,7 @@ test("the address that a record gives for the primary's id is preferred to the o
 });
 
 test("a preferred address that fails gives way to the one in the news", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const proxy = world.node("a", { url: "memory://proxy-of-a" });
   const a = world.node("a", { url: "memory://a" });
   const [b, c] = [world.node("b"), world.node("c")];
@@ -443,7 +443,7 @@ test("a preferred address that fails gives way to the one in the news", async ()
 });
 
 test("a connection that is accepted and closed again and again is not hammered", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const client = world.client();
   a.answer = (_, end) => {

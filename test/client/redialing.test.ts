@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { clusterStatus } from "../../src/client/admin/admin.ts";
 import { encodeReply } from "../../src/protocol/calls.ts";
 import type { Connection } from "../../src/protocol/transport.ts";
-import { cluster, numbers, obey, World, watch } from "./world.ts";
+import { cluster, numbers, obey, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 /** The world's transport with a DNS look-up before each dial. */
 function slowDns(world, lookUpMs) {
@@ -82,7 +82,7 @@ test("a Timeout names a silent cluster as its cause, however short it is", async
 test("only when nothing answers on loopback does the error suggest viewstamp dev", async () => {
   const hints = { "localhost:7001": true, "127.0.0.1:1,[::1]:2": true, "127.0.0.1:1,db:2": false };
   for (const [addresses, isSuggested] of Object.entries(hints)) {
-    const world = new World();
+    const world = new ScriptedCluster();
     const call = watch(world.client({ cluster: addresses }).connected({ timeoutMs: 100 }));
     await world.clock.advance(100);
     assert.is(call.error.message.includes("`viewstamp dev`"), isSuggested, addresses);
@@ -90,7 +90,7 @@ test("only when nothing answers on loopback does the error suggest viewstamp dev
 });
 
 test("MachineFailed carries what was thrown, and only for the reply that follows it", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const text = "the machine threw something other than a MachineError: each replica's observer is told what";
   const body = encodeReply({ type: "failed", code: "MachineFailed", text });

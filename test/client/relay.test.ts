@@ -12,7 +12,7 @@ import { decodeHelloReply } from "../../src/protocol/codec/hello-codec.ts";
 import { UnreadBudget } from "../../src/replica/net/unread-budget.ts";
 import { Relay } from "../../src/replica/relay.ts";
 import { memory } from "../../transports/memory.ts";
-import { cluster, obey, onlySessions, World, watch } from "./world.ts";
+import { cluster, obey, onlySessions, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 const BALANCER = "memory://balancer";
 const secret = "0123456789abcdef0123456789abcdefghijklmn";
@@ -171,7 +171,7 @@ test("a relayed client has few calls in flight until it knows that their replies
 
 /** A relay on node `b`, and one client that asks it for a relay. */
 async function tunnel(prepare = () => {}, hello = clientHello({ credential: "mine", relay: true })) {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const seen = { frames: [], events: [], news: a.news };
   prepare(a, seen);

@@ -2,10 +2,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decodeCall } from "../../src/protocol/calls.ts";
-import { numbers, obey, onlySessions, refuse, replyTo, SESSION, World, watch } from "./world.ts";
+import { numbers, obey, onlySessions, refuse, replyTo, ScriptedCluster, SESSION, watch } from "./scripted-cluster.ts";
 
 test("a command opens a session, and its reply is the promise's result", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const client = world.client();
   const call = watch(client.execute("m", "put", { x: 1 }));
@@ -19,7 +19,7 @@ test("a command opens a session, and its reply is the promise's result", async (
 });
 
 test("nothing is sent before there is something to say", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   world.client();
   await world.clock.advance(60_000);
@@ -28,7 +28,7 @@ test("nothing is sent before there is something to say", async () => {
 });
 
 test("calls are numbered in the order they are made, also while the session is being opened", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = () => [];
   const client = world.client();
@@ -52,7 +52,7 @@ test("calls are numbered in the order they are made, also while the session is b
 });
 
 test("all messages of a turn leave in one frame", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const client = world.client();
   await firstCall(world, client.execute("m", "put", 0));
@@ -64,7 +64,7 @@ test("all messages of a turn leave in one frame", async () => {
 });
 
 test("frames stay below the largest that a transport carries", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a", { welcome: { maxBodyBytes: 100_000 } });
   const client = world.client();
   await firstCall(world, client.execute("m", "put", 0));
@@ -77,7 +77,7 @@ test("frames stay below the largest that a transport carries", async () => {
 });
 
 test("a retry on another primary keeps its number, and all outstanding ones go in one frame, in order", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const [a, b] = [world.node("a"), world.node("b")];
   b.follow(a, 1);
   a.answer = onlySessions;
@@ -106,7 +106,7 @@ test("a retry on another primary keeps its number, and all outstanding ones go i
 });
 
 test("replies may come in any order, and twice", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = onlySessions;
   const client = world.client();
@@ -126,7 +126,7 @@ test("replies may come in any order, and twice", async () => {
 });
 
 test("only what has every reply before it is acknowledged", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = onlySessions;
   const client = world.client();
@@ -141,7 +141,7 @@ test("only what has every reply before it is acknowledged", async () => {
 });
 
 test("a reply for another session is not taken", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = onlySessions;
   const client = world.client();
@@ -153,7 +153,7 @@ test("a reply for another session is not taken", async () => {
 });
 
 test("BUSY is tried again at once, then with growing pauses, in the order of the numbers", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   let busy = 5;
   a.answer = (message, end) =>
@@ -184,7 +184,7 @@ test("BUSY is tried again at once, then with growing pauses, in the order of the
 });
 
 test("the pause after BUSY ends with a move to another primary", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const [a, b] = [world.node("a"), world.node("b")];
   b.follow(a, 1);
   world.dice = [0];
@@ -198,7 +198,7 @@ test("the pause after BUSY ends with a move to another primary", async () => {
 });
 
 test("news of an active primary end the pause after BUSY at once", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = (message, end) => (message.type === "request" ? [refuse(message, "BUSY")] : obey(message, end));
   const client = world.client();
@@ -213,7 +213,7 @@ test("news of an active primary end the pause after BUSY at once", async () => {
 });
 
 test("after a refusal nothing overtakes what was refused", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = (message, end) => (message.type === "request" ? [refuse(message, "BUSY")] : obey(message, end));
   const client = world.client();
@@ -229,7 +229,7 @@ test("after a refusal nothing overtakes what was refused", async () => {
 });
 
 test("a late refusal of what is answered changes nothing", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = onlySessions;
   const client = world.client();
@@ -242,7 +242,7 @@ test("a late refusal of what is answered changes nothing", async () => {
 });
 
 test("OVERLOADED is tried again later too", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   let left = 3;
   a.answer = (message, end) =>
@@ -254,7 +254,7 @@ test("OVERLOADED is tried again later too", async () => {
 });
 
 test("INVALID rejects the call, and its number is filled by a skip", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = (message, end) =>
     message.type === "request" && message.number === 1 && !message.skip
@@ -270,7 +270,7 @@ test("INVALID rejects the call, and its number is filled by a skip", async () =>
 });
 
 test("a number given up before it was sent goes out as a skip, so that later ones go on", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.down = true;
   const client = world.client();
@@ -288,7 +288,7 @@ test("a number given up before it was sent goes out as a skip, so that later one
 });
 
 test("a number given up after it was sent is resent as a skip only", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const [a, b] = [world.node("a"), world.node("b")];
   b.follow(a, 1);
   world.dice = [0];
@@ -312,7 +312,7 @@ test("a number given up after it was sent is resent as a skip only", async () =>
 });
 
 test("more than maxOutstanding are refused, and room comes back", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = onlySessions;
   const client = world.client({ maxOutstanding: 3 });
@@ -330,7 +330,7 @@ test("more than maxOutstanding are refused, and room comes back", async () => {
 });
 
 test("calls that were given up before there was a primary leave room for others, and no numbers to fill", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.news = { ...a.news, primary: "b", primaryUrl: "fake://b" };
   const client = world.client({ maxOutstanding: 3 });
@@ -351,7 +351,7 @@ test("calls that were given up before there was a primary leave room for others,
 });
 
 test("commands that were given up after they were sent leave room for reads, and for commands once answered", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = onlySessions;
   const client = world.client({ maxOutstanding: 3 });
@@ -365,7 +365,7 @@ test("commands that were given up after they were sent leave room for reads, and
 });
 
 test("a thousand calls keep their order and their replies over a change of primary", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const [a, b] = [world.node("a"), world.node("b")];
   b.follow(a, 1);
   world.dice = [0];
@@ -384,7 +384,7 @@ test("a thousand calls keep their order and their replies over a change of prima
   );
 });
 
-async function firstCall(world: World, first: Promise<unknown>): Promise<void> {
+async function firstCall(world: ScriptedCluster, first: Promise<unknown>): Promise<void> {
   const ready = watch(first);
   await world.settle();
   assert.is(ready.state, "resolved");

@@ -6,10 +6,20 @@ import type { AdminCore } from "../../src/client/core.ts";
 import type { ClientOptions } from "../../src/client/options.ts";
 import { runOnceWith } from "../../src/locks/recipes/once.ts";
 import { encodeNotice, encodeReply } from "../../src/protocol/calls.ts";
-import { type Node, numbers, obey, onlySessions, refuse, replyTo, SESSION, World, watch } from "./world.ts";
+import {
+  type Node,
+  numbers,
+  obey,
+  onlySessions,
+  refuse,
+  replyTo,
+  ScriptedCluster,
+  SESSION,
+  watch,
+} from "./scripted-cluster.ts";
 
 interface Scene {
-  readonly world: World;
+  readonly world: ScriptedCluster;
   readonly a: Node;
   readonly client: AdminCore;
   readonly changes: SessionChange[];
@@ -17,7 +27,7 @@ interface Scene {
 
 /** One node, one client whose session is open. */
 async function opened(options: Partial<ClientOptions> = {}): Promise<Scene> {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   const client = world.client(options);
   const changes: SessionChange[] = [];
@@ -160,7 +170,7 @@ test("a machine that wakes while its session lasts keeps it", async () => {
     [10_000, 7500],
     [600_000, 420_000],
   ] as const) {
-    const world = new World();
+    const world = new ScriptedCluster();
     world.node("a");
     const client = world.client({ sessionTtlMs });
     watch(client.openSession());
@@ -298,7 +308,7 @@ test("a command that was never sent is known not to be done when the session end
 });
 
 test("a keep-alive leaves at once on every new connection to a primary, to attach it for notices", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const [a, b] = [world.node("a"), world.node("b")];
   b.follow(a, 1);
   world.dice = [0];
@@ -338,7 +348,7 @@ test("a keep-alive that is BUSY is sent again", async () => {
 });
 
 test("an open that is BUSY, or lost with its connection, is sent again", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const [a, b] = [world.node("a"), world.node("b")];
   b.follow(a, 1);
   world.dice = [0];
@@ -358,7 +368,7 @@ test("an open that is BUSY, or lost with its connection, is sent again", async (
 });
 
 test("a session that took longer to open than it lives is not believed in", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = () => [];
   const client = world.client({ sessionTtlMs: 1000, silenceMs: 100_000 });
@@ -379,7 +389,7 @@ test("a session that took longer to open than it lives is not believed in", asyn
 });
 
 test("a TTL that the cluster does not allow rejects with InvalidOptions", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.answer = (message, end) =>
     message.type === "open"

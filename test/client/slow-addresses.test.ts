@@ -1,7 +1,7 @@
 // Addresses that answer slowly or never.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { cluster, type Node, World, watch } from "./world.ts";
+import { cluster, type Node, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 test("addresses of machines long gone do not make fail-overs slower and slower", async () => {
   const { world, a, b, c } = cluster();
@@ -43,7 +43,7 @@ test("behind a proxy a node that is far away gets the time that it needs", async
 });
 
 test("nodes behind gateways get the time that they need, also after one that is not has led", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const [a, b, c] = [
     world.node("a"),
     world.node("b", { url: "memory://gate-b" }),
@@ -67,7 +67,7 @@ test("nodes behind gateways get the time that they need, also after one that is 
 
 test("a primary behind a gateway is found while others are met where they say", async () => {
   for (const isRefused of [true, false]) {
-    const world = new World();
+    const world = new ScriptedCluster();
     const [a, b, c] = [world.node("a"), world.node("b", { url: "memory://gate-b" }), world.node("c")];
     if (!isRefused) world.node("inner-b").mute = true;
     const urls = [a.url, "memory://inner-b", c.url];
@@ -88,7 +88,7 @@ test("a primary behind a gateway is found while others are met where they say", 
 });
 
 test("a silent node is given 4 s, and dialed anew meanwhile if there is no other", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const a = world.node("a");
   a.mute = true;
   world.client();
@@ -113,7 +113,7 @@ test("nodes far away that refuse a client are heard, all of them", async () => {
 });
 
 test("whoever answers at once is not asked again and again for those that are silent", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const nodes = ["a", "b", "c", "d", "e"].map((id) => world.node(id));
   const urls = nodes.map(({ url }) => url);
   for (const node of nodes) node.tell({ ...node.news, vid: 1, primary: "a", primaryUrl: "memory://a", urls });
@@ -125,7 +125,7 @@ test("whoever answers at once is not asked again and again for those that are si
 });
 
 test("a new primary that hears of its view a moment after the others is found at once, a silent one notwithstanding", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const [a, b, c] = [world.node("a"), world.node("b"), world.node("c")];
   const nodes = [a, b, c, world.node("d"), world.node("e")];
   for (const node of nodes) node.follow(b, 1);
@@ -159,7 +159,7 @@ test("nodes far away are found as fast as they answer, and the others are left a
 });
 
 test("behind gateways a connection that closes is made anew at once", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const ids = ["a", "b", "c", "d", "e"];
   const nodes = ids.map((id) => world.node(id, { url: `memory://gate-${id}` }));
   const urls = ids.map((id) => Object.assign(world.node(`inner-${id}`), { mute: true }).url);

@@ -3,10 +3,10 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Request } from "../../src/protocol/client-messages.ts";
 import type { Transport } from "../../src/protocol/transport.ts";
-import { cluster, obey, refuse, replyTo, World, watch } from "./world.ts";
+import { cluster, obey, refuse, replyTo, ScriptedCluster, watch } from "./scripted-cluster.ts";
 
 /** What is sent arrives one after the other, so many bytes in a millisecond. */
-function slowTransport(world: World, rate: number): Transport {
+function slowTransport(world: ScriptedCluster, rate: number): Transport {
   return {
     ...world.transport,
     dial: (url, handler) => {
@@ -37,7 +37,7 @@ function slowTransport(world: World, rate: number): Transport {
 }
 
 test("a large batch does not cost the session: its keep-alives do not wait for all of that", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   const node = world.node("a", { welcome: { maxBodyBytes: 262_144 } });
   const client = world.client({ transport: slowTransport(world, 1250) });
   watch(client.openSession());
@@ -50,7 +50,7 @@ test("a large batch does not cost the session: its keep-alives do not wait for a
 });
 
 test("a command that takes long to upload gets through", async () => {
-  const world = new World();
+  const world = new ScriptedCluster();
   world.node("a", { welcome: { maxBodyBytes: 262_144 } });
   const client = world.client({ timeoutMs: 8000, transport: slowTransport(world, 100) });
   watch(client.openSession());

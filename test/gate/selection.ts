@@ -53,7 +53,7 @@ export const QUICK = {
   scenarios: {
     "scenarios/views.scenario.ts": ["1:", "2:", "3:", "7:"],
     "scenarios/replication.scenario.ts": ["10:", "12:", "15:", "16:"],
-    "scenarios/lab-fails.scenario.ts": ["20:", "21:", "26:"],
+    "scenarios/crash-recovery.scenario.ts": ["20:", "21:", "26:"],
     "scenarios/lock-holders.scenario.ts": ["28:"],
     "scenarios/mixed.scenario.ts": [""],
   } as Readonly<Record<string, readonly string[]>>,

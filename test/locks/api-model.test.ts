@@ -4,12 +4,12 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import type { LockClientOptions } from "../../src/locks/client/options.ts";
+import { ClientProgram } from "./model/client-program.ts";
 import { ClusterRig } from "./model/cluster-rig.ts";
+import { FakeServiceRig } from "./model/fake-service-rig.ts";
 import { Model } from "./model/model.ts";
-import { Performance } from "./model/performance.ts";
 import type { Rig, RigOptions } from "./model/rig.ts";
 import { CLIENTS, CROWDED, PLAIN, type Step, StepCommand, step } from "./model/steps.ts";
-import { WorldRig } from "./model/world-rig.ts";
 
 const FIXED_SEED = 20_261_123;
 const freshRuns = process.env["VIEWSTAMP_MODEL_RUNS"];
@@ -26,7 +26,7 @@ type MakeRig = (options: RigOptions) => Rig | Promise<Rig>;
 const rigs: readonly { what: string; make: MakeRig; runs: number; steps: number }[] = [
   {
     what: "real clients and the real machine",
-    make: (options) => new WorldRig(options, [3, 100, Number.POSITIVE_INFINITY][options.seed % 3]!),
+    make: (options) => new FakeServiceRig(options, [3, 100, Number.POSITIVE_INFINITY][options.seed % 3]!),
     runs: 40,
     steps: 60,
   },
@@ -36,13 +36,13 @@ const rigs: readonly { what: string; make: MakeRig; runs: number; steps: number 
 async function play(
   rig: Rig,
   cache: LockClientOptions["cache"],
-  commands: Iterable<fc.AsyncCommand<Model, Performance>>,
+  commands: Iterable<fc.AsyncCommand<Model, ClientProgram>>,
 ): Promise<void> {
   const model = new Model((name) => name === CROWDED && cache !== false);
-  const performance = new Performance(rig, model);
-  await fc.asyncModelRun(() => ({ model, real: performance }), commands);
-  await performance.allPasses();
-  for (let client = 0; client < CLIENTS; client++) await performance.query(client);
+  const program = new ClientProgram(rig, model);
+  await fc.asyncModelRun(() => ({ model, real: program }), commands);
+  await program.allPasses();
+  for (let client = 0; client < CLIENTS; client++) await program.query(client);
   await rig.finish();
 }
 
@@ -73,7 +73,7 @@ test("of two that give up in the same moment none lets in the other (found by se
   const shared = { ...plain, mode: "shared", names: [CROWDED] } as const;
   const impatient = { ...shared, timeoutMs: 10_000 };
   const wishes = [shared, { ...impatient, mode: "exclusive" } as const, impatient];
-  const rig = new WorldRig({ seed: 0, clients: CLIENTS, cache: false }, 100);
+  const rig = new FakeServiceRig({ seed: 0, clients: CLIENTS, cache: false }, 100);
   await play(rig, false, program(asking(wishes), { do: "lapse", client: 0 }));
 });
 
@@ -89,7 +89,7 @@ test("who is let in by the end of a use, while another's end is waited for, is n
 test("nor is who is let in by an end that follows another's (found by seed 72)", async () => {
   const permit = { ...plain, mode: "shared", names: ["pool"], permits: 1 } as const;
   const short = { ...permit, maxHoldMs: 20_000 };
-  const rig = new WorldRig({ seed: 0, clients: CLIENTS, cache: {} }, 100);
+  const rig = new FakeServiceRig({ seed: 0, clients: CLIENTS, cache: {} }, 100);
   await play(rig, {}, program(asking([{ ...plain, names: ["a"], maxHoldMs: 60_000 }]), asking([short, short, permit])));
 });
 

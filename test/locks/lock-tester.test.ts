@@ -9,12 +9,12 @@ import {
 } from "../../examples/lock-cluster/lock-tester.ts";
 import type { LockClient } from "../../src/locks/client/client.ts";
 import type { Lock } from "../../src/locks/client/types.ts";
+import { FakeLockService } from "./fake-lock-service.ts";
 import { eitherWay, watch } from "./support.ts";
-import { World } from "./world.ts";
 
 /** Runs the tester in a world whose clock is moved on until the tester is done. */
 async function runIn(
-  world: World,
+  world: FakeLockService,
   wrap: (client: LockClient) => LockClient = (client) => client,
   more: { readonly until?: AbortSignal; readonly onProgress?: (progress: TesterProgress) => void } = {},
 ): Promise<TesterReport> {
@@ -49,7 +49,7 @@ function changed(lock: Lock, other: Partial<Lock>): Lock {
 
 eitherWay("it passes over a slow, repeating, reordering network", async (cache) => {
   for (const seed of [1, 2, 3]) {
-    const world = new World({ seed, cache });
+    const world = new FakeLockService({ seed, cache });
     world.delays = { request: 5, reply: 20, notice: 30 };
     world.repeats = 0.3;
     const parts: number[] = [];
@@ -70,7 +70,7 @@ eitherWay("it passes over a slow, repeating, reordering network", async (cache) 
 });
 
 eitherWay("it goes on until it is told to stop", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const until = new AbortController();
   let parts = 0;
   const report = await runIn(world, undefined, {
@@ -95,30 +95,30 @@ eitherWay("it sees two holders", async (cache) => {
         return typeof value === "function" ? value.bind(target) : value;
       },
     });
-  const report = await runIn(new World({ cache }), twice);
+  const report = await runIn(new FakeLockService({ cache }), twice);
   assert.match(report.failures.join("\n"), /at the same time/);
 });
 
 eitherWay("it sees tokens that repeat or go back", async (cache) => {
-  const same = await runIn(new World({ cache }), (client) =>
+  const same = await runIn(new FakeLockService({ cache }), (client) =>
     withLocks(client, (lock) => changed(lock, { token: 1n << 60n })),
   );
   assert.match(same.failures.join("\n"), /given out before/);
-  const back = await runIn(new World({ cache }), (client) =>
+  const back = await runIn(new FakeLockService({ cache }), (client) =>
     withLocks(client, (lock) => changed(lock, { token: -lock.token })),
   );
   assert.match(back.failures.join("\n"), /after/);
 });
 
 eitherWay("it sees a lock that is lost, and a wait without end", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const lost = await runIn(world, undefined, {
     onProgress: ({ event }) => {
       if (event === "part") world.clock.setTimer(40, () => world.cores[0]?.lose("planted"));
     },
   });
   assert.match(lost.failures.join("\n"), /lost tester\//);
-  const stuck = new World({ cache });
+  const stuck = new FakeLockService({ cache });
   const waiting = await runIn(stuck, undefined, {
     onProgress: (progress) => {
       if (progress.event === "part" && progress.part === 3) for (const core of stuck.cores) core.isCutOff = true;

@@ -5,8 +5,8 @@ import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../src/locks/client/options.ts";
+import { FakeLockService } from "./fake-lock-service.ts";
 import { inTime } from "./support.ts";
-import { World } from "./world.ts";
 
 type Step =
   | { readonly do: "request"; name: string; mode: LockMode; how: "wait" | "ifAvailable" | "steal" }
@@ -126,7 +126,7 @@ function reference(): Run {
 }
 
 function oursWith(cache: LockClientOptions["cache"]): Run {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const settled = (): Promise<void> => world.clock.advance(30);
   return new Run(locks, settled, () => inTime(world, locks.query()));

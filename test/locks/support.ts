@@ -7,7 +7,7 @@ import type { LockClient } from "../../src/locks/client/client.ts";
 import type { CacheOptions } from "../../src/locks/client/options.ts";
 import type { LockSnapshot } from "../../src/locks/client/types.ts";
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import { eager, type World } from "./world.ts";
+import { eager, type FakeLockService } from "./fake-lock-service.ts";
 
 /** How a promise ends, once it does. */
 export interface Fate<T> {
@@ -56,17 +56,20 @@ export function counted(): { readonly controller: AbortController; readonly list
 }
 
 /** Who holds what, as somebody sees it who looks on. */
-export async function held(world: World): Promise<string[]> {
+export async function held(world: FakeLockService): Promise<string[]> {
   const { held } = await seen(world);
   return held.map(({ name, clientId }) => `${name} ${clientId}`);
 }
 
-export async function seen(world: World, locks: LockClient = world.client("", "9").locks): Promise<LockSnapshot> {
+export async function seen(
+  world: FakeLockService,
+  locks: LockClient = world.client("", "9").locks,
+): Promise<LockSnapshot> {
   return inTime(world, locks.query());
 }
 
 /** What a promise comes to, while time goes on. */
-export async function inTime<T>(world: World, promise: Promise<T>): Promise<T> {
+export async function inTime<T>(world: FakeLockService, promise: Promise<T>): Promise<T> {
   const fate = watch(promise);
   for (let n = 0; n < 10_000 && !fate.isSettled; n++) await world.clock.advance(1);
   if (!fate.isSettled) throw new Error("this takes longer than ten seconds");
@@ -74,7 +77,7 @@ export async function inTime<T>(world: World, promise: Promise<T>): Promise<T> {
 }
 
 /** Timers that are left when every kept lock has gone back. */
-export async function timersLeft(world: World): Promise<number> {
+export async function timersLeft(world: FakeLockService): Promise<number> {
   if (world.cache !== false) await world.clock.advance(15_000);
   return world.clock.timers;
 }

@@ -125,7 +125,7 @@ export class Net implements Transport {
 }
 
 /** The far end of a connection, scripted by the test. */
-export class Puppet implements ConnectionHandler {
+export class FakeEndpoint implements ConnectionHandler {
   readonly frames: Uint8Array[] = [];
   open = false;
   lost = false;

@@ -10,7 +10,7 @@ import {
 import type { AgreedOptions, Hello, HelloReply, Welcome } from "../../src/protocol/hello.ts";
 import type { Fetch, PeerMessage } from "../../src/protocol/messages.ts";
 import type { Connection } from "../../src/protocol/transport.ts";
-import { ABLE, type End, Puppet, Stage } from "./kit.ts";
+import { ABLE, type End, FakeEndpoint, Stage } from "./kit.ts";
 
 export { decodeServerFrame, Stage };
 
@@ -79,7 +79,7 @@ export class FakePeer {
   readonly url: string;
   reply: (hello: Hello) => HelloReply | undefined;
   echoes = true;
-  readonly connections: Puppet[] = [];
+  readonly connections: FakeEndpoint[] = [];
   #listener: { close(): Promise<void> } | undefined;
 
   constructor(stage: Stage, id: string, url: string = `fake://${id}`) {
@@ -133,18 +133,18 @@ export class FakePeer {
     return this.stage.net.last(this.url);
   }
 
-  #accept(connection: Connection): Puppet {
-    const puppet = new Puppet();
-    puppet.onFrame = (frame) => {
-      if (puppet.frames.length === 1) {
+  #accept(connection: Connection): FakeEndpoint {
+    const endpoint = new FakeEndpoint();
+    endpoint.onFrame = (frame) => {
+      if (endpoint.frames.length === 1) {
         const reply = this.reply(decodeHello(frame));
         if (reply !== undefined) connection.send(encodeHelloReply(reply));
       } else if (frame.length === 0 && this.echoes) {
         connection.send(frame);
       }
     };
-    this.connections.push(puppet);
-    return puppet;
+    this.connections.push(endpoint);
+    return endpoint;
   }
 }
 
@@ -156,7 +156,7 @@ export async function peerUp(stage: Stage, id = "b"): Promise<FakePeer> {
 }
 
 /** A far end that has dialed the replica. */
-export class Visitor extends Puppet {
+export class Visitor extends FakeEndpoint {
   readonly #connection: End;
 
   constructor(stage: Stage, url: string) {

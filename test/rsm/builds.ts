@@ -3,13 +3,13 @@
  * @module
  */
 import { ViewstampError } from "../../src/protocol/errors.ts";
-import type { World } from "./world.ts";
+import type { CoreCluster } from "./core-cluster.ts";
 
 export const IDS: readonly string[] = ["a", "b", "c"];
 export const OLD: readonly number[] = [1];
 export const BOTH: readonly number[] = [1, 2];
 
-export function replace(world: World, id: string, versions: readonly number[] = BOTH): void {
+export function replace(world: CoreCluster, id: string, versions: readonly number[] = BOTH): void {
   world.kill(id);
   world.run(1000);
   world.programs.set(id, versions);
@@ -17,22 +17,22 @@ export function replace(world: World, id: string, versions: readonly number[] = 
 }
 
 /** Restarts a node with a program that can run these versions, and waits until it is a member again. */
-export function upgrade(world: World, id: string, versions: readonly number[] = BOTH): void {
+export function upgrade(world: CoreCluster, id: string, versions: readonly number[] = BOTH): void {
   replace(world, id, versions);
   world.until(`${id} is back`, () => IDS.every((one) => world.members(one) === "abc"), 5000);
   world.until("requests are taken", () => IDS.some((one) => world.node(one).core.isTaking));
 }
 
-export function primary(world: World): string {
+export function primary(world: CoreCluster): string {
   return IDS.find((id) => world.node(id).up && world.node(id).core.isTaking) ?? "none";
 }
 
 /** The commands that `id` has executed, with what migrations said among them. */
-export function commandsAt(world: World, id: string): readonly string[] {
+export function commandsAt(world: CoreCluster, id: string): readonly string[] {
   return world.node(id).machine.commands;
 }
 
-export function upgradesIn(world: World, id: string): number[] {
+export function upgradesIn(world: CoreCluster, id: string): number[] {
   return world
     .node(id)
     .disk.entries.filter(({ kind }) => kind === "upgrade")

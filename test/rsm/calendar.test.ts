@@ -10,8 +10,8 @@ import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import { decodeValue } from "../../src/protocol/codec/values.ts";
 import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
 import { correctionOf } from "../../src/rsm/calendar/agreement.ts";
+import { CoreCluster, EPOCH } from "./core-cluster.ts";
 import { answer, open } from "./kit.ts";
-import { EPOCH, World } from "./world.ts";
 
 const HOUR = 3_600_000;
 
@@ -46,7 +46,9 @@ const alarm = defineMachine({
 
 function cluster({ ids = "abc", skews = {}, options = {}, machine = alarm, level = 2 } = {}) {
   const build = { machine, level };
-  const world = new World([...ids], options, undefined, {}, () => replicated(withSystem(build.machine, build.level)));
+  const world = new CoreCluster([...ids], options, undefined, {}, () =>
+    replicated(withSystem(build.machine, build.level)),
+  );
   Object.assign(world.wallSkews, skews);
   const primary = () => [...ids].find((id) => world.node(id).up && world.node(id).core.isTaking) as string;
   const serves = () => world.until("a primary serves", () => primary() !== undefined, 10_000);
@@ -183,7 +185,7 @@ test("after an outage of all nodes, the first query and the overdue tick see the
 });
 
 test("an activation waits at most suspectMs for clocks, and not for a node that is down", () => {
-  const failoverMs = (prepare: (world: World) => void): number => {
+  const failoverMs = (prepare: (world: CoreCluster) => void): number => {
     const { world, serves } = cluster();
     prepare(world);
     const from = world.now;
@@ -227,7 +229,7 @@ test("a snapshot carries the offset", () => {
 });
 
 test("a primary reports `active` only when the view's first correction is executed and it accepts requests", () => {
-  const world = new World([..."abc"], {}, undefined, {}, () => replicated(withSystem(alarm, 2)));
+  const world = new CoreCluster([..."abc"], {}, undefined, {}, () => replicated(withSystem(alarm, 2)));
   const reports = [];
   const { core, happened } = world.node("a");
   happened.push = ({ event }) => (event === "active" ? reports.push(core.status().active) : 0);

@@ -7,8 +7,8 @@
 import type { Viewstamp } from "../../src/protocol/view.ts";
 import type { CoreEvent } from "../../src/rsm/events.ts";
 import { SeededRandom } from "../../src/util/random.ts";
+import { CoreCluster, type SimNode } from "./core-cluster.ts";
 import { bytes, text } from "./kit.ts";
-import { type SimNode, World } from "./world.ts";
 
 const SIZES = [3, 3, 3, 4, 4, 5, 5, 2, 1] as const;
 const STEPS = 120;
@@ -26,7 +26,7 @@ export class Chaos {
   readonly paths: Map<string, number> = new Map();
   readonly #random: SeededRandom;
   readonly #ids: readonly string[];
-  readonly #world: World;
+  readonly #world: CoreCluster;
   readonly #cut: Set<string> = new Set();
   readonly #paused: Map<SimNode, CoreEvent[]> = new Map();
   readonly #views: Map<number, string> = new Map();
@@ -44,7 +44,7 @@ export class Chaos {
     this.#random = new SeededRandom(seed * 7919 + 13);
     this.#ids = [..."abcde"].slice(0, this.#pick(SIZES));
     const snapshotEveryBytes = this.#chance(0.5) ? 500 : 1e9;
-    this.#world = new World(this.#ids, { snapshotEveryBytes }, seed);
+    this.#world = new CoreCluster(this.#ids, { snapshotEveryBytes }, seed);
     this.#world.trouble = { random: this.#random, loss: 0, duplicate: 0, delayMs: 0, diskMs: 0, batching: 0 };
     this.#world.drop = (from, to) => this.#cut.has(from + to);
     this.#world.intercept = (id, event) => this.#hold(id, event);

@@ -1,11 +1,11 @@
 // Which of a client's connections a session belongs to.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import type { CoreCluster } from "./core-cluster.ts";
 import { open, request, start } from "./kit.ts";
-import type { World } from "./world.ts";
 
 /** Notes to which connection each reply leaves. */
-function repliedTo(world: World): number[] {
+function repliedTo(world: CoreCluster): number[] {
   const clients: number[] = [];
   world.watch = (_id, _core, step) => {
     for (const effect of step()) {

@@ -4,8 +4,8 @@ import * as assert from "uvu/assert";
 import { fingerprintOf } from "../../src/protocol/fingerprint.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
 import type { CoreEvent } from "../../src/rsm/events.ts";
+import { CoreCluster, tally } from "./core-cluster.ts";
 import { open, pathCount, replies, request, start } from "./kit.ts";
-import { tally, World } from "./world.ts";
 
 /** Moments spread over the longest sleep. */
 const PHASES = [0, 30, 60, 95, 130, 165, 199];
@@ -134,7 +134,7 @@ test("a sleeping primary wakes for the end of a session", () => {
 test("a sleeping primary wakes for a deadline that a command has just set", () => {
   for (const phase of PHASES) {
     let deadline: number | undefined;
-    const world = new World([..."abc"], {}, undefined, {}, () => ({ ...tally(), nextDeadline: () => deadline }));
+    const world = new CoreCluster([..."abc"], {}, undefined, {}, () => ({ ...tally(), nextDeadline: () => deadline }));
     world.until("a serves", () => world.node("a").core.isTaking);
     const { send, msUntil } = settled({}, world);
     const { log } = world.node("a").core;
@@ -155,7 +155,7 @@ test("a sleeping primary wakes to run a subscribed query that reads the time", (
     return new Uint8Array(1);
   };
   const access = () => ({ needs: [], grows: false });
-  const world = new World([..."abc"], {}, undefined, {}, () => ({ ...tally(), query, access }));
+  const world = new CoreCluster([..."abc"], {}, undefined, {}, () => ({ ...tally(), query, access }));
   world.until("a serves", () => world.node("a").core.isTaking);
   settled({}, world);
   const message = { type: "subscribe", xid: 99, known: fingerprintOf(new Uint8Array(1)), body: new Uint8Array(1) };

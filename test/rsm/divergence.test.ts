@@ -6,8 +6,8 @@ import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
+import { CoreCluster } from "./core-cluster.ts";
 import { answer, answers, open, pathCount } from "./kit.ts";
-import { World } from "./world.ts";
 
 const IDS = ["a", "b", "c"];
 const COUNT = encodeCall("stock", "count", undefined);
@@ -59,7 +59,7 @@ function cluster(options: Partial<CoreOptions> = {}) {
     builds.set(id, build);
     return replicated(withSystem(stock(build)));
   };
-  const world = new World(IDS, options, undefined, {}, machine);
+  const world = new CoreCluster(IDS, options, undefined, {}, machine);
   const primary = () => IDS.find((id) => world.node(id).up && world.node(id).core.isTaking);
   const serves = () => world.until("a primary serves", () => primary() !== undefined, 5000);
   serves();
@@ -336,7 +336,7 @@ test("digests show a difference that no reply showed, but not one in how snapsho
 });
 
 test("before the switch no results are sent, and a digest is refused", () => {
-  const world = new World(IDS);
+  const world = new CoreCluster(IDS);
   world.run(500);
   world.client("a", { type: "askDigest", xid: 5, endOf: open(world, "a") });
   assert.match(answer(world, "a", "declined").text, "finish the rolling upgrade");

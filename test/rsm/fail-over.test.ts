@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { Disk } from "./core-cluster.ts";
 import { answer, bytes, open, replies, request, start, text } from "./kit.ts";
-import { Disk } from "./world.ts";
 
 test("three fresh nodes found a view with the smallest id as primary", () => {
   const world = start(["a", "b", "c"]);

@@ -2,18 +2,18 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { CoreEvent } from "../../src/rsm/events.ts";
+import type { CoreCluster } from "./core-cluster.ts";
 import { answer, open, pathCount, request, start } from "./kit.ts";
-import type { World } from "./world.ts";
 
 const ALWAYS_MOST = { next: () => 0.9999 } as const;
 
 /** Every message takes so long, and every write. */
-function slow(world: World, delayMs: number, diskMs: number): void {
+function slow(world: CoreCluster, delayMs: number, diskMs: number): void {
   world.trouble = { random: ALWAYS_MOST, loss: 0, duplicate: 0, delayMs, diskMs, batching: 0 };
 }
 
 /** Only these nodes are far away; gives what lets time pass. */
-function moveAway(world: World, far: string, delayMs: number): (ms: number) => void {
+function moveAway(world: CoreCluster, far: string, delayMs: number): (ms: number) => void {
   const underWay: { readonly due: number; readonly id: string; readonly event: CoreEvent }[] = [];
   let isThrough = false;
   world.intercept = (id, event) => {
@@ -34,7 +34,7 @@ function moveAway(world: World, far: string, delayMs: number): (ms: number) => v
   };
 }
 
-const vidOf = (world: World, id: string): number => world.node(id).core.view?.vid ?? 0;
+const vidOf = (world: CoreCluster, id: string): number => world.node(id).core.view?.vid ?? 0;
 
 for (const [delayMs, diskMs] of [
   [130, 0],

@@ -5,21 +5,25 @@
 import type { Reply, ServerMessage } from "../../src/protocol/client-messages.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
 import type { Viewstamp } from "../../src/protocol/view.ts";
-import { type Programs, World } from "./world.ts";
+import { CoreCluster, type Programs } from "./core-cluster.ts";
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 export const text = (body: Uint8Array): string => new TextDecoder().decode(body);
 
 /** A bootstrapped cluster whose first node is the primary. */
-export function start(ids: readonly string[], options: Partial<CoreOptions> = {}, programs: Programs = {}): World {
-  const world = new World(ids, options, undefined, programs);
+export function start(
+  ids: readonly string[],
+  options: Partial<CoreOptions> = {},
+  programs: Programs = {},
+): CoreCluster {
+  const world = new CoreCluster(ids, options, undefined, programs);
   world.until("the founder is active", () => world.node(ids[0] as string).core.isTaking);
   world.until("all know view 1", () => ids.every((id) => world.members(id) === ids.join("")));
   return world;
 }
 
 export function answers<T extends ServerMessage["type"]>(
-  world: World,
+  world: CoreCluster,
   id: string,
   type: T,
 ): Extract<ServerMessage, { type: T }>[] {
@@ -29,7 +33,7 @@ export function answers<T extends ServerMessage["type"]>(
 
 /** The last answer of this type. */
 export function answer<T extends ServerMessage["type"]>(
-  world: World,
+  world: CoreCluster,
   id: string,
   type: T,
 ): Extract<ServerMessage, { type: T }> {
@@ -38,18 +42,18 @@ export function answer<T extends ServerMessage["type"]>(
   return found;
 }
 
-export function replies(world: World, id: string): Reply[] {
+export function replies(world: CoreCluster, id: string): Reply[] {
   return answers(world, id, "reply");
 }
 
-export function open(world: World, id: string, ttlMs = 10_000): Viewstamp {
+export function open(world: CoreCluster, id: string, ttlMs = 10_000): Viewstamp {
   world.client(id, { type: "open", xid: 1, ttlMs });
   world.run(50);
   return answer(world, id, "opened").session;
 }
 
 export function request(
-  world: World,
+  world: CoreCluster,
   id: string,
   session: Viewstamp,
   number: number,
@@ -60,17 +64,17 @@ export function request(
 }
 
 /** How often a rare path was taken at this node. */
-export function pathCount(world: World, id: string, name: string): number {
+export function pathCount(world: CoreCluster, id: string, name: string): number {
   return world.node(id).happened.filter((what) => what.event === "path" && what.name === name).length;
 }
 
 /** The version that this node runs. */
-export function versionAt(world: World, id: string): number | undefined {
+export function versionAt(world: CoreCluster, id: string): number | undefined {
   return world.node(id).machine.versions[0]?.version;
 }
 
 /** Stops a node and waits until the others serve without it. */
-export function loseNode(world: World, lost: string, primary: string, members: string): void {
+export function loseNode(world: CoreCluster, lost: string, primary: string, members: string): void {
   world.kill(lost);
   world.until(`view ${members}`, () => [...members].every((id) => world.members(id) === members));
   world.until(`${primary} takes requests`, () => world.node(primary).core.isTaking);

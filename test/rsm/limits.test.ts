@@ -8,8 +8,8 @@ import { command, defineMachine, query } from "../../src/machine/define.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
+import { CoreCluster } from "./core-cluster.ts";
 import { answer, answers, loseNode, open } from "./kit.ts";
-import { World } from "./world.ts";
 
 const QUOTA = 1_000_000;
 const fail = () => {
@@ -31,19 +31,19 @@ const own = defineMachine({
 });
 
 function start(options: Partial<CoreOptions> = { maxStateBytes: QUOTA }) {
-  const world = new World(["a", "b", "c"], options, undefined, {}, () => replicated([kv, locks, own]));
+  const world = new CoreCluster(["a", "b", "c"], options, undefined, {}, () => replicated([kv, locks, own]));
   world.until("a is active", () => world.node("a").core.isTaking);
   return world;
 }
 
-const gauge = (world: World, id: string, name: string) =>
+const gauge = (world: CoreCluster, id: string, name: string) =>
   world
     .node(id)
     .core.status()
     .gauges?.find((one) => one.name === name);
 
 /** A session that retries what may be retried, and skips a number that was refused for good. */
-function sessionAt(world: World, id: string) {
+function sessionAt(world: CoreCluster, id: string) {
   const session = open(world, id, 600_000);
   let last = 0;
   const send = (number: number, call: string, input: unknown, acknowledgedThrough = number - 1) => {
@@ -89,7 +89,7 @@ test("puts are refused at the quota, deletes go on, and a delete ends the refusa
 });
 
 /** Takes cached shared locks, and returns for each a function that makes the input of its `settle`. */
-function cacheLocks(world: World, client: ReturnType<typeof sessionAt>, count: number) {
+function cacheLocks(world: CoreCluster, client: ReturnType<typeof sessionAt>, count: number) {
   let xid = count;
   return Array.from({ length: count }, (_, index) => {
     const request = { name: `lock${index}`, xid: index + 1 };
@@ -154,7 +154,7 @@ test("a tick that throws is reported by every node, and does not fill the log", 
     deadline: () => 0,
     tick: fail,
   });
-  const world = new World(["a", "b", "c"], {}, undefined, {}, () => replicated(broken));
+  const world = new CoreCluster(["a", "b", "c"], {}, undefined, {}, () => replicated(broken));
   world.until("a is active", () => world.node("a").core.isTaking);
   world.run(6000);
   for (const id of ["a", "b", "c"]) {

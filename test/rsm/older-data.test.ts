@@ -4,8 +4,8 @@
  */
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { type CoreCluster, Disk } from "./core-cluster.ts";
 import { loseNode, open, request, start } from "./kit.ts";
-import { Disk, type World } from "./world.ts";
 
 const IDS = ["a", "b", "c"];
 
@@ -13,11 +13,11 @@ function copyOf(disk: Disk): Disk {
   return Object.assign(new Disk(), disk, { entries: [...disk.entries] });
 }
 
-const isWhole = (world: World): boolean =>
+const isWhole = (world: CoreCluster): boolean =>
   world.node("b").core.isTaking && IDS.every((id) => [...world.members(id)].sort().join("") === "abc");
 
 /** A cluster whose members have executed `c1` to `c30`, and `a` has on its disk what it had after `c1`. */
-function withOldPrimary(isCompacted: boolean): World {
+function withOldPrimary(isCompacted: boolean): CoreCluster {
   const world = start(IDS, { snapshotEveryBytes: isCompacted ? 500 : 1e9 });
   const session = open(world, "a", 600_000);
   request(world, "a", session, 1);

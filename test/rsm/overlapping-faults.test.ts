@@ -8,12 +8,12 @@ import type { PeerMessage } from "../../src/protocol/messages.ts";
 import { MAX_FRAME_BYTES } from "../../src/protocol/transport.ts";
 import { SessionTable } from "../../src/rsm/state/sessions.ts";
 import { chunksOfState } from "../../src/rsm/state/state-chunks.ts";
+import { CoreCluster } from "./core-cluster.ts";
 import { answer, answers, bytes, loseNode, open, pathCount, request, start } from "./kit.ts";
-import { World } from "./world.ts";
 
 /** b leads {b,c}; a returns so that its admission begins about when a session's TTL runs out. */
 function admitWhenSessionExpires(restartAfterMs: number): {
-  world: World;
+  world: CoreCluster;
   openedAt: number;
   levelAt: number;
   through: number;
@@ -84,11 +84,11 @@ test("a primary that was impaired and returned is heard as any other", () => {
 });
 
 /** Five nodes, members {a,b}: c has accepted b's proposal and told a, then b and c die; d and e do not join yet. */
-function acceptedValueWithoutHolder(): { world: World; letThemJoin: () => void } {
+function acceptedValueWithoutHolder(): { world: CoreCluster; letThemJoin: () => void } {
   const world = start(["a", "b", "c", "d", "e"]);
   let joins = false;
   const isJoin = (type: string): boolean => !joins && type === "join";
-  const onlyJoins: World["drop"] = (_from, _to, message) => isJoin(message.type);
+  const onlyJoins: CoreCluster["drop"] = (_from, _to, message) => isJoin(message.type);
   world.drop = onlyJoins;
   for (const id of ["e", "d"]) {
     world.kill(id);
@@ -166,7 +166,7 @@ test("the request whose acknowledgement makes room for its reply is taken", () =
 });
 
 test("a founder that crashed between its cluster id and its view founds after its restart", () => {
-  const world = new World(["a", "b", "c"]);
+  const world = new CoreCluster(["a", "b", "c"]);
   for (let ms = 0; ms < 2000 && world.node("a").core.view === undefined; ms++) world.run(1);
   const torn = world.node("a").writing.flatMap((write) => write.records);
   assert.equal(
@@ -198,7 +198,7 @@ test("every chunk of a snapshot fits a frame, whatever one session has not ackno
 });
 
 /** a leads {a,b}, its log begins after a snapshot, and c is down. */
-function compacted(requests: number): { world: World; load: (count: number) => void } {
+function compacted(requests: number): { world: CoreCluster; load: (count: number) => void } {
   const world = start(["a", "b", "c"], { snapshotEveryBytes: 2000 });
   const session = open(world, "a", 600_000);
   loseNode(world, "c", "a", "ab");
@@ -363,7 +363,7 @@ test("nobody says that a primary takes requests before its view is active", () =
   assert.is(answer(world, "c", "declined").code, "BUSY");
 });
 
-function allKnow(world: World, members: string): boolean {
+function allKnow(world: CoreCluster, members: string): boolean {
   return [...members].every((id) => world.members(id) === members);
 }
 
@@ -403,7 +403,7 @@ test("a node whose name another used for a moment becomes a member again", () =>
   assert.is(world.node("a").core.view?.acceptors[1]?.incarnation, "b1");
 });
 
-function change(world: World, id: string, action: "add" | "remove" | "lift", node: string): void {
+function change(world: CoreCluster, id: string, action: "add" | "remove" | "lift", node: string): void {
   world.client(id, { type: "change", xid: 1, action, id: node, url: action === "add" ? `memory://${node}` : "" });
   world.run(300);
   assert.is(world.node(id).answers.at(-1)?.type, "changed", `${action} ${node}`);

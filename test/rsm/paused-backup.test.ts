@@ -4,11 +4,11 @@ import * as assert from "uvu/assert";
 import { Pace } from "../../src/config/pace.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
 import type { CoreEvent } from "../../src/rsm/events.ts";
+import type { CoreCluster } from "./core-cluster.ts";
 import { open, pathCount, replies, request, start } from "./kit.ts";
-import type { World } from "./world.ts";
 
 interface Story {
-  readonly world: World;
+  readonly world: CoreCluster;
   /** Sends the next request to the primary, a. */
   send(body?: string): void;
   /** Sends requests one by one, and waits for each reply. */
@@ -43,7 +43,7 @@ function story(options: Partial<CoreOptions> = {}, warmUp = 20, ids = "abc"): St
   return { world, send, write, pause };
 }
 
-const early = (world: World): number => pathCount(world, "a", "pausedBackupSuspected");
+const early = (world: CoreCluster): number => pathCount(world, "a", "pausedBackupSuspected");
 
 /** Pauses c, sends a request, and gives the time until the view is without c. */
 function removalMs({ world, send, pause }: Story, body?: string): number {

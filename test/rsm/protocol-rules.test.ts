@@ -7,19 +7,19 @@ import * as assert from "uvu/assert";
 import type { PeerMessage } from "../../src/protocol/messages.ts";
 import type { View } from "../../src/protocol/view.ts";
 import { viewOf } from "../config/views.ts";
+import { CoreCluster } from "./core-cluster.ts";
 import { answer, answers, bytes, loseNode, open, pathCount, request, start, text } from "./kit.ts";
-import { World } from "./world.ts";
 
-function ask(world: World, id: string, xid: number): void {
+function ask(world: CoreCluster, id: string, xid: number): void {
   world.client(id, { type: "query", xid, consistency: "linearizable", body: bytes("") });
 }
 
-function wasSent(world: World, from: string, type: PeerMessage["type"]): boolean {
+function wasSent(world: CoreCluster, from: string, type: PeerMessage["type"]): boolean {
   return world.sent.some((one) => one.from === from && one.message.type === type);
 }
 
 /** a leads {a,b} and c is down; its disk holds what it held. */
-function ledByTwo(): World {
+function ledByTwo(): CoreCluster {
   const world = start(["a", "b", "c"]);
   loseNode(world, "c", "a", "ab");
   world.run(500);
@@ -227,7 +227,7 @@ test("a fresh node takes no view 1 that it is not in: it waits for a later view"
 });
 
 test("who has told a new founder that it is fresh takes no view 1 of the one before, whatever else that one says late", () => {
-  const world = new World(["a", "b", "c"]);
+  const world = new CoreCluster(["a", "b", "c"]);
   world.drop = (from, to, { type }) =>
     (from === "a" && to !== "a" && type === "genesis") || (from === "c" && type === "fresh");
   const { member: gone } = world.node("a");
@@ -248,7 +248,7 @@ test("who has told a new founder that it is fresh takes no view 1 of the one bef
 });
 
 test("nobody is told of which cluster a node is before that is durable there", () => {
-  const world = new World(["a", "b", "c"]);
+  const world = new CoreCluster(["a", "b", "c"]);
   world.drop = (_from, _to, { type }) => type === "genesis";
   world.run(50);
   const { core } = world.node("b");

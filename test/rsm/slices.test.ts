@@ -6,8 +6,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Request } from "../../src/protocol/client-messages.ts";
 import type { Viewstamp } from "../../src/protocol/view.ts";
+import type { CoreCluster } from "./core-cluster.ts";
 import { answer, answers, bytes, loseNode, open, pathCount, replies, request, start, text } from "./kit.ts";
-import type { World } from "./world.ts";
 
 /** More than a step executes. */
 const MANY = 100;
@@ -16,7 +16,7 @@ const LOTS = 2000;
 const MOST_PER_STEP = 16;
 
 /** Requests that come in one turn, from number `first` on. */
-function burst(world: World, session: Viewstamp, count: number, first = 1): void {
+function burst(world: CoreCluster, session: Viewstamp, count: number, first = 1): void {
   for (let number = first; number < first + count; number++) {
     const message = {
       type: "request",
@@ -32,7 +32,7 @@ function burst(world: World, session: Viewstamp, count: number, first = 1): void
 }
 
 /** Watches how many entries each step of a node executes. */
-function watch(world: World): Map<string, number> {
+function watch(world: CoreCluster): Map<string, number> {
   const most = new Map<string, number>();
   world.watch = (id, core, step) => {
     const before = core.applied;
@@ -125,7 +125,7 @@ test("a copy that is confirmed beside a read waits with it, and begins with all 
 });
 
 /** How many queries the machine of node a has answered in one step at most. */
-function watchReads(world: World): () => number {
+function watchReads(world: CoreCluster): () => number {
   const { machine } = world.node("a");
   const { query } = machine;
   let read = 0;

@@ -2,8 +2,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { CoreEvent } from "../../src/rsm/events.ts";
+import type { CoreCluster } from "./core-cluster.ts";
 import { answer, loseNode, open, request, start } from "./kit.ts";
-import type { World } from "./world.ts";
 
 const SNAPSHOT_EVERY = 2000;
 const BODY = "x".repeat(60);
@@ -18,7 +18,7 @@ function sizeOf(event: CoreEvent): number {
 }
 
 /** Whatever comes to this node comes at this rate, in order; gives what lets a millisecond pass. */
-function slowDown(world: World, id: string, bytesPerMs: number): () => void {
+function slowDown(world: CoreCluster, id: string, bytesPerMs: number): () => void {
   const queue: CoreEvent[] = [];
   let room = 0;
   let isThrough = false;
@@ -41,7 +41,7 @@ function slowDown(world: World, id: string, bytesPerMs: number): () => void {
 }
 
 interface Scene {
-  readonly world: World;
+  readonly world: CoreCluster;
   /** A millisecond passes; every so often something is written. */
   readonly pass: (everyMs: number) => void;
   /** Encoded size of the primary's log. */

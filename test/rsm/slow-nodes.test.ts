@@ -7,8 +7,8 @@ import { command, defineMachine } from "../../src/machine/define.ts";
 import { replicated } from "../../src/machine/replicated.ts";
 import { encodeCall } from "../../src/protocol/calls.ts";
 import type { CoreOptions } from "../../src/protocol/options.ts";
+import { CoreCluster } from "./core-cluster.ts";
 import { answer, open } from "./kit.ts";
-import { World } from "./world.ts";
 
 const parts = { init: () => ({ n: 0 }), commands: { add: command(v.undefined(), (state) => ++state.n) }, queries: {} };
 const counter = defineMachine({ name: "counter", version: 1, ...parts });
@@ -17,7 +17,7 @@ const body = encodeCall("counter", "add", undefined);
 
 function cluster(ids = "abc", options: Partial<CoreOptions> = {}, builds = [...ids].map(() => withSystem(counter))) {
   const build = () => replicated(builds.shift() ?? withSystem(counter));
-  const world = new World([...ids], { keepsMajority: true, ...options }, undefined, {}, build);
+  const world = new CoreCluster([...ids], { keepsMajority: true, ...options }, undefined, {}, build);
   const syncMs: Record<string, number> = {};
   world.watch = (id, _core, step) => {
     world.writeMs = syncMs[id] ?? 2;

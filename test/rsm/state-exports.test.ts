@@ -3,11 +3,15 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { movedEntries, movedViewstamp } from "../../src/offline/relocation.ts";
 import { makeEntry } from "../../src/protocol/codec/entry-codec.ts";
+import type { CoreCluster } from "./core-cluster.ts";
 import { answer, answers, bytes, open, pathCount, request, start } from "./kit.ts";
-import type { World } from "./world.ts";
 
 /** Asks for all chunks, one after the other. */
-function copyAll(world: World, id: string, client: number): { readonly at: number; readonly chunks: Uint8Array[] } {
+function copyAll(
+  world: CoreCluster,
+  id: string,
+  client: number,
+): { readonly at: number; readonly chunks: Uint8Array[] } {
   const chunks: Uint8Array[] = [];
   world.client(id, { type: "copy", xid: 1, next: 0 }, client);
   world.run(50);

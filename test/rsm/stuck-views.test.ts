@@ -4,8 +4,8 @@
  */
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import type { CoreCluster } from "./core-cluster.ts";
 import { answers, loseNode, open, request, start } from "./kit.ts";
-import type { World } from "./world.ts";
 
 for (const minCopies of [2, 3]) {
   test(`a node that was started once with the wrong data is a member again with its own; ${minCopies} copies`, () => {
@@ -120,7 +120,7 @@ test("a member that fails leaves the view before an operator's change is made, w
 });
 
 /** Nothing gets through any more from the one to the other of these pairs; the other way all does. */
-function cut(world: World, ...pairs: readonly string[]): void {
+function cut(world: CoreCluster, ...pairs: readonly string[]): void {
   world.drop = (from, to) => pairs.includes(from + to);
   world.intercept = (id, event) =>
     (event.type === "linkUp" && pairs.includes(id + event.peer.id)) ||

@@ -4,15 +4,15 @@ import * as assert from "uvu/assert";
 import type { Use } from "../../../src/locks/client/claim.ts";
 import type { AcquiredLock, Lock } from "../../../src/locks/client/types.ts";
 import type { ViewstampError } from "../../../src/protocol/errors.ts";
+import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, eitherWay, type Fate, gate, held, inTime, timersLeft, watch } from "../support.ts";
-import { World } from "../world.ts";
 
 function reasonOf(error: unknown): unknown {
   return (error as ViewstampError).data["reason"];
 }
 
 eitherWay("a lock is as old as this use of it", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
   assert.ok(lock.age <= 1);
@@ -25,7 +25,7 @@ eitherWay("a lock is as old as this use of it", async (cache) => {
 });
 
 eitherWay("a promise with a `then` of its own frees the lock as any other", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   await inTime(
     world,
@@ -47,7 +47,7 @@ eitherWay("a promise with a `then` of its own frees the lock as any other", asyn
 });
 
 eitherWay("a program may put promises of its own in the place of the host's", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const host = globalThis.Promise;
   class Foreign<T> {
@@ -78,7 +78,7 @@ eitherWay("a program may put promises of its own in the place of the host's", as
 });
 
 eitherWay("a lock that is held for too long is lost to its holder before the next one has it", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
   const events: string[] = [];
@@ -100,7 +100,7 @@ eitherWay("a lock that is held for too long is lost to its holder before the nex
 eitherWay(
   "a request rejects as soon as its lock is held for too long, and its callback frees nothing",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks } = world.client();
     let end = (): void => {};
     const ended = new Promise<void>((resolve) => {
@@ -117,7 +117,7 @@ eitherWay(
 );
 
 eitherWay("a holder that wakes up late finds by itself that it has had the lock for too long", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x", { maxHoldMs: 100 }));
   world.clock.jump(150);
@@ -138,7 +138,7 @@ eitherWay("a holder that wakes up late finds by itself that it has had the lock 
 
 eitherWay("a callback that is done after its process has slept for too long has lost its lock", async (cache) => {
   for (const options of [{}, { maxHoldMs: 100 }]) {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks, core } = world.client();
     const { opened, open } = gate();
     const results = [
@@ -155,7 +155,7 @@ eitherWay("a callback that is done after its process has slept for too long has 
 });
 
 /** The machine sleeps whenever a turn of its process ends. */
-function sleepy({ clock }: World): void {
+function sleepy({ clock }: FakeLockService): void {
   const afterIteration = clock.afterIteration.bind(clock);
   clock.afterIteration = (callback) =>
     afterIteration(() => {
@@ -165,7 +165,7 @@ function sleepy({ clock }: World): void {
 }
 
 eitherWay("whoever gets a lock in a task after a sleep need not ask the clock whether it is lost", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   await inTime(world, core.openSession());
   core.trustUntil(world.clock.now() + 100);
@@ -176,7 +176,7 @@ eitherWay("whoever gets a lock in a task after a sleep need not ask the clock wh
 });
 
 test("nobody is called back under a kept lock that was lost in a sleep before that", async () => {
-  const world = new World({ cache: {} });
+  const world = new FakeLockService({ cache: {} });
   const { locks, core } = world.client();
   await inTime(
     world,
@@ -191,7 +191,7 @@ test("nobody is called back under a kept lock that was lost in a sleep before th
 });
 
 eitherWay("a lock given back in time is not lost, and leaves no timer", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x", { maxHoldMs: 100 }));
   await inTime(world, lock.release());
@@ -201,7 +201,7 @@ eitherWay("a lock given back in time is not lost, and leaves no timer", async (c
 });
 
 eitherWay("a request whose lock is lost before it is told waits on, and leaves no timer", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   await inTime(world, core.openSession());
   core.failures.push({ code: "Busy", isExecuted: false });
@@ -218,7 +218,7 @@ eitherWay("a request whose lock is lost before it is told waits on, and leaves n
 });
 
 eitherWay("shared holders are limited each by itself", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const short = await inTime(world, locks.acquire("x", { mode: "shared", maxHoldMs: 50 }));
   const long = await inTime(world, locks.acquire("x", { mode: "shared", maxHoldMs: 500 }));
@@ -231,7 +231,7 @@ eitherWay("shared holders are limited each by itself", async (cache) => {
 });
 
 eitherWay("whoever is told of the loss may ask again, behind those that wait", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const order: string[] = [];
   const first: Lock = await inTime(world, locks.acquire("x", { maxHoldMs: 50 }));
@@ -247,7 +247,7 @@ eitherWay("whoever is told of the loss may ask again, behind those that wait", a
 });
 
 eitherWay("whoever is told of the loss may release, and hears when others can have the lock", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
   const lock = await inTime(world, a.locks.acquire("x", { maxHoldMs: 100 }));
@@ -264,7 +264,7 @@ eitherWay("whoever is told of the loss may release, and hears when others can ha
 });
 
 eitherWay("whoever is told of the loss may close the client", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x", { maxHoldMs: 50 }));
   lock.signal.addEventListener("abort", () => void locks.close());
@@ -274,7 +274,7 @@ eitherWay("whoever is told of the loss may close the client", async (cache) => {
 });
 
 test("a limit that is none is refused", async () => {
-  const { locks } = new World().client();
+  const { locks } = new FakeLockService().client();
   for (const maxHoldMs of [0, -1, Number.NaN, Number.POSITIVE_INFINITY, "1" as unknown as number]) {
     const refused = watch(locks.acquire("x", { maxHoldMs }));
     await Promise.resolve();
@@ -284,7 +284,7 @@ test("a limit that is none is refused", async () => {
 });
 
 test("a mistyped option is refused where it is none of the standard's business, else left alone", async () => {
-  const { locks } = new World().client();
+  const { locks } = new FakeLockService().client();
   const mistyped = { timeout: 5, ifavailable: true } as object;
   const refused = [watch(locks.acquire("x", mistyped)), watch(locks.acquireAll(["x", "y"], mistyped))];
   const request = watch(locks.request("x", mistyped, () => "done"));
@@ -294,7 +294,7 @@ test("a mistyped option is refused where it is none of the standard's business, 
 });
 
 eitherWay("what a callback has left for the end of its step still runs under the lock", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   for (const end of ["a value", "an error"]) {
     const seen: string[] = [];
@@ -322,7 +322,7 @@ function assertion(lock: Lock): string {
 }
 
 eitherWay("a callback has a task of its own, after all that the turn of the request has queued", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   await inTime(
     world,
@@ -349,7 +349,7 @@ eitherWay(
   "whoever is robbed has had the lock, though he hears of the steal before he hears of the grant",
   async (cache) => {
     for (const isRepeated of [false, true]) {
-      const world = new World({ cache });
+      const world = new FakeLockService({ cache });
       const [a, b] = [world.client(), world.client()];
       for (const [index, { locks }] of [a, b].entries())
         await inTime(
@@ -380,7 +380,7 @@ eitherWay(
 
 eitherWay("whoever is done before he hears of a steal is robbed, also of a lock that he shares", async (cache) => {
   for (const mode of ["exclusive", "shared"] as const) {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks } = world.client();
     await inTime(
       world,
@@ -404,7 +404,7 @@ eitherWay(
     const count = (): void => void unheard++;
     process.on("unhandledRejection", count);
     for (const how of ["closed", "expired", "stolen"] as const) {
-      const world = new World({ cache });
+      const world = new FakeLockService({ cache });
       const { locks, core } = world.client();
       const told: AbortSignal[] = [];
       const forEver = ({ signal }: { readonly signal: AbortSignal }): Promise<never> => {
@@ -433,7 +433,7 @@ eitherWay(
 );
 
 test("requestAll refuses an option that there is not, as acquireAll does", async () => {
-  const { locks } = new World().client();
+  const { locks } = new FakeLockService().client();
   const options = { timeoutMS: 100 } as object;
   assert.is(await locks.requestAll(["x", "y"], options, () => {}).catch(codeOf), "InvalidOptions");
   assert.is(await locks.acquireAll(["x", "y"], options).catch(codeOf), "InvalidOptions");

@@ -4,8 +4,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { AcquiredLock, LockInfo } from "../../../src/locks/client/types.ts";
+import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, eitherWay, type Fate, gate, inTime, seen, watch } from "../support.ts";
-import { World } from "../world.ts";
 
 const names = ["a", "b"];
 const clients = [0, 1, 2];
@@ -49,14 +49,14 @@ interface Request {
 /** One program, and what it sees. */
 class Program {
   readonly sights: string[] = [];
-  readonly #world: World;
-  readonly #clients: ReturnType<World["client"]>[];
+  readonly #world: FakeLockService;
+  readonly #clients: ReturnType<FakeLockService["client"]>[];
   readonly #requests: Request[] = [];
   /** By lock and token: after how many steps it was there. */
   readonly #tokens: Map<string, { readonly name: string; readonly token: bigint; readonly since: number }> = new Map();
 
   constructor(cache: LockClientOptions["cache"]) {
-    this.#world = new World({ cache });
+    this.#world = new FakeLockService({ cache });
     this.#clients = clients.map((client) => this.#world.client(`client ${client}`));
   }
 
@@ -136,7 +136,7 @@ test("a program sees the same with the cache on and off", async () => {
 });
 
 eitherWay("a lock has more shared holders at one client than one message can name", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   world.maxBodyBytes = 4096;
   const [a, b] = [world.client("a"), world.client("b")];
   await inTime(
@@ -172,7 +172,7 @@ eitherWay("a lock has more shared holders at one client than one message can nam
 });
 
 eitherWay("a query shows locks whose names together are longer than a message", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   world.maxBodyBytes = 4096;
   const [a, b] = [world.client("a"), world.client("b")];
   const names = Array.from({ length: 40 }, (_, n) => `${n}`.padStart(900, "ü"));
@@ -181,8 +181,10 @@ eitherWay("a query shows locks whose names together are longer than a message", 
 });
 
 /** A client that has used the locks a and b, and may have kept them. */
-async function used(cache: LockClientOptions["cache"]): Promise<{ world: World } & ReturnType<World["client"]>> {
-  const world = new World({ cache });
+async function used(
+  cache: LockClientOptions["cache"],
+): Promise<{ world: FakeLockService } & ReturnType<FakeLockService["client"]>> {
+  const world = new FakeLockService({ cache });
   const client = world.client("a");
   for (const name of ["a", "b"])
     await inTime(
@@ -286,7 +288,7 @@ eitherWay("nobody is called back after the client was closed, not even with noth
 });
 
 eitherWay("after a long sleep nobody who waits is told that his lock is not available", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [a, b] = [world.client("a"), world.client("b", "2")];
   for (const name of ["x", "y"])
     await inTime(

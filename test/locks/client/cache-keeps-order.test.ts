@@ -4,8 +4,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { AcquiredLock, LockMode } from "../../../src/locks/client/types.ts";
+import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, inTime } from "../support.ts";
-import { World } from "../world.ts";
 
 interface Ask {
   readonly client: number;
@@ -43,7 +43,7 @@ const FEW_MS = 10;
  * anything back or up, for who is faster then is a matter of speed.
  */
 async function play(cache: LockClientOptions["cache"], { pasts, asks }: Scene): Promise<object> {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const clients = [world.client().locks, world.client().locks, world.client().locks];
   for (const locks of clients)
     await inTime(

@@ -4,22 +4,26 @@
  */
 import type { LockClient } from "../../../src/locks/client/client.ts";
 import type { AcquiredLock } from "../../../src/locks/client/types.ts";
+import { FakeLockService } from "../fake-lock-service.ts";
 import { inTime } from "../support.ts";
-import { World } from "../world.ts";
 
 export interface Guest {
   readonly locks: LockClient;
-  readonly core: ReturnType<World["client"]>["core"];
+  readonly core: ReturnType<FakeLockService["client"]>["core"];
 }
 
-export function setUp(options: ConstructorParameters<typeof World>[0] = {}): { world: World; a: Guest; b: Guest } {
-  const world = new World({ cache: {}, ...options });
+export function setUp(options: ConstructorParameters<typeof FakeLockService>[0] = {}): {
+  world: FakeLockService;
+  a: Guest;
+  b: Guest;
+} {
+  const world = new FakeLockService({ cache: {}, ...options });
   return { world, a: world.client("a"), b: world.client("b") };
 }
 
 /** The client has the lock, in use. */
 export function use(
-  world: World,
+  world: FakeLockService,
   { locks }: Guest,
   name = "x",
   mode: "exclusive" | "shared" = "exclusive",
@@ -29,7 +33,7 @@ export function use(
 
 /** The client keeps the lock, and does not use it. */
 export async function keep(
-  world: World,
+  world: FakeLockService,
   guest: Guest,
   name = "x",
   mode: "exclusive" | "shared" = "exclusive",

@@ -5,9 +5,9 @@ import * as assert from "uvu/assert";
 import type { LockClientOptions } from "../../../src/locks/client/options.ts";
 import type { Lock, LockMode, LockOptions } from "../../../src/locks/client/types.ts";
 import type { ErrorCode } from "../../../src/protocol/errors.ts";
+import { type FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { withoutRevision } from "../lock-log.ts";
 import { codeOf, type Fate, held, timersLeft, watch } from "../support.ts";
-import { type FakeCore, World } from "../world.ts";
 
 const names = ["a", "b", ""];
 const troubles: readonly ErrorCode[] = ["Busy", "Timeout", "Overloaded", "NoQuorum"];
@@ -37,14 +37,14 @@ class Witness {
 }
 
 class Chaos {
-  readonly world: World;
+  readonly world: FakeLockService;
   readonly witness = new Witness();
   readonly fates: Fate<unknown>[] = [];
-  readonly #clients: { locks: ReturnType<World["client"]>["locks"]; core: FakeCore }[];
+  readonly #clients: { locks: ReturnType<FakeLockService["client"]>["locks"]; core: FakeCore }[];
   readonly #steals: boolean;
 
   constructor(seed: number, steals: boolean, cache: LockClientOptions["cache"]) {
-    this.world = new World({ seed, cache });
+    this.world = new FakeLockService({ seed, cache });
     this.world.delays = { request: 5, reply: 15, notice: 25 };
     this.world.repeats = 0.3;
     this.#clients = [1, 2, 3].map(() => this.world.client());
@@ -75,7 +75,7 @@ class Chaos {
     else this.#request(locks);
   }
 
-  #request(locks: ReturnType<World["client"]>["locks"]): void {
+  #request(locks: ReturnType<FakeLockService["client"]>["locks"]): void {
     const { clock } = this.world;
     const controller = new AbortController();
     const mode: LockMode = clock.random() < 0.3 ? "shared" : "exclusive";
@@ -113,7 +113,7 @@ async function check(seed: number, steals: boolean, cache: LockClientOptions["ca
   assert.is(await timersLeft(chaos.world), 0);
   assert.is(
     withoutRevision(chaos.world.log.snapshot()).map(String).join(),
-    new World().log.snapshot().map(String).join(),
+    new FakeLockService().log.snapshot().map(String).join(),
   );
   if (!steals) assert.ok(chaos.witness.grants > 10);
 }

@@ -5,13 +5,13 @@ import * as assert from "uvu/assert";
 import type { AcquiredLock, Lock } from "../../../src/locks/client/types.ts";
 import type { ViewstampError } from "../../../src/protocol/errors.ts";
 import { settled } from "../../harness/virtual-clock.ts";
+import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, eitherWay, gate, held, inTime, seen, timersLeft, watch } from "../support.ts";
-import { World } from "../world.ts";
 
 eitherWay(
   "a request calls back with the lock, gives its result, and the lock is free when it resolves",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks } = world.client();
     let seen: Lock | undefined;
     const result = watch(
@@ -37,7 +37,7 @@ eitherWay(
 );
 
 eitherWay("a callback that throws or rejects rejects the request, and the lock is released", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const thrown = watch(
     locks.request("x", () => {
@@ -52,7 +52,7 @@ eitherWay("a callback that throws or rejects rejects the request, and the lock i
 });
 
 eitherWay("acquire gives a lock that is held until it is released, once", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const acquired = watch(locks.acquire("x", { timeoutMs: 100 }));
   await world.clock.advance(10);
@@ -66,7 +66,7 @@ eitherWay("acquire gives a lock that is held until it is released, once", async 
 });
 
 eitherWay("await using releases", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const done = watch(
     (async () => {
@@ -80,7 +80,7 @@ eitherWay("await using releases", async (cache) => {
 });
 
 eitherWay("ifAvailable calls back with null when the lock is held, and acquire gives null", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const a = world.client().locks;
   const b = world.client().locks;
   const { opened, open } = gate();
@@ -111,7 +111,7 @@ eitherWay("ifAvailable calls back with null when the lock is held, and acquire g
 });
 
 eitherWay("requests are granted in the order they were made, over clients", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const clients = [world.client().locks, world.client().locks, world.client().locks];
   for (const locks of clients) void locks.request("other", { mode: "shared" }, () => {});
   await world.clock.advance(10);
@@ -127,7 +127,7 @@ eitherWay("requests are granted in the order they were made, over clients", asyn
 });
 
 eitherWay("more requests than may be under way keep their order", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   world.delays = { request: 3, reply: 20, notice: 20 };
   const { locks, core } = world.client();
   const order: number[] = [];
@@ -143,7 +143,7 @@ eitherWay("more requests than may be under way keep their order", async (cache) 
 });
 
 eitherWay("arguments are refused as the standard says, by rejections", async (cache) => {
-  const { locks } = new World({ cache }).client();
+  const { locks } = new FakeLockService({ cache }).client();
   const signal = new AbortController().signal;
   const lookalike = { aborted: false, addEventListener() {}, removeEventListener() {} };
   const callback = (): void => {};
@@ -181,7 +181,7 @@ eitherWay("arguments are refused as the standard says, by rejections", async (ca
 eitherWay(
   "what a browser takes for granted is taken: null options, numbers as names, unknown members",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks } = world.client();
     const results = [
       watch(locks.request("", null as never, (lock) => lock?.name)),
@@ -197,7 +197,7 @@ eitherWay(
 );
 
 eitherWay("an abort ends the wait with the signal's reason, and lets in who stood behind", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const { opened, open } = gate();
   void locks.request("x", { mode: "shared" }, () => opened);
@@ -222,7 +222,7 @@ eitherWay("an abort ends the wait with the signal's reason, and lets in who stoo
 });
 
 eitherWay("an abort in the same turn as the request wins, also before there is a session", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   for (let round = 0; round < 2; round++) {
     const controller = new AbortController();
@@ -243,7 +243,7 @@ eitherWay("an abort in the same turn as the request wins, also before there is a
 });
 
 eitherWay("an abort after the grant changes nothing", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const controller = new AbortController();
   const { opened, open } = gate();
@@ -258,7 +258,7 @@ eitherWay("an abort after the grant changes nothing", async (cache) => {
 });
 
 eitherWay("timeoutMs ends the wait with Timeout, and a grant that was on its way goes back", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   world.delays = { request: 0, reply: 0, notice: 1 };
   const a = world.client();
   const b = world.client();
@@ -280,7 +280,7 @@ eitherWay("timeoutMs ends the wait with Timeout, and a grant that was on its way
 });
 
 eitherWay("close loses what is held, ends what waits, and leaves nothing behind", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const other = world.client().locks;
   const lock = watch(locks.acquire("x"));
@@ -307,7 +307,7 @@ eitherWay("close loses what is held, ends what waits, and leaves nothing behind"
 });
 
 eitherWay("close before there is a session ends the waits too", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   core.openFailures.push("Busy", "Busy", "Busy");
   const waiting = watch(locks.acquire("x"));
@@ -319,7 +319,7 @@ eitherWay("close before there is a session ends the waits too", async (cache) =>
 });
 
 eitherWay("query shows who holds and who waits, and whom the client says it is", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const a = world.client("billing").locks;
   const b = world.client().locks;
   const lock = watch(a.acquire("x", { mode: "shared" }));
@@ -346,13 +346,13 @@ eitherWay("query shows who holds and who waits, and whom the client says it is",
 
 eitherWay("an owner that is too long is refused", (cache) => {
   assert.throws(
-    () => new World({ cache }).client("x".repeat(257)),
+    () => new FakeLockService({ cache }).client("x".repeat(257)),
     (error: unknown) => codeOf(error) === "InvalidOptions",
   );
 });
 
 eitherWay("whoever prints a lock sees which one it is, and its token", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
   const { token } = lock;
@@ -365,7 +365,7 @@ eitherWay("whoever prints a lock sees which one it is, and its token", async (ca
 });
 
 eitherWay("a request may say by itself who it is for", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client("billing");
   await inTime(
     world,

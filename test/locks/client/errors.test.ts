@@ -9,10 +9,10 @@ import { fenceSql } from "../../../src/locks/recipes/fence-sql.ts";
 import { Redlock } from "../../../src/locks/recipes/redlock.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { rejection } from "../../harness/rejection.ts";
+import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, held, inTime } from "../support.ts";
-import { FakeCore, World } from "../world.ts";
 
-function setUp(world = new World()) {
+function setUp(world = new FakeLockService()) {
   const core = new FakeCore(world, "1");
   world.cores.push(core);
   const failureOf = (call) => inTime(world, rejection((async () => call())()));

@@ -4,11 +4,11 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { LockClient } from "../../../src/locks/client/client.ts";
+import { FakeLockService } from "../fake-lock-service.ts";
 import { inTime, watch } from "../support.ts";
-import { World } from "../world.ts";
 
 function setUp() {
-  const world = new World();
+  const world = new FakeLockService();
   const { core } = world.client();
   const locks = new LockClient(core);
   const cycle = async (times, pauseMs = 0) => {

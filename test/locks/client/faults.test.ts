@@ -4,11 +4,11 @@ import * as assert from "uvu/assert";
 import type { AcquiredLock, Lock } from "../../../src/locks/client/types.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { settled } from "../../harness/virtual-clock.ts";
+import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, eitherWay, gate, held, inTime, timersLeft, watch } from "../support.ts";
-import { World } from "../world.ts";
 
 eitherWay("a grant that comes before the reply, or twice, or after the release is one grant", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   world.delays = { request: 0, reply: 50, notice: 0 };
   world.repeats = 1;
   const a = world.client();
@@ -32,7 +32,7 @@ eitherWay("a grant that comes before the reply, or twice, or after the release i
 });
 
 eitherWay("a grant notice that was lost with its primary comes again from the next", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
   const { opened, open } = gate();
@@ -53,7 +53,7 @@ eitherWay("a grant notice that was lost with its primary comes again from the ne
 eitherWay(
   "a lost session aborts every lock before anything else, and each request rejects with LockLost",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks, core } = world.client();
     const events: string[] = [];
     const grabbed: Lock[] = [];
@@ -88,7 +88,7 @@ eitherWay(
 eitherWay(
   "what waited when the session was lost queues anew, in its order and before later requests",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const a = world.client();
     const b = world.client();
     const { opened, open } = gate();
@@ -109,7 +109,7 @@ eitherWay(
 );
 
 eitherWay("a request made while a loss is being told stands behind those that waited before", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const core = world.cores[0]!;
   const order: string[] = [];
@@ -136,7 +136,7 @@ eitherWay("asking for the session may find that it is over, at any step", async 
   for (let n = 0; n < 80; n++) {
     const looks = 1 + (n >> 1);
     const isEarly = n % 2 === 0;
-    const world = new World({ seed: n, cache });
+    const world = new FakeLockService({ seed: n, cache });
     world.delays = { request: 1, reply: 2, notice: 2 };
     const a = world.client();
     const b = world.client();
@@ -180,7 +180,7 @@ eitherWay("asking for the session may find that it is over, at any step", async 
 });
 
 eitherWay("a request that is aborted while a loss is being told does not come back", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const other = world.client().locks;
   const { opened, open } = gate();
@@ -205,7 +205,7 @@ eitherWay("a request that is aborted while a loss is being told does not come ba
 });
 
 eitherWay("a session that cannot be opened for good ends the waits, with the reason", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   core.openFailures.push("Busy", "WrongMachine");
   const result = watch(locks.acquire("x"));
@@ -217,7 +217,7 @@ eitherWay("a session that cannot be opened for good ends the waits, with the rea
 });
 
 eitherWay("a wait that times out without a session says what the trouble was", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   core.openFailures.push(...Array<"NoQuorum">(100).fill("NoQuorum"));
   const result = watch(locks.acquire("x", { timeoutMs: 300 }));
@@ -229,7 +229,7 @@ eitherWay("a wait that times out without a session says what the trouble was", a
 eitherWay(
   "a wait that times out says so when no primary could grant it, and nothing when others hold",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks, core } = world.client();
     const holder = await inTime(world, world.client().locks.acquire("x"));
     const held = watch(locks.acquire("x", { timeoutMs: 300 }));
@@ -247,7 +247,7 @@ eitherWay(
 eitherWay(
   "assertHeld looks at the clock: an unconfirmed session is a lost lock, before anyone says so",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks, core } = world.client();
     let lock: Lock | undefined;
     const result = watch(
@@ -276,7 +276,7 @@ eitherWay(
 );
 
 eitherWay("a grant that arrives when the session is no longer trusted is not used", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
   const { opened, open } = gate();
@@ -300,7 +300,7 @@ eitherWay("a grant that arrives when the session is no longer trusted is not use
 });
 
 eitherWay("steal breaks the holder: its signal aborts, its request rejects with AbortError", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
   const robbed: Lock[] = [];
@@ -327,7 +327,7 @@ eitherWay("steal breaks the holder: its signal aborts, its request rejects with 
 });
 
 eitherWay("a lock that is stolen before its grant was heard of ends the wait", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
   world.delays = { request: 0, reply: 100, notice: 0 };
@@ -345,7 +345,7 @@ eitherWay("a lock that is stolen before its grant was heard of ends the wait", a
 });
 
 eitherWay("a release that meets trouble is done all the same, once the cluster can", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const lock = watch(locks.acquire("x"));
   await world.clock.advance(10);
@@ -362,7 +362,7 @@ eitherWay("a release that meets trouble is done all the same, once the cluster c
 });
 
 eitherWay("a command that meets trouble goes before those that were not sent yet", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   void watch(locks.request("y", () => {}));
   await world.clock.advance(10);
@@ -376,7 +376,7 @@ eitherWay("a command that meets trouble goes before those that were not sent yet
 });
 
 eitherWay("a request that meets trouble is granted once, whether or not the command was done", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   for (const isExecuted of [true, false]) {
     core.failures.push({ code: "Timeout", isExecuted });
@@ -390,7 +390,7 @@ eitherWay("a request that meets trouble is granted once, whether or not the comm
 });
 
 eitherWay("a refusal that trying again cannot help rejects the request", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   core.failures.push({ code: "MachineFailed", isExecuted: true });
   const result = watch(locks.acquire("x"));
@@ -402,7 +402,7 @@ eitherWay("a refusal that trying again cannot help rejects the request", async (
 eitherWay(
   "what is given back while every node refuses the client goes back when one lets it in again",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const [a, b] = [world.client(), world.client()];
     const lock = await inTime(world, a.locks.acquire("x"));
     const controller = new AbortController();
@@ -423,7 +423,7 @@ eitherWay(
 );
 
 test("a use is not lost because the cluster could not be told of it while every node refused the client", async () => {
-  const world = new World({ cache: {} });
+  const world = new FakeLockService({ cache: {} });
   const [a, b] = [world.client(), world.client()];
   const lock = await inTime(world, a.locks.acquire("x"));
   a.core.failures.push({ code: "WrongCluster", isExecuted: false, data: { url: "memory://a" } });
@@ -432,7 +432,7 @@ test("a use is not lost because the cluster could not be told of it while every 
 });
 
 test("a machine that does not know what it is asked to undo is asked once", async () => {
-  const world = new World({ cache: false });
+  const world = new FakeLockService({ cache: false });
   const { locks, core } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
   core.failures.push({ code: "WrongMachine", isExecuted: false });
@@ -442,7 +442,7 @@ test("a machine that does not know what it is asked to undo is asked once", asyn
 });
 
 eitherWay("notices that nobody understands are left alone", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const lock = watch(locks.acquire("x"));
   await world.clock.advance(10);

@@ -4,11 +4,11 @@ import * as assert from "uvu/assert";
 import type { AcquiredLock, AcquiredLocks } from "../../../src/locks/client/types.ts";
 import type { ViewstampError } from "../../../src/protocol/errors.ts";
 import { settled } from "../../harness/virtual-clock.ts";
+import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, eitherWay, gate, held, inTime, seen, timersLeft, watch } from "../support.ts";
-import { World } from "../world.ts";
 
 eitherWay("several locks are granted together, each with a token of its own", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const both = await inTime(world, locks.acquireAll(["a", "b", "a"]));
   assert.equal([...both.names], ["a", "b"]);
@@ -24,7 +24,7 @@ eitherWay("several locks are granted together, each with a token of its own", as
 eitherWay(
   "several locks that were held for as long as maxHoldMs allows are free at once, all of them",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks } = world.client();
     const again = locks
       .requestAll(["x", "y", "z"], { maxHoldMs: 20 }, () => new Promise(() => {}))
@@ -39,7 +39,7 @@ eitherWay(
 );
 
 eitherWay("whoever waits for several locks holds none of them", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [a, b, c] = [world.client(), world.client(), world.client()];
   const inTheWay = await inTime(world, a.locks.acquire("y"));
   const group = watch(b.locks.acquireAll(["x", "y"]));
@@ -61,7 +61,7 @@ eitherWay("whoever waits for several locks holds none of them", async (cache) =>
 });
 
 eitherWay("clients that name the same locks in other orders do not stop each other", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   world.delays = { request: 5, reply: 10, notice: 10 };
   const clients = Array.from({ length: 4 }, () => world.client());
   let inside = 0;
@@ -82,7 +82,7 @@ eitherWay("clients that name the same locks in other orders do not stop each oth
 });
 
 eitherWay("a group that does not wait is told so", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [a, b] = [world.client(), world.client()];
   const lock = await inTime(world, a.locks.acquire("x"));
   assert.is(await inTime(world, b.locks.acquireAll(["y", "x"], { ifAvailable: true })), null);
@@ -100,7 +100,7 @@ eitherWay("a group that does not wait is told so", async (cache) => {
 });
 
 eitherWay("an aborted group lets the others in, and one that has waited for too long", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [a, b] = [world.client(), world.client()];
   const lock = await inTime(world, a.locks.acquire("x"));
   const controller = new AbortController();
@@ -118,7 +118,7 @@ eitherWay("an aborted group lets the others in, and one that has waited for too 
 });
 
 eitherWay("a group is lost with the first of its locks, and its others go back with its callback", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [a, b] = [world.client(), world.client()];
   const { opened, open } = gate();
   let signal: AbortSignal | undefined;
@@ -140,7 +140,7 @@ eitherWay("a group is lost with the first of its locks, and its others go back w
 });
 
 eitherWay("a request whose locks are all lost with the session rejects once, and nothing else does", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const { opened, open } = gate();
   const request = watch(locks.requestAll(["x", "y", "z"], () => opened));
@@ -156,7 +156,7 @@ eitherWay("a request whose locks are all lost with the session rejects once, and
 });
 
 eitherWay("a lost session sends a waiting group to the line of the next", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [a, b] = [world.client(), world.client()];
   const lock = await inTime(world, a.locks.acquire("x"));
   const group = watch(b.locks.acquireAll(["x", "y"]));
@@ -171,7 +171,7 @@ eitherWay("a lost session sends a waiting group to the line of the next", async 
 
 eitherWay("a group whose news come late, twice and out of order is granted once", async (cache) => {
   for (const seed of [1, 2, 3, 4, 5]) {
-    const world = new World({ cache, seed });
+    const world = new FakeLockService({ cache, seed });
     world.delays = { request: 5, reply: 60, notice: 60 };
     world.repeats = 0.5;
     const [a, b] = [world.client(), world.client()];
@@ -188,7 +188,7 @@ eitherWay("a group whose news come late, twice and out of order is granted once"
 });
 
 eitherWay("one whose group was given up in the moment of the grant gives all of it back", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   world.delays = { request: 0, reply: 0, notice: 100 };
   const [a, b] = [world.client(), world.client()];
   const lock = await inTime(world, a.locks.acquire("x"));
@@ -204,7 +204,7 @@ eitherWay("one whose group was given up in the moment of the grant gives all of 
 });
 
 test("locks that are kept and free are taken together without a message", async () => {
-  const world = new World({ cache: {} });
+  const world = new FakeLockService({ cache: {} });
   const { locks, core } = world.client();
   for (const name of ["a", "b"]) await inTime(world, (await inTime(world, locks.acquire(name))).release());
   await world.clock.advance(5);
@@ -217,7 +217,7 @@ test("locks that are kept and free are taken together without a message", async 
 });
 
 test("a group of one waits for a kept lock without a message, as any other request", async () => {
-  const world = new World({ cache: {} });
+  const world = new FakeLockService({ cache: {} });
   const { locks, core } = world.client();
   const lock = await inTime(world, locks.acquire("a"));
   const before = core.done.length;
@@ -230,7 +230,7 @@ test("a group of one waits for a kept lock without a message, as any other reque
 });
 
 eitherWay("groups that are none are refused", async (cache) => {
-  const { locks } = new World({ cache }).client();
+  const { locks } = new FakeLockService({ cache }).client();
   const refused = (names: unknown, options?: object): Promise<string> =>
     locks.acquireAll(names as string[], options).then(
       () => "none",
@@ -246,7 +246,7 @@ eitherWay("groups that are none are refused", async (cache) => {
 });
 
 eitherWay("a semaphore has so many holders at most, and its clients take turns", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const clients = [world.client("one"), world.client("two"), world.client("three")];
   const order: number[] = [];
   const grants = clients.flatMap(({ locks }, n) =>
@@ -286,7 +286,7 @@ eitherWay("a semaphore has so many holders at most, and its clients take turns",
 eitherWay(
   "a semaphore does not wait where it shall not, and has nothing to do with the lock of its name",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks } = world.client();
     const semaphore = locks.semaphore("x", 1);
     const permit = await inTime(world, semaphore.acquire());
@@ -307,7 +307,7 @@ eitherWay(
 );
 
 eitherWay("those who name other permits of a semaphore in use are told which count", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [a, b] = [world.client(), world.client()];
   const permit = await inTime(world, a.locks.semaphore("s", 2).acquire());
   const refused = watch(b.locks.semaphore("s", 3).acquire());
@@ -319,7 +319,7 @@ eitherWay("those who name other permits of a semaphore in use are told which cou
 });
 
 test("semaphores that are none are refused", async () => {
-  const { locks } = new World().client();
+  const { locks } = new FakeLockService().client();
   for (const permits of [0, -1, 1.5, 5000, "2" as unknown as number])
     assert.throws(() => locks.semaphore("s", permits), /permits must be/);
   assert.throws(() => locks.semaphore("-s", 1), /reserved/);
@@ -329,13 +329,13 @@ test("semaphores that are none are refused", async () => {
 });
 
 /** The session falls silent, and the cluster ends it. */
-async function die(world: World, { core }: ReturnType<World["client"]>): Promise<void> {
+async function die(world: FakeLockService, { core }: ReturnType<FakeLockService["client"]>): Promise<void> {
   core.lose("planted", "SessionExpired", true);
   await world.clock.advance(5);
 }
 
 eitherWay("a lock stays away for a while after its holder's session was lost", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [a, b] = [world.client("a"), world.client("b")];
   await inTime(world, a.locks.acquire("x", { lockDelayMs: 1000 }));
   await inTime(world, a.locks.acquire("y"));
@@ -354,7 +354,7 @@ eitherWay("a lock stays away for a while after its holder's session was lost", a
 });
 
 eitherWay("a lock that was released, or whose client was closed, is there at once", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [a, b] = [world.client("a"), world.client("b")];
   await inTime(world, a.locks.acquire("x", { lockDelayMs: 1000 }));
   const lock = await inTime(world, a.locks.acquire("y", { lockDelayMs: 1000 }));
@@ -366,7 +366,7 @@ eitherWay("a lock that was released, or whose client was closed, is there at onc
 });
 
 eitherWay("a steal does not wait for the delay", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [a, b] = [world.client("a"), world.client("b")];
   await inTime(world, a.locks.acquire("x", { lockDelayMs: 1000 }));
   await die(world, a);
@@ -376,7 +376,7 @@ eitherWay("a steal does not wait for the delay", async (cache) => {
 });
 
 test("a lock that is kept without a delay is asked for anew where a delay is wanted", async () => {
-  const world = new World({ cache: {} });
+  const world = new FakeLockService({ cache: {} });
   const [a, b] = [world.client("a"), world.client("b")];
   await inTime(world, (await inTime(world, a.locks.acquire("x"))).release());
   await inTime(world, a.locks.acquire("x", { lockDelayMs: 1000 }));
@@ -385,7 +385,7 @@ test("a lock that is kept without a delay is asked for anew where a delay is wan
 });
 
 test("a lock that was asked for with a delay is not kept: a client that dies without using it leaves it free", async () => {
-  const world = new World({ cache: {} });
+  const world = new FakeLockService({ cache: {} });
   const [a, b] = [world.client("a"), world.client("b")];
   await inTime(world, (await inTime(world, a.locks.acquire("x", { lockDelayMs: 1000 }))).release());
   const both = await inTime(world, a.locks.acquireAll(["y", "z"], { lockDelayMs: 1000 }));
@@ -395,7 +395,7 @@ test("a lock that was asked for with a delay is not kept: a client that dies wit
 });
 
 test("a delay that is none is refused", async () => {
-  const { locks } = new World().client();
+  const { locks } = new FakeLockService().client();
   const refused = async (options: object): Promise<string> =>
     locks.acquire("x", options).then(
       () => "none",
@@ -406,7 +406,7 @@ test("a delay that is none is refused", async () => {
 });
 
 test("whoever does not ask what became of a release of several hears of no rejection", async () => {
-  const world = new World({ cache: false });
+  const world = new FakeLockService({ cache: false });
   const { locks, core } = world.client();
   const both = await inTime(world, locks.acquireAll(["x", "y"]));
   core.failures.push({ code: "InvalidInput", isExecuted: true });

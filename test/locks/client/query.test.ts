@@ -2,8 +2,8 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, inTime, seen, watch } from "../support.ts";
-import { World } from "../world.ts";
 import { keep, setUp, use } from "./cache-support.ts";
 
 test("query shows uses and local waiters, not what is merely kept", async () => {
@@ -122,7 +122,7 @@ test("a query with a time limit waits for no client beyond it", async () => {
 });
 
 test("a query for some names shows only those, and leaves other cached locks alone", async () => {
-  const world = new World({ cache: {} });
+  const world = new FakeLockService({ cache: {} });
   const [holder, asker] = [world.client(), world.client()];
   for (const name of ["a", "job", "job2", "z"]) await inTime(world, holder.locks.acquire(name));
   await inTime(world, holder.locks.semaphore("job", 2).acquire());

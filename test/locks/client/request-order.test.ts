@@ -2,11 +2,11 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { LockClient } from "../../../src/locks/client/client.ts";
+import { FakeLockService } from "../fake-lock-service.ts";
 import { eitherWay, gate, inTime, watch } from "../support.ts";
-import { World } from "../world.ts";
 
 eitherWay("a query tells of the moment in which it is asked, not of what its client does next", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   for (const name of ["used", "free"])
     await inTime(
@@ -27,7 +27,7 @@ eitherWay("a query tells of the moment in which it is asked, not of what its cli
 });
 
 eitherWay("a free lock is his who asked first, also while his client has to wait for another one", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [first, second, other] = [
     world.client("", "1").locks,
     world.client("", "2").locks,
@@ -53,7 +53,7 @@ eitherWay(
   "clients that ask for two locks in one turn, in the same order, do not wait for each other",
   async (cache) => {
     for (const isFirst of [true, false]) {
-      const world = new World({ cache });
+      const world = new FakeLockService({ cache });
       const [one, other] = [world.client("", "1").locks, world.client("", "2").locks];
       await inTime(
         world,
@@ -70,7 +70,7 @@ eitherWay(
 eitherWay(
   "whoever asks with a signal for a lock that his client uses comes after those that need not wait",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks } = world.client();
     for (const name of ["used", "free"])
       await inTime(
@@ -91,7 +91,7 @@ eitherWay(
 );
 
 eitherWay("a request that could have had its lock waits on when the session ends before it is told", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const other = world.client("", "2").locks;
   await inTime(
@@ -111,7 +111,7 @@ eitherWay("a request that could have had its lock waits on when the session ends
 });
 
 eitherWay("who shares a lock is told before who asked for that later, whatever else holds him up", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const order: string[] = [];
   const lock = await inTime(world, locks.acquire("a"));
@@ -125,7 +125,7 @@ eitherWay("who shares a lock is told before who asked for that later, whatever e
 });
 
 eitherWay("what is given back is there for whatever its client asks for next", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const other = world.client("", "2").locks;
   for (const looked of [() => locks.query(), () => other.query(), () => other.acquire("x", { ifAvailable: true })]) {
@@ -140,7 +140,7 @@ eitherWay("what is given back is there for whatever its client asks for next", a
 });
 
 eitherWay("one signal may end very many waits, and the use that they wait for", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const ending = new AbortController();
   const lock = await inTime(world, locks.acquire("x"));
@@ -159,7 +159,7 @@ eitherWay("one signal may end very many waits, and the use that they wait for", 
 });
 
 eitherWay("who was let in, and lost his session before he was told, is the next one all the same", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   await inTime(
     world,
@@ -176,7 +176,7 @@ eitherWay("who was let in, and lost his session before he was told, is the next 
 });
 
 eitherWay("maxHoldMs counts from when the callback has the lock", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const take = (): Promise<string> => locks.request("x", { maxHoldMs: 20 }, () => "called");
   await inTime(world, take());
@@ -192,7 +192,7 @@ for (const [how, take] of Object.entries<(locks: LockClient) => Promise<{ releas
   "with another": (locks) => locks.acquireAll(["x", "y"]),
 }))
   test(`tasks that pass a kept lock among themselves let the turn end, asking ${how}`, async () => {
-    const world = new World({ cache: {} });
+    const world = new FakeLockService({ cache: {} });
     const { locks, core } = world.client();
     await inTime(
       world,

@@ -7,11 +7,11 @@ import type { LockClient } from "../../../src/locks/client/client.ts";
 import type { LockOptions } from "../../../src/locks/client/types.ts";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
 import { settled } from "../../harness/virtual-clock.ts";
+import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, counted, eitherWay, gate, held, inTime, seen, timersLeft, watch } from "../support.ts";
-import { FakeCore, World } from "../world.ts";
 
 eitherWay("arguments are converted from the left, all of them before any is judged", async (cache) => {
-  const { locks } = new World({ cache }).client();
+  const { locks } = new FakeLockService({ cache }).client();
   const read: string[] = [];
   const reading = (name: string, value: unknown): PropertyDescriptor => ({
     get: () => {
@@ -49,7 +49,7 @@ eitherWay("arguments are converted from the left, all of them before any is judg
 });
 
 eitherWay("an abort in the turn in which the lock is given back wins over the grant", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
   const controllers = [new AbortController(), new AbortController()];
@@ -74,7 +74,7 @@ eitherWay("an abort in the turn in which the lock is given back wins over the gr
 });
 
 eitherWay("an abort ends a wait, also if a listener that hears of it before gives the lock back", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
   const controller = new AbortController();
@@ -97,7 +97,7 @@ eitherWay("an abort ends a wait, also if a listener that hears of it before give
 });
 
 eitherWay("an event that somebody else sends as an abort is none", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
   const controller = new AbortController();
@@ -113,7 +113,7 @@ eitherWay("an event that somebody else sends as an abort is none", async (cache)
 });
 
 eitherWay("a callback may abort a request that was granted with it, and has not been called", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const keepers = [locks, world.client().locks];
   for (const keeper of keepers) {
@@ -138,7 +138,7 @@ eitherWay("a callback may abort a request that was granted with it, and has not 
 });
 
 eitherWay("callbacks are called in the order of the requests, those with a signal among the others", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const { signal } = new AbortController();
   const all: readonly [string, LockOptions][] = [
@@ -174,7 +174,7 @@ eitherWay("callbacks are called in the order of the requests, those with a signa
 eitherWay(
   "callbacks are called in the order of the requests, those for several locks among the others",
   async (cache) => {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks } = world.client();
     for (let round = 0; round < 3; round++) {
       const order: number[] = [];
@@ -194,7 +194,7 @@ eitherWay(
 
 eitherWay("what an earlier request of the same client waits for is not available", async (cache) => {
   for (const together of [false, true]) {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks } = world.client();
     await inTime(world, locks.acquire("warm"));
     world.delays = { request: 0, reply: 0, notice: 5 };
@@ -210,7 +210,7 @@ eitherWay("what an earlier request of the same client waits for is not available
 
 test("whoever loses a kept lock before he could be called is called if he was robbed, and else waits on", async () => {
   for (const reason of ["stolen", "session"] as const) {
-    const world = new World({ cache: {} });
+    const world = new FakeLockService({ cache: {} });
     const { locks, core } = world.client();
     const lock = await inTime(world, locks.acquire("x"));
     const called: (bigint | undefined)[] = [];
@@ -230,7 +230,7 @@ test("whoever loses a kept lock before he could be called is called if he was ro
 
 eitherWay("a query shows what the same client has asked for and given back just before", async (cache) => {
   for (const isWarm of [false, true]) {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     world.delays = { request: 5, reply: 5, notice: 5 };
     const { locks } = world.client();
     const { opened, open } = gate();
@@ -256,7 +256,7 @@ eitherWay("a query shows what the same client has asked for and given back just 
 });
 
 test("a query of a client that has asked for nothing opens no session, and a local one waits for nothing", async () => {
-  const world = new World();
+  const world = new FakeLockService();
   const { locks, core } = world.client();
   await inTime(world, locks.query());
   assert.is(core.session, undefined);
@@ -267,7 +267,7 @@ test("a query of a client that has asked for nothing opens no session, and a loc
 });
 
 test("a query leaves alone what it knows nothing of, as one that takes no arguments does", async () => {
-  const world = new World();
+  const world = new FakeLockService();
   const { locks } = world.client();
   for (const stray of [null, 5, "x", new Event("click"), { unknown: 1 }]) {
     assert.equal(await inTime(world, locks.query(stray as object)), { held: [], pending: [] });
@@ -275,7 +275,7 @@ test("a query leaves alone what it knows nothing of, as one that takes no argume
 });
 
 eitherWay("many requests wait with one signal, and are no leak to Node", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const blocker = await inTime(world, world.client().locks.acquire("x"));
   const { controller, listeners } = counted();
@@ -302,7 +302,7 @@ eitherWay("many requests wait with one signal, and are no leak to Node", async (
 });
 
 eitherWay("what a query gives can be logged as JSON, as programs for navigator.locks do", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client("ann");
   const lock = await inTime(world, locks.acquire("x"));
   const waiting = watch(locks.acquire("x", { timeoutMs: 10_000 }));
@@ -318,7 +318,7 @@ eitherWay("what a query gives can be logged as JSON, as programs for navigator.l
 });
 
 test("a method that has lost its object rejects, as an operation of Web IDL does", async () => {
-  const { request, query, acquire, acquireAll, runOnce } = new ClusterLocks(new FakeCore(new World(), "1"));
+  const { request, query, acquire, acquireAll, runOnce } = new ClusterLocks(new FakeCore(new FakeLockService(), "1"));
   const calls: readonly (() => Promise<unknown>)[] = [
     ...[() => request("x", () => {}), () => query(), () => acquire("x"), () => acquire("x", {})],
     ...[() => acquireAll(["x"]), () => runOnce("x", { ttlMs: 1000 }, () => {})],
@@ -331,7 +331,7 @@ test("a method that has lost its object rejects, as an operation of Web IDL does
 });
 
 eitherWay("of several that steal in one turn the last has the lock, and the others hear of it", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const { opened, open } = gate();
   const robbed = [undefined, { steal: true }, { steal: true }].map((options) =>
@@ -348,7 +348,7 @@ eitherWay("of several that steal in one turn the last has the lock, and the othe
 
 eitherWay("a steal robs what its own client has asked for before, whoever had the lock last", async (cache) => {
   for (const mode of ["exclusive", "shared"] as const) {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const { locks } = world.client();
     await inTime(
       world,
@@ -366,7 +366,7 @@ eitherWay("a steal robs what its own client has asked for before, whoever had th
 
 eitherWay("the robbed one hears of the theft before the thief hears how his callback ended", async (cache) => {
   for (const isOwn of [true, false]) {
-    const world = new World({ cache });
+    const world = new FakeLockService({ cache });
     const robbed = world.client().locks;
     const thief = isOwn ? robbed : world.client().locks;
     const order: string[] = [];
@@ -379,7 +379,7 @@ eitherWay("the robbed one hears of the theft before the thief hears how his call
 });
 
 eitherWay("a robbed callback goes on, and what it comes to is nobody's business any more", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const { opened, open } = gate();
   let isDone = false;
@@ -424,7 +424,7 @@ eitherWay(
       [{}, (locks) => locks.acquireAll(["x"], { ifAvailable: true, mode: "shared" })],
     ];
     for (const [options, ask] of ways) {
-      const world = new World({ cache });
+      const world = new FakeLockService({ cache });
       const { locks } = world.client();
       const order: string[] = [];
       let asked: Promise<unknown> | undefined;
@@ -446,7 +446,7 @@ eitherWay(
 );
 
 eitherWay("a callback runs in the context of its request, not of whoever gave the lock back", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const [one, two] = [world.client("one").locks, world.client("two").locks];
   const context = new AsyncLocalStorage<string>();
   const seen: string[] = [];
@@ -472,7 +472,7 @@ eitherWay("a callback runs in the context of its request, not of whoever gave th
 });
 
 eitherWay("without options nothing is read from the prototype of all objects", async (cache) => {
-  const world = new World({ cache });
+  const world = new FakeLockService({ cache });
   const { locks } = world.client("one");
   const modeOf = ({ mode }: { readonly mode: string }): string => mode;
   const asked: Promise<string>[] = [];

@@ -10,7 +10,7 @@ import { startCore } from "../../../src/client/core.ts";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
 import { Stage } from "../../simulation/scenarios/stage.ts";
 import { PARTS, VERSIONS } from "../../simulation/scenarios/visitor.ts";
-import { eager } from "../world.ts";
+import { eager } from "../fake-lock-service.ts";
 import type { Rig, RigOptions } from "./rig.ts";
 
 const TTL_MS = 1_000;

@@ -3,8 +3,8 @@
  * @module
  */
 import * as fc from "fast-check";
+import { type ClientProgram, WAIT_MS } from "./client-program.ts";
 import type { Ask, Model, Wish } from "./model.ts";
-import { type Performance, WAIT_MS } from "./performance.ts";
 
 export const CLIENTS = 3;
 /** A client makes any number of requests for this one at a time. */
@@ -149,7 +149,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 /** One step as fast-check wants it. */
-export class StepCommand implements fc.AsyncCommand<Model, Performance> {
+export class StepCommand implements fc.AsyncCommand<Model, ClientProgram> {
   readonly #step: Step;
 
   constructor(step: Step) {
@@ -164,14 +164,14 @@ export class StepCommand implements fc.AsyncCommand<Model, Performance> {
     return !("which" in given) || choose(model, given) !== undefined;
   }
 
-  async run(model: Model, play: Performance): Promise<void> {
+  async run(model: Model, program: ClientProgram): Promise<void> {
     const given = this.#step;
-    const { rig } = play;
+    const { rig } = program;
     const isTrouble = ("crash" in given && given.crash) || ["lapse", "die", "failOver", "runOnce"].includes(given.do);
     const lastsMs = given.do === "wait" ? WAIT_MS : isTrouble ? 2 * rig.troubleMs : 0;
-    await play.step(lastsMs + 5 * rig.restMs, async () => {
-      await this.#take(model, play);
-      if ("crash" in given && given.crash) await play.failOver();
+    await program.step(lastsMs + 5 * rig.restMs, async () => {
+      await this.#take(model, program);
+      if ("crash" in given && given.crash) await program.failOver();
     });
   }
 
@@ -179,36 +179,36 @@ export class StepCommand implements fc.AsyncCommand<Model, Performance> {
     return JSON.stringify(this.#step);
   }
 
-  async #take(model: Model, play: Performance): Promise<void> {
+  async #take(model: Model, program: ClientProgram): Promise<void> {
     const given = this.#step;
-    const { rig } = play;
+    const { rig } = program;
     switch (given.do) {
       case "ask":
-        return ask(model, play, given);
+        return ask(model, program, given);
       case "rob":
-        return rob(model, play, given);
+        return rob(model, program, given);
       case "release":
       case "abort":
       case "stand":
-        return end(model, play, given);
+        return end(model, program, given);
       case "lapse":
-        await rig.lapse(given.client, () => play.assertNothingHeld(given.client));
+        await rig.lapse(given.client, () => program.assertNothingHeld(given.client));
         return model.loseSession(given.client);
       case "die":
         model.die(given.client);
         return rig.die(given.client);
       case "close":
-        return close(model, play, given.client);
+        return close(model, program, given.client);
       case "query":
-        return play.query(given.client);
+        return program.query(given.client);
       case "observe":
-        return play.observe(given.client, given.name);
+        return program.observe(given.client, given.name);
       case "runOnce":
-        return play.runOnce(given.clients, given.key, given.ttlMs);
+        return program.runOnce(given.clients, given.key, given.ttlMs);
       case "failOver":
-        return play.failOver();
+        return program.failOver();
       case "wait":
-        return play.timePasses();
+        return program.timePasses();
     }
   }
 }
@@ -252,28 +252,28 @@ function choose(model: Model, { do: what, which }: Extract<Step, { which: number
   return asks[which % Math.max(1, asks.length)];
 }
 
-function ask(model: Model, play: Performance, given: Extract<Step, { do: "ask" }>): void {
+function ask(model: Model, program: ClientProgram, given: Extract<Step, { do: "ask" }>): void {
   for (const [index, wanted] of given.wishes.entries()) {
     const wish = { ...wanted, client: given.client };
     const isInVain = given.inVain && index === given.wishes.length - 1;
     const made = isInVain ? model.askInVain(wish) : model.ask(wish);
-    play.begin(made);
-    if (isInVain) play.abort(made);
+    program.begin(made);
+    if (isInVain) program.abort(made);
   }
 }
 
-function end(model: Model, play: Performance, given: Extract<Step, { which: number }>): void {
+function end(model: Model, program: ClientProgram, given: Extract<Step, { which: number }>): void {
   const chosen = choose(model, given);
   // What has ended by itself meanwhile was all there was.
   if (chosen === undefined) return;
   if (given.do === "release") {
-    play.leave(chosen);
+    program.leave(chosen);
     model.release(chosen);
   } else if (given.do === "abort") {
-    play.abort(chosen);
+    program.abort(chosen);
     model.abort(chosen);
   } else {
-    play.stand(chosen);
+    program.stand(chosen);
     model.stand(chosen);
   }
 }
@@ -282,13 +282,13 @@ function end(model: Model, play: Performance, given: Extract<Step, { which: numb
  * One steals, and as soon as it has the lock another asks for it: also one that kept it and has not heard of anything has to
  * stand behind the thief.
  */
-async function rob(model: Model, play: Performance, given: Extract<Step, { do: "rob" }>): Promise<void> {
+async function rob(model: Model, program: ClientProgram, given: Extract<Step, { do: "rob" }>): Promise<void> {
   if (!isRobbable(model, given)) return;
   const { client, other, name } = given;
   const thief = model.ask({ ...PLAIN, client, names: [name], how: "steal" });
-  play.begin(thief);
-  await play.isGranted(thief);
-  play.begin(model.ask({ ...PLAIN, client: other, names: [name], how: "wait" }));
+  program.begin(thief);
+  await program.isGranted(thief);
+  program.begin(model.ask({ ...PLAIN, client: other, names: [name], how: "wait" }));
 }
 
 /** A lock to be had for as long as one likes. */
@@ -329,9 +329,9 @@ function isLimited({ maxHoldMs, lockDelayMs }: Pick<Wish, "maxHoldMs" | "lockDel
   return maxHoldMs !== undefined || lockDelayMs > 0;
 }
 
-async function close(model: Model, play: Performance, client: number): Promise<void> {
-  const closed = play.rig.locks(client).close();
+async function close(model: Model, program: ClientProgram, client: number): Promise<void> {
+  const closed = program.rig.locks(client).close();
   model.close(client);
-  await play.rig.settle(closed);
-  play.rig.renew(client);
+  await program.rig.settle(closed);
+  program.rig.renew(client);
 }

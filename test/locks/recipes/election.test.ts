@@ -6,10 +6,10 @@ import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
 import type { Election, Leadership } from "../../../src/locks/recipes/election.ts";
 import type { Leader } from "../../../src/locks/recipes/observer.ts";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
+import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, counted, eitherWay, held, inTime, seen, timersLeft, watch } from "../support.ts";
-import { FakeCore, World } from "../world.ts";
 
-function candidate(world: World, owner = "", family = "1"): { locks: ClusterLocks; core: FakeCore } {
+function candidate(world: FakeLockService, owner = "", family = "1"): { locks: ClusterLocks; core: FakeCore } {
   const core = new FakeCore(world, family);
   world.cores.push(core);
   const cache = world.cache === undefined ? {} : { cache: world.cache };
@@ -26,15 +26,15 @@ function terms(election: Election): { list: Leadership[]; isOver: boolean } {
   return told;
 }
 
-function newWorld(cache: CacheOptions | false): World {
-  const world = new World({ cache });
+function newService(cache: CacheOptions | false): FakeLockService {
+  const world = new FakeLockService({ cache });
   world.delays = { request: 2, reply: 2, notice: 2 };
   return world;
 }
 
 eitherWay("whoever has ended its candidacy may go without a word: the next one leads at once", async (cache) => {
   for (const how of ["close", "signal"]) {
-    const world = newWorld(cache);
+    const world = newService(cache);
     const [a, b] = [candidate(world), candidate(world)];
     const stop = new AbortController();
     const election = a.locks.elect("x", { signal: stop.signal });
@@ -52,7 +52,7 @@ eitherWay("whoever has ended its candidacy may go without a word: the next one l
 });
 
 eitherWay("one candidate leads; when it resigns the next one does, under a greater term", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const [a, b] = [candidate(world), candidate(world)];
   const first = a.locks.elect("x");
   const ofA = terms(first);
@@ -79,7 +79,7 @@ eitherWay("one candidate leads; when it resigns the next one does, under a great
 });
 
 eitherWay("a leader whose session ends knows it, and stands for election again", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { locks, core } = candidate(world);
   const election = locks.elect("x");
   const told = terms(election);
@@ -97,7 +97,7 @@ eitherWay("a leader whose session ends knows it, and stands for election again",
 
 eitherWay("a leader that wakes after its session has ended knows it before a timer says so", async (cache) => {
   for (const ask of ["the term", "its signal", "the election", "an iteration"]) {
-    const world = newWorld(cache);
+    const world = newService(cache);
     const { locks, core } = candidate(world);
     core.checksItself = true;
     const election = locks.elect("x");
@@ -116,7 +116,7 @@ eitherWay("a leader that wakes after its session has ended knows it before a tim
 
 eitherWay("whoever is told that a term is lost finds no other that was lost with it", async (cache) => {
   for (const resigns of [false, true]) {
-    const world = newWorld(cache);
+    const world = newService(cache);
     const { locks, core } = candidate(world);
     const [one, other] = [locks.elect("x"), locks.elect("y")];
     await world.clock.advance(100);
@@ -134,7 +134,7 @@ eitherWay("whoever is told that a term is lost finds no other that was lost with
 });
 
 eitherWay("a stolen election goes back to its candidate when the thief is done", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { locks } = candidate(world);
   const told = terms(locks.elect("x"));
   await world.clock.advance(100);
@@ -148,7 +148,7 @@ eitherWay("a stolen election goes back to its candidate when the thief is done",
 });
 
 eitherWay("a term lasts for maxHoldMs at most, then others have their turn", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const [a, b] = [candidate(world), candidate(world)];
   const first = a.locks.elect("x", { maxHoldMs: 500 });
   const ofA = terms(first);
@@ -163,7 +163,7 @@ eitherWay("a term lasts for maxHoldMs at most, then others have their turn", asy
 });
 
 eitherWay("nobody is elected for lockDelayMs after a leader's session was lost", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const [a, b] = [candidate(world), candidate(world)];
   const ofA = terms(a.locks.elect("x", { lockDelayMs: 1000 }));
   await world.clock.advance(100);
@@ -186,7 +186,7 @@ const endings: readonly [string, (election: Election, locks: ClusterLocks, abort
 ];
 for (const [how, end] of endings) {
   eitherWay(`${how} ends leaders and candidates, and leaves nothing behind`, async (cache) => {
-    const world = newWorld(cache);
+    const world = newService(cache);
     for (const isRival of [false, true]) {
       const rival = isRival ? await inTime(world, candidate(world).locks.acquire("x")) : undefined;
       const { locks } = candidate(world);
@@ -209,7 +209,7 @@ for (const [how, end] of endings) {
 }
 
 eitherWay("a request that waits behind its own client's leader is not granted by the client's end", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { locks } = candidate(world);
   const election = locks.elect("x");
   await world.clock.advance(100);
@@ -222,7 +222,7 @@ eitherWay("a request that waits behind its own client's leader is not granted by
 
 eitherWay("whoever closes while it is being elected has closed when another can be", async (cache) => {
   for (let ms = 0; ms < 12; ms++) {
-    const world = newWorld(cache);
+    const world = newService(cache);
     const [{ locks, core }, other] = [candidate(world), candidate(world)];
     await inTime(world, Promise.all([locks, other.locks].map((one) => one.request("another", () => {}))));
     const election = locks.elect("x");
@@ -235,7 +235,7 @@ eitherWay("whoever closes while it is being elected has closed when another can 
 });
 
 eitherWay("a candidacy that begins too late is over at once", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { locks } = candidate(world);
   const told = terms(locks.elect("x", { signal: AbortSignal.abort() }));
   await world.clock.advance(10);
@@ -247,7 +247,7 @@ eitherWay("a candidacy that begins too late is over at once", async (cache) => {
 });
 
 eitherWay("trouble is told, and tried again", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { locks, core } = candidate(world);
   core.openFailures.push("NoQuorum", "Busy");
   core.failures.push({ code: "InvalidInput", isExecuted: false });
@@ -261,7 +261,7 @@ eitherWay("trouble is told, and tried again", async (cache) => {
 });
 
 eitherWay("a candidate and an observer of a cluster that is another one now say so, and end", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { locks, core } = candidate(world);
   core.openFailures.push("WrongCluster");
   const stood = watch(locks.elect("x")[Symbol.asyncIterator]().next());
@@ -274,7 +274,7 @@ eitherWay("a candidate and an observer of a cluster that is another one now say 
 });
 
 eitherWay("who asks late is told of the term that lasts, each iteration by itself", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const election = candidate(world).locks.elect("x");
   await world.clock.advance(100);
   const [one, two] = [terms(election), terms(election)];
@@ -284,7 +284,7 @@ eitherWay("who asks late is told of the term that lasts, each iteration by itsel
 });
 
 test("bad arguments are refused before anything happens", async () => {
-  const world = newWorld(false);
+  const world = newService(false);
   const { locks, core } = candidate(world);
   const refused = (act: () => unknown): string => {
     try {
@@ -345,7 +345,7 @@ function observations(leaders: AsyncIterable<Leader | undefined>): { list: strin
 }
 
 eitherWay("an observer is told who leads, and of each change, and ends with its signal", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const controller = new AbortController();
   const observer = candidate(world, "observer", "9").locks;
   const told = observations(observer.observe("x", { intervalMs: 100, signal: controller.signal }));
@@ -376,7 +376,7 @@ eitherWay("an observer is told who leads, and of each change, and ends with its 
 });
 
 test("an observation that is never looked at leaves nothing behind", async () => {
-  const { locks } = candidate(new World(), "observer");
+  const { locks } = candidate(new FakeLockService(), "observer");
   const { controller, listeners } = counted();
   locks.observe("x", { signal: controller.signal });
   await locks.observe("x", { signal: controller.signal }).return(undefined);
@@ -384,7 +384,7 @@ test("an observation that is never looked at leaves nothing behind", async () =>
 });
 
 eitherWay("an observer shows the term, asks only for its own name, and outlasts trouble", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { locks } = candidate(world, "a");
   const term = terms(locks.elect("x"));
   await world.clock.advance(100);
@@ -402,7 +402,7 @@ eitherWay("an observer shows the term, asks only for its own name, and outlasts 
 });
 
 test("a candidate whom no cluster hears says so, though it stands in line for ever", async () => {
-  const world = newWorld({});
+  const world = newService({});
   const { locks, core } = candidate(world);
   const election = locks.elect("x");
   await world.clock.advance(100);
@@ -422,7 +422,7 @@ test("a candidate whom no cluster hears says so, though it stands in line for ev
 });
 
 test("many candidacies and observations end with one signal, and are no leak to Node", async () => {
-  const world = newWorld({});
+  const world = newService({});
   const { locks } = candidate(world);
   const { controller, listeners } = counted();
   const { signal } = controller;

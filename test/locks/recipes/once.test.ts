@@ -7,11 +7,11 @@ import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
 import { locks } from "../../../src/locks/machine/machine.ts";
 import { MAX_CLAIMS, OnceTable } from "../../../src/locks/machine/once.ts";
 import { replicated } from "../../../src/machine/replicated.ts";
+import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { LockLog } from "../lock-log.ts";
 import { codeOf, inTime, watch } from "../support.ts";
-import { FakeCore, World } from "../world.ts";
 
-function client(world: World): { locks: ClusterLocks; core: FakeCore } {
+function client(world: FakeLockService): { locks: ClusterLocks; core: FakeCore } {
   const core = new FakeCore(world, "1");
   world.cores.push(core);
   return { core, locks: new ClusterLocks(core) };
@@ -83,7 +83,7 @@ test("the machine asks for ticks only while something is claimed", () => {
 });
 
 test("of all that call it in time one runs, and again when the time is up", async () => {
-  const world = new World({});
+  const world = new FakeLockService({});
   world.delays = { request: 5, reply: 5, notice: 5 };
   const runs: number[] = [];
   const round = async (): Promise<boolean[]> => {
@@ -98,7 +98,7 @@ test("of all that call it in time one runs, and again when the time is up", asyn
 });
 
 test("the result is the callback's; one that fails rejects and stays claimed", async () => {
-  const world = new World({});
+  const world = new FakeLockService({});
   const { locks: one } = client(world);
   assert.equal(
     await inTime(
@@ -130,7 +130,7 @@ test("that a client is closed while it claims is no crime if nobody waits for wh
   let unheard = 0;
   const count = (): void => void unheard++;
   process.on("unhandledRejection", count);
-  const world = new World({});
+  const world = new FakeLockService({});
   const { locks: one } = client(world);
   void one.runOnce("a", { ttlMs: 1000 }, () => assert.unreachable("it was closed"));
   await inTime(world, one.close());
@@ -143,7 +143,7 @@ test("a callback that meets some other closed client is not excused by that", as
   const unheard: unknown[] = [];
   const hear = (error: unknown): void => void unheard.push(error);
   process.on("unhandledRejection", hear);
-  const world = new World({});
+  const world = new FakeLockService({});
   const [one, other] = [client(world).locks, client(world).locks];
   await inTime(world, other.close());
   void one.runOnce("a", { ttlMs: 1000 }, () => other.acquire("x"));
@@ -154,7 +154,7 @@ test("a callback that meets some other closed client is not excused by that", as
 });
 
 test("a client whose session ends while it claims finds its own claim", async () => {
-  const world = new World({});
+  const world = new FakeLockService({});
   world.delays = { request: 0, reply: 50, notice: 0 };
   const { locks: one, core } = client(world);
   const fate = watch(one.runOnce("a", { ttlMs: 60_000 }, () => 5));
@@ -165,8 +165,8 @@ test("a client whose session ends while it claims finds its own claim", async ()
 });
 
 /** A claim has been executed, and its claimant stands still for so long before it hears of that. */
-async function heardLate(lateMs: number, meanwhile: (world: World) => void = () => {}): Promise<unknown[]> {
-  const world = new World({});
+async function heardLate(lateMs: number, meanwhile: (world: FakeLockService) => void = () => {}): Promise<unknown[]> {
+  const world = new FakeLockService({});
   const { locks: one, core } = client(world);
   await inTime(world, core.openSession());
   world.delays = { request: 0, reply: 50, notice: 0 };
@@ -187,7 +187,7 @@ test("who hears of its claim while it lasts runs, and who hears of it too late c
 
 test("who hears of its claim too late, when another has claimed it since, does not run", async () => {
   const claim = { key: "job", id: "other", ttlMs: 1000 };
-  const isClaimed = (world: World): void =>
+  const isClaimed = (world: FakeLockService): void =>
     assert.is(
       world.execute((log) => log.apply("1.9", "once", claim)),
       true,
@@ -196,7 +196,7 @@ test("who hears of its claim too late, when another has claimed it since, does n
 });
 
 test("a time that is over before anybody can hear of a claim is refused, not waited for", async () => {
-  const world = new World({});
+  const world = new FakeLockService({});
   const { locks: one, core } = client(world);
   await inTime(world, core.openSession());
   world.delays = { request: 0, reply: 50, notice: 0 };
@@ -207,7 +207,7 @@ test("a time that is over before anybody can hear of a claim is refused, not wai
 });
 
 test("bad arguments are refused, and run nothing", async () => {
-  const world = new World({});
+  const world = new FakeLockService({});
   const { locks: one, core } = client(world);
   const refused = (act: Promise<unknown>): Promise<string> => act.then(() => "none", codeOf);
   for (const ttlMs of [0, -1, "5", undefined, Number.NaN, 1e12])

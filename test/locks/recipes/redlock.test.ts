@@ -11,18 +11,21 @@ import {
   ResourceLockedError,
 } from "../../../src/locks/recipes/redlock.ts";
 import { rejection } from "../../harness/rejection.ts";
+import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, eitherWay, gate, held, inTime, timersLeft, watch } from "../support.ts";
-import { FakeCore, World } from "../world.ts";
 
-function user(world: World, settings: RedlockSettings = {}): { redlock: Redlock; core: FakeCore; locks: ClusterLocks } {
+function user(
+  world: FakeLockService,
+  settings: RedlockSettings = {},
+): { redlock: Redlock; core: FakeCore; locks: ClusterLocks } {
   const core = new FakeCore(world, "1");
   world.cores.push(core);
   const locks = new ClusterLocks(core, world.cache === undefined ? {} : { cache: world.cache });
   return { core, locks, redlock: new Redlock(locks, settings) };
 }
 
-function newWorld(cache: CacheOptions | false = false): World {
-  const world = new World({ cache });
+function newService(cache: CacheOptions | false = false): FakeLockService {
+  const world = new FakeLockService({ cache });
   world.delays = { request: 2, reply: 2, notice: 2 };
   return world;
 }
@@ -30,7 +33,7 @@ function newWorld(cache: CacheOptions | false = false): World {
 eitherWay(
   "a failure has its attempts and votes, for programs that look among them for who was locked",
   async (cache) => {
-    const world = newWorld(cache);
+    const world = newService(cache);
     const { redlock } = user(world, { retryCount: 0 });
     const lock = await inTime(world, redlock.acquire(["a"], 5000));
     const told: unknown[] = [];
@@ -64,12 +67,12 @@ test("whoever gives it Redis clients is told what to give", () => {
   }
 });
 
-async function errorOf(world: World, promise: Promise<unknown>): Promise<unknown> {
+async function errorOf(world: FakeLockService, promise: Promise<unknown>): Promise<unknown> {
   return inTime(world, rejection(promise));
 }
 
 eitherWay("resources are held by one, each with a token, until they are released", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const [a, b] = [user(world).redlock, user(world).redlock];
   const lock = await inTime(world, a.acquire(["y", "x", "y"], 60_000));
   assert.equal(lock.resources, ["y", "x"]);
@@ -91,7 +94,7 @@ eitherWay("resources are held by one, each with a token, until they are released
 eitherWay(
   "a resource that others hold is waited for as long as the settings say, and no part is kept",
   async (cache) => {
-    const world = newWorld(cache);
+    const world = newService(cache);
     const holder = await inTime(world, user(world).redlock.acquire(["y"], 60_000));
     const { redlock } = user(world, { retryCount: 3, retryDelay: 100 });
     const began = world.clock.now();
@@ -106,7 +109,7 @@ eitherWay(
 );
 
 eitherWay("whoever waits for several resources holds none of them, and has them in one step", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const [a, b] = [user(world).redlock, user(world)];
   const holder = await inTime(world, a.acquire(["y"], 60_000));
   const waiter = watch(b.redlock.acquire(["x", "y"], 60_000, { retryCount: -1 }));
@@ -125,7 +128,7 @@ eitherWay("whoever waits for several resources holds none of them, and has them 
 });
 
 eitherWay("with no time to wait, or hardly any, a free lock is had and a held one refused at once", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const [a, b] = [user(world).redlock, user(world).redlock];
   for (const settings of [{ retryCount: 0 }, { retryCount: 1, retryDelay: 3 }]) {
     const lock = await inTime(world, a.acquire(["x", "y"], 60_000, settings));
@@ -142,7 +145,7 @@ eitherWay("with no time to wait, or hardly any, a free lock is had and a held on
 });
 
 eitherWay("programs that ask for the same resources in other orders do not wait for each other", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const fates = [
     ["x", "y"],
     ["y", "x"],
@@ -163,7 +166,7 @@ eitherWay("programs that ask for the same resources in other orders do not wait 
 });
 
 eitherWay("a lock ends when its duration has passed, unless it is extended", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { redlock } = user(world);
   const told: string[] = [];
   redlock.on("error", (error) => told.push(codeOf(error)));
@@ -186,7 +189,7 @@ eitherWay("a lock ends when its duration has passed, unless it is extended", asy
 eitherWay(
   "a lock that is over has no time left: programs ask its expiration whether they still hold it",
   async (cache) => {
-    const world = newWorld(cache);
+    const world = newService(cache);
     const { redlock, core } = user(world);
     const released = await inTime(world, redlock.acquire(["x"], 60_000));
     void released.release();
@@ -202,7 +205,7 @@ eitherWay(
 );
 
 eitherWay("a routine that extends its lock does not make it end while it runs", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { redlock } = user(world);
   const { opened, open } = gate();
   const result = watch(
@@ -221,7 +224,7 @@ eitherWay("a routine that extends its lock does not make it end while it runs", 
 });
 
 test("the routine may stand before an argument that is left undefined, as in redlock", async () => {
-  const world = newWorld();
+  const world = newService();
   const { redlock } = user(world);
   const using = redlock.using.bind(redlock) as unknown as (...given: unknown[]) => Promise<unknown>;
   assert.is(
@@ -242,7 +245,7 @@ test("the routine may stand before an argument that is left undefined, as in red
 });
 
 test("a process that wakes after the duration knows it before a timer says so", async () => {
-  const world = newWorld();
+  const world = newService();
   const { redlock } = user(world);
   const lock = await inTime(world, redlock.acquire(["x"], 1000));
   world.clock.jump(2000);
@@ -254,7 +257,7 @@ test("a process that wakes after the duration knows it before a timer says so", 
 });
 
 test("the signal of a lock is right in a process that wakes after the duration, whenever it was taken out", async () => {
-  const world = newWorld();
+  const world = newService();
   const { redlock } = user(world);
   const { signal } = await inTime(world, redlock.acquire(["x"], 1000));
   assert.not(signal.aborted);
@@ -264,7 +267,7 @@ test("the signal of a lock is right in a process that wakes after the duration, 
 });
 
 eitherWay("what was released is free though the process has ended right after it", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const [first, second] = [user(world), user(world)];
   await inTime(
     world,
@@ -275,7 +278,7 @@ eitherWay("what was released is free though the process has ended right after it
 });
 
 test("listeners hear of each lock that could not be had, and why", async () => {
-  const world = newWorld();
+  const world = newService();
   const { redlock } = user(world, { retryCount: 0 });
   const told: string[] = [];
   redlock.once("error", ({ name }) => told.push(`once ${name}`)).on("error", ({ name }) => told.push(name));
@@ -290,7 +293,7 @@ test("listeners hear of each lock that could not be had, and why", async () => {
 });
 
 test("a setting that is left undefined is the one of the constructor, and retries without end are none to count", async () => {
-  const world = newWorld();
+  const world = newService();
   const lock = await inTime(world, user(world).redlock.acquire(["x"], 60_000));
   const { redlock } = user(world, { retryCount: 0 });
   const began = world.clock.now();
@@ -306,7 +309,7 @@ test("a setting that is left undefined is the one of the constructor, and retrie
 });
 
 eitherWay("using holds its locks while the routine runs, however long, and gives its result", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { redlock } = user(world);
   const { opened, open } = gate();
   const result = watch(
@@ -326,7 +329,7 @@ eitherWay("using holds its locks while the routine runs, however long, and gives
 });
 
 eitherWay("using aborts its signal when the session is lost, says why, and rejects in the end", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { redlock, core } = user(world);
   let told: unknown;
   const heard = (signal: RedlockAbortSignal): Promise<string> =>
@@ -346,7 +349,7 @@ eitherWay("using aborts its signal when the session is lost, says why, and rejec
 });
 
 eitherWay("a routine that fails rejects with its own error, also when its resources were lost", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { redlock, core } = user(world);
   const { opened, open } = gate();
   const routine = async (): Promise<void> => {
@@ -362,7 +365,7 @@ eitherWay("a routine that fails rejects with its own error, also when its resour
 });
 
 eitherWay("resources of which one is stolen are all lost, and the others go back", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { redlock } = user(world);
   const lock = await inTime(world, redlock.acquire(["x", "y"], 60_000));
   const robber = await inTime(world, world.client().locks.acquire("y", { steal: true }));
@@ -375,7 +378,7 @@ eitherWay("resources of which one is stolen are all lost, and the others go back
 eitherWay(
   "a lock that was stolen before its release is no success, also if the news comes only then",
   async (cache) => {
-    const world = newWorld(cache);
+    const world = newService(cache);
     const { redlock } = user(world);
     const { opened, open } = gate();
     const result = watch(redlock.using(["x"], 1000, () => opened));
@@ -394,7 +397,7 @@ eitherWay(
 );
 
 test("a lock that is lost while it is handed over leaves no timer", async () => {
-  const world = newWorld({});
+  const world = newService({});
   const { redlock, locks } = user(world);
   await inTime(
     world,
@@ -408,7 +411,7 @@ test("a lock that is lost while it is handed over leaves no timer", async () => 
 });
 
 eitherWay("a listener that throws keeps no lock from going back", async (cache) => {
-  const world = newWorld(cache);
+  const world = newService(cache);
   const { redlock } = user(world);
   redlock.on("error", () => {
     throw new RangeError("in a listener");
@@ -421,7 +424,7 @@ eitherWay("a listener that throws keeps no lock from going back", async (cache) 
 });
 
 test("quit closes the client", async () => {
-  const world = newWorld();
+  const world = newService();
   const { redlock } = user(world);
   const lock = await inTime(world, redlock.acquire(["x"], 60_000));
   await redlock.quit();
@@ -430,7 +433,7 @@ test("quit closes the client", async () => {
 });
 
 test("a duration may be longer than a timer can wait", async () => {
-  const world = newWorld();
+  const world = newService();
   const { redlock, core } = user(world);
   const waits: number[] = [];
   const { environment } = core;
@@ -450,7 +453,7 @@ test("a duration may be longer than a timer can wait", async () => {
 });
 
 test("what is no list, duration or setting is refused", async () => {
-  const world = newWorld();
+  const world = newService();
   const { redlock, core, locks } = user(world);
   const wrong: [unknown, unknown, unknown?][] = [
     [[], 1000],
@@ -479,7 +482,7 @@ for (const [retryCount, retryDelay] of [
   [10, 200],
 ]) {
   test(`with ${retryCount} retries of ${retryDelay} ms, contention has redlock 5's message and an outage does not`, async () => {
-    const world = newWorld();
+    const world = newService();
     const { redlock, core } = user(world, { retryCount, retryDelay });
     const clientErrors = [];
     redlock.on("clientError", (error) => clientErrors.push(error));
@@ -505,7 +508,7 @@ for (const [retryCount, retryDelay] of [
 }
 
 test("code for redlock 4 runs: lock, unlock, a single name and callbacks", async () => {
-  const world = newWorld();
+  const world = newService();
   const { redlock } = user(world, { retryCount: 0 });
   const called = (start) => inTime(world, new Promise((resolve) => start((...given) => resolve(given))));
   const lock = await inTime(world, redlock.lock("invoice", 5000));
@@ -520,7 +523,7 @@ test("code for redlock 4 runs: lock, unlock, a single name and callbacks", async
 });
 
 test("a routine of using gets the context of the sesamecare fork", async () => {
-  const world = newWorld();
+  const world = newService();
   const routine = (_, context) => [context.lock.resources, context.extensions];
   assert.equal(await inTime(world, user(world).redlock.using(["a"], 5000, routine)), [["a"], 0]);
 });

@@ -5,15 +5,15 @@ import { startCluster } from "../../../src/entry/cluster.ts";
 import { connectLocks } from "../../../src/entry/locks.ts";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
 import { locks } from "../../../src/locks/machine/machine.ts";
+import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, counted, gate, inTime, watch } from "../support.ts";
-import { FakeCore, World } from "../world.ts";
 
 const TTL = { ttlMs: 1000 };
 const never = () => new Promise(() => {});
 const notRun = () => "must not run";
 
 function setUp(count = 3) {
-  const world = new World();
+  const world = new FakeLockService();
   const cores = Array.from({ length: count }, () => new FakeCore(world, "1"));
   world.cores.push(...cores);
   const clients = cores.map((core) => new ClusterLocks(core));

@@ -4,8 +4,8 @@ import * as assert from "uvu/assert";
 import type { Level } from "../../../src/protocol/messages.ts";
 import type { Viewstamp } from "../../../src/protocol/view.ts";
 import type { CoreEvent } from "../../../src/rsm/events.ts";
+import type { CoreCluster } from "../core-cluster.ts";
 import { loseNode, open, pathCount, request, start } from "../kit.ts";
-import type { World } from "../world.ts";
 
 test("the promise to an attempt that was given up does not count for the next one, which asks for more", () => {
   const world = start(["a", "b", "c"]);
@@ -58,7 +58,7 @@ test("requests do not wait for a learner whose process has only begun", () => {
 });
 
 /** Asks for one thing after another at node a for so long; gives for how much of the time nothing was answered within 50 ms. */
-function shareWithoutService(world: World, session: Viewstamp, ms: number, each: () => void): number {
+function shareWithoutService(world: CoreCluster, session: Viewstamp, ms: number, each: () => void): number {
   const { answers } = world.node("a");
   let number = 0;
   let askedAt: number | undefined;

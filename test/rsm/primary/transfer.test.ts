@@ -2,13 +2,13 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { CoreEvent } from "../../../src/rsm/events.ts";
+import type { CoreCluster } from "../core-cluster.ts";
 import { answer, loseNode, open, pathCount, request, start } from "../kit.ts";
-import type { World } from "../world.ts";
 
 const IDS = ["a", "b", "c"];
 
 interface Loaded {
-  readonly world: World;
+  readonly world: CoreCluster;
   readonly load: (count: number) => void;
 }
 
@@ -29,7 +29,7 @@ function withoutC(minCopies = 2): Loaded {
   return { world, load };
 }
 
-function isWhole(world: World): boolean {
+function isWhole(world: CoreCluster): boolean {
   return IDS.every((id) => world.members(id) === "abc") && IDS.some((id) => world.node(id).core.isTaking);
 }
 
@@ -56,7 +56,7 @@ function pieced(bytes: Uint8Array, pieces: number): Uint8Array[] {
 }
 
 /** Between a and c, while this happens. */
-function cut(world: World, meanwhile = () => world.run(300)): void {
+function cut(world: CoreCluster, meanwhile = () => world.run(300)): void {
   const ends = [world.node("a").member, world.node("c").member] as const;
   for (const [one, other] of [ends, [ends[1], ends[0]]] as const) {
     world.step(one.id, { type: "linkDown", id: other.id, refused: false });
@@ -69,7 +69,7 @@ function cut(world: World, meanwhile = () => world.run(300)): void {
   }
 }
 
-const BREAKS: Readonly<Record<string, (world: World) => void>> = {
+const BREAKS: Readonly<Record<string, (world: CoreCluster) => void>> = {
   "its connection breaks": (world) => cut(world),
   "the learner restarts": (world) => {
     world.kill("c");
@@ -222,7 +222,7 @@ test("a learner whose own connection to the primary comes back is caught up at o
   world.until("c is caught up", () => isWhole(world), 500);
 });
 
-function troubleOfC(world: World): string {
+function troubleOfC(world: CoreCluster): string {
   world.client("c", { type: "askStatus", xid: 9 });
   world.run(10);
   return answer(world, "c", "status").status.trouble;

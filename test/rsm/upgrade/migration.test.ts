@@ -3,11 +3,11 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { BOTH, commandsAt, IDS, OLD, primary, replace, upgrade, upgradesIn } from "../builds.ts";
+import type { CoreCluster } from "../core-cluster.ts";
 import { loseNode, open, replies, request, start, text, versionAt } from "../kit.ts";
-import type { World } from "../world.ts";
 
 /** All at once, with a program of both versions that cannot migrate beyond `broken`. */
-function restartAll(world: World, broken: number): void {
+function restartAll(world: CoreCluster, broken: number): void {
   world.broken = broken;
   for (const id of IDS) world.kill(id);
   for (const id of IDS) world.programs.set(id, BOTH);
@@ -138,7 +138,7 @@ test("a node that was away while a migration failed may come back with the mende
 });
 
 /** a and b execute an upgrade and a command while c is away, and die before their snapshots are durable. */
-function deadAfterUpgrade(broken: number, entriesBefore = 0): World {
+function deadAfterUpgrade(broken: number, entriesBefore = 0): CoreCluster {
   const world = start(IDS, { minCopies: 2 });
   const session = open(world, "a");
   loseNode(world, "c", "a", "ab");

@@ -3,8 +3,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ViewstampError } from "../../../src/protocol/errors.ts";
 import { BOTH, commandsAt, IDS, OLD, primary, refusalOf, replace, upgrade, upgradesIn } from "../builds.ts";
+import { CoreCluster } from "../core-cluster.ts";
 import { answer, loseNode, open, replies, request, start, text, versionAt } from "../kit.ts";
-import { World } from "../world.ts";
 
 test("a cluster of new programs begins with the newest version that all can run, without an upgrade", () => {
   const world = start(IDS, {}, { a: [1, 2], b: [1, 2, 3], c: [2] });
@@ -99,7 +99,7 @@ test("a member's program must run what the cluster began with, also while its lo
 
 test("whoever said fresh with a newer program than it comes back with takes nothing of that cluster", () => {
   const programs = { a: BOTH, b: BOTH, c: BOTH };
-  const world = new World(IDS, {}, undefined, programs);
+  const world = new CoreCluster(IDS, {}, undefined, programs);
   world.drop = (_from, to, { type }) => to === "b" && type === "genesis";
   world.until("the others found it", () => world.members("a") === "abc" && world.members("c") === "abc");
   world.kill("b");

@@ -1,5 +1,5 @@
 /**
- * A small deterministic world for scripted tests of the core alone: nodes, a network that keeps order unless faults are
+ * A small deterministic cluster for scripted tests of the core alone: nodes, a network that keeps order unless faults are
  * enabled, disks with a short latency, and a virtual clock. Random faults are the job of `src/simulator`.
  * @module
  */
@@ -15,7 +15,7 @@ import type { CoreEvent, Effect, NodeEvent } from "../../src/rsm/events.ts";
 import { ReplicatedState } from "../../src/rsm/state/state.ts";
 import type { SeededRandom } from "../../src/util/random.ts";
 import { Disk } from "./disk.ts";
-import { Promises } from "./promises.ts";
+import { DurabilityChecker } from "./durability-checker.ts";
 import { type Tally, tally } from "./tally.ts";
 
 export { Disk, tally };
@@ -68,10 +68,10 @@ export interface Trouble {
   batching: number;
 }
 
-/** The true date when `World.now` is 0. */
+/** The true date when `CoreCluster.now` is 0. */
 export const EPOCH: number = 1_800_000_000_000;
 
-export class World {
+export class CoreCluster {
   now = 1000;
   /** By node: how far its wall clock is ahead of the true date. */
   readonly wallSkews: Record<string, number> = {};
@@ -100,7 +100,7 @@ export class World {
   /** With it a killed node's last write may also be torn between two records. */
   trouble: Trouble | undefined;
   readonly sent: { from: string; to: string; message: PeerMessage }[] = [];
-  readonly #promises: Promises = new Promises();
+  readonly #durability: DurabilityChecker = new DurabilityChecker();
   readonly #options: CoreOptions;
   readonly #cluster: readonly { id: string; url: string }[];
   /** In the order of their times; of those at one time, as they were made. */
@@ -400,7 +400,7 @@ export class World {
     if (effect.type !== "send") return;
     const { to, message } = effect;
     const target = this.nodes.get(to);
-    const fault = this.#promises.fault(node.member, node.disk, message);
+    const fault = this.#durability.fault(node.member, node.disk, message);
     if (fault !== undefined) throw new Error(`${node.member.id} sends ${message.type} to ${to}, but ${fault}`);
     this.sent.push({ from: node.member.id, to, message });
     if (target === undefined || !target.up || this.drop(node.member.id, to, message)) return;

@@ -1,12 +1,12 @@
 /**
- * The rig of many runs: real clients and the real machine, with a world of one replica in between (`world.ts`).
+ * The rig of many runs: real clients and the real machine, with a `FakeLockService` in between.
  * @module
  */
 
 import * as assert from "uvu/assert";
 import { ClusterLocks } from "../../../src/locks/cluster-locks.ts";
+import { eager, FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { inTime, seen } from "../support.ts";
-import { eager, FakeCore, World } from "../world.ts";
 import type { Rig, RigOptions } from "./rig.ts";
 
 const LATE_MS = 5;
@@ -16,17 +16,17 @@ interface Client {
   readonly locks: ClusterLocks;
 }
 
-export class WorldRig implements Rig {
+export class FakeServiceRig implements Rig {
   readonly restMs = 80;
   readonly troubleMs = 11_000;
-  readonly #world: World;
+  readonly #world: FakeLockService;
   readonly #clients: Client[];
   readonly #dead: ClusterLocks[] = [];
   readonly #cache: RigOptions["cache"];
 
   /** `tokens`: of a kept lock, at most. */
   constructor({ seed, clients, cache }: RigOptions, tokens: number) {
-    this.#world = new World({ seed, cache });
+    this.#world = new FakeLockService({ seed, cache });
     this.#world.delays = { request: LATE_MS, reply: LATE_MS, notice: LATE_MS };
     this.#world.repeats = 0.2;
     this.#world.tokens = tokens;

@@ -25,7 +25,7 @@ export function eager(cache: LockClientOptions["cache"]): LockClientOptions["cac
   return cache && { minReuses: 0, idleMs: 10_000, ...cache };
 }
 
-export class World {
+export class FakeLockService {
   readonly clock: VirtualClock;
   log: LockLog = new LockLog();
   readonly cores: FakeCore[] = [];
@@ -135,7 +135,7 @@ export class FakeCore implements ClientCore {
   isCutOff = false;
   /** What it says is wrong with the cluster. */
   trouble: ViewstampError | undefined;
-  readonly #world: World;
+  readonly #world: FakeLockService;
   readonly #family: string;
   readonly #notices: Set<(notice: unknown, session: SessionId) => void> = new Set();
   readonly #sessions: Set<(change: SessionChange) => void> = new Set();
@@ -147,7 +147,7 @@ export class FakeCore implements ClientCore {
   /** Commands are executed in the order they were made, so none before this. */
   #executedAt = 0;
 
-  constructor(world: World, family: string) {
+  constructor(world: FakeLockService, family: string) {
     this.#world = world;
     this.#family = family;
     this.environment = world.clock;

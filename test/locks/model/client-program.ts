@@ -1,5 +1,5 @@
 /**
- * A program on the real lock clients, step by step as the model has it, and the judge of what it sees.
+ * Runs the model's steps on real lock clients, and checks what they observe against the model.
  * @module
  */
 import * as assert from "uvu/assert";
@@ -40,7 +40,7 @@ interface Tokens {
 /** What a step takes in which nothing is done. */
 export const WAIT_MS = 10_000;
 
-export class Performance {
+export class ClientProgram {
   readonly rig: Rig;
   readonly model: Model;
   readonly #parts: Map<number, Part> = new Map();

@@ -1,4 +1,4 @@
-// Where the lab's design itself fails, and ours must not (scenarios 20 to 24, 26, 27 and 32).
+// Recovery from crashes, pauses and restarts of nodes (scenarios 20 to 24, 26, 27 and 32).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { CORE_DEFAULTS } from "../../src/protocol/options.ts";

@@ -17,7 +17,7 @@ import type { Hello, HelloReply, Welcome } from "../../src/protocol/hello.ts";
 import type { Connection, ConnectionHandler, Listener, Transport } from "../../src/protocol/transport.ts";
 import { VirtualClock } from "../harness/virtual-clock.ts";
 
-export class World {
+export class ScriptedCluster {
   readonly clock = new VirtualClock({ start: 1000, settle: () => this.settle() });
   /** How much the wall clock is ahead of 1 000 000 + time. */
   wallAhead: number = 0;
@@ -101,7 +101,7 @@ type Answer = (message: ClientMessage, end: NodeEnd) => ServerMessage[];
 export class Node {
   readonly id: string;
   readonly url: string;
-  readonly #world: World;
+  readonly #world: ScriptedCluster;
   /** Refuses connections. */
   down = false;
   /** Its certificate is rejected. */
@@ -120,7 +120,7 @@ export class Node {
   readonly dials: number[] = [];
   readonly ends: NodeEnd[] = [];
 
-  constructor(world: World, id: string, options: Partial<NodeOptions>) {
+  constructor(world: ScriptedCluster, id: string, options: Partial<NodeOptions>) {
     this.#world = world;
     this.id = id;
     this.url = options.url ?? `memory://${id}`;
@@ -192,11 +192,11 @@ export class NodeEnd {
   isOpen = true;
   /** How long a credential is valid on this connection. */
   expiresInMs: number | undefined;
-  readonly #world: World;
+  readonly #world: ScriptedCluster;
   readonly #node: Node;
   readonly #client: ClientEnd;
 
-  constructor(world: World, node: Node, client: ClientEnd) {
+  constructor(world: ScriptedCluster, node: Node, client: ClientEnd) {
     this.#world = world;
     this.#node = node;
     this.#client = client;
@@ -243,12 +243,12 @@ export class NodeEnd {
 
 class ClientEnd implements Connection {
   readonly queuedBytes = 0;
-  readonly #world: World;
+  readonly #world: ScriptedCluster;
   readonly #handler: ConnectionHandler;
   #node: NodeEnd | undefined;
   #over = false;
 
-  constructor(world: World, url: string, handler: ConnectionHandler) {
+  constructor(world: ScriptedCluster, url: string, handler: ConnectionHandler) {
     this.#world = world;
     this.#handler = handler;
     world.later(() => {
@@ -368,8 +368,8 @@ export function watch(promise: Promise<unknown>): Outcome {
 }
 
 /** Three nodes of one view; the first one named is primary, and the client begins with `start`. */
-export function cluster(start = 0): { world: World; a: Node; b: Node; c: Node } {
-  const world = new World();
+export function cluster(start = 0): { world: ScriptedCluster; a: Node; b: Node; c: Node } {
+  const world = new ScriptedCluster();
   const [a, b, c] = [world.node("a"), world.node("b"), world.node("c")];
   a.follow(a, 1);
   b.follow(a, 1);

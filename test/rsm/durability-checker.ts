@@ -1,5 +1,5 @@
 /**
- * What a node says is looked at as it leaves: its disk must hold what it promises, and no life of the node may take back
+ * Checks each outgoing message: the node's disk must hold what the message promises, and no process run may take back
  * what an earlier one promised (docs/internals/invariants.md, rule 2).
  * @module
  */
@@ -19,7 +19,7 @@ interface Given {
   accepted: Ballot | undefined;
 }
 
-export class Promises {
+export class DurabilityChecker {
   /** By incarnation and instance, over all its lives. */
   readonly #given: Map<string, Given> = new Map();
 
