@@ -3,9 +3,11 @@ import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { generateSecret } from "../../mod.ts";
 import { rejection } from "../harness/rejection.ts";
+import { authority } from "../transports/certificates.ts";
 import { counter } from "./counter.ts";
-import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
+import { closeAll, clusterOf, hasMembers, newDirectory, opened, until } from "./support.ts";
 
 const own = { machines: [counter], machinesUrl: new URL("./counter.ts", import.meta.url) };
 test.after.each(closeAll);
@@ -26,6 +28,25 @@ test("an application that blocks for 3 s causes no view change, and keeps its lo
     assert.ok(after.commit > before.commit, "the expiry was committed meanwhile");
     lock.assertHeld();
   });
+});
+
+test("nodes in threads speak TLS, and take a renewed certificate without a restart", async () => {
+  const [first, second] = [authority(), authority()];
+  const cluster = await clusterOf("a", "b");
+  for (const id in cluster) cluster[id] = cluster[id].replace("ws:", "wss:");
+  const shared = { cluster, secret: generateSecret() };
+  let issued = first.issue();
+  const tls = () => ({ cert: Buffer.from(issued.cert), key: Buffer.from(issued.key), ca: first.pem + second.pem });
+  const nodes = await Promise.all(["a", "b"].map((id) => opened({ ...shared, id, tls, data: newDirectory() })));
+  for (const app of nodes) {
+    await app.kv.increment({ key: "k" });
+    assert.is((await app.node.status()).thread, "own thread");
+  }
+  let trouble = "";
+  const client = await opened({ ...shared, tls: { ca: second.pem }, onTrouble: (error) => (trouble += error) });
+  await until("the client distrusts the first certificate", () => /certificate/i.test(trouble));
+  issued = second.issue();
+  assert.is(Number((await client.kv.get("k")).value), 2);
 });
 
 const endings = {
