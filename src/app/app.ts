@@ -4,7 +4,7 @@
  */
 import { type MachineClient, typedClient } from "../client/connect.ts";
 import type { CallOptions, ClientCore } from "../client/contract.ts";
-import { type CalledMachine, MAX_SLOTS } from "../client/options.ts";
+import type { CalledMachine } from "../client/options.ts";
 import { commit } from "../commit/client.ts";
 import type { Commit, Committed } from "../commit/types.ts";
 import { JobClient, type JobClientSetup } from "../jobs/client/client.ts";
@@ -16,7 +16,6 @@ import { ClusterLocks } from "../locks/cluster-locks.ts";
 import { LOCK_MACHINE } from "../locks/machine/messages.ts";
 import { isMachine } from "../machine/define.ts";
 import type { AnyMachine } from "../machine/definition.ts";
-import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import { checkNumber, checkOption, invalidOption, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
 
 /** The options of `app.close`. */
@@ -77,13 +76,9 @@ export const DEFAULT_GRACE_MS = 8000;
 /** Every closing handle holds this lock, shared, until its session ends. A stopping node waits for the holders. */
 export const DRAINING_LOCK = "~viewstamp/draining";
 
-/** The slots above these are for the lock client, which has at most 256 commands in progress, and one for each worker. */
-export const MAX_SHARED_SLOTS: number = MAX_SLOTS - 511;
-
-/** Steps and fenced commits also finish work, but an application can start any number of them, so they get less. */
-export function reservedSlots(machine: string, command: string): number | undefined {
-  if (machine === LOCK_MACHINE.name || (machine === viewstampJobs.name && command === "work")) return MAX_SLOTS;
-  return machine === viewstampJobs.name || machine === SYSTEM_MACHINE ? MAX_SHARED_SLOTS : undefined;
+/** The lock client and the workers limit their own commands, so other calls cannot crowd out a release or an outcome. */
+export function reservedSlots(machine: string): number | undefined {
+  return machine === LOCK_MACHINE.name || machine === viewstampJobs.name ? Infinity : undefined;
 }
 
 /**

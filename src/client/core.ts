@@ -3,6 +3,7 @@
  * @module
  */
 
+import type { Holding } from "../machine/participants.ts";
 import { decodeNotice, encodeCall, type MachineNotice } from "../protocol/calls.ts";
 import type { Change, Published, Thrown } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
@@ -29,7 +30,6 @@ import {
   checkCallOptions,
   checkCommandOptions,
   checkQueryOptions,
-  MAX_SLOTS,
   settingsOf,
   TUNING_NAMES,
 } from "./options.ts";
@@ -157,7 +157,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
     return new Promise((resolve, reject) => {
       checkCallOptions(options);
       const opened = (): void => resolve(this.#engine.opened as LiveSession);
-      const slots = this.#reservedSlots === undefined ? undefined : MAX_SLOTS;
+      const slots = this.#reservedSlots === undefined ? undefined : Infinity;
       const call = this.#engine.begin("opening a session", options, opened, reject, slots);
       if (call !== undefined) this.#engine.openSession(call);
     });
@@ -169,7 +169,8 @@ export class PromiseClient implements AdminCore, EngineObserver {
       const body = this.#encode(machine, command, input);
       const what = `${machine}.${command}`;
       const { session } = options;
-      const slots = session === undefined ? undefined : this.#reservedSlots?.(machine, command);
+      const reserved = session === undefined ? undefined : this.#reservedSlots?.(machine);
+      const slots = machine === SYSTEM_MACHINE && session !== undefined && endsWork(input) ? Infinity : reserved;
       const call = this.#engine.begin(what, options, this.#resolver(machine, what, true, resolve), reject, slots);
       if (call !== undefined) this.#engine.execute(call, body, session, slots);
     });
@@ -263,6 +264,12 @@ export class PromiseClient implements AdminCore, EngineObserver {
     // replies.
     void Promise.resolve().then(() => this.#noticeHandlers.get(notice.machine)?.call(notice.value, session));
   }
+}
+
+/** Whether a commit finishes a job or releases a lock. The jobs and locks that are held limit the number of these. */
+function endsWork(commit: unknown): boolean {
+  const { outcome, holding }: { outcome?: unknown; holding?: readonly Holding[] } = Object(commit);
+  return outcome !== undefined || holding?.some(({ release }) => release) === true;
 }
 
 function traced(

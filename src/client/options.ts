@@ -78,8 +78,8 @@ export interface ClientOptions extends ClientTuning {
   readonly machines: readonly CalledMachine[];
   /** A node that lacks one of these refuses the client. Default: `machines`. */
   readonly requiredMachines?: readonly MachineVersion[];
-  /** What replaces `maxOutstanding` for a command that names its session. Opening a session then gets `MAX_SLOTS`. */
-  readonly reservedSlots?: (machine: string, command: string) => number | undefined;
+  /** What replaces `maxOutstanding` for a command that names its session. Opening a session then has no limit. */
+  readonly reservedSlots?: (machine: string) => number | undefined;
   /** Reports a long outage if there is no `onTrouble`. */
   readonly warn?: (text: string) => void;
 }
@@ -96,7 +96,7 @@ export const MAX_CREDENTIAL_LENGTH = 8192;
 const TTL_LIMITS: { readonly min: number; readonly max: number } = { min: 50, max: 24 * 60 * 60 * 1000 };
 
 /**
- * The most calls in progress. The cluster limits the commands that follow the last acknowledgement it has executed, and
+ * The most commands in flight. The cluster limits the commands that follow the last acknowledgement it has executed, and
  * that acknowledgement can lag by as many commands.
  */
 export const MAX_SLOTS: number = SESSION_DEFAULTS.maxSessionReplies / 2 - 1;

@@ -3,22 +3,14 @@
  * @module
  */
 import { webSocketDialer } from "../../transports/websocket-dialer.ts";
-import {
-  type App,
-  appOn,
-  calledMachines,
-  DEFAULT_GRACE_MS,
-  MAX_SHARED_SLOTS,
-  type OwnNode,
-  reservedSlots,
-} from "../app/app.ts";
+import { type App, appOn, calledMachines, DEFAULT_GRACE_MS, type OwnNode, reservedSlots } from "../app/app.ts";
 import { appCredential } from "../auth/app-credential.ts";
 import { parseSecrets } from "../auth/secrets.ts";
 import { startCore } from "../client/core.ts";
 import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../client/options.ts";
 import { type LockClientOptions, readClientOptions } from "../locks/client/options.ts";
 import type { AnyMachine } from "../machine/definition.ts";
-import { checkWhole, invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
+import { invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { systemEnvironment, warn } from "./environment.ts";
 import { processName } from "./process-name.ts";
@@ -57,7 +49,6 @@ export function startApp(options: AppOptions, node?: OwnNode): App {
       "cluster",
       'pass the addresses of the nodes as { cluster: "ws://host:7001" }, or set VIEWSTAMP_CLUSTER',
     );
-  if (tuning.maxOutstanding !== undefined) checkWhole("maxOutstanding", tuning.maxOutstanding, 1, MAX_SHARED_SLOTS);
   readClientOptions({ owner, cache });
   const secrets = secret === undefined ? undefined : parseSecrets(secret);
   const core = startCore({

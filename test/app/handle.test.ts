@@ -80,6 +80,28 @@ scenario("a release and an outcome get through while other calls take every slot
   isFlooding = false;
 });
 
+scenario("a commit that releases gets through while other calls take every slot", async (openApp) => {
+  const app = await openApp({ maxOutstanding: 2047 });
+  const holding = [await app.locks.acquire("a")];
+  const puts = Array.from({ length: 2047 }, () => app.kv.put({ key: "k", value: "v" }));
+  const commits = [app.commit({ holding }), app.commit({ holding, release: true })];
+  assert.equal(await Promise.all(commits.map(codeOf)), ["Overloaded", "resolved"]);
+  await Promise.all(puts);
+});
+
+scenario("more jobs commit at once than the cluster retains replies for a session", async (openApp) => {
+  const app = await openApp();
+  const count = 5000;
+  await Promise.all(Array.from({ length: count }, () => app.jobs.add("q", null)));
+  const running = [];
+  await new Promise((resolve) => {
+    const handler = (job) => new Promise(() => running.push(job) === count && resolve());
+    for (let worker = 0; worker < 5; worker++) app.jobs.work("q", handler, { concurrency: count / 5 });
+  });
+  const codes = await Promise.all(running.map((job) => codeOf(job.commit())));
+  assert.equal([...new Set(codes)], ["resolved"]);
+});
+
 scenario(
   "a machine that the cluster lacks fails only its own calls",
   async (openApp) => {
@@ -155,7 +177,7 @@ scenario("mistakes in the configuration are named, without showing a secret", as
     [{}, { cluster: undefined }, "VIEWSTAMP_CLUSTER"],
     [{}, { data: "./data" }, 'from "viewstamp"'],
     [{}, { machines: [kv] }, "built-in"],
-    [{}, { maxOutstanding: 2047 }, "1536"],
+    [{}, { maxOutstanding: 2048 }, "2047"],
     [{ VIEWSTAMP_SECRET: "" }, {}, "empty"],
     [{ VIEWSTAMP_SECRET_FILE: secret }, {}, "ENOENT"],
     [{ VIEWSTAMP_CREDENTIAL: secret }, {}, "JSON Web Token"],

@@ -210,7 +210,7 @@ scenario("a commit is fenced once its lock's session is lost", async (app) => {
 scenario("a flood of fenced commits leaves room for the lock client", async (app) => {
   const holding = [await app.locks.acquire("a")];
   const codes = await Promise.all(Array.from({ length: 2047 }, () => codeOf(app.commit({ holding }))));
-  assert.is(codes.indexOf("Overloaded"), 1536);
+  assert.is(codes.indexOf("Overloaded"), 1024);
 });
 
 const alarm = defineMachine({

@@ -5,6 +5,7 @@
  */
 import type { Request } from "../../protocol/client-messages.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
+import { MAX_SLOTS } from "../options.ts";
 import type { Call, Holder } from "./call.ts";
 
 const NOTHING: Uint8Array = new Uint8Array(0);
@@ -139,7 +140,8 @@ export class Requests {
   /** Sends the unsent commands in order, up to the limits on commands and bytes in flight. */
   sendUnsent(session: Viewstamp, send: (request: Request) => void, maxInFlight: number): void {
     let number = this.#firstUnsent;
-    for (; number < this.#next && this.#bytesInFlight < MAX_BYTES_IN_FLIGHT && this.#inFlight < maxInFlight; number++) {
+    const end = Math.min(this.#next, this.#oldest + MAX_SLOTS);
+    for (; number < end && this.#bytesInFlight < MAX_BYTES_IN_FLIGHT && this.#inFlight < maxInFlight; number++) {
       const pending = this.find(number);
       if (pending?.state !== "unsent") continue;
       pending.state = "sent";
