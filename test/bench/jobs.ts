@@ -14,13 +14,13 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { columns } from "../../src/cli/output/table.ts";
-import { connectJobs } from "../../src/entry/jobs.ts";
 import { RETAINED_JOBS } from "../../src/jobs/machine/limits.ts";
 import { freePorts } from "../harness/ports.ts";
 import { startNodes } from "../jobs/processes.ts";
 import { Project } from "../package/project.ts";
 import { quantile } from "./rates.ts";
 import { cpuMs } from "./resources.ts";
+import { bundle } from "./servers.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -52,6 +52,8 @@ interface Product extends AsyncDisposable {
 }
 
 async function viewstamp(): Promise<Product> {
+  // The TypeScript loader makes closures slower than those of the built package.
+  const { connectJobs } = await import(bundle("src/entry/jobs.ts"));
   const nodes = await startNodes(["node"]);
   const [producer, consumer] = [await connectJobs({ cluster: nodes.urls }), await connectJobs({ cluster: nodes.urls })];
   const add = (queue: string, group?: string) => producer.add(queue, data, { id: `j${++lastId}`, group });
