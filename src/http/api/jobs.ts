@@ -46,7 +46,7 @@ export function jobsCall(name: string, input: unknown, minVersion: number = 1): 
   return { machine: viewstampJobs.name, name, input: lowest.input, version: Math.max(minVersion, lowest.version) };
 }
 
-function firstSlotOf(spec: ScheduleSpec, date: number): number {
+export function firstSlotOf(spec: ScheduleSpec, date: number): number {
   try {
     const slot = firstSlot(spec, date);
     warnOfTiming(spec, slot);

@@ -181,7 +181,9 @@ export type JobAction = { readonly queue: string } & (
   | { readonly action: "pause" | "resume" }
   | { readonly action: "configure"; readonly limits: object }
   | { readonly action: "add"; readonly json: string; readonly options: object }
-  | { readonly action: "runSchedule"; readonly name: string }
+  | { readonly action: "addMany"; readonly json: string }
+  | { readonly action: "schedule"; readonly name: string; readonly json: string; readonly options: object }
+  | { readonly action: "runSchedule" | "unschedule"; readonly name: string }
   | { readonly action: "setOverlap"; readonly name: string; readonly overlap: "allow" | "skip" }
 );
 

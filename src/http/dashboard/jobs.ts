@@ -5,10 +5,22 @@
 import { type MachineClient, typedClient } from "../../client/connect.ts";
 import { toJson } from "../../client/http/json.ts";
 import { JobClient } from "../../jobs/client/client.ts";
-import type { JobInfo, JobPage, JobRef, NamePage, QueueInfo, ScheduleInfo } from "../../jobs/machine/calls.ts";
+import type {
+  JobInfo,
+  JobPage,
+  JobRef,
+  NamePage,
+  QueueInfo,
+  ScheduleInfo,
+  ScheduleInput,
+  ScheduleSpec,
+} from "../../jobs/machine/calls.ts";
 import { type JobsMachine, viewstampJobs } from "../../jobs/machine/machine.ts";
+import { checkInput } from "../../machine/input.ts";
 import type { Need } from "../../protocol/access.ts";
+import { firstSlotOf, withDate } from "../api/jobs.ts";
 import { inputOf } from "../api/request.ts";
+import { invalidInput } from "../errors.ts";
 import {
   type FailedJobs,
   type JobAction,
@@ -130,10 +142,33 @@ export async function actOnJobs(caller: Caller, input: JobAction): Promise<boole
     case "configure":
       await client.configure({ ...input.limits, queue });
       return true;
-    case "add": {
-      const data = inputOf(new TextEncoder().encode(input.json));
-      return (await client.add({ ...input.options, queue, data })).added || "debounce" in input.options;
+    case "add":
+      return (
+        (await client.add({ ...input.options, queue, data: parsed(input.json) })).added || "debounce" in input.options
+      );
+    case "addMany": {
+      const list = parsed(input.json);
+      if (!Array.isArray(list)) throw invalidInput('the jobs must be a JSON array, such as [{"data":1,"id":"a"}]');
+      const answers = await client.addMany({ queue, jobs: list.map((job) => (job?.at ? withDate(job) : job)) });
+      return answers.some(({ added }, index) => added || "debounce" in list[index]);
     }
+    case "schedule": {
+      const spec: ScheduleSpec = { ...input.options, queue, data: parsed(input.json) };
+      const inputWith = (nextAt?: number): ScheduleInput => ({
+        ...spec,
+        name: input.name,
+        nextAt,
+        replaces: undefined,
+      });
+      // Parsing takes the node's time, so the expression's length is checked first.
+      checkInput(viewstampJobs, "command", "schedule", inputWith(spec.cron === undefined ? undefined : 0));
+      const { date, schedule: old } = await client.getSchedule(input.name);
+      if (old !== undefined) return false;
+      await client.schedule(inputWith(spec.cron === undefined ? undefined : firstSlotOf(spec, date)));
+      return true;
+    }
+    case "unschedule":
+      return await client.unschedule({ queue, name: input.name });
     case "runSchedule":
       return (await client.runSchedule({ queue, name: input.name }))?.added === true;
     case "setOverlap": {
@@ -144,6 +179,10 @@ export async function actOnJobs(caller: Caller, input: JobAction): Promise<boole
       return true;
     }
   }
+}
+
+function parsed(json: string): unknown {
+  return inputOf(new TextEncoder().encode(json));
 }
 
 function rowOf({ data, result, failures, steps, progress, ...job }: JobInfo): JobRow {

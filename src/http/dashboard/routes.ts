@@ -94,7 +94,9 @@ export function dashboardRoutes(node: HttpNode): Hono {
     v.object({ action: v.picklist(["pause", "resume"]), queue }),
     v.object({ action: v.literal("configure"), queue, limits: v.looseObject({}) }),
     v.object({ action: v.literal("add"), queue, json: v.string(), options: v.looseObject({}) }),
-    v.object({ action: v.literal("runSchedule"), queue, name }),
+    v.object({ action: v.literal("addMany"), queue, json: v.string() }),
+    v.object({ action: v.literal("schedule"), queue, name, json: v.string(), options: v.looseObject({}) }),
+    v.object({ action: v.picklist(["runSchedule", "unschedule"]), queue, name }),
     v.object({ action: v.literal("setOverlap"), queue, name, overlap: v.picklist(["allow", "skip"]) }),
   ]);
   call("act", action, async (caller, input) => ({ isChanged: await actOnJobs(caller, input) }));

@@ -379,6 +379,20 @@ inBrowser("shows a job's failures, progress and steps, and operates its queue an
   await change(page, "Run now…");
   assert.is((await jobs.counts("reports")).waiting, 1);
   await look(page, "jobs-all");
+  await change(page, "Delete…");
+  await page.getByRole("link", { name: "reports" }).first().click();
+  await change(page, "Add many…", { "Jobs as JSON": '[{"data":1},{"data":2}]' });
+  assert.is((await jobs.counts("reports")).waiting, 3);
+  await page.getByRole("button", { name: "Add schedule…" }).click();
+  await page.getByLabel("Name").fill("hourly");
+  await page.getByLabel("Or cron").fill("0 * * * *");
+  await look(page, "jobs-schedule");
+  await page.locator("dialog .danger").click();
+  await page.locator("dialog").waitFor({ state: "detached" });
+  assert.equal(
+    (await jobs.schedules()).map(({ name, cron }) => [name, cron]),
+    [["hourly", "0 * * * *"]],
+  );
 });
 
 inBrowser("browses folders, links to a key, and changes it only when confirmed and unchanged", async () => {

@@ -300,6 +300,23 @@ test("jobs are shown with the right to read their queue, and cancelled with the 
   assert.equal([total, rows.map(({ queue }) => queue)], [1, ["shared"]]);
 });
 
+test("a bad list of jobs or a bad schedule changes nothing, and a new schedule replaces none", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  const addMany = (json) => call("act", { action: "addMany", queue: "q", json });
+  const schedule = (options) => call("act", { action: "schedule", queue: "q", name: "s", json: "7", options });
+  for (const json of ["", "{}", "[{},null]", '[{"to":1}]', '[{"at":"soon"}]'])
+    assert.is((await addMany(json)).status, 400, json);
+  for (const options of [{}, { cron: "often" }, { cron: "0 9 * * *", timeZone: "Mars" }, { everyMs: "1O" }])
+    assert.is((await schedule(options)).status, 400);
+  assert.equal(await jobs.queues(), []);
+  for (const isChanged of [true, false]) {
+    assert.is((await addMany('[{"id":"a"},{"id":"b","at":"2100-01-01T00:00Z"}]')).isChanged, isChanged);
+    assert.is((await schedule({ everyMs: 60_000, overlap: "skip" })).isChanged, isChanged);
+  }
+  assert.equal([(await jobs.get("q", "b"))?.state, (await jobs.schedules())[0]?.data], ["delayed", 7]);
+});
+
 test("a search finds a job beyond the machine's first page, and retry-all ends while its jobs keep failing", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
   const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];

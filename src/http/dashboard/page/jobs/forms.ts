@@ -1,5 +1,5 @@
 /**
- * The dialogs that set a queue's limits and add a job. The machine's schemas check what is typed.
+ * The dialogs that set a queue's limits, and add jobs and schedules. The machine's schemas check what is typed.
  * @module
  */
 import type { QueueLimits } from "../../../../jobs/machine/calls.ts";
@@ -22,17 +22,31 @@ const LIMITS: readonly Field[] = [
   ["maxWaiting", "Max waiting"],
 ];
 
-const JOB_OPTIONS: readonly Field[] = [
-  ["id", "Id", "text"],
+const RUN_OPTIONS: readonly Field[] = [
   ["key", "Key", "text"],
   ["group", "Group", "text"],
   ["priority", "Priority"],
-  ["delayMs", "Delay: ms"],
   ["timeLimitMs", "Time limit: ms"],
   ["attempts", "Attempts"],
   ["backoffMs", "Backoff: ms"],
+];
+
+const JOB_OPTIONS: readonly Field[] = [
+  ["id", "Id", "text"],
+  ["delayMs", "Delay: ms"],
+  ...RUN_OPTIONS,
   ["debounce.id", "Debounce: id", "text"],
   ["debounce.ms", "Debounce: ms"],
+];
+
+const SCHEDULE_OPTIONS: readonly Field[] = [
+  ["name", "Name", "text"],
+  ["everyMs", "Every: ms"],
+  ["cron", "Or cron", "text"],
+  ["timeZone", "Time zone of cron", "text"],
+  ["overlap", "Overlap: allow or skip", "text"],
+  ["missed", "Missed: once or skip", "text"],
+  ...RUN_OPTIONS,
 ];
 
 export function editLimits(queue: string, limits: QueueLimits): Change {
@@ -54,16 +68,45 @@ export function editLimits(queue: string, limits: QueueLimits): Change {
 
 export function addJob(queue: string): Change {
   const { view, read } = form(JOB_OPTIONS, {});
-  let json = "";
-  const onInput = (event: Event): void => {
-    json = textOf(event).trim();
-  };
+  const data = textArea("Data as JSON", 3);
   return {
     action: "Add job",
-    content: [el("label.field", "Data as JSON", elWith("textarea", { rows: 3, spellcheck: false, onInput })), view],
-    input: () => ({ action: "add", queue, json, options: read() }),
+    content: [data.view, view],
+    input: () => ({ action: "add", queue, json: data.read(), options: read() }),
     outdatedText: "The queue already has a job with this id.",
   };
+}
+
+export function addJobs(queue: string): Change {
+  const { view, read } = textArea("Jobs as JSON", 10);
+  return {
+    action: "Add jobs",
+    content: [el("p", 'Up to 1,024 jobs, such as [{"data":1,"id":"a"}]. Ids that the queue has are skipped.'), view],
+    input: () => ({ action: "addMany", queue, json: read() }),
+    outdatedText: "The list has no job that the queue lacks.",
+  };
+}
+
+export function addSchedule(queue: string): Change {
+  const { view, read } = form(SCHEDULE_OPTIONS, {});
+  const data = textArea("Data as JSON", 2);
+  return {
+    action: "Add schedule",
+    content: [view, data.view],
+    input() {
+      const { name = "", ...options } = read();
+      return { action: "schedule", queue, name: name as string, json: data.read(), options };
+    },
+    outdatedText: "There is a schedule of this name. Delete it first, or choose another name.",
+  };
+}
+
+function textArea(label: string, rows: number): { readonly view: View; read(): string } {
+  let text = "";
+  const onInput = (event: Event): void => {
+    text = textOf(event).trim();
+  };
+  return { view: el("label.field", label, elWith("textarea", { rows, spellcheck: false, onInput })), read: () => text };
 }
 
 function form(fields: readonly Field[], initial: object): { readonly view: View; read(): Options } {

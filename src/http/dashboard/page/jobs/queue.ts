@@ -25,7 +25,7 @@ import {
   stateBadge,
   useChanges,
 } from "./common.ts";
-import { addJob, editLimits } from "./forms.ts";
+import { addJob, addJobs, addSchedule, editLimits } from "./forms.ts";
 import { timeOf } from "./job.ts";
 
 interface QueueProps extends JobsProps {
@@ -54,6 +54,10 @@ export function QueuePage(props: QueueProps): View {
           changes.offer("Edit limits…", () => editLimits(queue, info?.limits ?? {})),
         ],
         mayWrite && changes.offer("Add job…", () => addJob(queue)),
+        mayControl && [
+          changes.offer("Add many…", () => addJobs(queue)),
+          changes.offer("Add schedule…", () => addSchedule(queue)),
+        ],
       ),
       info && el("div.pair", activityOf(info), hasControls && limitsOf(info)),
     ),

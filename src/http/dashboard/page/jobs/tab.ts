@@ -107,7 +107,12 @@ function Schedules({ hasControls }: JobsProps): View {
     { label: "Time limit", style: ".number", width: "6rem", cell: ({ timeLimitMs }) => age(timeLimitMs) },
     { label: "Last", style: ".number", width: "9rem", cell: ({ lastSlot }) => (lastSlot ? clock(lastSlot) : NONE) },
     { label: "Next", style: ".number", width: "9rem", cell: ({ nextAt }) => clock(nextAt) },
-    { label: "", style: ".action", width: "6.5rem", cell: (row) => offer(row, "Run now…", runNow) },
+    {
+      label: "",
+      style: ".action",
+      width: "12rem",
+      cell: (row) => [offer(row, "Run now…", runNow), offer(row, "Delete…", unschedule)],
+    },
   ];
   const words = { noun: "schedule", empty: "There are no schedules that you may read." };
   return panel(
@@ -128,6 +133,15 @@ function runNow({ name, queue }: ScheduleRow): Change {
     content: el("p", "This adds one job of ", el("b.mono", userText(name)), ". Its next slot stays."),
     input: () => ({ action: "runSchedule", queue, name }),
     outdatedText: "No job was added: the schedule is gone, or its previous job is unfinished.",
+  };
+}
+
+function unschedule({ name, queue }: ScheduleRow): Change {
+  return {
+    action: "Delete schedule",
+    content: el("p", "The jobs of ", el("b.mono", userText(name)), " stay. A program that declares it brings it back."),
+    input: () => ({ action: "unschedule", queue, name }),
+    outdatedText: "The schedule is gone, or has another queue.",
   };
 }
 
