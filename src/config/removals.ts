@@ -1,7 +1,7 @@
 /**
  * The history of each node's removals and returns, which decides when it may be admitted again
- * (docs/internals/view-change.md). Requests pause when a node is admitted and again when it fails, so each node has one
- * wait, which doubles with each return. The history outlives views.
+ * (docs/internals/view-change.md). Requests pause when a node is admitted and again when it fails, so its wait doubles
+ * with each return. The history outlives views.
  * @module
  */
 import type { Identity, Incarnation } from "../protocol/view.ts";
@@ -15,7 +15,9 @@ type Fault = "stalled" | "slow";
 type Node = Pick<Identity, "incarnation">;
 
 interface History {
-  waitMs: number;
+  /** The least time between two admissions. It is apart from the probation, because a restart is not a relapse. */
+  gapMs: number;
+  probationMs: number;
   /** Whether writes have waited for it, as a member, until it was suspected. */
   hasBlockedWrites: boolean;
   faultAt: Record<Fault, number>;
@@ -50,12 +52,13 @@ export class Removals {
 
   isOnProbation(node: Node, fault: Fault, now: number): boolean {
     const history = this.#find(node, now);
-    return history !== undefined && now - history.faultAt[fault] < this.#probationMs(history);
+    return history !== undefined && now - history.faultAt[fault] < history.probationMs;
   }
 
-  /** Ends every probation. */
+  /** Ends every probation, and every long gap. */
   forgive(): void {
     for (const history of this.#histories.values()) {
+      history.gapMs = this.#options.suspectMs;
       history.hasBlockedWrites = false;
       history.faultAt = { stalled: NEVER, slow: NEVER };
     }
@@ -65,20 +68,19 @@ export class Removals {
   isAdmissionDue(node: Node, now: number, isNeeded: boolean): boolean {
     const history = this.#find(node, now);
     if (history === undefined) return true;
-    const maxMs = isNeeded ? this.#options.suspectMs : timeout(this.#options, "longestAdmissionGap");
-    return now - history.admissionAt >= Math.min(history.waitMs, maxMs);
+    return now - history.admissionAt >= (isNeeded ? this.#options.suspectMs : history.gapMs);
   }
 
   admissionBegan(node: Node, now: number): void {
     const history = this.#update(node, now);
-    const faultAt = Math.max(history.faultAt.stalled, history.faultAt.slow);
-    const probationMs = this.#probationMs(history);
+    const isRepeated = now - history.admissionAt <= timeout(this.#options, "forgetAdmission");
+    const gapMs = isRepeated ? history.gapMs : this.#options.suspectMs;
+    history.gapMs = Math.min(2 * gapMs, timeout(this.#options, "longestAdmissionGap"));
     history.admissionAt = now;
-    if (faultAt === NEVER) {
-      if (history.waitMs < timeout(this.#options, "longestAdmissionGap")) history.waitMs *= 2;
-    } else if (now - faultAt >= probationMs) {
-      // A node that is admitted during its probation, because it is needed, has not claimed to have recovered.
-      history.waitMs = Math.min(2 * probationMs, timeout(this.#options, "longestProbation"));
+    const faultAt = Math.max(history.faultAt.stalled, history.faultAt.slow);
+    // A node that is admitted during its probation, because it is needed, has not claimed to have recovered.
+    if (faultAt !== NEVER && now - faultAt >= history.probationMs) {
+      history.probationMs = Math.min(2 * history.probationMs, timeout(this.#options, "longestProbation"));
       history.faultAt = { stalled: NEVER, slow: NEVER };
       history.expiresAt = now + timeout(this.#options, "forgetProbation");
     }
@@ -97,10 +99,6 @@ export class Removals {
     return backoffMs(this.#options.suspectMs, this.#find(node, now)?.failedAdmissions ?? 0, { maxMs });
   }
 
-  #probationMs({ waitMs }: History): number {
-    return Math.max(waitMs, timeout(this.#options, "probation"));
-  }
-
   #find({ incarnation }: Node, now: number): History | undefined {
     const history = this.#histories.get(incarnation);
     return history !== undefined && now <= history.expiresAt ? history : undefined;
@@ -114,7 +112,8 @@ export class Removals {
   ): History {
     for (const [other, { expiresAt }] of this.#histories) if (now > expiresAt) this.#histories.delete(other);
     const history = this.#histories.get(incarnation) ?? {
-      waitMs: this.#options.suspectMs,
+      gapMs: this.#options.suspectMs,
+      probationMs: timeout(this.#options, "probation"),
       hasBlockedWrites: false,
       faultAt: { stalled: NEVER, slow: NEVER },
       admissionAt: NEVER,

@@ -35,4 +35,20 @@ test("a late acknowledgement counts only against an incarnation that has blocked
   assert.not(counts(node));
 });
 
+test("relapses do not delay the return from a crash, and crashes do not lengthen a probation", () => {
+  const removals = new Removals({ suspectMs: 500 });
+  for (const at of [0, 100_000]) {
+    removals.recordFault(node, "slow", at);
+    removals.admissionBegan(node, at + 20_000);
+  }
+  assert.ok(removals.isAdmissionDue(node, 121_000, false));
+  const crashing = { incarnation: "b1" };
+  for (let at = 0; at <= 320_000; at += 32_000) removals.admissionBegan(crashing, at);
+  removals.recordFault(crashing, "slow", 320_000);
+  assert.not(removals.isOnProbation(crashing, "slow", 330_000));
+  assert.not(removals.isAdmissionDue(crashing, 351_000, false));
+  removals.forgive();
+  assert.ok(removals.isAdmissionDue(crashing, 330_000, false), "an operator's change does not wait out the gap");
+});
+
 test.run();
