@@ -145,6 +145,25 @@ test("a machine that overshoots the quota takes nothing from the locks, nor do r
   );
 });
 
+test("near the quota, a lock or a write does not wait for other clients' deletes to be measured", () => {
+  const world = start();
+  const [filler, deleter, client] = [1, 2, 3].map(() => sessionAt(world, "a"));
+  for (let index = 0; index < 9; index++) filler.call("kv.put", put(index));
+  world.run(2000);
+  let deletes = 0;
+  const amidDeletes = (number: number, call: string, input: unknown) => {
+    for (let count = 0; count < 80; count++) deleter.send(++deletes, "kv.delete", "-".repeat(4000), 0);
+    client.send(number, call, input);
+    world.run(20);
+    return answers(world, "a", "requestRefused").map(({ text }) => text);
+  };
+  const lock = { name: "door", xid: 1, mode: "shared", owner: "", how: "wait", keep: false, ageMs: 0 };
+  assert.equal(amidDeletes(1, "locks.acquire", lock), []);
+  filler.call("own.allocate", QUOTA - gauge(world, "a", "state_bytes")!.value - 2000);
+  world.run(2000);
+  assert.equal(amidDeletes(2, "kv.put", { key: "k", value: "v" }), []);
+});
+
 test("a tick that throws is reported by every node, and does not fill the log", () => {
   const broken = defineMachine({
     name: "broken",

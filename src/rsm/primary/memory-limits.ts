@@ -16,8 +16,18 @@ import { maxDroppableBytes, roomForJobs, roomForLocks, roomForWorkers, type Usag
 import { retainedBytes } from "../state/sessions.ts";
 import type { Growth } from "../state/state-meter.ts";
 import type { LiveSession } from "./live-sessions.ts";
+import { UnmeasuredCommands } from "./unmeasured-commands.ts";
 
 type Dependencies = Uses<"state" | "meter" | "log">;
+
+/** The kinds of commands that take room. Each is refused at another level. */
+type Kind = "jobs" | "writes" | "workers" | "locks";
+
+/**
+ * The part of the quota that a kind without a reserve may take between two measurements, regardless of the others.
+ * Commands whose kind is not determined leave this much free.
+ */
+const OWN_SHARE = 1 / 32;
 
 /** The expected size of a reply rises at once and falls by this factor with each smaller one. */
 const REPLY_DECAY = 15 / 16;
@@ -55,6 +65,14 @@ export class MemoryLimits {
   #dropSeqno = 0;
   /** Listing the uses visits every queue, so refusals share the list while the usage stays the same. */
   #uses: { readonly usage: Usage | undefined; readonly list: readonly MemoryUse[] } = { usage: undefined, list: [] };
+  readonly #unmeasured: Readonly<Record<Kind, UnmeasuredCommands>> = {
+    jobs: new UnmeasuredCommands(),
+    writes: new UnmeasuredCommands(),
+    workers: new UnmeasuredCommands(),
+    locks: new UnmeasuredCommands(),
+  };
+  /** The kind of the command that was checked last, if it takes room and the state is near the quota. */
+  #checked: Kind | undefined;
 
   constructor(node: Dependencies) {
     this.#node = node;
@@ -77,6 +95,7 @@ export class MemoryLimits {
     return refusal;
   }
 
+  /** Call right after `refusal` has let the request pass. */
   appended(live: LiveSession, entry: Entry): void {
     live.overQuota?.delete(entry.number);
     if (entry.kind !== "command") return;
@@ -87,6 +106,7 @@ export class MemoryLimits {
     this.#inputs.push(bytes);
     this.#pending.commands++;
     this.#pending.bytes += bytes;
+    if (this.#checked !== undefined) this.#unmeasured[this.#checked].add(entry.seqno, bytes);
   }
 
   executed(entry: Entry, reply: Uint8Array | undefined): void {
@@ -121,20 +141,45 @@ export class MemoryLimits {
     const usage = meter.usage(config.view);
     const growth = meter.growth(this.#pending);
     const overReplies = this.#replyRefusal(live, request);
-    // No command has less room than a job for the longest queue. Below that, the input need not be decoded.
-    const fitsAny = usage ? growth < roomForJobs(usage, usage.backlogBytes) : options.maxStateBytes === undefined;
+    // No command has less room than a job for the longest queue. Well below that, the input need not be decoded.
+    const fitsAny = usage
+      ? growth + usage.quota * OWN_SHARE < roomForJobs(usage, usage.backlogBytes)
+      : options.maxStateBytes === undefined;
+    this.#checked = undefined;
     if (fitsAny && overReplies === undefined) return undefined;
     const access = state.machine.access("command", request.body);
+    const ifItFits = access.grows && access.reserve !== "heldLocks" ? overReplies : undefined;
+    if (fitsAny) return ifItFits;
+    const kind = this.#kindOf(access, live, request);
+    this.#checked = kind;
+    if (kind === undefined) return undefined;
+    this.#unmeasured[kind].measured(meter.through);
     const room = usage === undefined ? 0 : this.#roomFor(access, usage);
-    if (fitsAny || growth < room) return access.grows && access.reserve !== "heldLocks" ? overReplies : undefined;
-    if (!access.grows && state.machine.memory?.accumulates(request.body, live.session.id) !== true) return undefined;
+    if (growth < room) return ifItFits;
     meter.hurry();
+    if (usage !== undefined && this.#fitsOwnShare(kind, access, usage.quota, room)) return ifItFits;
     // The estimate of the growth may be too high, so it only makes the client wait.
     if (usage === undefined || room > 0) return MEASURING;
     // The session's last command may have been a delete that made room. A backlog is counted and needs no measurement,
     // and waiting for one would hold up the handlers that share the session.
     const isBacklog = access.addsTo !== undefined && 2 * usage.backlogBytes > usage.bytes;
     return isBacklog || meter.through >= live.lastCommandAt ? this.#quotaExceeded(request, access) : MEASURING;
+  }
+
+  #kindOf({ grows, reserve, addsTo = [] }: CallAccess, { session }: LiveSession, { body }: Request): Kind | undefined {
+    if (!grows) return this.#node.state.machine.memory?.accumulates(body, session.id) === true ? "workers" : undefined;
+    if (reserve !== undefined) return "locks";
+    return addsTo.length === 0 ? "writes" : "jobs";
+  }
+
+  /**
+   * Deletes, results and locks go on during a measurement, so the growth assumed for all commands may never fall below
+   * the room. A command therefore waits only for those of its own kind.
+   */
+  #fitsOwnShare(kind: Kind, { reserve }: CallAccess, quota: number, room: number): boolean {
+    const own = this.#unmeasured[kind];
+    if (reserve !== undefined) return own.growth(0) < Math.min(room, quota * RESERVES[reserve]);
+    return own.growth(this.#node.meter.allowance) < Math.min(room, quota * OWN_SHARE);
   }
 
   #roomFor({ grows, reserve, addsTo = [] }: CallAccess, usage: Usage): number {

@@ -110,6 +110,10 @@ export class StateMeter {
     return this.#last?.through ?? 0;
   }
 
+  get allowance(): number {
+    return this.#allowance;
+  }
+
   /** The smallest quota among the nodes of the view, including those that are down for now. */
   quota(view: View | undefined): number | undefined {
     let quota = this.#ownQuota;
