@@ -35,7 +35,7 @@ function refused(...args: string[]): string {
 
 const parsing = suite("arguments");
 
-parsing("stand anywhere, options with = or a space", () => {
+parsing("may come in any order, and options take = or a space", () => {
   const args = parseArguments(["--json", "color", "--cluster=ws://a:1", "green", "--timeout-ms", "250"], shape);
   assert.equal(args.positionals, ["color", "green"]);
   assert.is(args.text("cluster"), "ws://a:1");
@@ -51,7 +51,7 @@ parsing("keep the command after -- as it is", () => {
   assert.ok(args.has("json"));
 });
 
-parsing("may have as many names as there are, where the last one repeats", () => {
+parsing("may be any number of names if the last parameter repeats", () => {
   const names: Shape = { ...withCommand, positionals: ["NAME", "[NAME …]"] };
   assert.equal(parseArguments(["a", "b", "--json", "c", "--", "ls"], names).positionals, ["a", "b", "c"]);
   assert.equal(parseArguments(["a", "--", "ls"], names).positionals, ["a"]);
@@ -61,11 +61,11 @@ parsing("may have as many names as there are, where the last one repeats", () =>
   );
 });
 
-parsing("an empty argument is an argument", () => {
+parsing("an empty string counts as an argument", () => {
   assert.equal(parseArguments(["key", ""], shape).positionals, ["key", ""]);
 });
 
-parsing("arguments that begin with a dash stand after --, where no command has to", () => {
+parsing("arguments that begin with a dash go after --, if no command is expected there", () => {
   const { positionals, command } = parseArguments(["k", "--json", "--", "-5"], shape);
   assert.equal([positionals, command], [["k", "-5"], []]);
   assert.equal(parseArguments(["--", "--json", "--"], shape).positionals, ["--json", "--"]);
@@ -111,7 +111,7 @@ parsing("that lack or repeat something are refused", () => {
   );
 });
 
-parsing("that should be numbers and are none are refused", () => {
+parsing("that must be numbers are refused if they are not", () => {
   for (const value of ["abc", "1e999", " ", "5s"]) {
     const args = parseArguments(["k", `--timeout-ms=${value}`], shape);
     assert.match(
@@ -152,7 +152,7 @@ lists("may have port 0, at which a node listens on any free port", () => {
   assert.equal(namedNodesOf(listed("a=ws://h:0")), { a: "ws://h:0" });
 });
 
-lists("is refused if it is impossible, with the flag's name", () => {
+lists("is refused if invalid, and the error names the flag", () => {
   const why = (text: string): string => refusal(() => namedNodesOf(listed(text)));
   assert.is(why("a=ws://h:1,a=ws://h:2"), "--cluster names a twice");
   assert.is(why("a=ws://h:1,b=ws://h:1"), "--cluster names ws://h:1 twice");
@@ -192,7 +192,7 @@ lists("may be followed by an address that the command needs as an argument", () 
   assert.equal(parseLine(lock, "LIST 10.0.0.5:5432 -- true"), ["10.0.0.5:5432"]);
 });
 
-lists("is not followed by an address that the command can do without", () => {
+lists("is refused if a surplus address follows it", () => {
   for (const [command, line] of [
     [members, "add d ws://d:1 LIST ws://b:1"],
     [members, "remove d LIST ws://b:1"],

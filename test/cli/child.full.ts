@@ -11,7 +11,7 @@ import { at, folder, isAlive, print, run, written } from "./child-support.ts";
 const OWN_GROUP = "setpgrp; exec @ARGV";
 
 (process.platform === "linux" ? test : test.skip)(
-  "at a terminal also that ends with the command whose parent has ended, or that heeds no Ctrl-C",
+  "at a terminal, orphaned descendants and those that ignore Ctrl-C end with the command",
   async () => {
     const orphan = `(sh -c 'echo $$ > "$FILE"; exec sleep 60' &); sleep 60`;
     const { pid } = await at("stdout", () => run("orphan", orphan, 300));
@@ -33,7 +33,7 @@ const OWN_GROUP = "setpgrp; exec @ARGV";
   },
 );
 
-test("what has made a process group of its own ends with the command, too", async () => {
+test("a descendant in its own process group ends with the command", async () => {
   const script = `perl -e '${OWN_GROUP}' sh -c 'echo $$ > "$FILE"; exec sleep 60'; echo never`;
   const { pid } = await at(undefined, () => run("apart from it", script, 300));
   const wasAlive = isAlive(pid);
@@ -43,15 +43,18 @@ test("what has made a process group of its own ends with the command, too", asyn
 
 const isLinuxRoot = process.platform === "linux" && process.getuid?.() === 0;
 
-(isLinuxRoot ? test : test.skip)("what the command runs as another user ends with it at a terminal, too", async () => {
-  const script = `setpriv --reuid 65534 --clear-groups sh -c 'echo $$; exec sleep 60' > "$FILE"; echo never`;
-  const { pid } = await at("stdout", () => run("another user", script, 300));
-  const wasAlive = isAlive(pid);
-  if (wasAlive) process.kill(pid, "SIGKILL");
-  assert.not(wasAlive);
-});
+(isLinuxRoot ? test : test.skip)(
+  "at a terminal, a descendant that runs as another user ends with the command",
+  async () => {
+    const script = `setpriv --reuid 65534 --clear-groups sh -c 'echo $$; exec sleep 60' > "$FILE"; echo never`;
+    const { pid } = await at("stdout", () => run("another user", script, 300));
+    const wasAlive = isAlive(pid);
+    if (wasAlive) process.kill(pid, "SIGKILL");
+    assert.not(wasAlive);
+  },
+);
 
-test("a command that has made a group of its own at the terminal gets the Ctrl-C from us", async () => {
+test("Ctrl-C is forwarded to a command that has its own process group at the terminal", async () => {
   const file = join(folder, "own group");
   const script = `trap 'echo INT >> "$FILE"; exit 5' INT; echo ready > "$FILE"; while :; do sleep 0.02; done`;
   await at("stdout", async () => {

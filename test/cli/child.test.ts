@@ -14,7 +14,7 @@ import { inTime, watch } from "../locks/support.ts";
 import { at, folder, isAlive, print, printed, run, sleep, written } from "./child-support.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 
-test("a command that does not heed SIGTERM is killed after the grace", async () => {
+test("a command that ignores SIGTERM is killed after the grace period", async () => {
   const { code, pid } = await run("deaf", `trap "" TERM; echo $$ > "$FILE"; while :; do sleep 0.1; done`, 100);
   assert.is(code, 128 + 9);
   assert.not(isAlive(pid));
@@ -22,7 +22,7 @@ test("a command that does not heed SIGTERM is killed after the grace", async () 
 
 for (const terminal of ["stdout", undefined] as const) {
   const where = terminal === undefined ? "away from a terminal" : "at a terminal";
-  test(`what the command has started ends with it, heeding or not, ${where}`, async () => {
+  test(`descendants end with the command, even if they ignore the signal, ${where}`, async () => {
     for (const [name, deaf] of [
       ["heeding", ""],
       ["deaf", `trap "" TERM;`],
@@ -36,7 +36,7 @@ for (const terminal of ["stdout", undefined] as const) {
   });
 }
 
-test("a command that was asked to end is over when what it had started is", async () => {
+test("a stopped command is over only when its descendants have exited", async () => {
   const file = join(folder, "last words");
   const worker = `trap 'sleep 0.3; echo last > "$FILE.last"; exit' TERM; echo ready > "$FILE"; while :; do sleep 0.05; done`;
   const env = { FILE: file, WORKER: worker };
@@ -51,7 +51,7 @@ test("a command that was asked to end is over when what it had started is", asyn
   assert.is(readFileSync(`${file}.last`, "utf8"), "last\n");
 });
 
-test("a command that works on after a signal has not ended by it: what it leaves behind stays", async () => {
+test("a command that survives a signal and later exits normally leaves its descendants running", async () => {
   const file = join(folder, "left behind");
   const script = `trap : QUIT; (trap "" QUIT; echo ready > "$FILE.2"; exec sleep 60) & echo $! > "$FILE"; while [ ! -e "$FILE.end" ]; do sleep 0.02; done`;
   const never = new AbortController().signal;
@@ -70,7 +70,7 @@ test("a command that works on after a signal has not ended by it: what it leaves
   });
 });
 
-test("what was asked to end with SIGTERM ends with the command, though that takes longer than the grace", async () => {
+test("after SIGTERM descendants end with the command, even if it outlasts the grace period", async () => {
   const file = join(folder, "slow to end");
   const script = `trap "sleep 0.5; exit 0" TERM; (trap "" TERM; echo ready > "$FILE.2"; exec sleep 60) & echo $! > "$FILE"; while :; do sleep 0.02; done`;
   const never = new AbortController().signal;

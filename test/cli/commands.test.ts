@@ -29,7 +29,7 @@ function pageOutcome(url: string, origin: string): Promise<string> {
   }).finally(() => page.terminate());
 }
 
-program("refuses impossible options before it touches anything", async () => {
+program("refuses invalid options before it changes anything", async () => {
   const serve = ["serve", "--id", "a", "--cluster", "a=ws://127.0.0.1:7001"];
   saysOnly(await viewstamp("serve", "--id", "a"), 2, /--cluster is missing/);
   saysOnly(await viewstamp("serve", "--cluster", "a=ws://h:1", "--id", "b", "--memory"), 2, /no node "b"/);
@@ -139,7 +139,7 @@ program("as a process, prints one error message and sets the exit code", async (
   assert.is(child.facts.length, 0);
 });
 
-program("serves, puts, gets, prints its status, and stops in good order", async () => {
+program("serves, puts, gets, prints its status, and stops gracefully", async () => {
   const data = join(folder, "data");
   const [url, node] = await serve("--data", data);
   const cluster = ["--cluster", url];
@@ -216,24 +216,21 @@ program("holds several locks for a command, and passes all their tokens", async 
   await locks.close();
 });
 
-program(
-  "does not wait where it shall not, shares what it may, and stops a command that holds for too long",
-  async () => {
-    const [url] = await serve("--memory");
-    const door = (...rest: string[]) => viewstamp("lock", "door", "--cluster", url, "--if-available", ...rest);
-    const locks = await connectLocks({ cluster: [url] });
-    const lock = await locks.acquire("door", { mode: "shared" });
-    saysOnly(await door("--", "true"), 8, /the lock "door" is held, or others are waiting for it/);
-    assert.is((await door("--shared", "--", "sh", "-c", "exit 7")).code, 7);
-    await lock.release();
-    const late = await door("--max-hold-ms", "200", "--", "sh", "-c", "exec sleep 30");
-    saysOnly(late, 4, /the lock "door" reached --max-hold-ms; the command was stopped/);
-    assert.is((await door("--", "sh", "-c", "exit 7")).code, 7);
-    await locks.close();
-  },
-);
+program("can skip the wait, share a lock, and stop a command that holds it too long", async () => {
+  const [url] = await serve("--memory");
+  const door = (...rest: string[]) => viewstamp("lock", "door", "--cluster", url, "--if-available", ...rest);
+  const locks = await connectLocks({ cluster: [url] });
+  const lock = await locks.acquire("door", { mode: "shared" });
+  saysOnly(await door("--", "true"), 8, /the lock "door" is held, or others are waiting for it/);
+  assert.is((await door("--shared", "--", "sh", "-c", "exit 7")).code, 7);
+  await lock.release();
+  const late = await door("--max-hold-ms", "200", "--", "sh", "-c", "exec sleep 30");
+  saysOnly(late, 4, /the lock "door" reached --max-hold-ms; the command was stopped/);
+  assert.is((await door("--", "sh", "-c", "exit 7")).code, 7);
+  await locks.close();
+});
 
-program("gives the lock back also if a signal comes when the command has ended", async () => {
+program("releases the lock even if a signal arrives after the command has exited", async () => {
   const [url, node] = await serve("--memory");
   const how = ["--cluster", url, "--ttl-ms", "60000", "--", "sh", "-c"];
   const holder = start("lock", "door", ...how, `kill -STOP ${node.pid}; echo '{"event":"done"}'`);
@@ -341,7 +338,7 @@ program("changes the membership", async () => {
   assert.match(status.out, new RegExp(`c +backup .*${added}`), "status finds nodes that were not named");
 });
 
-program("takes connections of the web pages in --origins, and of no other", async () => {
+program("accepts connections from web pages only if --origins lists them", async () => {
   const [url] = await serve("--memory", "--origins", "https://a.example, https://b.example");
   assert.is(await pageOutcome(url, "https://b.example"), "open");
   for (const origin of ["https://c.example", "http://localhost:5173"])

@@ -133,7 +133,7 @@ function clusterOf(asked: (index: number) => void): NewCluster {
   };
 }
 
-interruption("new data that is given up is written no further, and nothing of it stays", async () => {
+interruption("an aborted write of new data stops and leaves no files", async () => {
   const place = join(folder, "given-up");
   const old = join(place, "old");
   mkdirSync(old, { recursive: true });

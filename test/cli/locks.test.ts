@@ -75,7 +75,7 @@ program("a wait asks only about its own locks, and disturbs no cache", async () 
   assert.equal([names, showsKept], [["door", "gate"], true]);
 });
 
-program("lists who holds and who waits, and steals", async () => {
+program("lists holders and waiters, and steals", async () => {
   const [url] = await serve("--memory");
   const cluster = ["--cluster", url];
   assert.equal(JSON.parse((await viewstamp("locks", "--json", ...cluster)).out), { event: "locks", locks: [] });
@@ -113,7 +113,7 @@ program("lists who holds and who waits, and steals", async () => {
   await Promise.all([ann!.close(), bob!.close()]);
 });
 
-program("steals a lock, and takes no semaphore of the same name for one", async () => {
+program("steals a lock, and does not mistake a semaphore of the same name for it", async () => {
   const [url] = await serve("--memory");
   const ann = await connectLocks({ cluster: [url], owner: "ann" });
   const permit = await ann.semaphore("door", 2).acquire();
@@ -156,7 +156,7 @@ program("watches until it is interrupted", async () => {
   await ann.close();
 });
 
-program("draws the ages anew at a terminal, also if nobody comes or goes", async () => {
+program("redraws the ages at a terminal, even if no request changes", async () => {
   const [url] = await serve("--memory");
   const ann = await connectLocks({ cluster: [url], owner: "ann" });
   await ann.acquire("door");
@@ -249,7 +249,7 @@ program("leaves the queue when its terminal is gone", async () => {
   await locks.close();
 });
 
-program("a leader's SIGHUP is its command's own, and does not end the candidacy", async () => {
+program("SIGHUP goes to the leader's command, and does not end the candidacy", async () => {
   const [url] = await serve("--memory");
   const script = `say() { echo '{"event":"'$1'"}'; }; trap 'say again' HUP; say leads; while :; do sleep 0.05; done`;
   const candidate = start("elect", "chief", "--cluster", url, "--", "sh", "-c", script);
@@ -276,7 +276,7 @@ program("leads for --max-hold-ms, and is elected again", async () => {
   await within(PROCESS_START_MS, "it ends", candidate.exited);
 });
 
-program("a command whose time is up has the lock until it has ended", async () => {
+program("a command past its time limit holds the lock until it exits", async () => {
   const [url] = await serve("--memory");
   const done = join(folder, "time is up");
   const stop = `trap 'say asked; until [ -e "${done}" ]; do sleep 0.05; done; exit' TERM`;
@@ -291,7 +291,7 @@ program("a command whose time is up has the lock until it has ended", async () =
   assert.is((await within(PROCESS_START_MS, "it ends", holder.exited)).code, 4);
 });
 
-program("a leader whose command is being stopped stands no more once it was told to end", async () => {
+program("a leader that is told to exit while its command is stopping does not campaign again", async () => {
   const [url] = await serve("--memory");
   const done = join(folder, "told to end");
   const stop = `trap 'say asked; until [ -e "${done}" ]; do sleep 0.05; done; exit' TERM`;
@@ -325,7 +325,7 @@ program("stands for election again only when the command of the last term has en
   await ann.close();
 });
 
-program("shows strange names so that they break no line", () => {
+program("prints unusual names without breaking lines", () => {
   const info = { mode: "exclusive", clientId: "1.2", owner: "", ageMs: 3_723_000, token: 5n } as const;
   const table = locksTable({
     held: [
@@ -343,7 +343,7 @@ program("shows strange names so that they break no line", () => {
   assert.match(table[2]!, /^"\\u001b\[2J" /);
 });
 
-program("shows a semaphore apart from the lock of its name, and a lock that nobody may have yet", () => {
+program("shows a semaphore apart from the lock of the same name, and a lock in its lock delay", () => {
   const info = { clientId: "1.2", owner: "", ageMs: 1000 } as const;
   const snapshot = {
     held: [

@@ -65,7 +65,7 @@ function change(directory: string, name: string, edit: (bytes: Buffer) => Buffer
 
 const log = suite("viewstamp log");
 
-log("verify says what is sound, torn, damaged or empty, with an exit code, and touches nothing", async () => {
+log("verify reports intact, torn, corrupt or empty data with an exit code, and changes nothing", async () => {
   const directory = await lived();
   const before = lookOf(directory);
   const sound = await viewstamp("log", "verify", directory);
@@ -117,7 +117,7 @@ log("verify gives the same as JSON, with blocks if asked", async () => {
   assert.match(lines[0]!, /^log-00000001 20 \+\d+ checkpoint$/);
 });
 
-log("verify prints blocks as it meets them, also as JSON: a log of any length takes little memory", async () => {
+log("verify streams blocks, also as JSON, so a long log takes little memory", async () => {
   const directory = await lived();
   const { data } = await viewstamp("log", "verify", directory, "--json", "--blocks");
   const { blocks } = JSON.parse(data.join("\n"));
@@ -131,7 +131,7 @@ log("verify prints blocks as it meets them, also as JSON: a log of any length ta
   });
 });
 
-(isNode ? log : log.skip)("verify ends its JSON also where the disk fails in the middle", async () => {
+(isNode ? log : log.skip)("verify completes its JSON even if the disk fails midway", async () => {
   const directory = await lived();
   const { open: realOpen } = fs;
   const seen = recordingTerminal();
@@ -166,7 +166,7 @@ log("verify prints blocks as it meets them, also as JSON: a log of any length ta
   assert.match(seen.messages.join(), "EACCES: no more");
 });
 
-log("verify of data set aside names the reason and the files, until the node is caught up", async () => {
+log("verify of quarantined data names the reason and the files, until the node has caught up", async () => {
   const directory = await lived();
   change(directory, "log-00000001", (bytes) => bytes.subarray(100));
   const storage = fileStorage(directory);
@@ -193,7 +193,7 @@ log("verify of data set aside names the reason and the files, until the node is 
   );
 });
 
-log("what was set aside of the same cluster may be deleted once the node is a member again", async () => {
+log("quarantined data of the same cluster may be deleted once the node is a member again", async () => {
   const directory = await lived();
   change(directory, "log-00000001", (bytes) => bytes.fill(0, bytes.length - 300, bytes.length - 200));
   const storage = fileStorage(directory);
@@ -207,7 +207,7 @@ log("what was set aside of the same cluster may be deleted once the node is a me
   );
 });
 
-log("dump prints every record, for people and as JSON, and goes on around damage", async () => {
+log("dump prints every record, as text and as JSON, and continues past corruption", async () => {
   const directory = await lived();
   const { code, data } = await viewstamp("log", "dump", directory);
   assert.is(code, 0);
@@ -240,7 +240,7 @@ log("dump prints every record, for people and as JSON, and goes on around damage
   assert.match(damaged.err, "damaged: log-00000001 is corrupt at byte");
 });
 
-log("dump says what a command was, whatever a client has sent", () => {
+log("dump describes a command, whatever bytes the client sent", () => {
   const at = { vid: 1, session: { vid: 1, seqno: 1 }, acknowledgedThrough: 0, time: 5 } as const;
   const put = encodeCall("kv", "put", { key: "greeting", value: "x".repeat(500) });
   const entries = [put, new Uint8Array([255])].map((body, index) =>
@@ -252,7 +252,7 @@ log("dump says what a command was, whatever a client has sent", () => {
   assert.match(odd, /entry 1\.3: command .*, 1 bytes$/);
 });
 
-log("warns of a node that runs there, and leaves its lock alone", async () => {
+log("warns if a node is using the directory, and leaves its lock alone", async () => {
   const directory = await lived();
   const storage = fileStorage(directory);
   await open(storage);
@@ -264,7 +264,7 @@ log("warns of a node that runs there, and leaves its lock alone", async () => {
   await close(storage);
 });
 
-(isNode ? log : log.skip)("looks again where a node runs, whose files come and go meanwhile", async () => {
+(isNode ? log : log.skip)("retries if a running node creates and deletes files during the inspection", async () => {
   const directory = await lived();
   const storage = fileStorage(directory);
   await open(storage);
@@ -292,7 +292,7 @@ log("warns of a node that runs there, and leaves its lock alone", async () => {
   }
 });
 
-log("refuses what makes no sense", async () => {
+log("refuses invalid arguments", async () => {
   assert.is((await viewstamp("log", "repair", folder)).code, 2);
   assert.is((await viewstamp("log", "verify")).code, 2);
   assert.is((await viewstamp("log", "dump", folder, "--blocks")).code, 2);

@@ -10,22 +10,19 @@ import { cleanUp, folder, freeUrl, saysOnly, serve, start, viewstamp } from "./s
 
 const program = suite("viewstamp after a wait");
 
-program(
-  "a node that waits for the others of a fresh cluster says for whom, and so does a lock that waits for it",
-  async () => {
-    const [url, other] = [await freeUrl(), await freeUrl()];
-    const node = start("serve", "--id", "a", "--cluster", `a=${url},b=${other}`, "--memory", "--with-parent");
-    await until("it reports the wait", () => node.complaints.includes("waiting for"), PROCESS_START_MS);
-    assert.match(node.complaints, `a waiting for b (${other}): a new cluster starts once all its nodes are running`);
-    const lock = await viewstamp("lock", "door", "--cluster", url, "--timeout-ms", "1500", "--", "true");
-    saysOnly(lock, 3, /no primary is to be found/);
-    const put = await viewstamp("put", "k", "v", "--cluster", url, "--timeout-ms", "1500");
-    saysOnly(put, 3, /no primary is to be found/);
-    assert.is(put.err.match(/no primary is to be found/g)?.length, 1, "a cause is said once");
-  },
-);
+program("a node of a new cluster names the nodes that it waits for, and so does a waiting lock command", async () => {
+  const [url, other] = [await freeUrl(), await freeUrl()];
+  const node = start("serve", "--id", "a", "--cluster", `a=${url},b=${other}`, "--memory", "--with-parent");
+  await until("it reports the wait", () => node.complaints.includes("waiting for"), PROCESS_START_MS);
+  assert.match(node.complaints, `a waiting for b (${other}): a new cluster starts once all its nodes are running`);
+  const lock = await viewstamp("lock", "door", "--cluster", url, "--timeout-ms", "1500", "--", "true");
+  saysOnly(lock, 3, /no primary is to be found/);
+  const put = await viewstamp("put", "k", "v", "--cluster", url, "--timeout-ms", "1500");
+  saysOnly(put, 3, /no primary is to be found/);
+  assert.is(put.err.match(/no primary is to be found/g)?.length, 1, "a cause is said once");
+});
 
-program("an empty node says that the cluster is no fresh one, where the data of others was set aside", async () => {
+program("an empty node reports that the cluster is not new if other nodes have quarantined data", async () => {
   const [url, other] = [await freeUrl(), await freeUrl()];
   const data = join(folder, "rotten");
   mkdirSync(data);
@@ -39,7 +36,7 @@ program("an empty node says that the cluster is no fresh one, where the data of 
   await Promise.all([a!.exited, b!.exited]);
 });
 
-program("keeps a lock away for a while after its holder was killed", async () => {
+program("delays the next grant after the holder is killed", async () => {
   const [url] = await serve("--memory");
   const delay = ["--ttl-ms", "1000", "--lock-delay-ms", "60000"];
   await using locks = await connectLocks({ cluster: [url] });

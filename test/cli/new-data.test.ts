@@ -73,7 +73,7 @@ async function whileUnsynced<T>(which: number, run: () => Promise<T>): Promise<T
 
 const data = suite("new data");
 
-data("appears under its names, and is what it should be", async () => {
+data("appears in the named directories with the expected contents", async () => {
   const wanted = members.map((member) => ({ directory: join(folder, "whole", member.id), member }));
   await createDirectories(cluster, wanted);
   for (const { directory, member } of wanted) {
@@ -85,27 +85,24 @@ data("appears under its names, and is what it should be", async () => {
   assert.equal(readdirSync(join(folder, "whole")).sort(), ["a", "b"]);
 });
 
-data(
-  "belongs to whom the directory belongs that was made for it, and takes away what a killed attempt has left",
-  async () => {
-    const directory = join(folder, "prepared");
-    mkdirSync(directory, { mode: 0o700 });
-    // Only root can give files away.
-    const isRoot = process.getuid?.() === 0;
-    if (isRoot) chownSync(directory, 65534, 65534);
-    mkdirSync(`${directory}.new-0123456789abcdef`);
-    await createDirectories(cluster, [{ directory, member: members[0]! }]);
-    const { mode, uid } = statSync(directory);
-    assert.is(mode & 0o777, 0o700);
-    if (isRoot) assert.equal([uid, statSync(join(directory, "log-00000001")).uid], [65534, 65534]);
-    assert.equal(
-      readdirSync(folder).filter((name) => name.startsWith("prepared")),
-      ["prepared"],
-    );
-  },
-);
+data("gets the owner of the prepared directory, and removes the leftovers of a killed attempt", async () => {
+  const directory = join(folder, "prepared");
+  mkdirSync(directory, { mode: 0o700 });
+  // Only root can give files away.
+  const isRoot = process.getuid?.() === 0;
+  if (isRoot) chownSync(directory, 65534, 65534);
+  mkdirSync(`${directory}.new-0123456789abcdef`);
+  await createDirectories(cluster, [{ directory, member: members[0]! }]);
+  const { mode, uid } = statSync(directory);
+  assert.is(mode & 0o777, 0o700);
+  if (isRoot) assert.equal([uid, statSync(join(directory, "log-00000001")).uid], [65534, 65534]);
+  assert.equal(
+    readdirSync(folder).filter((name) => name.startsWith("prepared")),
+    ["prepared"],
+  );
+});
 
-(isNode ? data : data.skip)("is not left behind in part where a directory cannot get its name", async () => {
+(isNode ? data : data.skip)("leaves no partial result if a rename fails", async () => {
   const wanted = members.map((member) => ({ directory: join(folder, "part", member.id), member }));
   const error = await whileMounted(wanted[1]!.directory, () => createDirectories(cluster, wanted)).catch(
     (fault) => fault,
@@ -119,7 +116,7 @@ data(
 const mounted = "/dev/shm";
 const isMounted = existsSync(mounted) && statSync(mounted).dev !== statSync("/dev").dev;
 
-(isMounted ? data : data.skip)("is not begun for a mount point, as the volume of a container is", async () => {
+(isMounted ? data : data.skip)("is refused for a mount point, such as a container's volume", async () => {
   const before = readdirSync("/dev");
   const [member] = members;
   for (const attempt of [
@@ -133,7 +130,7 @@ const isMounted = existsSync(mounted) && statSync(mounted).dev !== statSync("/de
   assert.equal(readdirSync("/dev"), before);
 });
 
-(isNode ? data : data.skip)("leaves the old as it was where that cannot be renamed", async () => {
+(isNode ? data : data.skip)("leaves the old directory unchanged if that cannot be renamed", async () => {
   const directory = join(folder, "mounted");
   mkdirSync(directory);
   writeFileSync(join(directory, "log-00000001"), "old");
@@ -146,7 +143,7 @@ const isMounted = existsSync(mounted) && statSync(mounted).dev !== statSync("/de
   assert.not(readdirSync(folder).some((name) => name.startsWith("mounted.new")));
 });
 
-(isNode ? data : data.skip)("gives the old its name back where the new cannot take it", async () => {
+(isNode ? data : data.skip)("restores the old directory's name if the new one cannot be renamed", async () => {
   const directory = join(folder, "replaced");
   mkdirSync(directory);
   writeFileSync(join(directory, "log-00000001"), "old");
@@ -160,30 +157,27 @@ const isMounted = existsSync(mounted) && statSync(mounted).dev !== statSync("/de
   assert.equal(readdirSync(directory), ["log-00000001"]);
 });
 
-(isNode ? data : data.skip)(
-  "leaves the old, or nothing, where a name was given and cannot be made durable",
-  async () => {
-    const directory = join(folder, "unsynced", "data");
-    mkdirSync(directory, { recursive: true });
-    writeFileSync(join(directory, "log-00000001"), "old");
-    for (const which of [1, 2]) {
-      const replaced = whileUnsynced(which, () => replaceData(directory, `${directory}.kept`, cluster, members[0]!));
-      assert.match(String(await replaced.catch((fault) => fault)), "EIO");
-      assert.equal(readdirSync(join(folder, "unsynced")), ["data"]);
-      assert.equal(readdirSync(directory), ["log-00000001"]);
-    }
-    const wanted = members.map((member) => ({ directory: join(folder, "unsynced", member.id), member }));
-    for (const which of [1, 2]) {
-      assert.match(
-        String(await whileUnsynced(which, () => createDirectories(cluster, wanted)).catch((fault) => fault)),
-        "EIO",
-      );
-      assert.equal(readdirSync(join(folder, "unsynced")), ["data"]);
-    }
-  },
-);
+(isNode ? data : data.skip)("leaves the old data, or nothing, if a rename cannot be made durable", async () => {
+  const directory = join(folder, "unsynced", "data");
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, "log-00000001"), "old");
+  for (const which of [1, 2]) {
+    const replaced = whileUnsynced(which, () => replaceData(directory, `${directory}.kept`, cluster, members[0]!));
+    assert.match(String(await replaced.catch((fault) => fault)), "EIO");
+    assert.equal(readdirSync(join(folder, "unsynced")), ["data"]);
+    assert.equal(readdirSync(directory), ["log-00000001"]);
+  }
+  const wanted = members.map((member) => ({ directory: join(folder, "unsynced", member.id), member }));
+  for (const which of [1, 2]) {
+    assert.match(
+      String(await whileUnsynced(which, () => createDirectories(cluster, wanted)).catch((fault) => fault)),
+      "EIO",
+    );
+    assert.equal(readdirSync(join(folder, "unsynced")), ["data"]);
+  }
+});
 
-data("belongs to whom the old did, and is as hidden", async () => {
+data("keeps the owner and the permissions of the old directory", async () => {
   const directory = join(folder, "hidden");
   mkdirSync(directory, { mode: 0o700 });
   // Only root can give files away.

@@ -47,7 +47,7 @@ program("runs a command and gives its exit code", async () => {
   assert.equal(await run(["greet", "bob"], [greet]), { code: 7, data: "hello bob", messages: "" });
 });
 
-program("ends with a code of its own where machine versions do not fit", async () => {
+program("has a separate exit code for incompatible machine versions", async () => {
   const old = command("old", async () => {
     throw new ViewstampError("WrongMachine", "start the newer program");
   });
@@ -86,7 +86,7 @@ program("leaves --help after -- to the command that follows", async () => {
   assert.is((await run(["wrap", "--", "ls", "--help"], [wrap])).data, "ls --help");
 });
 
-program("refuses what it does not know, on standard error, with 2", async () => {
+program("refuses unknown input on standard error, with exit code 2", async () => {
   for (const [args, text] of [
     [[], "a command is missing"],
     [["dance"], "unknown command dance; the commands are greet"],
@@ -137,9 +137,9 @@ program("has the version of the package", async () => {
 
 program.run();
 
-const looks = suite("what it prints");
+const looks = suite("output");
 
-looks("has colours only where they are welcome", () => {
+looks("uses colours only where they are enabled", () => {
   assert.ok(wantsColor(true, { TERM: "xterm" }));
   assert.not(wantsColor(false, {}));
   assert.not(wantsColor(true, { NO_COLOR: "1", FORCE_COLOR: "1" }));
@@ -205,7 +205,7 @@ looks("writes a value exactly into a pipe, and escaped onto a terminal", () => {
   }
 });
 
-looks("stands in columns", () => {
+looks("is aligned in columns", () => {
   assert.equal(
     columns(
       [

@@ -77,7 +77,7 @@ function snapshotIn(directory: string): string {
 
 const recover = suite("viewstamp recover");
 
-recover("takes no other cluster's snapshot in the place of its own, however far that reaches", async () => {
+recover("never prefers another cluster's snapshot, even at a higher index", async () => {
   const ours = await dataOf("ours", [OPENED, put(2, "of ours")], true);
   const theirs = await dataOf("theirs", [OPENED, put(2, "of theirs"), put(3, "of theirs")], true);
   copyFileSync(snapshotIn(theirs), snapshotIn(ours));
@@ -86,7 +86,7 @@ recover("takes no other cluster's snapshot in the place of its own, however far 
   assert.equal([saved.includes("of ours"), saved.includes("of theirs")], [true, false]);
 });
 
-recover("takes its own log rather than a snapshot that nothing names, where both reach as far", async () => {
+recover("prefers its own log to an unreferenced snapshot at the same index", async () => {
   const ours = await dataOf("tied", [OPENED, put(2, "of ours")], true);
   const theirs = await dataOf("rival", [OPENED, put(2, "of theirs")], true);
   writeFileSync(snapshotIn(ours), "rotten");
@@ -95,19 +95,13 @@ recover("takes its own log rather than a snapshot that nothing names, where both
   assert.ok(readFileSync(snapshotIn(ours)).includes("of ours"));
 });
 
-recover(
-  "names a whole snapshot that its log contradicts, and goes on beyond that: the log may be the stranger",
-  async () => {
-    const stale = await dataOf("stale", [OPENED, put(2, "old")], true);
-    const newer = await dataOf("newer", [OPENED, put(2, "new"), put(3, "new"), put(4, "new")], true);
-    copyFileSync(join(stale, LOG), join(newer, LOG));
-    assert.match(
-      (await viewstamp("recover", newer)).err,
-      /snapshot-\d+ was not used: it is an intact snapshot at 1\.4/,
-    );
-    assert.is((await renewed(newer, "--skip", "10")).base.seqno, 4 + 10);
-  },
-);
+recover("reports an intact snapshot that the log contradicts, and skips past its index", async () => {
+  const stale = await dataOf("stale", [OPENED, put(2, "old")], true);
+  const newer = await dataOf("newer", [OPENED, put(2, "new"), put(3, "new"), put(4, "new")], true);
+  copyFileSync(join(stale, LOG), join(newer, LOG));
+  assert.match((await viewstamp("recover", newer)).err, /snapshot-\d+ was not used: it is an intact snapshot at 1\.4/);
+  assert.is((await renewed(newer, "--skip", "10")).base.seqno, 4 + 10);
+});
 
 recover("skips the log indexes after the corruption", async () => {
   const later = Array.from({ length: 50 }, (_, index) => put(3 + index, "later"));
@@ -132,7 +126,7 @@ recover("skips a newer cluster's log indexes when only an older cluster's quaran
   assert.ok((await renewed(directory)).base.seqno >= at.seqno + DEFAULT_SKIP);
 });
 
-recover("has to be told the machines where the record of them is damaged, and hands that on", async () => {
+recover("needs --machines if the record of the machines is corrupt, and stores them", async () => {
   const origin = [...KV, { name: "stock", version: 2 }];
   const added = entry(1, 2, { number: 1, body: encodeCall("stock", "add", 1, 2) });
   const directory = await dataOf("own machine", [OPENED, added], false, origin);
@@ -149,7 +143,7 @@ recover("has to be told the machines where the record of them is damaged, and ha
   assert.equal([machines?.origin, entries.length], [origin, 2]);
 });
 
-recover("says which machines it has assumed, where the record of them is damaged", async () => {
+recover("says which machines it has assumed, where the record of them is corrupt", async () => {
   const directory = await dataOf("assumed", [OPENED, put(2, "key")]);
   spoil(directory, "origin");
   const { code, err } = await viewstamp("recover", directory, "--force");
@@ -211,7 +205,7 @@ recover("replays the log at its own indexes with the machines of --machine", asy
   assert.equal(await askRecovered(await data("notes too"), args, "notes", "all", undefined), ["kept"]);
 });
 
-recover("says why it takes a machine for another one of the same name", async () => {
+recover("explains why a machine of the same name does not match", async () => {
   const unknown = entry(1, 2, { number: 1, body: encodeCall("kv", "append", "x") });
   const { code, err } = await viewstamp("recover", await dataOf("namesake", [OPENED, unknown]), "--force");
   assert.is(code, 2);

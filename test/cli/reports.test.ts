@@ -53,7 +53,7 @@ const silent: NodeAnswer = {
 const plain = makeStyle(false);
 const reports = suite("status");
 
-reports("believes the node that knows the newest view", () => {
+reports("trusts the node with the newest view", () => {
   const stale = answer("a", { vid: 3, role: "primary", primary: "a" });
   const report = reportOf([stale, answer("b", { role: "primary" }), silent]);
   assert.ok(report.serving);
@@ -63,7 +63,7 @@ reports("believes the node that knows the newest view", () => {
   assert.not(reportOf([stale, answer("b", { role: "primary", active: false })]).serving);
 });
 
-reports("names as problems whatever somebody should look at, and nothing else", () => {
+reports("lists as problems only what needs an operator's attention", () => {
   const whole = { members: view.acceptors };
   const [a, b, c] = [answer("a", whole), answer("b", { ...whole, role: "primary" }), answer("c", whole)];
   const problems = (...nodes: NodeAnswer[]): readonly string[] => reportOf(nodes).problems;
@@ -81,7 +81,7 @@ reports("names as problems whatever somebody should look at, and nothing else", 
   assert.equal(problems(silent), ["no node answers", "c: unreachable"]);
 });
 
-reports("is a headline, what is unusual, and a line for each node", () => {
+reports("has a headline, the anomalies, and a line for each node", () => {
   const lines = reportLines(reportOf([answer("a", {}), answer("b", { role: "primary" }), silent]), plain);
   assert.is(lines[0], "view 4: members a b, primary b, serving");
   assert.is(lines[1], "absent but still counted for majorities: c");
@@ -91,7 +91,7 @@ reports("is a headline, what is unusual, and a line for each node", () => {
   assert.is(lines[8], "c: ws://c:1: connect ECONNREFUSED", "why it cannot be reached");
 });
 
-reports("says which machine runs in which version, and who could run more", () => {
+reports("shows each machine's version, and the nodes that support a newer one", () => {
   const machines = (...able: number[]): NodeStatus["machines"] => [{ name: "stock", version: 1, able }];
   const nodes = [answer("a", { machines: machines(1) }), answer("b", { role: "primary", machines: machines(1, 2) })];
   const lines = reportLines(reportOf(nodes), plain);
@@ -99,7 +99,7 @@ reports("says which machine runs in which version, and who could run more", () =
   assert.is(lines[4], "");
 });
 
-reports("says what to do when all could run a newer machine and do not", () => {
+reports("says what to do if all nodes support a newer machine version but have not upgraded", () => {
   const machines: NodeStatus["machines"] = [{ name: "stock", version: 1, able: [1, 2] }];
   const lines = reportLines(reportOf([answer("a", { machines }), answer("b", { role: "primary", machines })]), plain);
   assert.is(lines[3], "machine stock: version 1, a supports version 2, b supports version 2");
@@ -121,7 +121,7 @@ reports("names the members that a new machine waits for", () => {
   assert.is(lineFor(has, { machines: [{ name: "notes", version: 1, able: [1] }] }), "machine notes: version 1");
 });
 
-reports("says for how long a state in one piece has stopped a node", () => {
+reports("reports how long an unsliced state has paused a node", () => {
   const nodes = [
     answer("a", { snapshotPauseMs: 340.4, restorePauseMs: 12 }),
     answer("b", { role: "primary", snapshotPauseMs: 80, restorePauseMs: 510 }),
@@ -139,7 +139,7 @@ reports("says so when nothing is known", () => {
   assert.match(reportLines(reportOf([alone, silent]), plain)[0]!, "starts once all its nodes are running");
 });
 
-reports("says which data was set aside, and that no cluster is there because of it", () => {
+reports("names quarantined data as the reason why no cluster is available", () => {
   const trouble = "its data was quarantined, and no node it reaches has a copy: log-00000001 is damaged";
   const lost = answer("a", { vid: 0, role: "none", trouble });
   const lines = reportLines(reportOf([lost, silent]), plain);
@@ -162,7 +162,7 @@ reports("says so when nodes are of different clusters", () => {
   assert.is(lines[1], "these nodes belong to different clusters and refuse each other: a in f01, b in f00");
 });
 
-reports("is about the cluster that is served, though a forgotten node knows a later view of another", () => {
+reports("describes the serving cluster, even if a forgotten node has a later view of another", () => {
   const forgotten = answer("c", { clusterId: "f01", vid: 9, active: false });
   const serving = answer("b", { role: "primary" });
   assert.equal([reportOf([forgotten, serving]).vid, reportOf([forgotten, serving]).serving], [4, true]);
@@ -171,7 +171,7 @@ reports("is about the cluster that is served, though a forgotten node knows a la
   assert.not.match(lines, "is gone", "nobody has lost anything of the other cluster");
 });
 
-reports("reports each gauge at its limit as a problem, and lists who connects without proof", () => {
+reports("reports each gauge at its limit as a problem, and lists unauthenticated connections", () => {
   const gauges = [
     { name: "sessions", value: 5, limit: 5 },
     { name: "stock.items", value: 9, limit: 8 },

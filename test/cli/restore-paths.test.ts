@@ -94,11 +94,11 @@ function makeNewer(path: string): void {
   writeFileSync(path, bytes);
 }
 
-const places = suite("tools in wrong places");
+const places = suite("paths of snapshot and recover");
 
 places.before(() => save());
 
-places("a snapshot is saved where there is a directory for it, and nobody is asked before that is known", async () => {
+places("saving a snapshot checks the target directory before it contacts a node", async () => {
   const nowhere = join(folder, "nowhere");
   for (const [file, text] of [
     [join(nowhere, "state"), `there is no directory ${nowhere}`],
@@ -114,7 +114,7 @@ places("a snapshot is saved where there is a directory for it, and nobody is ask
   }
 });
 
-places("a link to a directory is used as that directory, and stays", async () => {
+places("a symlink to a directory is followed and kept", async () => {
   const [target, link] = [fresh("target"), fresh("link")];
   mkdirSync(target);
   symlinkSync(target, link);
@@ -130,28 +130,25 @@ places("a link to a directory is used as that directory, and stays", async () =>
   assert.ok(lstatSync(`${target}.before-recovery`).isDirectory());
 });
 
-places(
-  "a link that leads nowhere, a file, and a directory in another one are refused, and nothing is made",
-  async () => {
-    const [dangling, file, outer] = [fresh("dangling"), fresh("file"), fresh("outer")];
-    symlinkSync(fresh("nowhere"), dangling);
-    writeFileSync(file, "x");
-    const before = readdirSync(folder).sort();
-    for (const [data, why] of [
-      [`a=${dangling}`, "broken symbolic link"],
-      [`a=${file}`, "is not a directory"],
-      [`a=${outer},b=${join(outer, "b")}`, "is inside the directory of a"],
-      [`a=${join(outer, "a")},b=${outer}`, "is inside the directory of b"],
-    ] as const) {
-      const { code, err } = await restore(BACKUP, data);
-      assert.is(code, 2, err);
-      assert.match(err, why);
-      assert.equal(readdirSync(folder).sort(), before, data);
-    }
-  },
-);
+places("a dangling symlink, a file and nested directories are refused, and nothing is created", async () => {
+  const [dangling, file, outer] = [fresh("dangling"), fresh("file"), fresh("outer")];
+  symlinkSync(fresh("nowhere"), dangling);
+  writeFileSync(file, "x");
+  const before = readdirSync(folder).sort();
+  for (const [data, why] of [
+    [`a=${dangling}`, "broken symbolic link"],
+    [`a=${file}`, "is not a directory"],
+    [`a=${outer},b=${join(outer, "b")}`, "is inside the directory of a"],
+    [`a=${join(outer, "a")},b=${outer}`, "is inside the directory of b"],
+  ] as const) {
+    const { code, err } = await restore(BACKUP, data);
+    assert.is(code, 2, err);
+    assert.match(err, why);
+    assert.equal(readdirSync(folder).sort(), before, data);
+  }
+});
 
-places("a file of a data directory is no damaged backup, it is none", async () => {
+places("a file from a data directory is reported as such, not as a corrupt backup", async () => {
   const directory = await lived();
   for (const name of readdirSync(directory)) {
     const { code, err } = await restore(join(directory, name), `a=${fresh("new")}`);
@@ -163,7 +160,7 @@ places("a file of a data directory is no damaged backup, it is none", async () =
   }
 });
 
-places("what a newer version wrote is named as that by every tool", async () => {
+places("every tool recognizes data written by a newer version", async () => {
   const directory = await lived();
   for (const name of readdirSync(directory)) makeNewer(join(directory, name));
   const backup = fresh("backup");
@@ -186,7 +183,7 @@ function refusalOf(directory: string): Promise<ViewstampError | undefined> {
   });
 }
 
-places("the log of another machine of the same name is not executed by the one that is built in", async () => {
+places("a built-in machine does not execute the log of another machine of the same name", async () => {
   const directory = fresh("namesake");
   const members = [{ id: "a", incarnation: "0123456789abcdef", url: "ws://a:1" }];
   const entries = ["set", "increase"].map((name, at) => entry(2, at + 1, { body: encodeCall("kv", name, "x") }));
@@ -201,7 +198,7 @@ places("the log of another machine of the same name is not executed by the one t
 });
 
 places(
-  "a second cluster of the same data goes on beyond the first, though a node was started on it since",
+  "a second recovery of the same data starts no lower than the first, even if the data was opened since",
   async () => {
     const directory = fresh("twice");
     await restore(BACKUP, `a=${directory}`);
@@ -223,41 +220,44 @@ places(
   },
 );
 
-places("recover that was interrupted between its two renames says where the old data is, also by a link", async () => {
-  const directory = fresh("interrupted");
-  const link = fresh("link");
-  symlinkSync(directory, link);
-  await lived(`${directory}.before-recovery`);
-  await lived(`${directory}.new-0123`);
-  for (const name of [directory, link]) {
-    const { code, err } = await viewstamp("recover", name, "--force");
-    assert.is(code, 2);
-    assert.match(err, `Rename ${directory}.before-recovery to ${directory}`);
-    const refusal = await refusalOf(name);
-    assert.is(refusal?.code, "StorageFailed", "nor does a node begin with nothing");
-    assert.match(refusal?.message ?? "", `Rename ${directory}.before-recovery to ${directory}`);
-    assert.not(existsSync(directory));
-  }
-  mkdirSync(directory);
-  for (const name of [directory, link]) {
-    for (const tool of [
-      ["recover", name],
-      ["log", "verify", name],
-    ]) {
-      const { code, err } = await viewstamp(...tool);
+places(
+  "recover that was interrupted between its two renames says where the old data is, also through a symlink",
+  async () => {
+    const directory = fresh("interrupted");
+    const link = fresh("link");
+    symlinkSync(directory, link);
+    await lived(`${directory}.before-recovery`);
+    await lived(`${directory}.new-0123`);
+    for (const name of [directory, link]) {
+      const { code, err } = await viewstamp("recover", name, "--force");
       assert.is(code, 2);
-      assert.match(err, `Delete ${directory}, rename ${directory}.before-recovery to ${directory}`);
+      assert.match(err, `Rename ${directory}.before-recovery to ${directory}`);
+      const refusal = await refusalOf(name);
+      assert.is(refusal?.code, "StorageFailed", "nor does a node begin with nothing");
+      assert.match(refusal?.message ?? "", `Rename ${directory}.before-recovery to ${directory}`);
+      assert.not(existsSync(directory));
     }
-    const again = await refusalOf(name);
-    assert.match(
-      again?.message ?? "",
-      `rename ${directory}.before-recovery to ${directory}`,
-      "nor with an empty directory",
-    );
-  }
-});
+    mkdirSync(directory);
+    for (const name of [directory, link]) {
+      for (const tool of [
+        ["recover", name],
+        ["log", "verify", name],
+      ]) {
+        const { code, err } = await viewstamp(...tool);
+        assert.is(code, 2);
+        assert.match(err, `Delete ${directory}, rename ${directory}.before-recovery to ${directory}`);
+      }
+      const again = await refusalOf(name);
+      assert.match(
+        again?.message ?? "",
+        `rename ${directory}.before-recovery to ${directory}`,
+        "nor with an empty directory",
+      );
+    }
+  },
+);
 
-places("a node begins anew in a directory that was emptied after a recovery", async () => {
+places("a node starts fresh in a directory that was emptied after a recovery", async () => {
   const directory = fresh("emptied");
   await restore(BACKUP, `a=${directory}`);
   assert.is((await viewstamp("recover", directory, "--force")).code, 0);
@@ -266,7 +266,7 @@ places("a node begins anew in a directory that was emptied after a recovery", as
   assert.ok(existsSync(`${directory}.before-recovery`));
 });
 
-places("recover --force has the directory to itself until the new data is in its place", async () => {
+places("recover --force locks the directory until the new data is in place", async () => {
   const directory = fresh("held");
   await restore(BACKUP, `a=${directory}`);
   const refusals: Promise<Error | undefined>[] = [];
@@ -288,7 +288,7 @@ places("recover --force has the directory to itself until the new data is in its
     assert.not(readdirSync(one).some((name) => name.startsWith("lock-")));
 });
 
-places("recover takes a whole snapshot also where all of the log is gone", async () => {
+places("recover uses an intact snapshot even if the whole log is missing", async () => {
   const directory = fresh("logless");
   const storage = fileStorage(directory);
   await open(storage);
@@ -336,7 +336,7 @@ places("a second cluster made of the same data starts above the first one's log 
   assert.ok((await placeNow(one)) >= first + 20);
 });
 
-places("recover says so where it would keep nothing", async () => {
+places("recover reports when it would keep nothing", async () => {
   const directory = fresh("nothing");
   const storage = fileStorage(directory);
   await open(storage);
@@ -347,7 +347,7 @@ places("recover says so where it would keep nothing", async () => {
   assert.match(err, "kept: only the cluster configuration");
 });
 
-places("recover gives its node no id that none can have: nobody could start on that data", async () => {
+places("recover refuses an invalid node id", async () => {
   const directory = await lived();
   const { code, err } = await viewstamp("recover", directory, "--force", "--id", "z w", "--url", "ws://a:1");
   assert.is(code, 2, err);
@@ -355,7 +355,7 @@ places("recover gives its node no id that none can have: nobody could start on t
   assert.not(existsSync(`${directory}.before-recovery`));
 });
 
-places("recover says as JSON what it would do, as well as what it did", async () => {
+places("recover reports both a dry run and a real run as JSON", async () => {
   const look = await viewstamp("recover", await lived(), "--json");
   assert.is(look.code, 1);
   const found = JSON.parse(look.out);

@@ -54,10 +54,10 @@ for (const { what, make, runs, steps } of rigs) {
       fc.commands([step.map((one) => new StepCommand(one))], { maxCommands: steps, size: "max" }),
       async (seed, drawn, commands) => play(await make({ seed, clients: CLIENTS, cache: drawn }), drawn, commands),
     );
-    test(`a program sees what the model says: ${what}, cache ${how}`, async () => {
+    test(`generated programs match the model: ${what}, cache ${how}`, async () => {
       await fc.assert(property, { seed: FIXED_SEED, numRuns: runs, includeErrorInReport: true });
     });
-    test(`and so do fresh ones (seed ${freshSeed}): ${what}, cache ${how}`, async () => {
+    test(`programs from a fresh seed match the model (seed ${freshSeed}): ${what}, cache ${how}`, async () => {
       await fc.assert(property, {
         seed: freshSeed,
         numRuns: Number(freshRuns ?? Math.ceil(runs / 2)),
@@ -69,7 +69,7 @@ for (const { what, make, runs, steps } of rigs) {
 
 const plain = { ...PLAIN, how: "wait" } as const;
 
-test("of two that give up in the same moment none lets in the other (found by seed 137719686)", async () => {
+test("of two requests that give up together, neither unblocks the other (found by seed 137719686)", async () => {
   const shared = { ...plain, mode: "shared", names: [CROWDED] } as const;
   const impatient = { ...shared, timeoutMs: 10_000 };
   const wishes = [shared, { ...impatient, mode: "exclusive" } as const, impatient];
@@ -77,7 +77,7 @@ test("of two that give up in the same moment none lets in the other (found by se
   await play(rig, false, program(asking(wishes), { do: "lapse", client: 0 }));
 });
 
-test("who is let in by the end of a use, while another's end is waited for, is not younger than it is (found by seed 71)", async () => {
+test("a lock granted at one hold limit while another is pending reports its full age (found by seed 71)", async () => {
   const short = { ...plain, maxHoldMs: 20_000 };
   const a = { ...plain, names: ["a"] };
   const b = { ...plain, names: ["b"] };
@@ -86,7 +86,7 @@ test("who is let in by the end of a use, while another's end is waited for, is n
   await play(rig, false, program(...first, { do: "failOver" }, { ...asking([a]), crash: true }));
 });
 
-test("nor is who is let in by an end that follows another's (found by seed 72)", async () => {
+test("a lock granted after two consecutive holds end reports its full age (found by seed 72)", async () => {
   const permit = { ...plain, mode: "shared", names: ["pool"], permits: 1 } as const;
   const short = { ...permit, maxHoldMs: 20_000 };
   const rig = new FakeServiceRig({ seed: 0, clients: CLIENTS, cache: {} }, 100);

@@ -33,7 +33,7 @@ function cuttable(transport: Transport): { readonly transport: Transport; cut():
   };
 }
 
-eitherWay("a group and a permit in line survive the primary", async (cache) => {
+eitherWay("a waiting group and a waiting semaphore request survive a failover", async (cache) => {
   const cluster = await startCluster({ nodes: 3, machine: locks });
   try {
     const connect = () => connectLocks({ cluster: cluster.urls, transport: cluster.transport, cache });
@@ -58,7 +58,7 @@ eitherWay("a group and a permit in line survive the primary", async (cache) => {
   }
 });
 
-test("a lock stays away for its delay after a client has fallen silent, and not after one that was closed", async () => {
+test("the lock delay applies after a client falls silent, and not after it closes", async () => {
   const cluster = await startCluster({ nodes: 3, machine: locks });
   try {
     const way = cuttable(cluster.transport);

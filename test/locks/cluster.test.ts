@@ -62,35 +62,38 @@ test("a query counts among a client's calls, and the settlements of its cached l
   }
 });
 
-eitherWay("a lock and a place in line survive the primary, and a lone surrogate is a name", async (cache) => {
-  const cluster = await startCluster({ nodes: 3, machine: locks });
-  try {
-    const connect = () => connectLocks({ cluster: cluster.urls, transport: cluster.transport, cache, owner: "test" });
-    const [a, b] = [await connect(), await connect()];
-    const held = await a.acquire("\ud800");
-    const waiting = watch(b.acquire("\ud800"));
-    while ((await a.query()).pending.length === 0);
-    await cluster.kill(await primaryOf(cluster, "a"));
-    const { held: holders, pending } = await b.query();
-    assert.equal(
-      holders.map(({ name, owner, token }) => ({ name, owner, token })),
-      [{ name: "\ud800", owner: "test", token: held.token }],
-    );
-    assert.is(pending.length, 1);
-    held.assertHeld();
-    assert.not(waiting.isSettled);
-    await held.release();
-    const next = await b.acquire("other");
-    while (!waiting.isSettled) await b.query();
-    assert.ok((waiting.value?.token ?? 0n) > held.token);
-    await next.release();
-    await Promise.all([a.close(), b.close()]);
-  } finally {
-    await cluster.close();
-  }
-});
+eitherWay(
+  "a lock and a place in the wait queue survive a failover, and a lone surrogate is a valid name",
+  async (cache) => {
+    const cluster = await startCluster({ nodes: 3, machine: locks });
+    try {
+      const connect = () => connectLocks({ cluster: cluster.urls, transport: cluster.transport, cache, owner: "test" });
+      const [a, b] = [await connect(), await connect()];
+      const held = await a.acquire("\ud800");
+      const waiting = watch(b.acquire("\ud800"));
+      while ((await a.query()).pending.length === 0);
+      await cluster.kill(await primaryOf(cluster, "a"));
+      const { held: holders, pending } = await b.query();
+      assert.equal(
+        holders.map(({ name, owner, token }) => ({ name, owner, token })),
+        [{ name: "\ud800", owner: "test", token: held.token }],
+      );
+      assert.is(pending.length, 1);
+      held.assertHeld();
+      assert.not(waiting.isSettled);
+      await held.release();
+      const next = await b.acquire("other");
+      while (!waiting.isSettled) await b.query();
+      assert.ok((waiting.value?.token ?? 0n) > held.token);
+      await next.release();
+      await Promise.all([a.close(), b.close()]);
+    } finally {
+      await cluster.close();
+    }
+  },
+);
 
-test("a lock's age goes on also for who reads anywhere, though nothing is written", async () => {
+test("a lock's age advances in local reads too, even without writes", async () => {
   const cluster = await startCluster({ nodes: 3, machine: locks });
   try {
     const client = await connectLocks({ cluster: cluster.urls, transport: cluster.transport });
@@ -127,37 +130,40 @@ test("a query sees the requests that its own client has just made, with and with
   }
 });
 
-eitherWay("an abort in the turn in which the lock becomes free wins, on this runtime too", async (cache) => {
-  const cluster = await startCluster({ nodes: 1, machine: locks });
-  try {
-    const client = await connectLocks({ cluster: cluster.urls, transport: cluster.transport, cache });
-    for (let round = 0; round < 3; round++) {
-      const lock = await client.acquire("x");
-      const controllers = [new AbortController(), new AbortController()];
-      const [first, second] = controllers.map(({ signal }) => signal);
-      const events: string[] = [];
-      const granted = client.request("x", { mode: "shared", signal: first! }, () => {
-        events.push("called");
-        controllers[1]?.abort();
-      });
-      const aborted = watch(
-        client.request("x", { mode: "shared", signal: second! }, () => {
-          events.push("called in vain");
-        }),
-      );
-      await client.query();
-      void lock.release();
-      await granted;
-      assert.is(codeOf(aborted.error), "AbortError");
-      assert.equal(events, ["called"]);
+eitherWay(
+  "an abort in the event-loop iteration in which the lock becomes free wins, on this runtime too",
+  async (cache) => {
+    const cluster = await startCluster({ nodes: 1, machine: locks });
+    try {
+      const client = await connectLocks({ cluster: cluster.urls, transport: cluster.transport, cache });
+      for (let round = 0; round < 3; round++) {
+        const lock = await client.acquire("x");
+        const controllers = [new AbortController(), new AbortController()];
+        const [first, second] = controllers.map(({ signal }) => signal);
+        const events: string[] = [];
+        const granted = client.request("x", { mode: "shared", signal: first! }, () => {
+          events.push("called");
+          controllers[1]?.abort();
+        });
+        const aborted = watch(
+          client.request("x", { mode: "shared", signal: second! }, () => {
+            events.push("called in vain");
+          }),
+        );
+        await client.query();
+        void lock.release();
+        await granted;
+        assert.is(codeOf(aborted.error), "AbortError");
+        assert.equal(events, ["called"]);
+      }
+      await client.close();
+    } finally {
+      await cluster.close();
     }
-    await client.close();
-  } finally {
-    await cluster.close();
-  }
-});
+  },
+);
 
-test("whoever tries again and again keeps nobody from giving the lock back", async () => {
+test("polling for a lock does not starve its release", async () => {
   const cluster = await startCluster({ nodes: 1, machine: locks });
   try {
     for (const cache of [false, { minReuses: 0, idleMs: 10_000 }] as const) {
@@ -190,7 +196,7 @@ test("whoever tries again and again keeps nobody from giving the lock back", asy
   }
 });
 
-test("connectLocks refuses what it does not know", async () => {
+test("connectLocks refuses unknown options", async () => {
   const refused: [string, object][] = [
     ["InvalidOptions", { cluster: ["memory://a"], owners: "typo" }],
     ["InvalidOptions", { cluster: [] }],

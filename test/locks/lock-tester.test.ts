@@ -83,7 +83,7 @@ eitherWay("it goes on until it is told to stop", async (cache) => {
   assert.is(parts, 12);
 });
 
-eitherWay("it sees two holders", async (cache) => {
+eitherWay("it detects two holders", async (cache) => {
   const twice = (client: LockClient): LockClient =>
     new Proxy(client, {
       get: (target, key) => {
@@ -99,7 +99,7 @@ eitherWay("it sees two holders", async (cache) => {
   assert.match(report.failures.join("\n"), /at the same time/);
 });
 
-eitherWay("it sees tokens that repeat or go back", async (cache) => {
+eitherWay("it detects tokens that repeat or decrease", async (cache) => {
   const same = await runIn(new FakeLockService({ cache }), (client) =>
     withLocks(client, (lock) => changed(lock, { token: 1n << 60n })),
   );
@@ -110,7 +110,7 @@ eitherWay("it sees tokens that repeat or go back", async (cache) => {
   assert.match(back.failures.join("\n"), /after/);
 });
 
-eitherWay("it sees a lock that is lost, and a wait without end", async (cache) => {
+eitherWay("it detects a lost lock and an endless wait", async (cache) => {
   const world = new FakeLockService({ cache });
   const lost = await runIn(world, undefined, {
     onProgress: ({ event }) => {

@@ -134,7 +134,7 @@ function oursWith(cache: LockClientOptions["cache"]): Run {
 
 const named = isComparable ? "Node's own lock manager" : "a lock manager that keeps nothing";
 for (const cache of isComparable ? [{}, { size: 1 }, false as const] : [{}, { size: 1 }]) {
-  test(`drawn programs see what they see with ${named} (cache: ${JSON.stringify(cache)})`, async () => {
+  test(`generated programs behave as with ${named} (cache: ${JSON.stringify(cache)})`, async () => {
     await fc.assert(
       fc.asyncProperty(programs, async (program) => {
         const seen = await oursWith(cache).play(program);

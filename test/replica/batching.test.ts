@@ -9,7 +9,7 @@ import { decodeServerFrame, fetchOf, peerUp, Stage, status, visit } from "./stor
 
 const record = { kind: "truncate", seqno: 0 } as const;
 
-test("events that arrive in one turn share one turn event, one write and one frame", async () => {
+test("events of one event-loop iteration share one iterationEnd, one write and one frame", async () => {
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
@@ -40,7 +40,7 @@ test("events that arrive in one turn share one turn event, one write and one fra
   );
 });
 
-test("a core that waits for nothing is not told of the turn's end, and what it said leaves all the same", async () => {
+test("a core that waits for nothing gets no iterationEnd, and its messages are still sent", async () => {
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
@@ -58,7 +58,7 @@ test("a core that waits for nothing is not told of the turn's end, and what it s
   assert.is(b.messageFrames().length, 1);
 });
 
-test("what the turn event gives leaves in the same batch", async () => {
+test("the effects of iterationEnd leave in the same batch", async () => {
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
@@ -107,7 +107,7 @@ test("a message is held until every write it promises is durable", async () => {
   assert.equal(b.messages(), [fetchOf(1), fetchOf(2)]);
 });
 
-test("what waits for a disk that hangs is bounded: whoever it was for is cut off, and begins anew", async () => {
+test("messages held for a hung disk are bounded: their recipient is disconnected and starts over", async () => {
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
@@ -133,7 +133,7 @@ test("what waits for a disk that hangs is bounded: whoever it was for is cut off
   assert.equal(b.messages(), []);
 });
 
-test("an answer and the news wait for the disk too, and later clients are told only then", async () => {
+test("answers and cluster info wait for the disk too, also for clients that connect later", async () => {
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage);
@@ -183,7 +183,7 @@ test("an answer and the news wait for the disk too, and later clients are told o
   );
 });
 
-test("held messages keep their order, and one that need not wait does not", async () => {
+test("held messages keep their order, and a message that needs no write is not held", async () => {
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
@@ -208,7 +208,7 @@ test("held messages keep their order, and one that need not wait does not", asyn
   assert.equal(b.messages(), [fetchOf(3), fetchOf(1), fetchOf(2)]);
 });
 
-test("what is held for a connection is not sent on the next one", async () => {
+test("messages held for a connection are not sent on its successor", async () => {
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
@@ -280,7 +280,7 @@ test("a write that fails stops the replica and releases nothing", async () => {
   assert.ok(client.lost);
 });
 
-test("a replica whose data is another's ends though it has nothing to write: there may be two of it", async () => {
+test("a replica stops when another process takes over its data, even with nothing to write", async () => {
   const stage = new Stage();
   const replica = await stage.start();
   const client = await visit(stage);
@@ -327,7 +327,7 @@ function order(stage: Stage): string[] {
   return stage.core.seen.map((event) => event.type).filter((type) => type !== "tick");
 }
 
-test("a core that has more to do goes on in the same turn while that is short", async () => {
+test("a core with more work continues in the same event-loop iteration while that is short", async () => {
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage);
@@ -338,7 +338,7 @@ test("a core that has more to do goes on in the same turn while that is short", 
   assert.equal(order(stage), ["client", "continue", "continue", "continue", "continue", "iterationEnd"]);
 });
 
-test("a core with much to do gives others their turn in between", async () => {
+test("a core with much work yields to the event loop", async () => {
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage);
@@ -359,7 +359,7 @@ test("a core with much to do gives others their turn in between", async () => {
   ]);
 });
 
-test("slices that the end of a turn gives rise to leave their answers in that turn's batch", async () => {
+test("answers from slices that iterationEnd starts leave in the same batch", async () => {
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);

@@ -12,7 +12,7 @@ import { type Booted, boot } from "../../src/replica/boot.ts";
 const COUNT = 100_000;
 const MOST_PER_TURN = 20_000;
 
-test("a long log is looked through for changes of machine versions in slices, and none is missed", () => {
+test("a long log is scanned in slices for changes of machine versions, and none is missed", () => {
   let looks = 0;
   const entryAt = (index: number): Entry => {
     const isUpgrade = index % 9_999 === 0;

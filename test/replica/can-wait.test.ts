@@ -37,7 +37,7 @@ async function writesOf(...commands: (readonly [atMs: number, kind: number])[]):
   return writes;
 }
 
-test("other commands are written at once", async () => {
+test("commands that cannot wait are written at once", async () => {
   assert.equal(await writesOf([0, URGENT], [0.5, URGENT]), [
     [0, 1],
     [0.5, 1],
@@ -49,7 +49,7 @@ test("a command that can wait is written with the next one, which does not wait"
   assert.equal(await writesOf([0, URGENT], [0, CAN_WAIT]), [[0, 2]]);
 });
 
-test("it waits for 1 ms at most, and more of its kind do not extend that", async () => {
+test("a command waits for 1 ms at most, and further waiting commands do not extend that", async () => {
   assert.equal(await writesOf([0, CAN_WAIT]), [[1, 1]]);
   assert.equal(await writesOf([0, CAN_WAIT], [0.75, CAN_WAIT], [5, CAN_WAIT]), [
     [1, 2],

@@ -41,7 +41,7 @@ test("a snapshot is drained into the storage and reported with its longest pause
   assert.equal(stage.core.of("snapshotSaved"), [{ type: "snapshotSaved", snapshot: { at, chunks: 20 }, pauseMs }]);
 });
 
-test("other work gets its turn between two slices", async () => {
+test("other work runs between two slices", async () => {
   const stage = new Stage();
   await stage.start();
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 200, 1) });
@@ -50,7 +50,7 @@ test("other work gets its turn between two slices", async () => {
   assert.ok(stage.core.of("tick").length - ticks >= 3, `${stage.core.of("tick").length - ticks} ticks`);
 });
 
-test("one chunk a turn is written, too, by a disk that takes longer than the turn", async () => {
+test("a snapshot of one chunk per slice is saved on a slow disk too", async () => {
   const stage = new Stage();
   await stage.start({}, { sliceMs: 0 });
   const write = stage.disk.writeSnapshot.bind(stage.disk);
@@ -63,7 +63,7 @@ test("one chunk a turn is written, too, by a disk that takes longer than the tur
   assert.is(stage.core.of("snapshotSaved").length, 1);
 });
 
-test("a slow chunk, and a slow start, are the pause that is told", async () => {
+test("the reported pause covers a slow chunk and a slow start", async () => {
   const stage = new Stage();
   await stage.start();
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 2, 30) });
@@ -80,7 +80,7 @@ test("a slow chunk, and a slow start, are the pause that is told", async () => {
   assert.is(stage.core.of("snapshotSaved")[1]?.pauseMs, 44);
 });
 
-test("a snapshot to receive abandons the one that is being taken", async () => {
+test("an incoming snapshot aborts the one being taken", async () => {
   const stage = new Stage();
   await stage.start();
   await perform(
@@ -96,7 +96,7 @@ test("a snapshot to receive abandons the one that is being taken", async () => {
   );
 });
 
-test("what is received and not wanted any more leaves the disk, and a snapshot that is taken stays", async () => {
+test("an abandoned incoming snapshot is deleted, and one being taken is kept", async () => {
   const stage = new Stage();
   await stage.start();
   await perform(stage, { type: "receiveSnapshot", at }, { type: "dropReception" });
@@ -117,7 +117,7 @@ function holdCommits(stage: Stage): Done[] {
   return held;
 }
 
-test("a snapshot that becomes the newest though another is to be received is told, for the one before it is gone", async () => {
+test("a snapshot that commits while another is incoming is still reported to the core", async () => {
   const stage = new Stage();
   const replica = await stage.start();
   const [ended, commits] = [replica.stopped, holdCommits(stage)];
@@ -176,7 +176,7 @@ async function withoutRoom(isLogFull: boolean): Promise<{ readonly stage: Stage;
   return { stage, makeRoom };
 }
 
-test("a snapshot for which there is no room is given up, and the replica goes on as long as its log can", async () => {
+test("a snapshot is abandoned on a full disk, and the replica continues while it can write its log", async () => {
   for (const isLogFull of [false, true]) {
     const { stage } = await withoutRoom(isLogFull);
     await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 3, 1) });
@@ -187,7 +187,7 @@ test("a snapshot for which there is no room is given up, and the replica goes on
   }
 });
 
-test("so is one that is received, and another can be received later", async () => {
+test("an incoming snapshot is abandoned on a full disk, and another can be received later", async () => {
   for (const isLogFull of [false, true]) {
     const { stage, makeRoom } = await withoutRoom(isLogFull);
     const chunkOf = (index: number): Effect => ({ type: "storeChunk", at, index, bytes: chunk });
@@ -205,7 +205,7 @@ test("so is one that is received, and another can be received later", async () =
   }
 });
 
-test("what restoring or copying a part of the state took is told", async () => {
+test("the time taken to restore or copy a part of the state is reported", async () => {
   const stage = new Stage();
   await stage.start();
   let restored = false;
@@ -225,7 +225,7 @@ test("what restoring or copying a part of the state took is told", async () => {
   ]);
 });
 
-test("a chunk is read for a learner; one that is gone is told as such", async () => {
+test("a chunk is read for a learner, and a missing chunk is reported", async () => {
   const stage = new Stage();
   await stage.start();
   stage.disk.chunks = [chunk];
@@ -256,7 +256,7 @@ test("a snapshot that cannot be written stops the replica", async () => {
   assert.is(stage.of("path").length, 1);
 });
 
-test("one that a machine cannot make is given up, and the core told why", async () => {
+test("a snapshot that the machine cannot produce is abandoned, and the core gets the reason", async () => {
   const stage = new Stage();
   const replica = await stage.start();
   let made = 0;
@@ -276,7 +276,7 @@ test("one that a machine cannot make is given up, and the core told why", async 
   await Promise.all([replica.kill(), stage.clock.advance(50)]);
 });
 
-test("a replica that ends lets go of the snapshot under way", async () => {
+test("a stopping replica abandons the snapshot in progress", async () => {
   const stage = new Stage();
   const replica = await stage.start();
   await perform(stage, { type: "saveSnapshot", at, chunks: chunks(stage, 1000, 4) });

@@ -13,7 +13,7 @@ import { VirtualClock } from "../harness/virtual-clock.ts";
 import { NOTHING_DURABLE } from "./kit.ts";
 import { FakePeer, fetchOf, peerUp, Stage, status, visit } from "./stories.ts";
 
-test("new data gets an incarnation, durable before the core wakes", async () => {
+test("new data gets an incarnation, which is durable before the core starts", async () => {
   const stage = new Stage();
   let ids = 0;
   stage.clock.randomId = () => `id${ids++}`;
@@ -30,7 +30,7 @@ test("new data gets an incarnation, durable before the core wakes", async () => 
   assert.equal(stage.of("listening"), [{ event: "listening", url: "fake://a", release: VERSION }]);
 });
 
-test("a node whose data was set aside is never fresh, and keeps its cluster id", async () => {
+test("a node whose data was quarantined is never fresh, and keeps its cluster id", async () => {
   const stage = new Stage();
   stage.disk.state = { ...NOTHING_DURABLE, identity: undefined, setAside: { clusterId: "c1", reason: "rot" } };
   await stage.start();
@@ -39,7 +39,7 @@ test("a node whose data was set aside is never fresh, and keeps its cluster id",
   assert.equal(stage.of("setAside"), [{ event: "setAside", reason: "rot" }]);
 });
 
-test("a node whose data was set aside says what to do if nobody has a copy, and only then", async () => {
+test("a node with quarantined data gives recovery advice only if no node has a copy", async () => {
   for (const [vid, trouble, missing] of [
     [0, "no copy", "no node that it reaches has a copy"],
     [3, "no copy", "it has not been caught up yet"],
@@ -66,7 +66,7 @@ test("a node whose data was set aside says what to do if nobody has a copy, and 
   }
 });
 
-test("the newest snapshot is restored before the core wakes", async () => {
+test("the newest snapshot is restored before the core starts", async () => {
   const stage = new Stage();
   stage.disk.chunks = [new Uint8Array([1]), new Uint8Array([2])];
   stage.disk.state = { ...NOTHING_DURABLE, snapshot: { at: { vid: 1, seqno: 9 }, chunks: 2 } };
@@ -106,7 +106,7 @@ test("a node does not start on the data of another, and writes nothing", async (
   await barred.start();
 });
 
-test("a program that lacks what its data has promised does not start, and writes nothing", async () => {
+test("a build that lacks a version promised in its data does not start, and writes nothing", async () => {
   const stage = new Stage();
   const machines = { origin: [{ name: "kv", version: 1 }], promised: [{ name: "kv", version: 2 }] };
   stage.disk.state = { ...NOTHING_DURABLE, machines };
@@ -116,7 +116,7 @@ test("a program that lacks what its data has promised does not start, and writes
   assert.equal(stage.disk.writes, []);
 });
 
-test("a log that goes on with versions that a program has not is a clear error", async () => {
+test("a log that upgrades to versions which the build lacks is a clear error", async () => {
   const stage = new Stage();
   const versions = (version: number) => [{ name: "kv", version }];
   const fields = {
@@ -176,7 +176,7 @@ test("data that cannot be opened, and an address that is taken, are typed failur
   assert.is(second.disk.calls.at(-1), "close");
 });
 
-test("an address that is not said is the one that was bound", async () => {
+test("the advertised address defaults to the bound one", async () => {
   const stage = new Stage();
   stage.setup = { ...stage.setup, advertise: undefined };
   await stage.start();
@@ -225,7 +225,7 @@ test("a core that throws is a bug: the replica stops with Internal", async () =>
   assert.instance(error?.cause, TypeError);
 });
 
-test("data set aside begins a new life in the same replica, at the same address", async () => {
+test("after quarantining its data a replica restarts its core, at the same address", async () => {
   const stage = new Stage();
   const replica = await stage.start();
   const client = await visit(stage);
@@ -249,7 +249,7 @@ test("data set aside begins a new life in the same replica, at the same address"
   assert.ok((await visit(stage)).reply().accepted);
 });
 
-test("a disk that takes long to set its data aside is waited for: the data still belongs to the life before", async () => {
+test("the core restarts only when a slow disk has finished quarantining the data", async () => {
   for (const ends of ["by itself", "by a stop"] as const) {
     const stage = new Stage();
     const replica = await stage.start();
@@ -274,7 +274,7 @@ test("a disk that takes long to set its data aside is waited for: the data still
   }
 });
 
-test("a graceful stop lets the core hand over, and its last words leave", async () => {
+test("a graceful stop lets the core hand over, and sends its last messages", async () => {
   const stage = new Stage();
   const replica = await stage.start();
   const b = await peerUp(stage);
@@ -300,7 +300,7 @@ test("a graceful stop lets the core hand over, and its last words leave", async 
   assert.is(await replica.stopped, undefined);
 });
 
-test("a stop that the core does not finish is finished for it", async () => {
+test("a stop is forced if the core does not finish it", async () => {
   const stage = new Stage();
   const replica = await stage.start();
   const stopping = replica.stop();
@@ -332,7 +332,7 @@ test("a disk that hangs does not hold up the end for ever", async () => {
   assert.is(stage.of("stopped").length, 1);
 });
 
-test("a replica killed while it opens its data does not wake later", async () => {
+test("a replica killed while it opens its data does not start later", async () => {
   const stage = new Stage();
   stage.disk.state = { ...NOTHING_DURABLE, identity: undefined };
   stage.disk.hold = true;
@@ -345,7 +345,7 @@ test("a replica killed while it opens its data does not wake later", async () =>
   assert.is(stage.of("listening").length, 0);
 });
 
-test("a replica killed while its data opens gives it back", async () => {
+test("a replica killed while it opens its data closes the storage", async () => {
   const stage = new Stage();
   const replica = new Replica(stage.setup, () => {});
   const killed = replica.kill();
@@ -370,7 +370,7 @@ test("status asks the core", async () => {
 });
 
 for (const wanted of ["setAside", "rejected"]) {
-  test(`a replica that its observer stops, told of "${wanted}", dials nobody any more`, async () => {
+  test(`a replica that its observer stops on "${wanted}" dials no more peers`, async () => {
     const stage = new Stage();
     const b = await new FakePeer(stage, "b").listen();
     b.reply = () => ({ accepted: false, code: "WrongCluster", text: "no" });

@@ -15,7 +15,7 @@ function repliedTo(world: CoreCluster): number[] {
   return clients;
 }
 
-test("what a session's former connection still delivers does not take the reply away from its new one", () => {
+test("a late message on a session's old connection does not divert the reply from its new one", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   const clients = repliedTo(world);
@@ -28,7 +28,7 @@ test("what a session's former connection still delivers does not take the reply 
   assert.equal(clients, [2]);
 });
 
-test("a session whose connection is closed belongs to whichever speaks next", () => {
+test("a session whose connection has closed moves to the next connection that uses it", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   const clients = repliedTo(world);

@@ -103,7 +103,7 @@ test("a paused backup that a write waits for is still removed after 200 ms", () 
   }
 });
 
-test("a node that is paused in its sleep, for however long, suspects nobody when it wakes", () => {
+test("a node that is paused between ticks, for however long, suspects no peer when it resumes", () => {
   for (const suspectMs of [300, 500]) {
     for (const pauseMs of [150, 250, 350, 450, 550, 2000]) {
       for (const phase of PHASES) {

@@ -104,7 +104,7 @@ function valueIn(body: Uint8Array): unknown {
 const EDITED = { factor: 2 };
 const ALL_EDITED = { a: EDITED, b: EDITED, c: EDITED };
 
-test("both backups differ: the cluster keeps serving in the same view, and they are repaired", () => {
+test("both backups diverge: the cluster keeps serving in the same view, and they are repaired", () => {
   const { world, build, add, counts, status } = cluster();
   build("b").factor = build("c").factor = 2;
   assert.is(add(3), 3);
@@ -122,7 +122,7 @@ test("both backups differ: the cluster keeps serving in the same view, and they 
   assert.equal([status("a").divergence, status("a").vid, status("b").trouble], [undefined, 1, ""]);
 });
 
-test("a backup that differs answers no local read until it is repaired", () => {
+test("a diverged backup answers no local read until it is repaired", () => {
   const { world, build, add, readLocally } = cluster();
   world.drop = (_from, _to, { type }) => type === "snapshotChunk";
   build("c").factor = 2;
@@ -149,7 +149,7 @@ test("a repair that a fail-over interrupts is made by the next primary", () => {
   assert.equal(counts(), [3, 3, 3]);
 });
 
-test("a replica that differs while it catches up names both runtimes", () => {
+test("a replica that diverges while it catches up names both runtimes", () => {
   const { world, add, start, status } = cluster();
   world.kill("c");
   world.run(500);
@@ -188,7 +188,7 @@ test("a backup that cannot be repaired does not hold up commits", () => {
   assert.equal([world.members("a"), world.node("c").core.differs], ["abc", true]);
 });
 
-test("a backup that differs again and again is repaired less and less often", () => {
+test("a backup that keeps diverging is repaired with back-off", () => {
   const { world, build, add, status } = cluster();
   build("c").factor = 2;
   for (let round = 0; round < 300; round++) add(1, 100);

@@ -6,7 +6,7 @@ import { answer, open, replies, request, start, text } from "./kit.ts";
 const suspectMs = 1000;
 const REDIAL_MS = 50;
 
-test("a member whose connection dies of every entry that it is sent is left out", () => {
+test("a member whose connection breaks on every entry is removed from the view", () => {
   const world = start(["a", "b", "c"], { suspectMs });
   const session = open(world, "a");
   let isBroken = false;
@@ -29,7 +29,7 @@ test("a member whose connection dies of every entry that it is sent is left out"
   assert.is(text(answer(world, "a", "reply").body), "1");
 });
 
-test("a member whose connection breaks now and then, and that gets on in between, stays", () => {
+test("a member whose connection breaks occasionally stays if it makes progress", () => {
   const world = start(["a", "b", "c"], { suspectMs });
   const session = open(world, "a");
   const peer = world.node("c").member;

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { Disk } from "./core-cluster.ts";
 import { answer, bytes, open, replies, request, start, text } from "./kit.ts";
 
-test("three fresh nodes found a view with the smallest id as primary", () => {
+test("three fresh nodes form a view with the smallest id as primary", () => {
   const world = start(["a", "b", "c"]);
   for (const id of ["a", "b", "c"]) assert.is(world.node(id).core.view?.primary, "a");
   assert.is(world.node("b").core.role, "backup");
@@ -61,7 +61,7 @@ test("the primary is killed: the next one answers a retry with the same reply", 
   assert.equal(world.node("a").machine.commands, ["c1", "c2"]);
 });
 
-test("one of two left does not go on alone, and either one's return helps", () => {
+test("the survivor of a two-member view does not continue alone, and resumes when either other node returns", () => {
   for (const returning of ["b", "c"]) {
     const world = start(["a", "b", "c"]);
     const session = open(world, "a");
@@ -81,7 +81,7 @@ test("one of two left does not go on alone, and either one's return helps", () =
   }
 });
 
-test("a lost primary whose partner is gone too is taken over, with the third node's help", () => {
+test("the backup of a two-member view replaces its lost primary once the third node returns", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   request(world, "a", session, 1);
@@ -192,7 +192,7 @@ test("a silent session ends", () => {
   assert.is(answer(world, "a", "requestRefused").code, "SESSION_EXPIRED");
 });
 
-test("an operator removes a node, it may not return until lifted", () => {
+test("a node that an operator has removed cannot return until the ban is lifted", () => {
   const world = start(["a", "b", "c"]);
   world.client("a", { type: "change", xid: 9, action: "remove", id: "c", url: "" });
   world.run(300);
@@ -216,7 +216,7 @@ test("a cluster of one serves", () => {
   );
 });
 
-test("a node whose disk hangs says how it is", () => {
+test("a node whose disk hangs still reports its status", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   world.node("b").writtenAt = Number.MAX_SAFE_INTEGER;
@@ -227,7 +227,7 @@ test("a node whose disk hangs says how it is", () => {
   assert.is(answer(world, "b", "status").status.vid, 2);
 });
 
-test("that data was set aside is trouble until the node holds something, also once it knows a view", () => {
+test("status reports quarantined data until the node has caught up, even if it knows a view", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   request(world, "a", session, 1);

@@ -43,7 +43,7 @@ for (const [delayMs, diskMs] of [
 ] as const) {
   const where = delayMs > 0 ? `${delayMs} ms away from each other` : `with ${diskMs} ms for a write`;
 
-  test(`nodes ${where} get a new primary, and take the old one in again`, () => {
+  test(`nodes ${where} elect a new primary, and readmit the old one`, () => {
     const world = start(["a", "b", "c"]);
     slow(world, delayMs, diskMs);
     world.run(2000);
@@ -59,7 +59,7 @@ for (const [delayMs, diskMs] of [
   });
 }
 
-test("a member far away stays one, whatever is written", () => {
+test("a distant member stays in the view under any write load", () => {
   for (const everyMs of [52, 352]) {
     const world = start(["a", "b", "c"]);
     const session = open(world, "a", 600_000);
@@ -75,7 +75,7 @@ test("a member far away stays one, whatever is written", () => {
   }
 });
 
-test("a change of the members is decided with those far away, and leaves none of them out", () => {
+test("a membership change includes the distant members, and drops none of them", () => {
   for (const { ids, far, action, id, result } of [
     { ids: "abc", far: "b", action: "remove", id: "c", result: "ab" },
     { ids: "abcde", far: "de", action: "remove", id: "c", result: "abde" },
@@ -92,7 +92,7 @@ test("a change of the members is decided with those far away, and leaves none of
   }
 });
 
-test("a member far away is let in once, and stays", () => {
+test("a distant member is admitted once, and stays", () => {
   const world = start(["a", "b", "c"]);
   const pass = moveAway(world, "c", 150);
   pass(2000);
@@ -106,7 +106,7 @@ test("a member far away is let in once, and stays", () => {
   assert.is(vidOf(world, "a"), vid);
 });
 
-test("a member that was silent for a moment now and then is missed as soon as any other when it dies", () => {
+test("earlier short silences of a member do not delay the detection of its crash", () => {
   const world = start(["a", "b", "c"]);
   open(world, "a", 600_000);
   world.writeMs = 60;

@@ -29,7 +29,7 @@ for (const seed of seeds()) {
 }
 
 if (chosen === undefined) {
-  test("the runs take the paths for whose sake they are made", () => {
+  test("the runs cover the intended paths", () => {
     for (const path of ["acceptedValueAdopted", "activationInterrupted", "duelOfProposers", "snapshotInstalled"]) {
       assert.ok(paths.has(path), path);
     }

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import type { ServerMessage } from "../../src/protocol/client-messages.ts";
 import { answer, answers, loseNode, start } from "./kit.ts";
 
-test("no node is added under an id that is taken, nor at an address that is", () => {
+test("no node is added with an id or an address that is in use", () => {
   const world = start(["a", "b", "c"]);
   const add = (id: string, url: string): ServerMessage | undefined => {
     world.client("a", { type: "change", xid: 1, action: "add", id, url });
@@ -17,7 +17,7 @@ test("no node is added under an id that is taken, nor at an address that is", ()
   assert.is(textOf(add("b", "memory://b")), "changed", "said again, it is done");
 });
 
-test("whether a change is done is not said as long as another may still be decided", () => {
+test("a change is refused as busy while another may still be decided", () => {
   const world = start(["a", "b", "c"]);
   // The others fail as soon as they have promised.
   let areLost = false;
@@ -40,7 +40,7 @@ test("whether a change is done is not said as long as another may still be decid
   world.until("c is back", () => world.members("a") === "abc", 9000);
 });
 
-test("a change is decided though somebody else has proposed a view and given up", () => {
+test("a change is decided even if another node has abandoned a proposal", () => {
   const world = start(["a", "b", "c"]);
   world.run(500);
   let isTrouble = true;
@@ -67,7 +67,7 @@ test("a change is decided though somebody else has proposed a view and given up"
   assert.ok(isDone());
 });
 
-test("nobody is removed whose vote is needed, because the disks of others hang and nobody has noticed", () => {
+test("a node is not removed if its vote is needed because other disks hang undetected", () => {
   const world = start(["a", "b", "c", "d", "e"]);
   world.run(1000);
   for (const id of ["d", "e"]) world.node(id).writtenAt = 1e9;
@@ -83,7 +83,7 @@ test("nobody is removed whose vote is needed, because the disks of others hang a
   assert.ok(isServed(), "it goes on without them");
 });
 
-test("a node is removed while others of those who vote are still being caught up", () => {
+test("a node can be removed while other acceptors are still catching up", () => {
   const world = start(["a", "b", "c", "d", "e"]);
   loseNode(world, "e", "a", "abcd");
   loseNode(world, "d", "a", "abc");
@@ -99,7 +99,7 @@ test("a node is removed while others of those who vote are still being caught up
   assert.is(answers(world, "a", "changed").length, 1);
 });
 
-test("a node that was started alone adds nobody before it has the whole list", () => {
+test("a node that was started alone adds no node before it has the whole list", () => {
   const world = start(["a"]);
   world.client("a", { type: "change", xid: 1, action: "add", id: "b", url: "memory://b" });
   world.run(100);

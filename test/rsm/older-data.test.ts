@@ -48,7 +48,7 @@ for (const [what, isCompacted] of [
   ["entries of its own view", false],
   ["a log that begins where its own has not come to", true],
 ] as const) {
-  test(`a primary on older data sets it aside when a member has ${what}`, () => {
+  test(`a primary on older data quarantines it when a member has ${what}`, () => {
     const world = withOldPrimary(isCompacted);
     world.until("it sees that it lacks entries", () => world.node("a").halted !== undefined, 5000);
     assert.match(world.node("a").halted!.message, /^entries after \d+ are missing from the primary's log$/);

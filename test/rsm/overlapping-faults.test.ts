@@ -33,7 +33,7 @@ function admitWhenSessionExpires(restartAfterMs: number): {
   throw new Error("no admission began");
 }
 
-test("nothing is stamped in the tick in which an admission begins", () => {
+test("nothing is appended in the tick in which an admission begins", () => {
   const probe = admitWhenSessionExpires(800);
   const delayMs = probe.levelAt - probe.openedAt - 800;
   let met = 0;
@@ -50,7 +50,7 @@ test("nothing is stamped in the tick in which an admission begins", () => {
   assert.ok(met > 0, "an admission began in the tick in which a session was overdue");
 });
 
-test("what was stamped in the turn in which a view is decided reaches the disk", () => {
+test("entries appended in the event-loop iteration that decides a view reach the disk", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   const { core } = world.node("a");
@@ -71,7 +71,7 @@ test("what was stamped in the turn in which a view is decided reaches the disk",
   assert.equal(world.node("b").machine.commands, ["x"]);
 });
 
-test("a primary that was impaired and returned is heard as any other", () => {
+test("a primary that could not receive rejoins, and causes no further view changes", () => {
   const world = start(["a", "b", "c"]);
   world.drop = (_from, to) => to === "a";
   world.until("b and c go on", () => world.members("b") === "bc" && world.members("c") === "bc", 4000);
@@ -121,7 +121,7 @@ function acceptedValueWithoutHolder(): { world: CoreCluster; letThemJoin: () => 
   };
 }
 
-test("a learner is admitted though an accepted value was met whose holder is gone", () => {
+test("a learner is admitted despite an accepted value whose acceptor is gone", () => {
   const { world, letThemJoin } = acceptedValueWithoutHolder();
   assert.ok(pathCount(world, "a", "acceptedValueMet") > 0, "a met what c had accepted");
   letThemJoin();
@@ -140,7 +140,7 @@ test("a stopping backup asks to be left out before it stops", () => {
   assert.ok(world.node("a").core.isTaking);
 });
 
-test("a member that the primary cannot reach is left out, though it is heard", () => {
+test("a member that the primary cannot reach is removed, even if its own messages arrive", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   world.drop = (from, to) => from === "a" && to === "c";
@@ -153,7 +153,7 @@ test("a member that the primary cannot reach is left out, though it is heard", (
   assert.is(answer(world, "a", "reply").number, 1);
 });
 
-test("the request whose acknowledgement makes room for its reply is taken", () => {
+test("a request is accepted if its acknowledgement makes room for its reply", () => {
   const world = start(["a", "b", "c"], { maxSessionReplies: 8 });
   const session = open(world, "a", 60_000);
   for (let number = 1; number <= 8; number++) request(world, "a", session, number, "x", 0);
@@ -165,7 +165,7 @@ test("the request whose acknowledgement makes room for its reply is taken", () =
   assert.is(answer(world, "a", "reply").number, 9);
 });
 
-test("a founder that crashed between its cluster id and its view founds after its restart", () => {
+test("a founder that crashed between storing its cluster id and its view forms the cluster after a restart", () => {
   const world = new CoreCluster(["a", "b", "c"]);
   for (let ms = 0; ms < 2000 && world.node("a").core.view === undefined; ms++) world.run(1);
   const torn = world.node("a").writing.flatMap((write) => write.records);
@@ -224,7 +224,7 @@ test("each chunk of a snapshot is sent once where nothing is lost", () => {
   assert.is(sent, snapshot.chunks.length);
 });
 
-test("a connection that takes longer for a chunk than suspectMs does not choke on chunks sent again", () => {
+test("a link that needs more than suspectMs for a chunk is not flooded with retransmissions", () => {
   const { world } = compacted(600);
   const link: PeerMessage[] = [];
   let sent = 0;
@@ -248,7 +248,7 @@ test("a connection that takes longer for a chunk than suspectMs does not choke o
   world.until("c is a member again", () => world.members("a") === "abc" && world.members("c") === "abc", 5000);
 });
 
-test("a connection that takes long for what is on its way does not choke on entries sent again", () => {
+test("a slow link is not flooded with retransmitted entries", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a", 600_000);
   loseNode(world, "c", "a", "ab");
@@ -320,7 +320,7 @@ test("a deposed primary does not say that a session of a later view is over", ()
   );
 });
 
-test("a learner whose disk hangs does not keep the cluster from its work", () => {
+test("a learner whose disk hangs does not block the cluster", () => {
   const world = start(["a", "b", "c"]);
   loseNode(world, "c", "a", "ab");
   world.restart("c");
@@ -333,7 +333,7 @@ test("a learner whose disk hangs does not keep the cluster from its work", () =>
   assert.ok(busyMs < 1000, `requests were not taken for ${busyMs} of 20000 ms`);
 });
 
-test("a transfer that does not get on does not keep the primary from cutting its log", () => {
+test("a stalled transfer does not block the primary's log compaction", () => {
   const { world, load } = compacted(300);
   world.restart("c");
   world.intercept = (id, event) => id === "c" && event.type === "chunkStored";
@@ -346,7 +346,7 @@ test("a transfer that does not get on does not keep the primary from cutting its
   assert.ok(bytes < 20_000, `the primary's log has grown to ${bytes} bytes`);
 });
 
-test("nobody says that a primary takes requests before its view is active", () => {
+test("no node announces that a primary accepts requests before its view is active", () => {
   const world = start(["a", "b", "c"]);
   open(world, "a");
   loseNode(world, "c", "a", "ab");
@@ -367,7 +367,7 @@ function allKnow(world: CoreCluster, members: string): boolean {
   return [...members].every((id) => world.members(id) === members);
 }
 
-test("data that was found again, after its node had come back without it, makes its node a member again", () => {
+test("a node that returned without its data becomes a member again when the data is put back", () => {
   const world = start(["a", "b", "c"]);
   const found = world.node("b");
   loseNode(world, "b", "a", "ac");
@@ -384,7 +384,7 @@ test("data that was found again, after its node had come back without it, makes 
   assert.is(world.node("a").core.view, view, "and stays one");
 });
 
-test("a node whose name another used for a moment becomes a member again", () => {
+test("a node whose id another node used briefly becomes a member again", () => {
   const world = start(["a", "b", "c"]);
   world.run(20_000);
   const peer = { id: "b", incarnation: "b-by-mistake", url: "memory://elsewhere" };
@@ -409,7 +409,7 @@ function change(world: CoreCluster, id: string, action: "add" | "remove" | "lift
   assert.is(world.node(id).answers.at(-1)?.type, "changed", `${action} ${node}`);
 }
 
-test("a node is not removed when the others that count would have no majority up", () => {
+test("a node is not removed if the remaining acceptors would have no live majority", () => {
   const world = start(["a", "b", "c", "d", "e"]);
   loseNode(world, "e", "a", "abcd");
   loseNode(world, "d", "a", "abc");
@@ -424,7 +424,7 @@ test("a node is not removed when the others that count would have no majority up
   world.until("all three are left", () => allKnow(world, "abc") && world.node("a").core.isTaking);
 });
 
-test("a node that an operator has to let in says so, once", () => {
+test("a node that needs an operator to admit it reports that once", () => {
   const world = start(["a", "b", "c"]);
   loseNode(world, "c", "a", "ab");
   change(world, "a", "remove", "c");
@@ -439,7 +439,7 @@ test("a node that an operator has to let in says so, once", () => {
   assert.match(warnings("x")[0] ?? "", "members add x");
 });
 
-test("the end of a session that cannot be known here ends no other that was opened at its place", () => {
+test("ending a session of an unknown view does not end another with the same log index", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   world.client("a", { type: "end", xid: 2, session: { vid: 99, seqno: session.seqno } });
@@ -450,7 +450,7 @@ test("the end of a session that cannot be known here ends no other that was open
   assert.is(answers(world, "a", "reply").length, 1);
 });
 
-test("queries that wait for a majority's word are bounded by their bytes, and room is made again", () => {
+test("queries that await confirmation are bounded in bytes, and the room is freed again", () => {
   const world = start(["a", "b", "c"], { maxPendingBytes: 1000, maxBodyBytes: 400 });
   const ask = (count: number): void => {
     for (let xid = 1; xid <= count; xid++) {
@@ -471,7 +471,7 @@ test("queries that wait for a majority's word are bounded by their bytes, and ro
   assert.is(answers(world, "a", "answer").length, 4);
 });
 
-test("a member of an old view all of whose other nodes are gone finds the newest one", () => {
+test("the last surviving member of an old view finds the newest view", () => {
   const world = start(["a", "b", "c"]);
   loseNode(world, "c", "a", "ab");
   for (const id of ["d", "e"]) {

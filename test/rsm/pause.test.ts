@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import type { CoreEvent } from "../../src/rsm/events.ts";
 import { open, request, start } from "./kit.ts";
 
-test("a pause of the whole machine is nobody's silence", () => {
+test("a pause of the whole host makes no node suspect another", () => {
   const world = start(["a", "b", "c"]);
   open(world, "a");
   const vid = world.node("a").core.view?.vid;
@@ -14,7 +14,7 @@ test("a pause of the whole machine is nobody's silence", () => {
   for (const { happened } of world.nodes.values()) assert.not(happened.some(({ event }) => event === "suspected"));
 });
 
-test("a pause of the whole machine does not end a session", () => {
+test("a pause of the whole host does not end a session", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a", 1000);
   world.now += 60_000;
@@ -40,7 +40,7 @@ test("a backup that was paused does not hold its own pause against its primary",
   assert.not(world.node("c").happened.some(({ event }) => event === "suspected"));
 });
 
-test("replicated time goes on while its primary stands still again and again", () => {
+test("replicated time advances while the primary pauses repeatedly", () => {
   const world = start(["a", "b", "c"]);
   open(world, "a");
   const { state } = world.node("a").core;
@@ -54,7 +54,7 @@ test("replicated time goes on while its primary stands still again and again", (
   assert.ok(state.time - from <= world.now - began + 1, "and no faster than the clock");
 });
 
-test("replicated time counts while nothing is asked, whoever is primary next, and is never ahead of the clock", () => {
+test("replicated time advances while idle and across failovers, and is never ahead of the clock", () => {
   const world = start(["a", "b", "c"]);
   open(world, "a");
   const began = world.now - world.node("a").core.state.time;
@@ -67,7 +67,7 @@ test("replicated time counts while nothing is asked, whoever is primary next, an
   assert.ok(time <= world.now - began + 1, `${time} of ${world.now - began} ms`);
 });
 
-test("replicated time between two entries is never more than what has passed, whatever a node was told before", () => {
+test("replicated time between two entries never exceeds the elapsed time, whatever a node received before", () => {
   const world = start(["a", "b", "c"]);
   open(world, "a");
   world.run(10_000);
@@ -85,7 +85,7 @@ test("replicated time between two entries is never more than what has passed, wh
   assert.ok(passed <= world.now - stampedAt + 50, `${passed} of ${world.now - stampedAt} ms`);
 });
 
-test("while a machine waits for a moment little time is lost, even if all nodes are stopped", () => {
+test("while a machine has a deadline, a restart of all nodes loses little replicated time", () => {
   const ids = ["a", "b", "c"];
   const world = start(ids);
   request(world, "a", open(world, "a"), 1, "wait");

@@ -26,7 +26,7 @@ function ledByTwo(): CoreCluster {
   return world;
 }
 
-test("once the admit's accept has left nothing is stamped, however long that takes", () => {
+test("no entry is appended after an admission's accept is sent, however long the decision takes", () => {
   const world = ledByTwo();
   const session = open(world, "a", 60_000);
   world.drop = (_from, _to, { type }) => type === "accept" || type === "accepted";
@@ -77,7 +77,7 @@ test("a learner that has promised to hold the log takes no snapshot that ends be
   assert.ok(offer(through + 1), "one that ends beyond it is taken");
 });
 
-test("a view that was chosen, and that nobody knows who lives, is found by those who have accepted it", () => {
+test("a chosen view that no live node has learned is recovered from its acceptors", () => {
   const world = start(["a", "b", "c", "d", "e"]);
   world.drop = (_from, _to, { type }) => type === "join";
   for (const [id, left] of [
@@ -102,7 +102,7 @@ test("a view that was chosen, and that nobody knows who lives, is found by those
   assert.ok(["c", "d", "e"].some((id) => pathCount(world, id, "orphanFinished") > 0));
 });
 
-test("a node that was forgotten, and knows only a view that its lost data led, finds the newest one", () => {
+test("a forgotten node that knows only a view led by its lost incarnation finds the newest view", () => {
   const world = start(["a", "b", "c", "d"], { forgetAfterMs: 600 });
   loseNode(world, "d", "a", "abc");
   world.restart("d");
@@ -133,7 +133,7 @@ test("a query is answered only after a majority has confirmed", () => {
   assert.is(answer(world, "a", "declined").xid, 5);
 });
 
-test("a query is told the time of now, however long ago the last entry was, also a local one", () => {
+test("a query sees the current time however old the last entry is, also in a local read", () => {
   const world = start(["a", "b", "c"]);
   const times: number[] = [];
   const { machine, core } = world.node("a");
@@ -175,7 +175,7 @@ test("a confirmation of a round that was started before the query came does not 
   assert.is(answer(world, "a", "answer").xid, 6);
 });
 
-test("a backup drops what the primary of before stamped and the new one's log does not hold", () => {
+test("a backup truncates the old primary's entries that the new primary's log lacks", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   world.drop = (from, to, { type }) => from === "a" && to === "b" && type === "invoke";
@@ -192,7 +192,7 @@ test("a backup drops what the primary of before stamped and the new one's log do
   assert.equal(world.node("c").machine.commands, ["again"]);
 });
 
-test("a backup acknowledges what was compared equal, never just its log's end", () => {
+test("a backup acknowledges only the prefix known to match, not the end of its log", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   const common = world.node("c").core.log.last;
@@ -226,7 +226,7 @@ test("a fresh node takes no view 1 that it is not in: it waits for a later view"
   assert.not(vids.includes(1));
 });
 
-test("who has told a new founder that it is fresh takes no view 1 of the one before, whatever else that one says late", () => {
+test("a node that told a new founder that it is fresh rejects the earlier founder's view 1, despite late messages", () => {
   const world = new CoreCluster(["a", "b", "c"]);
   world.drop = (from, to, { type }) =>
     (from === "a" && to !== "a" && type === "genesis") || (from === "c" && type === "fresh");
@@ -247,7 +247,7 @@ test("who has told a new founder that it is fresh takes no view 1 of the one bef
   assert.is(world.node("b").core.clusterId(true), "ca2");
 });
 
-test("nobody is told of which cluster a node is before that is durable there", () => {
+test("a node reveals its cluster id only once it is durable", () => {
   const world = new CoreCluster(["a", "b", "c"]);
   world.drop = (_from, _to, { type }) => type === "genesis";
   world.run(50);
@@ -278,7 +278,7 @@ test("a view with fewer than minCopies members takes no requests and answers no 
   world.until("others are admitted", () => world.members("b") === "abc" && world.node("b").core.isTaking, 6000);
 });
 
-test("the log keeps what came since the snapshot before: who was away shortly needs none", () => {
+test("the log reaches back to the previous snapshot, so a briefly absent node needs no transfer", () => {
   const world = start(["a", "b", "c"], { snapshotEveryBytes: 500 });
   const session = open(world, "a");
   for (let number = 1; number <= 60; number++) {
@@ -293,7 +293,7 @@ test("the log keeps what came since the snapshot before: who was away shortly ne
   assert.not(wasSent(world, "a", "snapshotOffer"));
 });
 
-test("a session whose end is stamped is not kept alive", () => {
+test("a session whose end is appended is not kept alive", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   world.drop = (_from, _to, { type }) => type === "invoked";
@@ -304,7 +304,7 @@ test("a session whose end is stamped is not kept alive", () => {
   assert.is(answers(world, "a", "keptAlive").length, 0);
 });
 
-test("a keep-alive that waits for its confirmation when the end is stamped is not given", () => {
+test("a keep-alive awaiting confirmation is not granted once the session's end is appended", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   world.client("a", { type: "keepAlive", xid: 4, session });
@@ -325,7 +325,7 @@ test("a session ends after its TTL of silence, not before", () => {
   assert.ok(world.now - heardAt > 1000, `${world.now - heardAt} ms`);
 });
 
-test("at every activation each session gets a full TTL, whoever is primary", () => {
+test("every activation gives each session a full TTL, whichever node is primary", () => {
   for (const [lost, primary, members] of [
     ["c", "a", "ab"],
     ["a", "b", "bc"],
@@ -363,7 +363,7 @@ test("a value that was accepted and not decided does not keep queries waiting fo
   assert.ok(["a", "b"].some((id) => answers(world, id, "answer").length > 0));
 });
 
-test("a killed primary is replaced in milliseconds: nobody sticks to a connection that is closed", () => {
+test("a killed primary is replaced in milliseconds, because its connections close", () => {
   const world = start(["a", "b", "c"]);
   world.run(1000);
   world.kill("a");
@@ -403,7 +403,7 @@ test("a restarted acceptor remembers what it promised and accepted", () => {
   assert.equal(acceptor.accepted, { ballot, value });
 });
 
-test("a member of which only life signs reach the primary is left out", () => {
+test("a member is removed if only its liveness messages reach the primary", () => {
   const world = start(["a", "b", "c"]);
   world.drop = (from, to) => from === "a" && to === "c";
   world.step("a", { type: "linkDown", id: "c", refused: false });
@@ -457,7 +457,7 @@ test("a backup whose state differs from its primary's stops while older releases
   assert.is(world.node("b").halted, undefined);
 });
 
-test("a member that would need a snapshot has lost data and sets it aside", () => {
+test("a member that would need a snapshot has lost data, and quarantines the rest", () => {
   const world = start(["a", "b", "c"], { snapshotEveryBytes: 500 });
   const session = open(world, "a");
   for (let number = 1; number <= 60; number++) {

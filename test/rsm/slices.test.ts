@@ -105,7 +105,7 @@ test("a read that is confirmed while committed entries wait is answered from all
   assert.is(text(answer(world, "a", "answer").body), text(world.node("a").core.state.query(bytes(""))));
 });
 
-test("a copy that is confirmed beside a read waits with it, and begins with all that was committed", () => {
+test("an export confirmed together with a read waits with it, and includes all committed entries", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   world.sliceMs = 20;
@@ -158,7 +158,7 @@ for (const consistency of ["linearizable", "local"] as const)
     );
   });
 
-test("what comes while reads are answered in slices makes no slice of its own due", () => {
+test("requests that arrive while reads are answered in slices trigger no extra slice", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   world.sliceMs = 1000;
@@ -208,7 +208,7 @@ test("a read that waits for execution is refused when the view ends", () => {
   );
 });
 
-test("a backup that executes too slowly holds its acknowledgements back, and so the primary its clients", () => {
+test("a backup that executes slowly delays its acknowledgements, which slows the clients", () => {
   const world = start(["a", "b", "c"], { maxPendingEntries: 300 });
   const session = open(world, "a");
   const { core } = world.node("c");
@@ -229,7 +229,7 @@ test("a backup that executes too slowly holds its acknowledgements back, and so 
   assert.is(world.members("a"), "abc");
 });
 
-test("sessions that fall silent together end a few a step", () => {
+test("sessions that expire together are ended a few per step", () => {
   const world = start(["a", "b", "c"]);
   for (let client = 1; client <= 1000; client++)
     world.feed("a", { type: "client", client, message: { type: "open", xid: client, ttlMs: 2000 } });
@@ -246,7 +246,7 @@ test("sessions that fall silent together end a few a step", () => {
   assert.ok(most > 0 && most <= MOST_PER_STEP, `${most} in a step`);
 });
 
-test("chunks of a snapshot that come together are restored one a step", () => {
+test("snapshot chunks that arrive together are restored one per step", () => {
   const world = start(["a", "b", "c"], { snapshotEveryBytes: 2000 });
   const session = open(world, "a", 600_000);
   loseNode(world, "c", "a", "ab");
@@ -271,7 +271,7 @@ test("chunks of a snapshot that come together are restored one a step", () => {
   assert.is(world.node("c").core.state.hash, world.node("a").core.state.hash);
 });
 
-test("a snapshot is taken when so much has been executed, not when so much is in the log", () => {
+test("the snapshot threshold counts executed entries, not appended ones", () => {
   const world = start(["a"], { snapshotEveryBytes: 1500 });
   const session = open(world, "a");
   world.sliceMs = 30;

@@ -73,13 +73,13 @@ function scene(bytesPerMs: number): Scene {
   return { world, pass, logBytes };
 }
 
-test("a learner that takes more than is written is admitted, however much is written while it takes the snapshot", () => {
+test("a learner faster than the write rate is admitted, however much is written during its transfer", () => {
   const { world, pass } = scene(20);
   for (let ms = 0; ms < 10_000 && world.members("a") !== "abc"; ms++) pass(10);
   assert.is(world.members("a"), "abc");
 });
 
-test("the log does not grow without end for a learner that takes less than is written", () => {
+test("the log stays bounded for a learner slower than the write rate", () => {
   const { world, pass, logBytes } = scene(2);
   let most = 0;
   for (let ms = 0; ms < 6000; ms++) {
@@ -142,7 +142,7 @@ test("a learner is admitted however much is written while a snapshot is saved", 
   assert.is(joining({ writeMs: 20, saveMs: 7000, slowMs: 10, isSlow }).members, "abc");
 });
 
-test("a learner is admitted however much is under way all the time", () => {
+test("a learner is admitted however many writes are constantly in flight", () => {
   for (const kilobytes of [30, 60]) {
     const world = start(["a", "b", "c"], { snapshotEveryBytes: 1e12 });
     const sessions = Array.from({ length: 16 }, () => open(world, "a", 600_000));
@@ -163,7 +163,7 @@ test("a learner is admitted however much is under way all the time", () => {
   }
 });
 
-test("a learner far away is admitted while little is written all the time", () => {
+test("a distant learner is admitted under a light, steady write load", () => {
   const world = start(["a", "b", "c"], { snapshotEveryBytes: 1e12 });
   const session = open(world, "a", 600_000);
   loseNode(world, "c", "a", "ab");
@@ -190,7 +190,7 @@ test("a learner far away is admitted while little is written all the time", () =
   assert.is(world.members("a"), "abc");
 });
 
-test("a learner whose disk hangs takes in no more than it may keep in memory", () => {
+test("a learner whose disk hangs buffers no more than its memory limit", () => {
   const maxPendingBytes = 20_000;
   const world = start(["a", "b", "c"], { maxPendingBytes });
   const session = open(world, "a", 600_000);

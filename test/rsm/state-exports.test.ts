@@ -25,7 +25,7 @@ function copyAll(
   }
 }
 
-test("a copy restores to the state of the moment in which it began", () => {
+test("an export restores to the state at its start", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a");
   for (let number = 1; number <= 3; number++) request(world, "a", session, number);
@@ -51,7 +51,7 @@ test("a copy restores to the state of the moment in which it began", () => {
   assert.is(pathCount(world, "a", "copyBegun"), 2);
 });
 
-test("a copy begins at a primary that a majority confirms, and nowhere else", () => {
+test("an export starts only at a primary that a majority confirms", () => {
   const world = start(["a", "b", "c"]);
   world.client("b", { type: "copy", xid: 3, next: 0 });
   world.run(50);
@@ -63,7 +63,7 @@ test("a copy begins at a primary that a majority confirms, and nowhere else", ()
   assert.equal([answer(world, "a", "declined").code, answers(world, "a", "copied").length], ["BUSY", 0]);
 });
 
-test("only the next chunk of a copy under way is given, and only to its client", () => {
+test("an export serves only its next chunk, and only to its own client", () => {
   const world = start(["a"]);
   world.client("a", { type: "copy", xid: 1, next: 0 }, 7);
   world.run(50);
@@ -78,7 +78,7 @@ test("only the next chunk of a copy under way is given, and only to its client",
   assert.match(refused(7, 1), "chunk 1 is not the next chunk");
 });
 
-test("there are only so many copies at once", () => {
+test("the number of concurrent exports is limited", () => {
   const world = start(["a"]);
   for (let client = 1; client <= 5; client++) world.client("a", { type: "copy", xid: client, next: 0 }, client);
   world.run(50);
@@ -90,7 +90,7 @@ test("there are only so many copies at once", () => {
   assert.is(answers(world, "a", "copied").length, 5);
 });
 
-test("nothing is begun for a client that has left since it asked", () => {
+test("no export starts for a client that has disconnected", () => {
   const world = start(["a", "b", "c"]);
   for (let client = 1; client <= 4; client++) {
     world.client("a", { type: "copy", xid: client, next: 0 }, client);
@@ -101,7 +101,7 @@ test("nothing is begun for a client that has left since it asked", () => {
   assert.ok(copyAll(world, "a", 5).chunks.length > 0);
 });
 
-test("entries move with the sessions that they open, not with those that the state has", () => {
+test("shifting entries renumbers the sessions that they open, but not those in the snapshot", () => {
   const skip = 2 ** 32;
   const session = (seqno: number) => ({ vid: 2, seqno });
   const entry = (seqno: number, whose: number) =>

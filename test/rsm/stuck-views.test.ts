@@ -28,7 +28,7 @@ for (const minCopies of [2, 3]) {
   });
 }
 
-test("a node that an operator adds takes a dead one's place where nothing goes on without it", () => {
+test("a node that an operator adds replaces a dead one when the cluster is stuck without it", () => {
   const world = start(["a", "b", "c"]);
   loseNode(world, "c", "a", "ab");
   // It votes, and cannot be caught up.
@@ -44,7 +44,7 @@ test("a node that an operator adds takes a dead one's place where nothing goes o
   assert.is(answers(world, "a", "declined").length, 0);
 });
 
-test("a primary that nobody can dial any more is replaced, also if all have just been restarted", () => {
+test("a primary that no node can dial is replaced, even right after all have restarted", () => {
   const world = start(["a", "b", "c"]);
   open(world, "a");
   for (const id of ["a", "b", "c"]) world.kill(id);
@@ -55,7 +55,7 @@ test("a primary that nobody can dial any more is replaced, also if all have just
   world.until("the others serve", () => world.members("b") === "bc" && world.node("b").core.isTaking, 5000);
 });
 
-test("a node that has lost its disk votes before it is caught up: then the next one may lose its own", () => {
+test("a node that has lost its disk votes before it has caught up, so another may then lose its disk", () => {
   const world = start(["a", "b", "c"]);
   open(world, "a", 600_000);
   loseNode(world, "c", "a", "ab");
@@ -88,7 +88,7 @@ test("a node that dies for good soon after it came back without its data is forg
   loseNode(world, "c", "a", "ab");
 });
 
-test("a node that dies again and again before it is caught up has few views made for it", () => {
+test("a node that keeps crashing before it has caught up causes few view changes", () => {
   const world = start(["a", "b", "c"]);
   open(world, "a");
   loseNode(world, "c", "a", "ab");
@@ -104,7 +104,7 @@ test("a node that dies again and again before it is caught up has few views made
   assert.is(world.node("a").core.state.sessions.size, 0, "the session of a dead client has ended");
 });
 
-test("a member that fails leaves the view before an operator's change is made, which could not be made with it", () => {
+test("a failed member leaves the view before an operator's change that it would block", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a", 600_000);
   world.drop = (from, _to, { type }) => from === "c" && ["promise", "accepted", "invoked"].includes(type);
@@ -142,7 +142,7 @@ test("a primary that hears a majority and reaches a minority is replaced", () =>
   four.until("the others serve", () => four.members("b") === "bcd" && four.node("b").core.isTaking, 5000);
 });
 
-test("where all are connected through one node, that leads before long, and views come to rest", () => {
+test("the only node connected to all others becomes primary, and view changes stop", () => {
   const world = start(["a", "b", "c", "d", "e"]);
   open(world, "a");
   cut(world, ...["ab", "ac", "ad", "bc", "bd", "cd", "ba", "ca", "da", "cb", "db", "dc"]);

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { start } from "./kit.ts";
 
-test("a primary that comes back to a disk that hangs, and can only ask for views, is replaced", () => {
+test("a restarted primary that only sends requests for views, as with a hung disk, is replaced", () => {
   const world = start(["a", "b", "c"]);
   const from = world.node("a").member;
   world.drop = (sender) => sender === "a";

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { loseNode, open, pathCount, request, start } from "./kit.ts";
 
-test("views alone do not grow the log without end", () => {
+test("view changes alone do not grow the log without bound", () => {
   const world = start(["a", "b", "c"], { snapshotEveryBytes: 20_000 });
   const session = open(world, "a", 600_000);
   for (let number = 1; number <= 20; number++) {

@@ -11,7 +11,7 @@ function reasonOf(error: unknown): unknown {
   return (error as ViewstampError).data["reason"];
 }
 
-eitherWay("a lock is as old as this use of it", async (cache) => {
+eitherWay("a lock's age counts from the start of the current use", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
@@ -24,7 +24,7 @@ eitherWay("a lock is as old as this use of it", async (cache) => {
   assert.ok(again.age <= 2, `${again.age}`);
 });
 
-eitherWay("a promise with a `then` of its own frees the lock as any other", async (cache) => {
+eitherWay("a promise that overrides `then` releases the lock like any other", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   await inTime(
@@ -46,7 +46,7 @@ eitherWay("a promise with a `then` of its own frees the lock as any other", asyn
   await inTime(world, locks.acquire("x"));
 });
 
-eitherWay("a program may put promises of its own in the place of the host's", async (cache) => {
+eitherWay("a program may replace the global Promise", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const host = globalThis.Promise;
@@ -77,7 +77,7 @@ eitherWay("a program may put promises of its own in the place of the host's", as
   }
 });
 
-eitherWay("a lock that is held for too long is lost to its holder before the next one has it", async (cache) => {
+eitherWay("a holder past maxHoldMs loses the lock before the next holder gets it", async (cache) => {
   const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
@@ -116,7 +116,7 @@ eitherWay(
   },
 );
 
-eitherWay("a holder that wakes up late finds by itself that it has had the lock for too long", async (cache) => {
+eitherWay("a holder that resumes after a pause detects that maxHoldMs has passed", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x", { maxHoldMs: 100 }));
@@ -136,7 +136,7 @@ eitherWay("a holder that wakes up late finds by itself that it has had the lock 
   }
 });
 
-eitherWay("a callback that is done after its process has slept for too long has lost its lock", async (cache) => {
+eitherWay("a callback that finishes after too long a process pause has lost its lock", async (cache) => {
   for (const options of [{}, { maxHoldMs: 100 }]) {
     const world = new FakeLockService({ cache });
     const { locks, core } = world.client();
@@ -164,7 +164,7 @@ function sleepy({ clock }: FakeLockService): void {
     });
 }
 
-eitherWay("whoever gets a lock in a task after a sleep need not ask the clock whether it is lost", async (cache) => {
+eitherWay("a lock delivered after a pause past the session's deadline is already marked as lost", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   await inTime(world, core.openSession());
@@ -175,7 +175,7 @@ eitherWay("whoever gets a lock in a task after a sleep need not ask the clock wh
   assert.ok((given.value as Use).isOver);
 });
 
-test("nobody is called back under a kept lock that was lost in a sleep before that", async () => {
+test("no callback runs under a cached lock that was lost during a pause", async () => {
   const world = new FakeLockService({ cache: {} });
   const { locks, core } = world.client();
   await inTime(
@@ -190,7 +190,7 @@ test("nobody is called back under a kept lock that was lost in a sleep before th
   assert.is(result.value, false, "he is called under another one");
 });
 
-eitherWay("a lock given back in time is not lost, and leaves no timer", async (cache) => {
+eitherWay("a lock released in time is not lost, and leaves no timer", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x", { maxHoldMs: 100 }));
@@ -200,7 +200,7 @@ eitherWay("a lock given back in time is not lost, and leaves no timer", async (c
   assert.is(await timersLeft(world), 0);
 });
 
-eitherWay("a request whose lock is lost before it is told waits on, and leaves no timer", async (cache) => {
+eitherWay("a request whose grant is lost before delivery keeps waiting, and leaves no timer", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   await inTime(world, core.openSession());
@@ -217,7 +217,7 @@ eitherWay("a request whose lock is lost before it is told waits on, and leaves n
   assert.is(await timersLeft(world), 0);
 });
 
-eitherWay("shared holders are limited each by itself", async (cache) => {
+eitherWay("each shared holder has its own hold limit", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const short = await inTime(world, locks.acquire("x", { mode: "shared", maxHoldMs: 50 }));
@@ -230,7 +230,7 @@ eitherWay("shared holders are limited each by itself", async (cache) => {
   assert.equal(await held(world), []);
 });
 
-eitherWay("whoever is told of the loss may ask again, behind those that wait", async (cache) => {
+eitherWay("a loss listener may request the lock again, behind the waiters", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const order: string[] = [];
@@ -246,7 +246,7 @@ eitherWay("whoever is told of the loss may ask again, behind those that wait", a
   assert.equal(order, ["second", "again"]);
 });
 
-eitherWay("whoever is told of the loss may release, and hears when others can have the lock", async (cache) => {
+eitherWay("a loss listener may release, which resolves once the lock is available to others", async (cache) => {
   const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
@@ -263,7 +263,7 @@ eitherWay("whoever is told of the loss may release, and hears when others can ha
   assert.ok(released?.isSettled && next.isSettled);
 });
 
-eitherWay("whoever is told of the loss may close the client", async (cache) => {
+eitherWay("a loss listener may close the client", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x", { maxHoldMs: 50 }));
@@ -273,7 +273,7 @@ eitherWay("whoever is told of the loss may close the client", async (cache) => {
   assert.equal(await held(world), []);
 });
 
-test("a limit that is none is refused", async () => {
+test("an invalid hold limit is refused", async () => {
   const { locks } = new FakeLockService().client();
   for (const maxHoldMs of [0, -1, Number.NaN, Number.POSITIVE_INFINITY, "1" as unknown as number]) {
     const refused = watch(locks.acquire("x", { maxHoldMs }));
@@ -283,7 +283,7 @@ test("a limit that is none is refused", async () => {
   }
 });
 
-test("a mistyped option is refused where it is none of the standard's business, else left alone", async () => {
+test("acquire and acquireAll refuse a misspelt option, and the standard's request accepts it", async () => {
   const { locks } = new FakeLockService().client();
   const mistyped = { timeout: 5, ifavailable: true } as object;
   const refused = [watch(locks.acquire("x", mistyped)), watch(locks.acquireAll(["x", "y"], mistyped))];
@@ -293,7 +293,7 @@ test("a mistyped option is refused where it is none of the standard's business, 
   assert.is(request.error, undefined);
 });
 
-eitherWay("what a callback has left for the end of its step still runs under the lock", async (cache) => {
+eitherWay("microtasks that a callback has queued still run under the lock", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   for (const end of ["a value", "an error"]) {
@@ -321,7 +321,7 @@ function assertion(lock: Lock): string {
   }
 }
 
-eitherWay("a callback has a task of its own, after all that the turn of the request has queued", async (cache) => {
+eitherWay("each callback runs in its own task, after the microtasks of the requesting task", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   await inTime(
@@ -346,7 +346,7 @@ eitherWay("a callback has a task of its own, after all that the turn of the requ
 });
 
 eitherWay(
-  "whoever is robbed has had the lock, though he hears of the steal before he hears of the grant",
+  "a preempted holder is granted the lock first, even if the steal's notice precedes the grant",
   async (cache) => {
     for (const isRepeated of [false, true]) {
       const world = new FakeLockService({ cache });
@@ -378,61 +378,61 @@ eitherWay(
   },
 );
 
-eitherWay("whoever is done before he hears of a steal is robbed, also of a lock that he shares", async (cache) => {
-  for (const mode of ["exclusive", "shared"] as const) {
-    const world = new FakeLockService({ cache });
-    const { locks } = world.client();
-    await inTime(
-      world,
-      locks.request("another", () => {}),
-    );
-    world.delays = { request: 0, reply: 0, notice: 50 };
-    const robbed = watch(locks.request("x", { mode }, () => {}));
-    await inTime(
-      world,
-      locks.request("x", { steal: true }, () => {}),
-    );
-    await world.clock.advance(100);
-    assert.is(codeOf(robbed.error), "AbortError", mode);
-  }
-});
-
 eitherWay(
-  "whoever holds or waits for as long as he lives, and asks for no promise, ends with no rejection",
+  "a holder that finishes before it learns of a steal counts as preempted, also of a shared lock",
   async (cache) => {
-    let unheard = 0;
-    const count = (): void => void unheard++;
-    process.on("unhandledRejection", count);
-    for (const how of ["closed", "expired", "stolen"] as const) {
+    for (const mode of ["exclusive", "shared"] as const) {
       const world = new FakeLockService({ cache });
-      const { locks, core } = world.client();
-      const told: AbortSignal[] = [];
-      const forEver = ({ signal }: { readonly signal: AbortSignal }): Promise<never> => {
-        told.push(signal);
-        return new Promise(() => {});
-      };
-      void locks.request("x", forEver);
-      void locks.requestAll(["y", "z"], forEver);
-      await world.clock.advance(20);
-      void locks.request("x", () => {});
-      await world.clock.advance(20);
-      if (how === "closed") await inTime(world, locks.close());
-      else if (how === "expired") core.lose("silent for too long");
-      else for (const name of ["x", "y"]) void world.client().locks.request(name, { steal: true }, () => {});
-      await world.clock.advance(20);
-      assert.equal(
-        told.map(({ aborted }) => aborted),
-        [true, true],
-        how,
+      const { locks } = world.client();
+      await inTime(
+        world,
+        locks.request("another", () => {}),
       );
-      if (how !== "closed") await inTime(world, locks.close());
+      world.delays = { request: 0, reply: 0, notice: 50 };
+      const robbed = watch(locks.request("x", { mode }, () => {}));
+      await inTime(
+        world,
+        locks.request("x", { steal: true }, () => {}),
+      );
+      await world.clock.advance(100);
+      assert.is(codeOf(robbed.error), "AbortError", mode);
     }
-    process.off("unhandledRejection", count);
-    assert.is(unheard, 0);
   },
 );
 
-test("requestAll refuses an option that there is not, as acquireAll does", async () => {
+eitherWay("a request that is never awaited causes no unhandled rejection on close, expiry or steal", async (cache) => {
+  let unheard = 0;
+  const count = (): void => void unheard++;
+  process.on("unhandledRejection", count);
+  for (const how of ["closed", "expired", "stolen"] as const) {
+    const world = new FakeLockService({ cache });
+    const { locks, core } = world.client();
+    const told: AbortSignal[] = [];
+    const forEver = ({ signal }: { readonly signal: AbortSignal }): Promise<never> => {
+      told.push(signal);
+      return new Promise(() => {});
+    };
+    void locks.request("x", forEver);
+    void locks.requestAll(["y", "z"], forEver);
+    await world.clock.advance(20);
+    void locks.request("x", () => {});
+    await world.clock.advance(20);
+    if (how === "closed") await inTime(world, locks.close());
+    else if (how === "expired") core.lose("silent for too long");
+    else for (const name of ["x", "y"]) void world.client().locks.request(name, { steal: true }, () => {});
+    await world.clock.advance(20);
+    assert.equal(
+      told.map(({ aborted }) => aborted),
+      [true, true],
+      how,
+    );
+    if (how !== "closed") await inTime(world, locks.close());
+  }
+  process.off("unhandledRejection", count);
+  assert.is(unheard, 0);
+});
+
+test("requestAll refuses an unknown option, as acquireAll does", async () => {
   const { locks } = new FakeLockService().client();
   const options = { timeoutMS: 100 } as object;
   assert.is(await locks.requestAll(["x", "y"], options, () => {}).catch(codeOf), "InvalidOptions");

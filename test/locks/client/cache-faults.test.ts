@@ -8,7 +8,7 @@ import { settled } from "../../harness/virtual-clock.ts";
 import { codeOf, held, inTime, watch } from "../support.ts";
 import { keep, setUp, use } from "./cache-support.ts";
 
-test("a kept lock is not used after its session's deadline, not even for a moment", async () => {
+test("a cached lock is not used after its session's deadline, not even for a moment", async () => {
   for (const jump of [100, 101, 5000]) {
     const { world, a } = setUp();
     a.core.checksItself = true;
@@ -25,7 +25,7 @@ test("a kept lock is not used after its session's deadline, not even for a momen
   }
 });
 
-test("those who wait for a kept lock when its session is lost claim anew, in their order", async () => {
+test("waiters for a cached lock request it again, in order, when the session is lost", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
   const order: string[] = [];
@@ -41,7 +41,7 @@ test("those who wait for a kept lock when its session is lost claim anew, in the
   assert.ok(await use(world, b));
 });
 
-test("a kept lock is not handed out before earlier requests of the same client are answered", async () => {
+test("a cached lock is not handed out before earlier requests of the same client are answered", async () => {
   const { world, a } = setUp();
   await keep(world, a);
   world.delays = { request: 0, reply: 30, notice: 0 };
@@ -52,7 +52,7 @@ test("a kept lock is not handed out before earlier requests of the same client a
   assert.ok(order.indexOf("z") < order.lastIndexOf("x"));
 });
 
-test("who waits in line for one lock holds up no kept one, once it is known that the first is in use", async () => {
+test("a request waiting for a lock known to be in use does not delay another, cached lock", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
   await use(world, b, "y");
@@ -64,7 +64,7 @@ test("who waits in line for one lock holds up no kept one, once it is known that
   assert.is(a.core.done.length, sent);
 });
 
-test("who cannot wait any longer for his turn is told after those before him that have their locks", async () => {
+test("a grant held back for ordering is delivered at its timeout, after the earlier grants", async () => {
   const { world, a, b } = setUp();
   await keep(world, b, "kept");
   b.core.isCutOff = true;
@@ -81,7 +81,7 @@ test("who cannot wait any longer for his turn is told after those before him tha
   assert.not(first.isSettled);
 });
 
-test("a dead client that keeps many locks unused slows down those who ask for them once, and not for each", async () => {
+test("a dead client with many idle cached locks delays requests once, not once per lock", async () => {
   const { world, a, b } = setUp();
   const names = Array.from({ length: 8 }, (_, index) => `kept ${index}`);
   for (const name of names) await keep(world, b, name);
@@ -108,7 +108,7 @@ test("a dead client that keeps many locks unused slows down those who ask for th
   }
 });
 
-test("an abort in the same turn wins over a kept lock", async () => {
+test("an abort in the same event-loop iteration wins over a cached lock", async () => {
   const { world, a } = setUp();
   await keep(world, a);
   const controller = new AbortController();
@@ -127,7 +127,7 @@ test("an abort in the same turn wins over a kept lock", async () => {
   assert.is(behind.value, "behind");
 });
 
-test("whoever gives up waiting for a kept lock lets in those behind", async () => {
+test("a cancelled wait for a cached lock unblocks the requests behind it", async () => {
   const { world, a } = setUp();
   await keep(world, a);
   const reader = await a.locks.acquire("x", { mode: "shared" });
@@ -146,7 +146,7 @@ test("whoever gives up waiting for a kept lock lets in those behind", async () =
   reader.assertHeld();
 });
 
-test("a kept lock that is stolen is gone, and whoever waited for it stands in line", async () => {
+test("a stolen cached lock leaves the cache, and its local waiters join the wait queue", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
   const old = watch(a.locks.request("x", () => new Promise<void>(() => {})));
@@ -166,7 +166,7 @@ test("a kept lock that is stolen is gone, and whoever waited for it stands in li
   other.assertHeld();
 });
 
-test("a kept lock that is not in use is given back to a thief, and its client cannot have it meanwhile", async () => {
+test("an idle cached lock is released to a steal request, and its client cannot use it meanwhile", async () => {
   for (const seed of [1, 2, 3, 4, 5, 6, 7, 8]) {
     const { world, a, b } = setUp({ seed });
     const lost: unknown[] = [];
@@ -191,7 +191,7 @@ test("a kept lock that is not in use is given back to a thief, and its client ca
   }
 });
 
-test("a thief that gets no answer does without one after a second", async () => {
+test("a steal proceeds after one second if the caching client does not answer", async () => {
   const { world, a, b } = setUp();
   const old = watch(a.locks.request("x", () => new Promise<void>(() => {})));
   await world.clock.advance(10);
@@ -215,7 +215,7 @@ test("a thief that gets no answer does without one after a second", async () => 
   assert.equal(await held(world), ["x 1.2"]);
 });
 
-test("a client that steals from itself leaves nothing to hand out meanwhile", async () => {
+test("a client that steals its own cached lock does not also grant it from the cache", async () => {
   const { world, a } = setUp();
   await keep(world, a);
   const stolen = watch(a.locks.acquire("x", { steal: true }));
@@ -225,7 +225,7 @@ test("a client that steals from itself leaves nothing to hand out meanwhile", as
   assert.not(behind.isSettled);
 });
 
-test("a steal that crosses the answer of what is used ends those uses", async () => {
+test("a steal that races with the report of a cached lock's uses ends those uses", async () => {
   const { world, a, b } = setUp();
   const c = world.client();
   for (const { locks } of [b, c])
@@ -255,7 +255,7 @@ test("a steal that crosses the answer of what is used ends those uses", async ()
   assert.equal(await held(world), ["x 1.2"]);
 });
 
-test("an answer that meets trouble is said again, and a release waits for it", async () => {
+test("a failed report of uses is retried, and a release waits for it", async () => {
   for (const isExecuted of [true, false]) {
     const { world, a, b } = setUp();
     await keep(world, a);
@@ -272,7 +272,7 @@ test("an answer that meets trouble is said again, and a release waits for it", a
   }
 });
 
-test("a lock whose tokens are used up is refilled ahead of need, or claimed anew", async () => {
+test("a cached lock's tokens are refilled early, or the lock is requested again when they run out", async () => {
   for (const [isRefilled, most] of [
     [true, 8],
     [false, 30],
@@ -298,7 +298,7 @@ test("a lock whose tokens are used up is refilled ahead of need, or claimed anew
   }
 });
 
-test("whoever takes kept locks is told when asking for more tokens finds that the session is over", async () => {
+test("users of cached locks are notified if a token refill finds the session ended", async () => {
   for (let n = 0; n < 20; n++) {
     const { world, a } = setUp();
     world.tokens = 8;
@@ -313,7 +313,7 @@ test("whoever takes kept locks is told when asking for more tokens finds that th
   }
 });
 
-test("a full cache that finds the session over as it makes room keeps nothing of it", async () => {
+test("a full cache drops all of a session's locks if an eviction finds the session ended", async () => {
   for (let looks = 1; looks < 8; looks++) {
     const { world, a, b } = setUp({ cache: { size: 2 } });
     for (const name of ["p", "q"]) await keep(world, a, name);
@@ -339,7 +339,7 @@ test("a full cache that finds the session over as it makes room keeps nothing of
   }
 });
 
-test("notices about another tenure are left alone", async () => {
+test("notices about another grant are ignored", async () => {
   const { world, a } = setUp();
   const token = await keep(world, a);
   const sent = a.core.done.length;
@@ -350,7 +350,7 @@ test("notices about another tenure are left alone", async () => {
   assert.is(a.core.done.length, sent);
 });
 
-test("with the cache off nothing is kept, and nobody is asked for an answer", async () => {
+test("with the cache off no lock is cached, and no client is asked about its uses", async () => {
   const { world, a, b } = setUp({ cache: false });
   await keep(world, a);
   await use(world, a, "y");
@@ -359,7 +359,7 @@ test("with the cache off nothing is kept, and nobody is asked for an answer", as
   assert.equal(a.core.done, ["acquire x", "release x", "acquire y"]);
 });
 
-test("what a cache can be told is checked", () => {
+test("cache options are validated", () => {
   const { a } = setUp();
   const wrong = [
     true,
@@ -380,7 +380,7 @@ test("what a cache can be told is checked", () => {
   }
 });
 
-test("close loses what is in use, and gives back what is kept", async () => {
+test("close aborts the locks in use, and releases the cached ones", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
   const lock: Lock = await use(world, a, "y");
@@ -396,7 +396,7 @@ test("close loses what is in use, and gives back what is kept", async () => {
   assert.is(world.clock.timers, 0);
 });
 
-test("what is only kept does not count when the cluster is asked for as many locks as it allows", async () => {
+test("idle cached locks do not count against a session's limit of requests", async () => {
   const { world, a } = setUp();
   for (const name of ["a", "b", "c"]) await keep(world, a, name);
   const names = (group: number): string[] => Array.from({ length: 64 }, (_, n) => `${group}/${n}`);
@@ -407,7 +407,7 @@ test("what is only kept does not count when the cluster is asked for as many loc
   assert.is(codeOf(more.error), "Overloaded");
 });
 
-test("who may wait for a kept lock may go on waiting when others want that lock", async () => {
+test("waiters admitted for a cached lock are not refused when another client requests it", async () => {
   const { world, a, b } = setUp();
   const names = ["x", "y"];
   for (const name of names) await use(world, a, name);

@@ -135,7 +135,7 @@ test("a program sees the same with the cache on and off", async () => {
   );
 });
 
-eitherWay("a lock has more shared holders at one client than one message can name", async (cache) => {
+eitherWay("one client may have more shared holders of a lock than fit in one message", async (cache) => {
   const world = new FakeLockService({ cache });
   world.maxBodyBytes = 4096;
   const [a, b] = [world.client("a"), world.client("b")];
@@ -194,7 +194,7 @@ async function used(
   return { world, ...client };
 }
 
-eitherWay("a query shows what its client has asked for in the same turn", async (cache) => {
+eitherWay("a query shows what its client has asked for in the same event-loop iteration", async (cache) => {
   for (const kind of ["signal", "behind", "group"]) {
     const { world, locks } = await used(cache);
     await world.clock.advance(20);
@@ -207,7 +207,7 @@ eitherWay("a query shows what its client has asked for in the same turn", async 
   }
 });
 
-eitherWay("whoever is closed before he is called was never called", async (cache) => {
+eitherWay("a request rejects with Closed if the client closes before its callback runs", async (cache) => {
   const { world, locks } = await used(cache);
   const never = (): void => assert.unreachable();
   const fates = [watch(locks.request("a", never)), watch(locks.requestAll(["a", "b"], never))];
@@ -228,7 +228,7 @@ eitherWay("a session that ends before the callback is called ends no request", a
 });
 
 eitherWay(
-  "whoever loses his session before he is called keeps his place, and what was his for the asking",
+  "a request whose session is lost before its callback runs keeps its place, even with ifAvailable",
   async (cache) => {
     for (const ask of ["request", "requestAll"] as const) {
       const { world, locks, core } = await used(cache);
@@ -263,7 +263,7 @@ eitherWay("a wait goes on after a lost session with the time that it has left", 
   assert.is(codeOf(fate.error), "Timeout");
 });
 
-eitherWay("a query shows who waits behind a request that the cluster has not answered", async (cache) => {
+eitherWay("a query shows the waiters behind a request that the cluster has not answered", async (cache) => {
   const { world, locks } = await used(cache);
   await world.clock.advance(20);
   void locks.acquire("a");
@@ -276,7 +276,7 @@ eitherWay("a query shows who waits behind a request that the cluster has not ans
   );
 });
 
-eitherWay("nobody is called back after the client was closed, not even with nothing", async (cache) => {
+eitherWay("no callback runs after close, not even with null", async (cache) => {
   const { world, locks } = await used(cache);
   await world.clock.advance(20);
   await inTime(world, locks.acquire("a"));
@@ -287,7 +287,7 @@ eitherWay("nobody is called back after the client was closed, not even with noth
   assert.is(codeOf(fate.error), "Closed");
 });
 
-eitherWay("after a long sleep nobody who waits is told that his lock is not available", async (cache) => {
+eitherWay("after a long pause no waiting request is declined as unavailable", async (cache) => {
   const world = new FakeLockService({ cache });
   const [a, b] = [world.client("a"), world.client("b", "2")];
   for (const name of ["x", "y"])

@@ -149,22 +149,22 @@ const drawn: Readonly<Record<string, Drawn>> = {
   "the same without steals": { asking: [0], having: [0, KEEPER], hows: hows.slice(0, 2), lasts: [true, false] },
 };
 for (const [who, how] of Object.entries(drawn))
-  test(`a turn comes to the same with the cache on and off: ${who}`, () =>
+  test(`requests of one event-loop iteration have the same outcome with the cache on and off: ${who}`, () =>
     fc.assert(fc.asyncProperty(scenes(how), compare), { numRuns: runs, includeErrorInReport: true }));
 
 const wait = { client: 0, names: ["a"], mode: "exclusive", how: "wait", lasts: true, patience: undefined } as const;
 const tryIt = { ...wait, how: "ifAvailable" } as const;
 const kept = (name: string): Past => ({ client: KEEPER, name, mode: "exclusive", now: undefined });
 
-test("a steal robs the group that its own client has asked for before, whoever keeps one of its locks unused", async () => {
+test("a steal preempts its own client's earlier group, whichever client caches one of its locks", async () => {
   for (const pasts of [[kept("a")], [kept("b")], [kept("a"), kept("b")]])
     await compare({ pasts, asks: [{ ...wait, names }, { ...wait, how: "steal" }, wait] });
 });
 
-test("a steal leaves alone who waits for its own client's use, however short that is", () =>
+test("a steal does not preempt a request that waits behind its own client's use, however short", () =>
   compare({ pasts: [], asks: [{ ...wait, lasts: false }, wait, { ...wait, how: "steal" }] }));
 
-test("a steal robs also those who share the lock with its own client, whoever tried in between to have it alone", () =>
+test("a steal preempts all shared holders, even with an exclusive ifAvailable request between them", () =>
   compare({
     pasts: [],
     asks: [
@@ -175,7 +175,7 @@ test("a steal robs also those who share the lock with its own client, whoever tr
     ],
   }));
 
-test("a lock is available behind others that wait for an answer only, if it can be had beside them", async () => {
+test("ifAvailable succeeds behind compatible requests that wait only for the caching client's answer", async () => {
   const shared = { ...wait, mode: "shared" } as const;
   const pasts = [kept("a")];
   await compare({ pasts, asks: [shared, { ...tryIt, mode: "shared" }] });
@@ -183,7 +183,7 @@ test("a lock is available behind others that wait for an answer only, if it can 
   await compare({ pasts, asks: [tryIt, { ...tryIt, names }, { ...tryIt, names: ["b"] }] });
 });
 
-test("a group that does not wait has its kept locks, though a steal behind it has one of them given back", () =>
+test("an ifAvailable group gets its cached locks, even if a later steal makes the client release one", () =>
   compare({
     pasts: [kept("x"), ...names.map((name) => ({ ...kept(name), client: 0 }))],
     asks: [
@@ -193,7 +193,7 @@ test("a group that does not wait has its kept locks, though a steal behind it ha
     ],
   }));
 
-test("whoever did not wait has not had a turn by that, whether or not somebody kept the lock unused", () =>
+test("an ifAvailable request does not cost its client's round-robin place, with or without a cached lock", () =>
   compare({
     pasts: [kept("b")],
     asks: [
@@ -204,10 +204,10 @@ test("whoever did not wait has not had a turn by that, whether or not somebody k
     ],
   }));
 
-test("a lock is not available to the client that asks for it twice in one turn, however short its use is", () =>
+test("a lock is unavailable to a client's second request of one event-loop iteration, however short the first use", () =>
   compare({ pasts: [], asks: [{ ...tryIt, lasts: false }, tryIt] }));
 
-test("shared uses of a lock that was kept exclusively are in nobody's way who would share it", () =>
+test("shared uses of an exclusively cached lock do not block other shared requests", () =>
   compare({
     pasts: [{ client: 0, name: "a", mode: "exclusive", now: "shared" }],
     asks: [{ ...tryIt, names, mode: "shared" }],

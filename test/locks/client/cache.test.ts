@@ -8,7 +8,7 @@ import { settled } from "../../harness/virtual-clock.ts";
 import { codeOf, gate, held, inTime, timersLeft, watch } from "../support.ts";
 import { keep, setUp, use } from "./cache-support.ts";
 
-test("a kept lock is taken again without a message, under greater tokens", async () => {
+test("a cached lock is taken again without a message, under greater tokens", async () => {
   const { world, a } = setUp();
   let last = await keep(world, a);
   const sent = a.core.done.length;
@@ -23,7 +23,7 @@ test("a kept lock is taken again without a message, under greater tokens", async
   assert.is(a.core.done.length, sent);
 });
 
-test("a task that only takes a lock again and again lets others have it", async () => {
+test("a task that takes a lock in a loop does not starve others", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
   await keep(world, b, "warm");
@@ -46,7 +46,7 @@ test("a task that only takes a lock again and again lets others have it", async 
   assert.is(rounds, 200);
 });
 
-test("a task that only tries to have a lock lets the one that uses it here come to its end", async () => {
+test("a task that polls with ifAvailable lets the local holder finish", async () => {
   const { world, a } = setUp();
   await keep(world, a);
   const { opened, open } = gate();
@@ -73,7 +73,7 @@ test("tasks of one client wait for each other without a message, in their order"
   assert.is(a.core.done.length, sent);
 });
 
-test("a callback is never called within its request, and not after close", async () => {
+test("a callback is never called synchronously, nor after close", async () => {
   const { world, a } = setUp();
   await keep(world, a);
   let calls = 0;
@@ -88,7 +88,7 @@ test("a callback is never called within its request, and not after close", async
   assert.is(calls, 1);
 });
 
-test("who wants a lock that another keeps gets it at once, by one release", async () => {
+test("a lock cached by another client is granted at once, with one release", async () => {
   const { world, a, b } = setUp();
   const token = await keep(world, a);
   const lock = await use(world, b);
@@ -155,7 +155,7 @@ test("a revoke that was lost with its primary comes again from the next", async 
   assert.ok(waiting.value);
 });
 
-test("a busy client passes the lock on after its present holder; its other tasks stand behind", async () => {
+test("a busy client passes the lock on after its current holder, and its other tasks queue behind", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
   const order: string[] = [];
@@ -198,7 +198,7 @@ test("the revoke may come before the grant", async () => {
   }
 });
 
-test("a kept lock is available to others when it is not in use, and not when it is", async () => {
+test("a cached lock is available to others when it is not in use, and not when it is", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
   const got = await inTime(world, b.locks.acquire("x", { ifAvailable: true }));
@@ -211,7 +211,7 @@ test("a kept lock is available to others when it is not in use, and not when it 
   assert.ok(await inTime(world, a.locks.acquire("x", { ifAvailable: true })));
 });
 
-test("whoever waits for the end of shared uses is overtaken by nobody, not in the client that keeps the lock either", async () => {
+test("a request waiting for shared uses to end is not overtaken, even within the caching client", async () => {
   for (const queued of [false, true]) {
     const { world, a, b } = setUp();
     await keep(world, a);
@@ -234,7 +234,7 @@ test("whoever waits for the end of shared uses is overtaken by nobody, not in th
   }
 });
 
-test("ifAvailable is decided by the client that keeps the lock, and never overtakes its waiters", async () => {
+test("ifAvailable is decided by the caching client, and never overtakes its waiters", async () => {
   const { world, a } = setUp();
   await keep(world, a);
   const sent = a.core.done.length;
@@ -248,7 +248,7 @@ test("ifAvailable is decided by the client that keeps the lock, and never overta
   assert.not(waiting.isSettled);
 });
 
-test("ifAvailable waits for a dead client that kept the lock until its session ends, or its own time is up", async () => {
+test("ifAvailable waits for a dead caching client until its session ends or the request times out", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
   const diedAt = world.clock.now();
@@ -263,7 +263,7 @@ test("ifAvailable waits for a dead client that kept the lock until its session e
   assert.ok(world.clock.now() - diedAt < a.core.ttlMs + 1_000);
 });
 
-test("a shared lock is kept too, by the client that has it alone", async () => {
+test("a shared lock is cached if only one client holds it", async () => {
   const { world, a, b } = setUp();
   await keep(world, a, "x", "shared");
   const sent = a.core.done.length;
@@ -283,7 +283,7 @@ test("a shared lock is kept too, by the client that has it alone", async () => {
   assert.not(behind.isSettled);
 });
 
-test("a revoked lock with several uses goes back after the last of them", async () => {
+test("a revoked lock with several uses is released after the last", async () => {
   const { world, a, b } = setUp();
   await keep(world, a, "x", "shared");
   const uses = await Promise.all([1, 2].map(() => a.locks.acquire("x", { mode: "shared" })));
@@ -298,7 +298,7 @@ test("a revoked lock with several uses goes back after the last of them", async 
   assert.ok(alone.value);
 });
 
-test("a kept shared lock is given back for an exclusive use of the same client", async () => {
+test("a cached shared lock is released for an exclusive use by the same client", async () => {
   const { world, a } = setUp();
   await keep(world, a, "x", "shared");
   const lock = await use(world, a);
@@ -314,7 +314,7 @@ test("a kept shared lock is given back for an exclusive use of the same client",
   assert.not(late.isSettled);
 });
 
-test("shared uses of a lock that is kept for oneself let others share it", async () => {
+test("other clients may share an exclusively cached lock whose uses are shared", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
   const own = await Promise.all([1, 2].map(() => a.locks.acquire("x", { mode: "shared" })));
@@ -326,7 +326,7 @@ test("shared uses of a lock that is kept for oneself let others share it", async
   assert.equal(await held(world), ["x 1.2"]);
 });
 
-test("an idle lock goes back when its time is up, one in use does not", async () => {
+test("an idle cached lock is released after idleMs, and one in use is not", async () => {
   const { world, a } = setUp({ cache: { idleMs: 100 } });
   const lock = await use(world, a, "y");
   await keep(world, a);
@@ -345,7 +345,7 @@ test("an idle lock goes back when its time is up, one in use does not", async ()
   assert.is(await timersLeft(world), 0);
 });
 
-test("beyond its size the cache gives back what was idle longest, and keeps nothing that is in use", async () => {
+test("a full cache evicts the lock that was idle longest, and caches no more while all are in use", async () => {
   const { world, a } = setUp({ cache: { size: 2, idleMs: 400 } });
   await keep(world, a, "1");
   await world.clock.advance(150);
@@ -358,7 +358,7 @@ test("beyond its size the cache gives back what was idle longest, and keeps noth
   for (const lock of locks) lock.assertHeld();
 });
 
-test("nobody overtakes who waits for the lock at the cluster, though the news that others want it is late", async () => {
+test("a waiter at the cluster is not overtaken, even if the revoke arrives late", async () => {
   const { world, a } = setUp();
   await keep(world, a, "another");
   world.delays = { request: 0, reply: 0, notice: 1000 };
@@ -372,7 +372,7 @@ test("nobody overtakes who waits for the lock at the cluster, though the news th
   assert.equal(order, ["first", "second", "third"]);
 });
 
-test("thousands of requests may stand behind one whose lock another client keeps", async () => {
+test("thousands of requests may queue behind one for a lock that another client caches", async () => {
   const { world, a, b } = setUp();
   await keep(world, b);
   await keep(world, a, "y");
@@ -387,7 +387,7 @@ test("thousands of requests may stand behind one whose lock another client keeps
   assert.equal([order.length, order.indexOf("x")], [10_001, 0]);
 });
 
-test("thousands of requests may stand in line for a kept lock while thousands ask for others", async () => {
+test("thousands of requests may wait for a cached lock while thousands request other locks", async () => {
   const { world, a } = setUp();
   await keep(world, a, "y");
   let granted = 0;
@@ -403,7 +403,7 @@ test("thousands of requests may stand in line for a kept lock while thousands as
   assert.is(granted, 20_000);
 });
 
-test("tokens rise from one use of a shared lock to the next, whoever keeps it", async () => {
+test("tokens rise from one use of a shared lock to the next, whichever client caches it", async () => {
   const { world, a, b } = setUp();
   const tokens: bigint[] = [];
   for (const guest of [a, b, a, b, b, a]) tokens.push(await keep(world, guest, "x", "shared"));

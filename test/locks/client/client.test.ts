@@ -110,7 +110,7 @@ eitherWay("ifAvailable calls back with null when the lock is held, and acquire g
   await world.clock.advance(10);
 });
 
-eitherWay("requests are granted in the order they were made, over clients", async (cache) => {
+eitherWay("requests are granted in the order they were made, across clients", async (cache) => {
   const world = new FakeLockService({ cache });
   const clients = [world.client().locks, world.client().locks, world.client().locks];
   for (const locks of clients) void locks.request("other", { mode: "shared" }, () => {});
@@ -126,7 +126,7 @@ eitherWay("requests are granted in the order they were made, over clients", asyn
   assert.equal(order, [0, 1, 2, 3, 4, 5, 6, 7, 8]);
 });
 
-eitherWay("more requests than may be under way keep their order", async (cache) => {
+eitherWay("requests beyond the in-flight limit keep their order", async (cache) => {
   const world = new FakeLockService({ cache });
   world.delays = { request: 3, reply: 20, notice: 20 };
   const { locks, core } = world.client();
@@ -179,7 +179,7 @@ eitherWay("arguments are refused as the standard says, by rejections", async (ca
 });
 
 eitherWay(
-  "what a browser takes for granted is taken: null options, numbers as names, unknown members",
+  "arguments that browsers accept are accepted: null options, numbers as names, unknown members",
   async (cache) => {
     const world = new FakeLockService({ cache });
     const { locks } = world.client();
@@ -196,7 +196,7 @@ eitherWay(
   },
 );
 
-eitherWay("an abort ends the wait with the signal's reason, and lets in who stood behind", async (cache) => {
+eitherWay("an abort ends the wait with the signal's reason, and unblocks the requests behind it", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const { opened, open } = gate();
@@ -221,26 +221,29 @@ eitherWay("an abort ends the wait with the signal's reason, and lets in who stoo
   assert.not(called);
 });
 
-eitherWay("an abort in the same turn as the request wins, also before there is a session", async (cache) => {
-  const world = new FakeLockService({ cache });
-  const { locks } = world.client();
-  for (let round = 0; round < 2; round++) {
-    const controller = new AbortController();
-    let called = false;
-    const aborted = watch(
-      locks.request("x", { signal: controller.signal }, () => {
-        called = true;
-      }),
-    );
-    controller.abort();
-    await world.clock.advance(10);
-    assert.is(codeOf(aborted.error), "AbortError");
-    assert.not(called);
-    assert.equal(await held(world), []);
-    void locks.request("y", () => {});
-    await world.clock.advance(10);
-  }
-});
+eitherWay(
+  "an abort in the same event-loop iteration as the request wins, also before there is a session",
+  async (cache) => {
+    const world = new FakeLockService({ cache });
+    const { locks } = world.client();
+    for (let round = 0; round < 2; round++) {
+      const controller = new AbortController();
+      let called = false;
+      const aborted = watch(
+        locks.request("x", { signal: controller.signal }, () => {
+          called = true;
+        }),
+      );
+      controller.abort();
+      await world.clock.advance(10);
+      assert.is(codeOf(aborted.error), "AbortError");
+      assert.not(called);
+      assert.equal(await held(world), []);
+      void locks.request("y", () => {});
+      await world.clock.advance(10);
+    }
+  },
+);
 
 eitherWay("an abort after the grant changes nothing", async (cache) => {
   const world = new FakeLockService({ cache });
@@ -257,7 +260,7 @@ eitherWay("an abort after the grant changes nothing", async (cache) => {
   assert.is(result.value, "done");
 });
 
-eitherWay("timeoutMs ends the wait with Timeout, and a grant that was on its way goes back", async (cache) => {
+eitherWay("timeoutMs ends the wait with Timeout, and a grant in flight is released", async (cache) => {
   const world = new FakeLockService({ cache });
   world.delays = { request: 0, reply: 0, notice: 1 };
   const a = world.client();
@@ -279,7 +282,7 @@ eitherWay("timeoutMs ends the wait with Timeout, and a grant that was on its way
   assert.is(await timersLeft(world), 0);
 });
 
-eitherWay("close loses what is held, ends what waits, and leaves nothing behind", async (cache) => {
+eitherWay("close aborts held locks, ends waits, and leaves nothing behind", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const other = world.client().locks;
@@ -318,7 +321,7 @@ eitherWay("close before there is a session ends the waits too", async (cache) =>
   assert.is(await timersLeft(world), 0);
 });
 
-eitherWay("query shows who holds and who waits, and whom the client says it is", async (cache) => {
+eitherWay("query shows holders and waiters with their owners", async (cache) => {
   const world = new FakeLockService({ cache });
   const a = world.client("billing").locks;
   const b = world.client().locks;
@@ -351,7 +354,7 @@ eitherWay("an owner that is too long is refused", (cache) => {
   );
 });
 
-eitherWay("whoever prints a lock sees which one it is, and its token", async (cache) => {
+eitherWay("a printed lock shows its name and token", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
@@ -364,7 +367,7 @@ eitherWay("whoever prints a lock sees which one it is, and its token", async (ca
   assert.is(JSON.stringify(both), JSON.stringify({ locks: shown.map((one) => ({ ...one, token: `${one.token}` })) }));
 });
 
-eitherWay("a request may say by itself who it is for", async (cache) => {
+eitherWay("a request may set its own owner", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client("billing");
   await inTime(

@@ -55,7 +55,7 @@ const scripts = {
 };
 
 for (const [name, script] of Object.entries(scripts))
-  test(`a process that exits after ${name} makes nobody wait`, async () => {
+  test(`a process that exits after ${name} delays no other client`, async () => {
     const stage = setUp();
     await script(stage);
     assert.ok(await stage.isFreeAfterExit());

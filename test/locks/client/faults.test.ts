@@ -85,30 +85,27 @@ eitherWay(
   },
 );
 
-eitherWay(
-  "what waited when the session was lost queues anew, in its order and before later requests",
-  async (cache) => {
-    const world = new FakeLockService({ cache });
-    const a = world.client();
-    const b = world.client();
-    const { opened, open } = gate();
-    void a.locks.request("x", () => opened);
-    await world.clock.advance(10);
-    const order: number[] = [];
-    const results = [1, 2, 3].map((n) => b.locks.request("x", () => order.push(n)));
-    await world.clock.advance(10);
-    b.core.openFailures.push("Timeout", "Busy", "NoQuorum");
-    b.core.lose("silent for too long");
-    results.push(b.locks.request("x", () => order.push(4)));
-    await world.clock.advance(1000);
-    open();
-    await world.clock.advance(1000);
-    await Promise.all(results);
-    assert.equal(order, [1, 2, 3, 4]);
-  },
-);
+eitherWay("waiting requests queue again after a lost session, in order and before later requests", async (cache) => {
+  const world = new FakeLockService({ cache });
+  const a = world.client();
+  const b = world.client();
+  const { opened, open } = gate();
+  void a.locks.request("x", () => opened);
+  await world.clock.advance(10);
+  const order: number[] = [];
+  const results = [1, 2, 3].map((n) => b.locks.request("x", () => order.push(n)));
+  await world.clock.advance(10);
+  b.core.openFailures.push("Timeout", "Busy", "NoQuorum");
+  b.core.lose("silent for too long");
+  results.push(b.locks.request("x", () => order.push(4)));
+  await world.clock.advance(1000);
+  open();
+  await world.clock.advance(1000);
+  await Promise.all(results);
+  assert.equal(order, [1, 2, 3, 4]);
+});
 
-eitherWay("a request made while a loss is being told stands behind those that waited before", async (cache) => {
+eitherWay("a request made in a loss listener queues behind the earlier waiters", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const core = world.cores[0]!;
@@ -132,7 +129,7 @@ eitherWay("a request made while a loss is being told stands behind those that wa
   assert.equal(order, ["earlier", "later"]);
 });
 
-eitherWay("asking for the session may find that it is over, at any step", async (cache) => {
+eitherWay("the session may turn out to have ended at any step of a request", async (cache) => {
   for (let n = 0; n < 80; n++) {
     const looks = 1 + (n >> 1);
     const isEarly = n % 2 === 0;
@@ -179,7 +176,7 @@ eitherWay("asking for the session may find that it is over, at any step", async 
   }
 });
 
-eitherWay("a request that is aborted while a loss is being told does not come back", async (cache) => {
+eitherWay("a request aborted in a loss listener is not queued again", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const other = world.client().locks;
@@ -204,7 +201,7 @@ eitherWay("a request that is aborted while a loss is being told does not come ba
   assert.equal(await held(world), []);
 });
 
-eitherWay("a session that cannot be opened for good ends the waits, with the reason", async (cache) => {
+eitherWay("a permanent failure to open a session ends the waits with its reason", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   core.openFailures.push("Busy", "WrongMachine");
@@ -216,7 +213,7 @@ eitherWay("a session that cannot be opened for good ends the waits, with the rea
   assert.ok(again.value);
 });
 
-eitherWay("a wait that times out without a session says what the trouble was", async (cache) => {
+eitherWay("a wait that times out without a session reports the cause", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   core.openFailures.push(...Array<"NoQuorum">(100).fill("NoQuorum"));
@@ -226,54 +223,48 @@ eitherWay("a wait that times out without a session says what the trouble was", a
   assert.is(codeOf((result.error as Error).cause), "NoQuorum");
 });
 
-eitherWay(
-  "a wait that times out says so when no primary could grant it, and nothing when others hold",
-  async (cache) => {
-    const world = new FakeLockService({ cache });
-    const { locks, core } = world.client();
-    const holder = await inTime(world, world.client().locks.acquire("x"));
-    const held = watch(locks.acquire("x", { timeoutMs: 300 }));
-    await world.clock.advance(300);
-    assert.is((held.error as Error).message, 'the lock "x" was not granted within 300 ms');
-    core.trouble = new ViewstampError("NoQuorum", "no primary is to be found");
-    const lost = watch(locks.acquire("x", { timeoutMs: 300 }));
-    await world.clock.advance(300);
-    assert.is((lost.error as Error).message, 'the lock "x" was not granted within 300 ms: no primary is to be found');
-    assert.is((lost.error as Error).cause, core.trouble);
-    holder.assertHeld();
-  },
-);
+eitherWay("a timeout names a missing primary as its cause, and no cause if the lock is merely held", async (cache) => {
+  const world = new FakeLockService({ cache });
+  const { locks, core } = world.client();
+  const holder = await inTime(world, world.client().locks.acquire("x"));
+  const held = watch(locks.acquire("x", { timeoutMs: 300 }));
+  await world.clock.advance(300);
+  assert.is((held.error as Error).message, 'the lock "x" was not granted within 300 ms');
+  core.trouble = new ViewstampError("NoQuorum", "no primary is to be found");
+  const lost = watch(locks.acquire("x", { timeoutMs: 300 }));
+  await world.clock.advance(300);
+  assert.is((lost.error as Error).message, 'the lock "x" was not granted within 300 ms: no primary is to be found');
+  assert.is((lost.error as Error).cause, core.trouble);
+  holder.assertHeld();
+});
 
-eitherWay(
-  "assertHeld looks at the clock: an unconfirmed session is a lost lock, before anyone says so",
-  async (cache) => {
-    const world = new FakeLockService({ cache });
-    const { locks, core } = world.client();
-    let lock: Lock | undefined;
-    const result = watch(
-      locks.request("x", (given) => {
-        lock = given;
-        return new Promise<void>(() => {});
-      }),
-    );
-    await world.clock.advance(10);
-    core.trustUntil(world.clock.now() + 100);
-    world.clock.jump(99);
-    lock?.assertHeld();
-    world.clock.jump(1);
-    assert.throws(
-      () => lock?.assertHeld(),
-      (error: unknown) => codeOf(error) === "LockLost",
-    );
-    assert.ok(lock?.signal.aborted);
-    assert.is(codeOf(lock?.signal.reason), "LockLost");
-    core.trustUntil(world.clock.now() + 100);
-    assert.throws(() => lock?.assertHeld(), /is lost/);
-    await world.clock.advance(10);
-    assert.is(codeOf(result.error), "LockLost");
-    assert.equal(await held(world), []);
-  },
-);
+eitherWay("assertHeld checks the clock: an unconfirmed session is a lost lock before any notice", async (cache) => {
+  const world = new FakeLockService({ cache });
+  const { locks, core } = world.client();
+  let lock: Lock | undefined;
+  const result = watch(
+    locks.request("x", (given) => {
+      lock = given;
+      return new Promise<void>(() => {});
+    }),
+  );
+  await world.clock.advance(10);
+  core.trustUntil(world.clock.now() + 100);
+  world.clock.jump(99);
+  lock?.assertHeld();
+  world.clock.jump(1);
+  assert.throws(
+    () => lock?.assertHeld(),
+    (error: unknown) => codeOf(error) === "LockLost",
+  );
+  assert.ok(lock?.signal.aborted);
+  assert.is(codeOf(lock?.signal.reason), "LockLost");
+  core.trustUntil(world.clock.now() + 100);
+  assert.throws(() => lock?.assertHeld(), /is lost/);
+  await world.clock.advance(10);
+  assert.is(codeOf(result.error), "LockLost");
+  assert.equal(await held(world), []);
+});
 
 eitherWay("a grant that arrives when the session is no longer trusted is not used", async (cache) => {
   const world = new FakeLockService({ cache });
@@ -299,7 +290,7 @@ eitherWay("a grant that arrives when the session is no longer trusted is not use
   assert.equal(granted, [true]);
 });
 
-eitherWay("steal breaks the holder: its signal aborts, its request rejects with AbortError", async (cache) => {
+eitherWay("a steal preempts the holder: its signal aborts, and its request rejects with AbortError", async (cache) => {
   const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
@@ -326,7 +317,7 @@ eitherWay("steal breaks the holder: its signal aborts, its request rejects with 
   assert.is(thief.value, "stolen");
 });
 
-eitherWay("a lock that is stolen before its grant was heard of ends the wait", async (cache) => {
+eitherWay("a steal that arrives before the grant ends the wait", async (cache) => {
   const world = new FakeLockService({ cache });
   const a = world.client();
   const b = world.client();
@@ -344,7 +335,7 @@ eitherWay("a lock that is stolen before its grant was heard of ends the wait", a
   assert.equal(await held(world), [`x ${b.core.session?.id}`]);
 });
 
-eitherWay("a release that meets trouble is done all the same, once the cluster can", async (cache) => {
+eitherWay("a failed release is retried until the cluster executes it", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const lock = watch(locks.acquire("x"));
@@ -361,7 +352,7 @@ eitherWay("a release that meets trouble is done all the same, once the cluster c
   assert.ok(next.value);
 });
 
-eitherWay("a command that meets trouble goes before those that were not sent yet", async (cache) => {
+eitherWay("a failed command is retried before the unsent ones", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   void watch(locks.request("y", () => {}));
@@ -375,7 +366,7 @@ eitherWay("a command that meets trouble goes before those that were not sent yet
   assert.ok(order.indexOf(0) < order.indexOf(299));
 });
 
-eitherWay("a request that meets trouble is granted once, whether or not the command was done", async (cache) => {
+eitherWay("a retried request is granted once, whether or not the first attempt was executed", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   for (const isExecuted of [true, false]) {
@@ -389,7 +380,7 @@ eitherWay("a request that meets trouble is granted once, whether or not the comm
   }
 });
 
-eitherWay("a refusal that trying again cannot help rejects the request", async (cache) => {
+eitherWay("a non-retryable error rejects the request", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   core.failures.push({ code: "MachineFailed", isExecuted: true });
@@ -399,30 +390,27 @@ eitherWay("a refusal that trying again cannot help rejects the request", async (
   assert.equal(await held(world), []);
 });
 
-eitherWay(
-  "what is given back while every node refuses the client goes back when one lets it in again",
-  async (cache) => {
-    const world = new FakeLockService({ cache });
-    const [a, b] = [world.client(), world.client()];
-    const lock = await inTime(world, a.locks.acquire("x"));
-    const controller = new AbortController();
-    const aborted = watch(b.locks.acquire("x", { signal: controller.signal }));
-    await world.clock.advance(20);
-    const refusal = { code: "WrongMachine", isExecuted: false, data: { url: "memory://a" } } as const;
-    b.core.failures.push(refusal);
-    controller.abort();
-    await world.clock.advance(20);
-    assert.ok(aborted.error);
-    a.core.failures.push(refusal, refusal);
-    const released = watch(lock.release());
-    const next = watch(world.client().locks.acquire("x"));
-    await world.clock.advance(2000);
-    assert.ok(released.isSettled && released.error === undefined);
-    assert.ok(next.value);
-  },
-);
+eitherWay("a release made while every node refuses the client completes once a node accepts it", async (cache) => {
+  const world = new FakeLockService({ cache });
+  const [a, b] = [world.client(), world.client()];
+  const lock = await inTime(world, a.locks.acquire("x"));
+  const controller = new AbortController();
+  const aborted = watch(b.locks.acquire("x", { signal: controller.signal }));
+  await world.clock.advance(20);
+  const refusal = { code: "WrongMachine", isExecuted: false, data: { url: "memory://a" } } as const;
+  b.core.failures.push(refusal);
+  controller.abort();
+  await world.clock.advance(20);
+  assert.ok(aborted.error);
+  a.core.failures.push(refusal, refusal);
+  const released = watch(lock.release());
+  const next = watch(world.client().locks.acquire("x"));
+  await world.clock.advance(2000);
+  assert.ok(released.isSettled && released.error === undefined);
+  assert.ok(next.value);
+});
 
-test("a use is not lost because the cluster could not be told of it while every node refused the client", async () => {
+test("a use is not lost if it cannot be reported while every node refuses the client", async () => {
   const world = new FakeLockService({ cache: {} });
   const [a, b] = [world.client(), world.client()];
   const lock = await inTime(world, a.locks.acquire("x"));
@@ -431,7 +419,7 @@ test("a use is not lost because the cluster could not be told of it while every 
   lock.assertHeld();
 });
 
-test("a machine that does not know what it is asked to undo is asked once", async () => {
+test("a release refused with WrongMachine is not retried", async () => {
   const world = new FakeLockService({ cache: false });
   const { locks, core } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
@@ -441,7 +429,7 @@ test("a machine that does not know what it is asked to undo is asked once", asyn
   assert.is(codeOf(released.error), "WrongMachine");
 });
 
-eitherWay("notices that nobody understands are left alone", async (cache) => {
+eitherWay("unknown notices are ignored", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const lock = watch(locks.acquire("x"));

@@ -21,24 +21,21 @@ eitherWay("several locks are granted together, each with a token of its own", as
   assert.equal(await held(world), []);
 });
 
-eitherWay(
-  "several locks that were held for as long as maxHoldMs allows are free at once, all of them",
-  async (cache) => {
-    const world = new FakeLockService({ cache });
-    const { locks } = world.client();
-    const again = locks
-      .requestAll(["x", "y", "z"], { maxHoldMs: 20 }, () => new Promise(() => {}))
-      .catch((error: ViewstampError) => {
-        assert.is(error.data["reason"], "maxHoldMs");
-        return locks.requestAll(["z", "x"], { ifAvailable: true }, (both) => both?.names);
-      });
-    assert.equal(await inTime(world, again), ["z", "x"]);
-    await world.clock.advance(10);
-    assert.equal(await held(world), []);
-  },
-);
+eitherWay("all locks of a group are freed at once at maxHoldMs", async (cache) => {
+  const world = new FakeLockService({ cache });
+  const { locks } = world.client();
+  const again = locks
+    .requestAll(["x", "y", "z"], { maxHoldMs: 20 }, () => new Promise(() => {}))
+    .catch((error: ViewstampError) => {
+      assert.is(error.data["reason"], "maxHoldMs");
+      return locks.requestAll(["z", "x"], { ifAvailable: true }, (both) => both?.names);
+    });
+  assert.equal(await inTime(world, again), ["z", "x"]);
+  await world.clock.advance(10);
+  assert.equal(await held(world), []);
+});
 
-eitherWay("whoever waits for several locks holds none of them", async (cache) => {
+eitherWay("a waiting group holds none of its locks", async (cache) => {
   const world = new FakeLockService({ cache });
   const [a, b, c] = [world.client(), world.client(), world.client()];
   const inTheWay = await inTime(world, a.locks.acquire("y"));
@@ -60,7 +57,7 @@ eitherWay("whoever waits for several locks holds none of them", async (cache) =>
   assert.ok(behind.isSettled);
 });
 
-eitherWay("clients that name the same locks in other orders do not stop each other", async (cache) => {
+eitherWay("clients that request the same locks in different orders do not deadlock", async (cache) => {
   const world = new FakeLockService({ cache });
   world.delays = { request: 5, reply: 10, notice: 10 };
   const clients = Array.from({ length: 4 }, () => world.client());
@@ -81,7 +78,7 @@ eitherWay("clients that name the same locks in other orders do not stop each oth
   assert.is(done, 20);
 });
 
-eitherWay("a group that does not wait is told so", async (cache) => {
+eitherWay("an ifAvailable group is declined if it would have to wait", async (cache) => {
   const world = new FakeLockService({ cache });
   const [a, b] = [world.client(), world.client()];
   const lock = await inTime(world, a.locks.acquire("x"));
@@ -99,7 +96,7 @@ eitherWay("a group that does not wait is told so", async (cache) => {
   );
 });
 
-eitherWay("an aborted group lets the others in, and one that has waited for too long", async (cache) => {
+eitherWay("a group that aborts or times out unblocks other requests", async (cache) => {
   const world = new FakeLockService({ cache });
   const [a, b] = [world.client(), world.client()];
   const lock = await inTime(world, a.locks.acquire("x"));
@@ -117,7 +114,7 @@ eitherWay("an aborted group lets the others in, and one that has waited for too 
   assert.equal((await seen(world)).pending, []);
 });
 
-eitherWay("a group is lost with the first of its locks, and its others go back with its callback", async (cache) => {
+eitherWay("a group is lost with any of its locks, and the rest are released when its callback ends", async (cache) => {
   const world = new FakeLockService({ cache });
   const [a, b] = [world.client(), world.client()];
   const { opened, open } = gate();
@@ -155,7 +152,7 @@ eitherWay("a request whose locks are all lost with the session rejects once, and
   assert.equal(await held(world), []);
 });
 
-eitherWay("a lost session sends a waiting group to the line of the next", async (cache) => {
+eitherWay("a waiting group queues again in a new session after a lost one", async (cache) => {
   const world = new FakeLockService({ cache });
   const [a, b] = [world.client(), world.client()];
   const lock = await inTime(world, a.locks.acquire("x"));
@@ -169,7 +166,7 @@ eitherWay("a lost session sends a waiting group to the line of the next", async 
   assert.equal(await held(world), ["x 1.3", "y 1.3"]);
 });
 
-eitherWay("a group whose news come late, twice and out of order is granted once", async (cache) => {
+eitherWay("a group is granted once despite late, repeated and reordered notices", async (cache) => {
   for (const seed of [1, 2, 3, 4, 5]) {
     const world = new FakeLockService({ cache, seed });
     world.delays = { request: 5, reply: 60, notice: 60 };
@@ -187,7 +184,7 @@ eitherWay("a group whose news come late, twice and out of order is granted once"
   }
 });
 
-eitherWay("one whose group was given up in the moment of the grant gives all of it back", async (cache) => {
+eitherWay("a group aborted while its grant is in flight releases all its locks", async (cache) => {
   const world = new FakeLockService({ cache });
   world.delays = { request: 0, reply: 0, notice: 100 };
   const [a, b] = [world.client(), world.client()];
@@ -203,7 +200,7 @@ eitherWay("one whose group was given up in the moment of the grant gives all of 
   assert.equal(await held(world), []);
 });
 
-test("locks that are kept and free are taken together without a message", async () => {
+test("idle cached locks are taken as a group without a message", async () => {
   const world = new FakeLockService({ cache: {} });
   const { locks, core } = world.client();
   for (const name of ["a", "b"]) await inTime(world, (await inTime(world, locks.acquire(name))).release());
@@ -216,7 +213,7 @@ test("locks that are kept and free are taken together without a message", async 
   assert.equal(core.done.slice(before), ["release b", "acquireAll "]);
 });
 
-test("a group of one waits for a kept lock without a message, as any other request", async () => {
+test("a group of one waits for a cached lock without a message, as any other request", async () => {
   const world = new FakeLockService({ cache: {} });
   const { locks, core } = world.client();
   const lock = await inTime(world, locks.acquire("a"));
@@ -229,7 +226,7 @@ test("a group of one waits for a kept lock without a message, as any other reque
   assert.is(core.done.length, before);
 });
 
-eitherWay("groups that are none are refused", async (cache) => {
+eitherWay("invalid groups are refused", async (cache) => {
   const { locks } = new FakeLockService({ cache }).client();
   const refused = (names: unknown, options?: object): Promise<string> =>
     locks.acquireAll(names as string[], options).then(
@@ -245,7 +242,7 @@ eitherWay("groups that are none are refused", async (cache) => {
   assert.is(await refused(["x"]), "Closed");
 });
 
-eitherWay("a semaphore has so many holders at most, and its clients take turns", async (cache) => {
+eitherWay("a semaphore has no more holders than permits, and its clients take turns", async (cache) => {
   const world = new FakeLockService({ cache });
   const clients = [world.client("one"), world.client("two"), world.client("three")];
   const order: number[] = [];
@@ -283,30 +280,27 @@ eitherWay("a semaphore has so many holders at most, and its clients take turns",
   assert.is(await timersLeft(world), 0);
 });
 
-eitherWay(
-  "a semaphore does not wait where it shall not, and has nothing to do with the lock of its name",
-  async (cache) => {
-    const world = new FakeLockService({ cache });
-    const { locks } = world.client();
-    const semaphore = locks.semaphore("x", 1);
-    const permit = await inTime(world, semaphore.acquire());
-    assert.is(await inTime(world, semaphore.acquire({ ifAvailable: true })), null);
-    const late = watch(semaphore.request({ timeoutMs: 20 }, () => {}));
-    await world.clock.advance(30);
-    assert.match((late.error as Error).message, 'the semaphore "x" was not granted');
-    await inTime(world, (await inTime(world, locks.acquire("x"))).release());
-    await inTime(world, permit.release());
-    assert.is(
-      await inTime(
-        world,
-        semaphore.request(({ token }) => token > permit.token),
-      ),
-      true,
-    );
-  },
-);
+eitherWay("a semaphore supports ifAvailable, and is independent of the lock of the same name", async (cache) => {
+  const world = new FakeLockService({ cache });
+  const { locks } = world.client();
+  const semaphore = locks.semaphore("x", 1);
+  const permit = await inTime(world, semaphore.acquire());
+  assert.is(await inTime(world, semaphore.acquire({ ifAvailable: true })), null);
+  const late = watch(semaphore.request({ timeoutMs: 20 }, () => {}));
+  await world.clock.advance(30);
+  assert.match((late.error as Error).message, 'the semaphore "x" was not granted');
+  await inTime(world, (await inTime(world, locks.acquire("x"))).release());
+  await inTime(world, permit.release());
+  assert.is(
+    await inTime(
+      world,
+      semaphore.request(({ token }) => token > permit.token),
+    ),
+    true,
+  );
+});
 
-eitherWay("those who name other permits of a semaphore in use are told which count", async (cache) => {
+eitherWay("a different permit count for a semaphore in use is refused, with the current count", async (cache) => {
   const world = new FakeLockService({ cache });
   const [a, b] = [world.client(), world.client()];
   const permit = await inTime(world, a.locks.semaphore("s", 2).acquire());
@@ -318,7 +312,7 @@ eitherWay("those who name other permits of a semaphore in use are told which cou
   await inTime(world, b.locks.semaphore("s", 3).acquire());
 });
 
-test("semaphores that are none are refused", async () => {
+test("invalid semaphores are refused", async () => {
   const { locks } = new FakeLockService().client();
   for (const permits of [0, -1, 1.5, 5000, "2" as unknown as number])
     assert.throws(() => locks.semaphore("s", permits), /permits must be/);
@@ -334,7 +328,7 @@ async function die(world: FakeLockService, { core }: ReturnType<FakeLockService[
   await world.clock.advance(5);
 }
 
-eitherWay("a lock stays away for a while after its holder's session was lost", async (cache) => {
+eitherWay("a lock is unavailable for lockDelayMs after its holder's session is lost", async (cache) => {
   const world = new FakeLockService({ cache });
   const [a, b] = [world.client("a"), world.client("b")];
   await inTime(world, a.locks.acquire("x", { lockDelayMs: 1000 }));
@@ -353,7 +347,7 @@ eitherWay("a lock stays away for a while after its holder's session was lost", a
   (next.value as AcquiredLock).assertHeld();
 });
 
-eitherWay("a lock that was released, or whose client was closed, is there at once", async (cache) => {
+eitherWay("no lock delay follows a release or a close", async (cache) => {
   const world = new FakeLockService({ cache });
   const [a, b] = [world.client("a"), world.client("b")];
   await inTime(world, a.locks.acquire("x", { lockDelayMs: 1000 }));
@@ -375,7 +369,7 @@ eitherWay("a steal does not wait for the delay", async (cache) => {
   assert.ok(await inTime(world, b.locks.acquire("x")));
 });
 
-test("a lock that is kept without a delay is asked for anew where a delay is wanted", async () => {
+test("a lock cached without a delay is requested again if a delay is wanted", async () => {
   const world = new FakeLockService({ cache: {} });
   const [a, b] = [world.client("a"), world.client("b")];
   await inTime(world, (await inTime(world, a.locks.acquire("x"))).release());
@@ -384,7 +378,7 @@ test("a lock that is kept without a delay is asked for anew where a delay is wan
   assert.is(await inTime(world, b.locks.acquire("x", { ifAvailable: true })), null);
 });
 
-test("a lock that was asked for with a delay is not kept: a client that dies without using it leaves it free", async () => {
+test("a lock with a delay is not cached, so a client that dies while idle leaves it free", async () => {
   const world = new FakeLockService({ cache: {} });
   const [a, b] = [world.client("a"), world.client("b")];
   await inTime(world, (await inTime(world, a.locks.acquire("x", { lockDelayMs: 1000 }))).release());
@@ -394,7 +388,7 @@ test("a lock that was asked for with a delay is not kept: a client that dies wit
   assert.ok(await inTime(world, b.locks.acquireAll(["x", "y", "z"], { ifAvailable: true })));
 });
 
-test("a delay that is none is refused", async () => {
+test("an invalid lock delay is refused", async () => {
   const { locks } = new FakeLockService().client();
   const refused = async (options: object): Promise<string> =>
     locks.acquire("x", options).then(
@@ -405,7 +399,7 @@ test("a delay that is none is refused", async () => {
   assert.is(await refused({ lockDelayMs: 1, mode: "shared" }), "NotSupportedError");
 });
 
-test("whoever does not ask what became of a release of several hears of no rejection", async () => {
+test("a group release that is not awaited causes no unhandled rejection", async () => {
   const world = new FakeLockService({ cache: false });
   const { locks, core } = world.client();
   const both = await inTime(world, locks.acquireAll(["x", "y"]));

@@ -6,7 +6,7 @@ import { FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, inTime, seen, watch } from "../support.ts";
 import { keep, setUp, use } from "./cache-support.ts";
 
-test("query shows uses and local waiters, not what is merely kept", async () => {
+test("query shows uses and local waiters, but no idle cached locks", async () => {
   const { world, a, b } = setUp();
   await keep(world, a, "unused");
   await keep(world, a, "x");
@@ -32,7 +32,7 @@ test("query shows uses and local waiters, not what is merely kept", async () => 
   assert.ok(waiting.value);
 });
 
-test("whoever looks on has a kept lock given back once, and does not keep its client from keeping it again", async () => {
+test("a query makes a client release a cached lock once, and does not stop it from caching again", async () => {
   const { world, a, b } = setUp();
   const token = await keep(world, a);
   const [kept] = (await inTime(world, b.locks.query({ showsKept: true }))).held;
@@ -47,7 +47,7 @@ test("whoever looks on has a kept lock given back once, and does not keep its cl
   }
 });
 
-test("query shows no locks together that one client only has one after another", async () => {
+test("query does not show a client's consecutive locks as held together", async () => {
   const { world, a, b } = setUp();
   let isOver = false;
   const busy = (async () => {
@@ -65,7 +65,7 @@ test("query shows no locks together that one client only has one after another",
   assert.not(names.includes("x+y"), names.join(" "));
 });
 
-test("query takes a client that does not answer for one that uses what it keeps", async () => {
+test("query counts the cached locks of a silent client as in use", async () => {
   const { world, a, b } = setUp();
   await keep(world, a);
   a.core.isCutOff = true;
@@ -73,7 +73,7 @@ test("query takes a client that does not answer for one that uses what it keeps"
   assert.equal((await inTime(world, b.locks.query({ consistency: "local" }))).held.length, 1);
 });
 
-test("a query of many pages waits a second in all for clients that do not answer, and hears those that do", async () => {
+test("a query of many pages waits one second in total for silent clients, and includes the others' answers", async () => {
   const { world, a, b } = setUp();
   const c = world.client("c");
   const pages = ["1", "2", "3", "4", "5"].map((first) => first.padEnd(16_000, "."));

@@ -5,7 +5,7 @@ import type { LockClient } from "../../../src/locks/client/client.ts";
 import { FakeLockService } from "../fake-lock-service.ts";
 import { eitherWay, gate, inTime, watch } from "../support.ts";
 
-eitherWay("a query tells of the moment in which it is asked, not of what its client does next", async (cache) => {
+eitherWay("a query reflects the moment of its call, not its client's later requests", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   for (const name of ["used", "free"])
@@ -26,7 +26,7 @@ eitherWay("a query tells of the moment in which it is asked, not of what its cli
   for (const acquired of [waiting, later]) await inTime(world, (await inTime(world, acquired)).release());
 });
 
-eitherWay("a free lock is his who asked first, also while his client has to wait for another one", async (cache) => {
+eitherWay("a free lock goes to the first request, even while its client waits for another lock", async (cache) => {
   const world = new FakeLockService({ cache });
   const [first, second, other] = [
     world.client("", "1").locks,
@@ -50,7 +50,7 @@ eitherWay("a free lock is his who asked first, also while his client has to wait
 });
 
 eitherWay(
-  "clients that ask for two locks in one turn, in the same order, do not wait for each other",
+  "clients that ask for two locks in one event-loop iteration, in the same order, do not wait for each other",
   async (cache) => {
     for (const isFirst of [true, false]) {
       const world = new FakeLockService({ cache });
@@ -68,7 +68,7 @@ eitherWay(
 );
 
 eitherWay(
-  "whoever asks with a signal for a lock that his client uses comes after those that need not wait",
+  "a request with a signal for a lock that its client uses is granted after those that need not wait",
   async (cache) => {
     const world = new FakeLockService({ cache });
     const { locks } = world.client();
@@ -90,7 +90,7 @@ eitherWay(
   },
 );
 
-eitherWay("a request that could have had its lock waits on when the session ends before it is told", async (cache) => {
+eitherWay("a request keeps waiting if the session ends before its grant is delivered", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   const other = world.client("", "2").locks;
@@ -110,7 +110,7 @@ eitherWay("a request that could have had its lock waits on when the session ends
   first.value!.assertHeld();
 });
 
-eitherWay("who shares a lock is told before who asked for that later, whatever else holds him up", async (cache) => {
+eitherWay("shared grants are delivered in request order, also if the later request has a signal", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const order: string[] = [];
@@ -124,7 +124,7 @@ eitherWay("who shares a lock is told before who asked for that later, whatever e
   assert.equal(order, ["first", "second"]);
 });
 
-eitherWay("what is given back is there for whatever its client asks for next", async (cache) => {
+eitherWay("a released lock is available to its client's next request", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const other = world.client("", "2").locks;
@@ -139,7 +139,7 @@ eitherWay("what is given back is there for whatever its client asks for next", a
   }
 });
 
-eitherWay("one signal may end very many waits, and the use that they wait for", async (cache) => {
+eitherWay("one signal may abort very many waits, and end the use that they wait for", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const ending = new AbortController();
@@ -158,7 +158,7 @@ eitherWay("one signal may end very many waits, and the use that they wait for", 
   );
 });
 
-eitherWay("who was let in, and lost his session before he was told, is the next one all the same", async (cache) => {
+eitherWay("a request stays first if the session is lost before its grant is delivered", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks, core } = world.client();
   await inTime(
@@ -191,7 +191,7 @@ for (const [how, take] of Object.entries<(locks: LockClient) => Promise<{ releas
   "with a time limit": (locks) => locks.acquire("x", { timeoutMs: 1000 }),
   "with another": (locks) => locks.acquireAll(["x", "y"]),
 }))
-  test(`tasks that pass a kept lock among themselves let the turn end, asking ${how}`, async () => {
+  test(`tasks that pass a cached lock among themselves yield to the event loop, asking ${how}`, async () => {
     const world = new FakeLockService({ cache: {} });
     const { locks, core } = world.client();
     await inTime(

@@ -10,7 +10,7 @@ import { settled } from "../../harness/virtual-clock.ts";
 import { FakeCore, FakeLockService } from "../fake-lock-service.ts";
 import { codeOf, counted, eitherWay, gate, held, inTime, seen, timersLeft, watch } from "../support.ts";
 
-eitherWay("arguments are converted from the left, all of them before any is judged", async (cache) => {
+eitherWay("all arguments are converted, left to right, before any is validated", async (cache) => {
   const { locks } = new FakeLockService({ cache }).client();
   const read: string[] = [];
   const reading = (name: string, value: unknown): PropertyDescriptor => ({
@@ -48,7 +48,7 @@ eitherWay("arguments are converted from the left, all of them before any is judg
   assert.is(codeOf(notNamed.error), "RangeError");
 });
 
-eitherWay("an abort in the turn in which the lock is given back wins over the grant", async (cache) => {
+eitherWay("an abort in the same event-loop iteration as the release wins over the grant", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
@@ -73,7 +73,7 @@ eitherWay("an abort in the turn in which the lock is given back wins over the gr
   assert.is(await timersLeft(world), 0);
 });
 
-eitherWay("an abort ends a wait, also if a listener that hears of it before gives the lock back", async (cache) => {
+eitherWay("an abort ends a wait, even if an earlier abort listener releases the lock", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
@@ -96,7 +96,7 @@ eitherWay("an abort ends a wait, also if a listener that hears of it before give
   assert.equal(await held(world), []);
 });
 
-eitherWay("an event that somebody else sends as an abort is none", async (cache) => {
+eitherWay("a synthetic abort event aborts nothing", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const lock = await inTime(world, locks.acquire("x"));
@@ -137,7 +137,7 @@ eitherWay("a callback may abort a request that was granted with it, and has not 
   }
 });
 
-eitherWay("callbacks are called in the order of the requests, those with a signal among the others", async (cache) => {
+eitherWay("callbacks run in request order, including requests with a signal", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const { signal } = new AbortController();
@@ -171,28 +171,25 @@ eitherWay("callbacks are called in the order of the requests, those with a signa
   }
 });
 
-eitherWay(
-  "callbacks are called in the order of the requests, those for several locks among the others",
-  async (cache) => {
-    const world = new FakeLockService({ cache });
-    const { locks } = world.client();
-    for (let round = 0; round < 3; round++) {
-      const order: number[] = [];
-      const shared = { mode: "shared" } as const;
-      const results = [
-        locks.request("a", shared, () => order.push(0)),
-        locks.requestAll(["a", "b"], shared, () => order.push(1)),
-        locks.request("b", shared, () => order.push(2)),
-        locks.requestAll(["b"], shared, () => order.push(3)),
-        locks.request("c", () => order.push(4)),
-      ];
-      await inTime(world, Promise.all(results));
-      assert.equal(order, [0, 1, 2, 3, 4], `round ${round}`);
-    }
-  },
-);
+eitherWay("callbacks run in request order, including requests for several locks", async (cache) => {
+  const world = new FakeLockService({ cache });
+  const { locks } = world.client();
+  for (let round = 0; round < 3; round++) {
+    const order: number[] = [];
+    const shared = { mode: "shared" } as const;
+    const results = [
+      locks.request("a", shared, () => order.push(0)),
+      locks.requestAll(["a", "b"], shared, () => order.push(1)),
+      locks.request("b", shared, () => order.push(2)),
+      locks.requestAll(["b"], shared, () => order.push(3)),
+      locks.request("c", () => order.push(4)),
+    ];
+    await inTime(world, Promise.all(results));
+    assert.equal(order, [0, 1, 2, 3, 4], `round ${round}`);
+  }
+});
 
-eitherWay("what an earlier request of the same client waits for is not available", async (cache) => {
+eitherWay("a lock is unavailable while an earlier request of the same client waits for it", async (cache) => {
   for (const together of [false, true]) {
     const world = new FakeLockService({ cache });
     const { locks } = world.client();
@@ -208,7 +205,7 @@ eitherWay("what an earlier request of the same client waits for is not available
   }
 });
 
-test("whoever loses a kept lock before he could be called is called if he was robbed, and else waits on", async () => {
+test("if a cached lock is lost before the callback, a steal still runs it, and a lost session queues it again", async () => {
   for (const reason of ["stolen", "session"] as const) {
     const world = new FakeLockService({ cache: {} });
     const { locks, core } = world.client();
@@ -228,7 +225,7 @@ test("whoever loses a kept lock before he could be called is called if he was ro
   }
 });
 
-eitherWay("a query shows what the same client has asked for and given back just before", async (cache) => {
+eitherWay("a query reflects the requests and releases that its client has just made", async (cache) => {
   for (const isWarm of [false, true]) {
     const world = new FakeLockService({ cache });
     world.delays = { request: 5, reply: 5, notice: 5 };
@@ -266,7 +263,7 @@ test("a query of a client that has asked for nothing opens no session, and a loc
   assert.equal(core.done, []);
 });
 
-test("a query leaves alone what it knows nothing of, as one that takes no arguments does", async () => {
+test("query ignores unknown arguments, as the standard's does", async () => {
   const world = new FakeLockService();
   const { locks } = world.client();
   for (const stray of [null, 5, "x", new Event("click"), { unknown: 1 }]) {
@@ -274,7 +271,7 @@ test("a query leaves alone what it knows nothing of, as one that takes no argume
   }
 });
 
-eitherWay("many requests wait with one signal, and are no leak to Node", async (cache) => {
+eitherWay("many requests share one signal without Node's listener leak warning", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const blocker = await inTime(world, world.client().locks.acquire("x"));
@@ -301,7 +298,7 @@ eitherWay("many requests wait with one signal, and are no leak to Node", async (
   assert.equal(await held(world), []);
 });
 
-eitherWay("what a query gives can be logged as JSON, as programs for navigator.locks do", async (cache) => {
+eitherWay("a query's result can be logged as JSON, as with navigator.locks", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client("ann");
   const lock = await inTime(world, locks.acquire("x"));
@@ -317,7 +314,7 @@ eitherWay("what a query gives can be logged as JSON, as programs for navigator.l
   void waiting.value?.release();
 });
 
-test("a method that has lost its object rejects, as an operation of Web IDL does", async () => {
+test("a method called without its receiver rejects, as in Web IDL", async () => {
   const { request, query, acquire, acquireAll, runOnce } = new ClusterLocks(new FakeCore(new FakeLockService(), "1"));
   const calls: readonly (() => Promise<unknown>)[] = [
     ...[() => request("x", () => {}), () => query(), () => acquire("x"), () => acquire("x", {})],
@@ -330,23 +327,26 @@ test("a method that has lost its object rejects, as an operation of Web IDL does
   }
 });
 
-eitherWay("of several that steal in one turn the last has the lock, and the others hear of it", async (cache) => {
-  const world = new FakeLockService({ cache });
-  const { locks } = world.client();
-  const { opened, open } = gate();
-  const robbed = [undefined, { steal: true }, { steal: true }].map((options) =>
-    watch(locks.request("x", options ?? {}, () => opened)),
-  );
-  const last = watch(locks.request("x", { steal: true }, (lock) => lock.mode));
-  await world.clock.advance(20);
-  for (const { error } of robbed) assert.is(codeOf(error), "AbortError");
-  assert.is(last.value, "exclusive");
-  open();
-  await world.clock.advance(10);
-  assert.equal(await held(world), []);
-});
+eitherWay(
+  "the last of several steals in one event-loop iteration holds the lock, and the others are notified",
+  async (cache) => {
+    const world = new FakeLockService({ cache });
+    const { locks } = world.client();
+    const { opened, open } = gate();
+    const robbed = [undefined, { steal: true }, { steal: true }].map((options) =>
+      watch(locks.request("x", options ?? {}, () => opened)),
+    );
+    const last = watch(locks.request("x", { steal: true }, (lock) => lock.mode));
+    await world.clock.advance(20);
+    for (const { error } of robbed) assert.is(codeOf(error), "AbortError");
+    assert.is(last.value, "exclusive");
+    open();
+    await world.clock.advance(10);
+    assert.equal(await held(world), []);
+  },
+);
 
-eitherWay("a steal robs what its own client has asked for before, whoever had the lock last", async (cache) => {
+eitherWay("a steal preempts its own client's earlier request, whichever client held the lock last", async (cache) => {
   for (const mode of ["exclusive", "shared"] as const) {
     const world = new FakeLockService({ cache });
     const { locks } = world.client();
@@ -364,7 +364,7 @@ eitherWay("a steal robs what its own client has asked for before, whoever had th
   }
 });
 
-eitherWay("the robbed one hears of the theft before the thief hears how his callback ended", async (cache) => {
+eitherWay("the preempted holder is notified before the steal request settles", async (cache) => {
   for (const isOwn of [true, false]) {
     const world = new FakeLockService({ cache });
     const robbed = world.client().locks;
@@ -378,7 +378,7 @@ eitherWay("the robbed one hears of the theft before the thief hears how his call
   }
 });
 
-eitherWay("a robbed callback goes on, and what it comes to is nobody's business any more", async (cache) => {
+eitherWay("a preempted callback keeps running, and its outcome is ignored", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client();
   const { opened, open } = gate();
@@ -407,7 +407,7 @@ eitherWay("a robbed callback goes on, and what it comes to is nobody's business 
 });
 
 eitherWay(
-  "a lock that its client uses is not available, though it is given back before that is told",
+  "a lock in use by the same client is unavailable, even if it is released before the answer is delivered",
   async (cache) => {
     const ways: readonly [LockOptions, (locks: LockClient) => Promise<unknown>][] = [
       [{}, (locks) => locks.request("x", { ifAvailable: true }, (lock) => lock?.name)],
@@ -445,7 +445,7 @@ eitherWay(
   },
 );
 
-eitherWay("a callback runs in the context of its request, not of whoever gave the lock back", async (cache) => {
+eitherWay("a callback runs in the async context of its request, not of the release", async (cache) => {
   const world = new FakeLockService({ cache });
   const [one, two] = [world.client("one").locks, world.client("two").locks];
   const context = new AsyncLocalStorage<string>();
@@ -471,7 +471,7 @@ eitherWay("a callback runs in the context of its request, not of whoever gave th
   ]);
 });
 
-eitherWay("without options nothing is read from the prototype of all objects", async (cache) => {
+eitherWay("without options nothing is read from Object.prototype", async (cache) => {
   const world = new FakeLockService({ cache });
   const { locks } = world.client("one");
   const modeOf = ({ mode }: { readonly mode: string }): string => mode;

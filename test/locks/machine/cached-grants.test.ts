@@ -98,7 +98,7 @@ test("ifAvailable waits for the caching client's answer, and is granted if the l
   assert.equal(toldIn(log), ["1.2 granted"]);
 });
 
-test("ifAvailable is declined when the answer is a use, and told so until its client has heard", () => {
+test("ifAvailable is declined if the cached lock is in use, and the notice repeats until acknowledged", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   acquire(log, "1.2", { how: "ifAvailable", xid: 5 });
@@ -181,7 +181,7 @@ test("a refill gives higher tokens, and only to the caching client", () => {
   assert.is(log.apply("1.1", "refill", { name: "x", xid: 1, token }), null);
 });
 
-test("a survey asks every client that may have a lock unused, once", () => {
+test("a survey asks each client that may have an idle cached lock, once", () => {
   const log = new LockLog();
   const token = kept(log, "1.1");
   acquire(log, "1.1", { name: "y", xid: 2 });
@@ -337,7 +337,7 @@ test("ifAvailable queues behind an undecided group, and is notified when the gro
   assert.equal(toldIn(other), ["1.3 declined"]);
 });
 
-test("what a client is just being given it uses: the same client does not wait for an answer about it", () => {
+test("ifAvailable from the caching client is declined at once, while another client's is queued", () => {
   const log = new LockLog();
   kept(log, "1.1");
   assert.equal(acquire(log, "1.1", { xid: 2, how: "ifAvailable" }), { status: "unavailable" });
@@ -381,7 +381,7 @@ test("thousands of ifAvailable requests are declined in one step", () => {
   assert.is(log.told.length, 5000);
 });
 
-test("an age at the client counts", () => {
+test("a request's age includes the time that it has spent at the client", () => {
   const log = new LockLog();
   log.now = 1000;
   log.apply("1.1", "acquire", { name: "x", xid: 1, mode: "exclusive", how: "wait", owner: "", keep: false, ageMs: 0 });

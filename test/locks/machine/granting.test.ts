@@ -6,7 +6,7 @@ import { LockTable } from "../../../src/locks/machine/state.ts";
 import { drain, LockLog } from "../lock-log.ts";
 import { acquire, block, list, release, throwsCode, tokenIn, tokenOf } from "./support.ts";
 
-test("a free lock is granted at once, with a token made of the entry's place", () => {
+test("a free lock is granted at once, with a token derived from the log position", () => {
   const log = new LockLog();
   assert.equal(acquire(log, "1.1"), { status: "granted", token: block, keep: 0 });
   assert.equal(log.told, []);
@@ -24,7 +24,7 @@ test("a request for a held lock is queued, and the release notifies it", () => {
   assert.equal(log.outstanding("1.1"), []);
 });
 
-test("a request that is asked again is the same request", () => {
+test("a repeated request is idempotent", () => {
   const log = new LockLog();
   const token = tokenOf(acquire(log, "1.1"));
   acquire(log, "1.2");
@@ -45,7 +45,7 @@ test("releasing another grant changes nothing", () => {
   assert.equal(list(log), []);
 });
 
-test("shared holders come together, but never past an exclusive request that waits", () => {
+test("shared requests are granted together, but never ahead of a waiting exclusive request", () => {
   const log = new LockLog();
   const first = tokenOf(acquire(log, "1.1", { mode: "shared" }));
   const second = tokenOf(acquire(log, "1.2", { mode: "shared" }));
@@ -95,7 +95,7 @@ test("cancel leaves the queue, and the requests behind it advance", () => {
   assert.is(log.apply("1.2", "cancel", { name: "x", xid: 4 }), "none");
 });
 
-test("cancel gives a grant back that crossed it", () => {
+test("a cancel that races with the grant releases the lock", () => {
   const log = new LockLog();
   const token = tokenOf(acquire(log, "1.1"));
   acquire(log, "1.2");
@@ -127,7 +127,7 @@ test("only an exclusive request can steal", () => {
   throwsCode("InvalidInput", () => acquire(new LockLog(), "1.1", { how: "steal", mode: "shared" }));
 });
 
-test("the end of a session frees what it held and leaves where it waited", () => {
+test("the end of a session releases its locks and removes its waiting requests", () => {
   const log = new LockLog();
   acquire(log, "1.1", { name: "a" });
   acquire(log, "1.1", { name: "b", mode: "shared" });
@@ -155,7 +155,7 @@ test("a replica restored from a snapshot ends a session in the same order as the
   assert.equal(log.told, other.told);
 });
 
-test("clients take turns, whatever each has asked for", () => {
+test("clients are served round-robin, whatever each has requested", () => {
   const log = new LockLog();
   let token = tokenOf(acquire(log, "1.1", { xid: 1 }));
   for (let xid = 2; xid <= 4; xid++) acquire(log, "1.1", { xid });
@@ -188,7 +188,7 @@ test("holding a permit does not push back a client's next request", () => {
   );
 });
 
-test("writers that give up and come again do not keep a client's next reader out for ever", () => {
+test("writers that cancel and retry do not starve a client's next reader", () => {
   const log = new LockLog();
   const reader = { mode: "shared" } as const;
   acquire(log, "1.1", { ...reader, xid: 1 });
@@ -248,7 +248,7 @@ test("a session has a bounded number of requests", () => {
   assert.equal(acquire(log, "1.2", { name: "more" }).status, "granted");
 });
 
-test("two groups of a session have numbers of their own", () => {
+test("two groups of a session have distinct numbers", () => {
   const log = new LockLog();
   const wanted = { mode: "exclusive", how: "wait", owner: "", keep: false, ageMs: 0 };
   const [a, c] = ["a", "c"].map((name, index) => tokenOf(acquire(log, "1.1", { name, xid: 100 + index })));
@@ -259,7 +259,7 @@ test("two groups of a session have numbers of their own", () => {
   assert.equal(list(log), ["a 1.2 exclusive holds", "b 1.2 exclusive holds"]);
 });
 
-test("many may wait to steal one lock, but not as many as like", () => {
+test("the number of waiting steal requests is limited", () => {
   const log = new LockLog();
   acquire(log, "1.1", { keep: true });
   for (let xid = 1; xid <= 64; xid++) acquire(log, "1.2", { xid, how: "steal" });
@@ -360,7 +360,7 @@ test("a name that is too long is refused", () => {
   throwsCode("InvalidInput", () => acquire(log, "1.1", { name: "a".repeat(16_385) }));
 });
 
-test("a snapshot is of its moment, comes in slices, and restores what stood in long lines", () => {
+test("a snapshot is point-in-time, comes in slices, and restores long wait queues", () => {
   const log = new LockLog();
   for (let n = 0; n < 2000; n++) acquire(log, `3.${n + 1}`, { name: "long" });
   for (let n = 0; n < 500; n++) acquire(log, "1.1", { name: `n${n}`, xid: n + 1, mode: "shared" });

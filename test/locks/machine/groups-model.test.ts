@@ -483,7 +483,7 @@ const thievesInOrder: Step[] = [
   { do: "steal", session: "1.2", name: "a" },
 ];
 
-test("groups, permits and lock delays do what one list of requests, oldest first, does", () => {
+test("groups, permits and lock delays match a model with one list of requests, oldest first", () => {
   fc.assert(
     fc.property(steps, (sequence) => {
       const run = new Run();

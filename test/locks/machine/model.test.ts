@@ -410,7 +410,7 @@ function idOf({ session, xid }: Request): string {
   return `${session}#${xid}`;
 }
 
-test("any sequence of commands does what a plain model of the locks does", () => {
+test("any sequence of commands matches a simple model of the locks", () => {
   fc.assert(
     fc.property(steps, (sequence) => {
       const run = new Run();

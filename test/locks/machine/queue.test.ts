@@ -27,7 +27,7 @@ function chances(): (below: number) => number {
   };
 }
 
-test("a queue is what a list would be, and stays so whatever is made of it", () => {
+test("a queue behaves like a list, and is unchanged by the queues derived from it", () => {
   const chance = chances();
   const all: { queue: WaitQueue; list: number[] }[] = [{ queue: WaitQueue.EMPTY, list: [] }];
   for (let step = 1; step < 6000; step++) {

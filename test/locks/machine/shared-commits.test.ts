@@ -17,16 +17,16 @@ function canWait(host: Host, input: unknown, command = "acquire"): boolean | und
   return host.machine.canWait?.(encodeCall("locks", command, input));
 }
 
-test("a request behind an exclusive holder can wait", () => {
+test("a request behind an exclusive holder can wait for a shared commit", () => {
   for (const mode of ["exclusive", "shared"]) assert.is(canWait(heldAs({}), { ...plain, mode }), true);
 });
 
-test("a request for a free, shared or cached lock cannot", () => {
+test("a request for a free, shared or cached lock cannot wait for a shared commit", () => {
   for (const holder of [{ name: "y" }, { mode: "shared" }, { keep: true }])
     assert.is(canWait(heldAs(holder), plain), false);
 });
 
-test("ifAvailable, steal and other commands cannot", () => {
+test("ifAvailable, steal and other commands cannot wait for a shared commit", () => {
   const host = heldAs({});
   for (const how of ["ifAvailable", "steal"]) assert.is(canWait(host, { ...plain, how }), false);
   for (const command of ["release", "cancel", "constructor", "none"]) assert.is(canWait(host, plain, command), false);

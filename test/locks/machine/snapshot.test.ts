@@ -35,7 +35,7 @@ test("a queued group is restored with its lock names", () => {
   assert.equal(restored(slices).groups.names("1.2", 1), ["x", "y"]);
 });
 
-test("a snapshot is taken in small slices, however many locks there are and however long their lines", () => {
+test("a snapshot is taken in small slices, however many locks there are and however long their wait queues", () => {
   const table = new LockTable();
   let xid = 0;
   for (let lock = 0; lock < 5000; lock++) acquire(table, "1.1", { ...WANTED, xid: ++xid, name: `${lock}` }, at(xid));

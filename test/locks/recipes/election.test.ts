@@ -32,7 +32,7 @@ function newService(cache: CacheOptions | false): FakeLockService {
   return world;
 }
 
-eitherWay("whoever has ended its candidacy may go without a word: the next one leads at once", async (cache) => {
+eitherWay("a client may vanish after ending its candidacy, and the next candidate leads at once", async (cache) => {
   for (const how of ["close", "signal"]) {
     const world = newService(cache);
     const [a, b] = [candidate(world), candidate(world)];
@@ -95,7 +95,7 @@ eitherWay("a leader whose session ends knows it, and stands for election again",
   assert.is(election.leadership, told.list[1]);
 });
 
-eitherWay("a leader that wakes after its session has ended knows it before a timer says so", async (cache) => {
+eitherWay("a leader that resumes after its session has ended detects that before any timer fires", async (cache) => {
   for (const ask of ["the term", "its signal", "the election", "an iteration"]) {
     const world = newService(cache);
     const { locks, core } = candidate(world);
@@ -114,7 +114,7 @@ eitherWay("a leader that wakes after its session has ended knows it before a tim
   }
 });
 
-eitherWay("whoever is told that a term is lost finds no other that was lost with it", async (cache) => {
+eitherWay("a listener for a lost term sees all terms that were lost with it as ended", async (cache) => {
   for (const resigns of [false, true]) {
     const world = newService(cache);
     const { locks, core } = candidate(world);
@@ -133,7 +133,7 @@ eitherWay("whoever is told that a term is lost finds no other that was lost with
   }
 });
 
-eitherWay("a stolen election goes back to its candidate when the thief is done", async (cache) => {
+eitherWay("a preempted leader is elected again when the steal request releases", async (cache) => {
   const world = newService(cache);
   const { locks } = candidate(world);
   const told = terms(locks.elect("x"));
@@ -162,7 +162,7 @@ eitherWay("a term lasts for maxHoldMs at most, then others have their turn", asy
   assert.ok(ofB.list[0]!.term > ofA.list[1]!.term);
 });
 
-eitherWay("nobody is elected for lockDelayMs after a leader's session was lost", async (cache) => {
+eitherWay("no leader is elected for lockDelayMs after a leader's session is lost", async (cache) => {
   const world = newService(cache);
   const [a, b] = [candidate(world), candidate(world)];
   const ofA = terms(a.locks.elect("x", { lockDelayMs: 1000 }));
@@ -208,7 +208,7 @@ for (const [how, end] of endings) {
   });
 }
 
-eitherWay("a request that waits behind its own client's leader is not granted by the client's end", async (cache) => {
+eitherWay("closing a client does not grant a request that waits behind its own leader", async (cache) => {
   const world = newService(cache);
   const { locks } = candidate(world);
   const election = locks.elect("x");
@@ -220,7 +220,7 @@ eitherWay("a request that waits behind its own client's leader is not granted by
   assert.is(codeOf(waiting.error), "Closed");
 });
 
-eitherWay("whoever closes while it is being elected has closed when another can be", async (cache) => {
+eitherWay("a close during the election resolves once another candidate can be elected", async (cache) => {
   for (let ms = 0; ms < 12; ms++) {
     const world = newService(cache);
     const [{ locks, core }, other] = [candidate(world), candidate(world)];
@@ -246,7 +246,7 @@ eitherWay("a candidacy that begins too late is over at once", async (cache) => {
   assert.ok(late.isOver);
 });
 
-eitherWay("trouble is told, and tried again", async (cache) => {
+eitherWay("errors are reported and retried", async (cache) => {
   const world = newService(cache);
   const { locks, core } = candidate(world);
   core.openFailures.push("NoQuorum", "Busy");
@@ -260,7 +260,7 @@ eitherWay("trouble is told, and tried again", async (cache) => {
   assert.is(election.trouble, undefined);
 });
 
-eitherWay("a candidate and an observer of a cluster that is another one now say so, and end", async (cache) => {
+eitherWay("a candidate and an observer end with WrongCluster if the cluster was replaced", async (cache) => {
   const world = newService(cache);
   const { locks, core } = candidate(world);
   core.openFailures.push("WrongCluster");
@@ -273,7 +273,7 @@ eitherWay("a candidate and an observer of a cluster that is another one now say 
   assert.is(codeOf(observed.error), "WrongCluster");
 });
 
-eitherWay("who asks late is told of the term that lasts, each iteration by itself", async (cache) => {
+eitherWay("each iterator that starts late yields the current term", async (cache) => {
   const world = newService(cache);
   const election = candidate(world).locks.elect("x");
   await world.clock.advance(100);
@@ -344,7 +344,7 @@ function observations(leaders: AsyncIterable<Leader | undefined>): { list: strin
   return told;
 }
 
-eitherWay("an observer is told who leads, and of each change, and ends with its signal", async (cache) => {
+eitherWay("an observer yields the leader and each change, and ends with its signal", async (cache) => {
   const world = newService(cache);
   const controller = new AbortController();
   const observer = candidate(world, "observer", "9").locks;
@@ -375,7 +375,7 @@ eitherWay("an observer is told who leads, and of each change, and ends with its 
   assert.is(await timersLeft(world), 0);
 });
 
-test("an observation that is never looked at leaves nothing behind", async () => {
+test("an observation that is never iterated leaves nothing behind", async () => {
   const { locks } = candidate(new FakeLockService(), "observer");
   const { controller, listeners } = counted();
   locks.observe("x", { signal: controller.signal });
@@ -383,7 +383,7 @@ test("an observation that is never looked at leaves nothing behind", async () =>
   assert.is(listeners.size, 0);
 });
 
-eitherWay("an observer shows the term, asks only for its own name, and outlasts trouble", async (cache) => {
+eitherWay("an observer shows the term, queries only its own name, and survives errors", async (cache) => {
   const world = newService(cache);
   const { locks } = candidate(world, "a");
   const term = terms(locks.elect("x"));
@@ -401,7 +401,7 @@ eitherWay("an observer shows the term, asks only for its own name, and outlasts 
   await inTime(world, other.close());
 });
 
-test("a candidate whom no cluster hears says so, though it stands in line for ever", async () => {
+test("a candidate reports an unreachable cluster, although it waits without a timeout", async () => {
   const world = newService({});
   const { locks, core } = candidate(world);
   const election = locks.elect("x");
@@ -421,7 +421,7 @@ test("a candidate whom no cluster hears says so, though it stands in line for ev
   assert.is(election.trouble, undefined, "it is over");
 });
 
-test("many candidacies and observations end with one signal, and are no leak to Node", async () => {
+test("many candidacies and observations end with one signal, without Node's listener leak warning", async () => {
   const world = newService({});
   const { locks } = candidate(world);
   const { controller, listeners } = counted();

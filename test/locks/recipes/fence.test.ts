@@ -25,7 +25,7 @@ function refusal(act: () => void): string {
   }
 }
 
-test("a fence lets in the same and greater tokens, never smaller ones, key by key", () => {
+test("a fence accepts equal and greater tokens, never smaller ones, for each key", () => {
   const guard = fence();
   guard.check("a", 5n);
   guard.check("a", { token: 5n });
@@ -44,13 +44,13 @@ test("a fence lets in the same and greater tokens, never smaller ones, key by ke
   guard.check("a", 9n);
 });
 
-test("asking whether a token is allowed remembers nothing", () => {
+test("checking a token does not record it", () => {
   const guard = fence();
   assert.ok(guard.allows("a", 9n));
   guard.check("a", 5n);
 });
 
-test("shared holders stand beside each other, and end with the next exclusive one", () => {
+test("shared holders coexist, and are fenced by the next exclusive one", () => {
   const guard = fence();
   const shared = (token: bigint) => ({ token, mode: "shared" }) as const;
   guard.check("a", shared(20n));
@@ -72,7 +72,7 @@ test("shared holders stand beside each other, and end with the next exclusive on
   );
 });
 
-test("a fence goes on from the marks of another one, and forgets on request only", () => {
+test("a fence resumes from another's high-water marks, and forgets only on request", () => {
   const first = fence();
   first.check("a", 7n);
   first.check("a", { token: 9n, mode: "shared" });
@@ -87,7 +87,7 @@ test("a fence goes on from the marks of another one, and forgets on request only
   second.check("a", 1n);
 });
 
-test("a fence begins with the marks of several, whichever of them comes first", () => {
+test("a fence merges the high-water marks of several, in any order", () => {
   const marks = [
     [
       { key: "a", exclusive: 7n, shared: 9n },
@@ -105,7 +105,7 @@ test("a fence begins with the marks of several, whichever of them comes first", 
   }
 });
 
-test("what is no token is refused and changes nothing", () => {
+test("an invalid token is refused and changes nothing", () => {
   const guard = fence();
   for (const wrong of [0n, -1n, 2n ** 63n, 5, "5", null, undefined, {}, { token: 5 }, { token: 5n, mode: "mine" }]) {
     assert.is(
@@ -146,7 +146,7 @@ test("the pieces of an UPDATE come in the style of each driver, with the token a
   for (const [options, wanted] of expected) assert.equal(pieces(fenceSql(5n, options)), wanted);
 });
 
-test("drivers that want the parameter's sign in its name get it", () => {
+test("parameter names include the prefix for drivers that need it", () => {
   assert.equal(fenceSql(5n, { style: "$name" }).prefixed, { $fence: 5n });
   assert.equal(fenceSql(5n, { style: ":name", parameter: "t" }).prefixed, { ":t": 5n });
   assert.equal(fenceSql(5n, { style: "?1" }).prefixed, {});
@@ -174,7 +174,7 @@ test("shared writers have a column of their own", () => {
   );
 });
 
-test("what is no number of changed rows is not taken for a row that was written", () => {
+test("an invalid row count is not taken for a successful write", () => {
   const fenced = fenceSql(5n);
   for (const changed of [1, 2n, "3" as never]) fenced.check(changed);
   for (const changed of [0, 0n, null])
@@ -189,7 +189,7 @@ test("what is no number of changed rows is not taken for a row that was written"
     );
 });
 
-test("no text of the caller's gets into the statement but plain identifiers", () => {
+test("only plain identifiers from the caller reach the statement", () => {
   const wrong: object[] = [
     { column: "fence; DROP TABLE invoice" },
     { column: "a.b.c" },
@@ -304,7 +304,7 @@ test("in a real table an old writer changes nothing", async () => {
   }
 });
 
-test("an old writer changes nothing either where a driver sends tokens as text", async () => {
+test("a stale writer changes nothing even if the driver sends tokens as text", async () => {
   const db = await sqlite();
   if (db === undefined) return;
   db.exec("CREATE TABLE invoice (total INTEGER, fence INTEGER, readers INTEGER)");
@@ -332,7 +332,7 @@ test("an old writer changes nothing either where a driver sends tokens as text",
   }
 });
 
-test("a misspelt option is refused: the statement would be another one", () => {
+test("a misspelt option is refused", () => {
   assert.throws(() => fenceSql(5n, { start: 3 } as never), /has no option "start"; there are: style, at/);
 });
 

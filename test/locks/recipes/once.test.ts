@@ -17,7 +17,7 @@ function client(world: FakeLockService): { locks: ClusterLocks; core: FakeCore }
   return { core, locks: new ClusterLocks(core) };
 }
 
-test("the first claim counts until its time is up, and asking twice is asking once", () => {
+test("the first claim holds until it expires, and repeating it is idempotent", () => {
   const log = new LockLog();
   const claim = (id: string, key = "k") => log.apply("1.1", "once", { key, id, ttlMs: 100 });
   assert.equal([claim("a"), claim("a"), claim("b"), claim("b", "other")], [true, true, false, true]);
@@ -42,7 +42,7 @@ test("a claim outlives its session, and is in snapshots", () => {
   assert.is(other.apply("1.2", "once", { key: "k", id: "b", ttlMs: 100 }), true);
 });
 
-test("a snapshot of many claims is what they were when it began", () => {
+test("a snapshot of many claims is point-in-time", () => {
   const log = new LockLog();
   for (let n = 0; n < 1000; n++) log.apply("1.1", "once", { key: `k${n}`, id: "a", ttlMs: 100 });
   const chunks = log.beginSnapshot();
@@ -82,7 +82,7 @@ test("the machine asks for ticks only while something is claimed", () => {
   assert.is(machine.nextDeadline(), undefined);
 });
 
-test("of all that call it in time one runs, and again when the time is up", async () => {
+test("one caller runs within the TTL, and one again after it", async () => {
   const world = new FakeLockService({});
   world.delays = { request: 5, reply: 5, notice: 5 };
   const runs: number[] = [];
@@ -126,7 +126,7 @@ test("the result is the callback's; one that fails rejects and stays claimed", a
   );
 });
 
-test("that a client is closed while it claims is no crime if nobody waits for what comes of it", async () => {
+test("closing the client during a runOnce that is not awaited causes no unhandled rejection", async () => {
   let unheard = 0;
   const count = (): void => void unheard++;
   process.on("unhandledRejection", count);
@@ -139,7 +139,7 @@ test("that a client is closed while it claims is no crime if nobody waits for wh
   assert.is(unheard, 0);
 });
 
-test("a callback that meets some other closed client is not excused by that", async () => {
+test("a callback's Closed error from another client remains an unhandled rejection", async () => {
   const unheard: unknown[] = [];
   const hear = (error: unknown): void => void unheard.push(error);
   process.on("unhandledRejection", hear);
@@ -178,14 +178,14 @@ async function heardLate(lateMs: number, meanwhile: (world: FakeLockService) => 
   return [late.value, core.done.length];
 }
 
-test("who hears of its claim while it lasts runs, and who hears of it too late claims anew", async () => {
+test("a caller runs if its claim is confirmed before it expires, and otherwise claims again", async () => {
   assert.equal(await heardLate(900), [{ ran: true, value: "late" }, 1]);
   // The cluster's clock may be faster by a hundredth; the claim stands, and does not stand in the way of the new one.
   assert.equal(await heardLate(995), [{ ran: true, value: "late" }, 2]);
   assert.equal(await heardLate(3000), [{ ran: true, value: "late" }, 2]);
 });
 
-test("who hears of its claim too late, when another has claimed it since, does not run", async () => {
+test("a caller does not run if its claim is confirmed late and another has claimed since", async () => {
   const claim = { key: "job", id: "other", ttlMs: 1000 };
   const isClaimed = (world: FakeLockService): void =>
     assert.is(
@@ -195,7 +195,7 @@ test("who hears of its claim too late, when another has claimed it since, does n
   assert.equal(await heardLate(1001, isClaimed), [{ ran: false }, 2]);
 });
 
-test("a time that is over before anybody can hear of a claim is refused, not waited for", async () => {
+test("a TTL shorter than the round trip ends in Timeout after three attempts", async () => {
   const world = new FakeLockService({});
   const { locks: one, core } = client(world);
   await inTime(world, core.openSession());

@@ -30,32 +30,29 @@ function newService(cache: CacheOptions | false = false): FakeLockService {
   return world;
 }
 
-eitherWay(
-  "a failure has its attempts and votes, for programs that look among them for who was locked",
-  async (cache) => {
-    const world = newService(cache);
-    const { redlock } = user(world, { retryCount: 0 });
-    const lock = await inTime(world, redlock.acquire(["a"], 5000));
-    const told: unknown[] = [];
-    const listener = (error: Error): void => void told.push(error);
-    redlock.on("error", listener).off("error", listener);
-    const refusal = await inTime(
-      world,
-      redlock.acquire(["a"], 5000).catch((error: unknown) => error),
-    );
-    assert.instance(refusal, ExecutionError);
-    const [stats, ...others] = await Promise.all((refusal as ExecutionError).attempts);
-    assert.equal([others.length, stats?.membershipSize, stats?.quorumSize, stats?.votesFor.size], [0, 1, 1, 0]);
-    const votes = [...(stats?.votesAgainst.values() ?? [])];
-    assert.ok(votes.length === 1 && votes[0] instanceof ResourceLockedError);
-    await world.clock.advance(5001);
-    const over = await lock.extend(1000).catch((error: unknown) => error);
-    assert.equal((over as ExecutionError).attempts, [], "nobody was asked");
-    assert.equal(told, [], "the listener was taken back");
-  },
-);
+eitherWay("a failure carries attempts and votes, for programs that inspect them", async (cache) => {
+  const world = newService(cache);
+  const { redlock } = user(world, { retryCount: 0 });
+  const lock = await inTime(world, redlock.acquire(["a"], 5000));
+  const told: unknown[] = [];
+  const listener = (error: Error): void => void told.push(error);
+  redlock.on("error", listener).off("error", listener);
+  const refusal = await inTime(
+    world,
+    redlock.acquire(["a"], 5000).catch((error: unknown) => error),
+  );
+  assert.instance(refusal, ExecutionError);
+  const [stats, ...others] = await Promise.all((refusal as ExecutionError).attempts);
+  assert.equal([others.length, stats?.membershipSize, stats?.quorumSize, stats?.votesFor.size], [0, 1, 1, 0]);
+  const votes = [...(stats?.votesAgainst.values() ?? [])];
+  assert.ok(votes.length === 1 && votes[0] instanceof ResourceLockedError);
+  await world.clock.advance(5001);
+  const over = await lock.extend(1000).catch((error: unknown) => error);
+  assert.equal((over as ExecutionError).attempts, [], "nobody was asked");
+  assert.equal(told, [], "the listener was taken back");
+});
 
-test("whoever gives it Redis clients is told what to give", () => {
+test("passing Redis clients gives an error that says what to pass", () => {
   for (const clients of [[{}], undefined, {}]) {
     try {
       new Redlock(clients as unknown as ClusterLocks);
@@ -71,7 +68,7 @@ async function errorOf(world: FakeLockService, promise: Promise<unknown>): Promi
   return inTime(world, rejection(promise));
 }
 
-eitherWay("resources are held by one, each with a token, until they are released", async (cache) => {
+eitherWay("resources have one holder and a token each, until they are released", async (cache) => {
   const world = newService(cache);
   const [a, b] = [user(world).redlock, user(world).redlock];
   const lock = await inTime(world, a.acquire(["y", "x", "y"], 60_000));
@@ -108,7 +105,7 @@ eitherWay(
   },
 );
 
-eitherWay("whoever waits for several resources holds none of them, and has them in one step", async (cache) => {
+eitherWay("a request for several resources holds none while it waits, and gets them atomically", async (cache) => {
   const world = newService(cache);
   const [a, b] = [user(world).redlock, user(world)];
   const holder = await inTime(world, a.acquire(["y"], 60_000));
@@ -127,7 +124,7 @@ eitherWay("whoever waits for several resources holds none of them, and has them 
   assert.is(await timersLeft(world), 0);
 });
 
-eitherWay("with no time to wait, or hardly any, a free lock is had and a held one refused at once", async (cache) => {
+eitherWay("with little or no time to wait, a free lock is granted and a held one is refused at once", async (cache) => {
   const world = newService(cache);
   const [a, b] = [user(world).redlock, user(world).redlock];
   for (const settings of [{ retryCount: 0 }, { retryCount: 1, retryDelay: 3 }]) {
@@ -144,7 +141,7 @@ eitherWay("with no time to wait, or hardly any, a free lock is had and a held on
   assert.is(await timersLeft(world), 0);
 });
 
-eitherWay("programs that ask for the same resources in other orders do not wait for each other", async (cache) => {
+eitherWay("programs that request the same resources in different orders do not deadlock", async (cache) => {
   const world = newService(cache);
   const fates = [
     ["x", "y"],
@@ -186,23 +183,20 @@ eitherWay("a lock ends when its duration has passed, unless it is extended", asy
   assert.is(await timersLeft(world), 0);
 });
 
-eitherWay(
-  "a lock that is over has no time left: programs ask its expiration whether they still hold it",
-  async (cache) => {
-    const world = newService(cache);
-    const { redlock, core } = user(world);
-    const released = await inTime(world, redlock.acquire(["x"], 60_000));
-    void released.release();
-    assert.is(released.expiration, 0);
-    const lost = await inTime(world, redlock.acquire(["x"], 60_000));
-    core.lose("planted");
-    assert.is(lost.expiration, 0);
-    const overdue = await inTime(world, redlock.acquire(["x"], 1000));
-    world.clock.jump(2000);
-    assert.is(overdue.expiration, 0);
-    assert.ok(overdue.signal.aborted);
-  },
-);
+eitherWay("the expiration of an ended lock shows no time left", async (cache) => {
+  const world = newService(cache);
+  const { redlock, core } = user(world);
+  const released = await inTime(world, redlock.acquire(["x"], 60_000));
+  void released.release();
+  assert.is(released.expiration, 0);
+  const lost = await inTime(world, redlock.acquire(["x"], 60_000));
+  core.lose("planted");
+  assert.is(lost.expiration, 0);
+  const overdue = await inTime(world, redlock.acquire(["x"], 1000));
+  world.clock.jump(2000);
+  assert.is(overdue.expiration, 0);
+  assert.ok(overdue.signal.aborted);
+});
 
 eitherWay("a routine that extends its lock does not make it end while it runs", async (cache) => {
   const world = newService(cache);
@@ -223,7 +217,7 @@ eitherWay("a routine that extends its lock does not make it end while it runs", 
   assert.is(await timersLeft(world), 0);
 });
 
-test("the routine may stand before an argument that is left undefined, as in redlock", async () => {
+test("the routine may precede an undefined argument, as in redlock", async () => {
   const world = newService();
   const { redlock } = user(world);
   const using = redlock.using.bind(redlock) as unknown as (...given: unknown[]) => Promise<unknown>;
@@ -244,7 +238,7 @@ test("the routine may stand before an argument that is left undefined, as in red
   assert.is(codeOf(await errorOf(world, using(["x"], 1000, {}, undefined))), "TypeError");
 });
 
-test("a process that wakes after the duration knows it before a timer says so", async () => {
+test("a process that resumes after the duration detects the expiry before any timer fires", async () => {
   const world = newService();
   const { redlock } = user(world);
   const lock = await inTime(world, redlock.acquire(["x"], 1000));
@@ -256,7 +250,7 @@ test("a process that wakes after the duration knows it before a timer says so", 
   assert.is(codeOf(await late.release().catch((error: unknown) => error)), "LockLost");
 });
 
-test("the signal of a lock is right in a process that wakes after the duration, whenever it was taken out", async () => {
+test("a lock's signal is correct after a pause past the duration, whenever the signal was obtained", async () => {
   const world = newService();
   const { redlock } = user(world);
   const { signal } = await inTime(world, redlock.acquire(["x"], 1000));
@@ -266,7 +260,7 @@ test("the signal of a lock is right in a process that wakes after the duration, 
   assert.throws(() => signal.throwIfAborted(), /duration has passed/);
 });
 
-eitherWay("what was released is free though the process has ended right after it", async (cache) => {
+eitherWay("a released lock is free even if the process exits right afterwards", async (cache) => {
   const world = newService(cache);
   const [first, second] = [user(world), user(world)];
   await inTime(
@@ -277,7 +271,7 @@ eitherWay("what was released is free though the process has ended right after it
   assert.ok(await inTime(world, second.redlock.acquire(["y", "x"], 1000, { retryCount: 0 })));
 });
 
-test("listeners hear of each lock that could not be had, and why", async () => {
+test("listeners get each failed acquisition with its reason", async () => {
   const world = newService();
   const { redlock } = user(world, { retryCount: 0 });
   const told: string[] = [];
@@ -292,7 +286,7 @@ test("listeners hear of each lock that could not be had, and why", async () => {
   assert.equal(told, ["once ResourceLockedError", "ResourceLockedError", "ExecutionError", "ExecutionError"]);
 });
 
-test("a setting that is left undefined is the one of the constructor, and retries without end are none to count", async () => {
+test("an undefined setting falls back to the constructor's, and retryCount: Infinity keeps waiting", async () => {
   const world = newService();
   const lock = await inTime(world, user(world).redlock.acquire(["x"], 60_000));
   const { redlock } = user(world, { retryCount: 0 });
@@ -364,7 +358,7 @@ eitherWay("a routine that fails rejects with its own error, also when its resour
   assert.is((result.error as Error).message, "planted");
 });
 
-eitherWay("resources of which one is stolen are all lost, and the others go back", async (cache) => {
+eitherWay("if one resource is stolen all are lost, and the others are released", async (cache) => {
   const world = newService(cache);
   const { redlock } = user(world);
   const lock = await inTime(world, redlock.acquire(["x", "y"], 60_000));
@@ -375,26 +369,23 @@ eitherWay("resources of which one is stolen are all lost, and the others go back
   await inTime(world, robber.release());
 });
 
-eitherWay(
-  "a lock that was stolen before its release is no success, also if the news comes only then",
-  async (cache) => {
-    const world = newService(cache);
-    const { redlock } = user(world);
-    const { opened, open } = gate();
-    const result = watch(redlock.using(["x"], 1000, () => opened));
-    await world.clock.advance(10);
-    const { deliver } = world;
-    world.deliver = (session, notice) => {
-      if ((notice as { type: string }).type !== "stolen") deliver.call(world, session, notice);
-    };
-    await inTime(world, world.client().locks.acquire("x", { steal: true }));
-    assert.not(result.isSettled);
-    open();
-    await world.clock.advance(50);
-    assert.instance(result.error, ExecutionError);
-    assert.is(codeOf(result.error), "LockLost");
-  },
-);
+eitherWay("a lock stolen before its release fails, even if only the release reveals that", async (cache) => {
+  const world = newService(cache);
+  const { redlock } = user(world);
+  const { opened, open } = gate();
+  const result = watch(redlock.using(["x"], 1000, () => opened));
+  await world.clock.advance(10);
+  const { deliver } = world;
+  world.deliver = (session, notice) => {
+    if ((notice as { type: string }).type !== "stolen") deliver.call(world, session, notice);
+  };
+  await inTime(world, world.client().locks.acquire("x", { steal: true }));
+  assert.not(result.isSettled);
+  open();
+  await world.clock.advance(50);
+  assert.instance(result.error, ExecutionError);
+  assert.is(codeOf(result.error), "LockLost");
+});
 
 test("a lock that is lost while it is handed over leaves no timer", async () => {
   const world = newService({});
@@ -410,7 +401,7 @@ test("a lock that is lost while it is handed over leaves no timer", async () => 
   assert.is(world.clock.timers, 0);
 });
 
-eitherWay("a listener that throws keeps no lock from going back", async (cache) => {
+eitherWay("a listener that throws does not prevent a release", async (cache) => {
   const world = newService(cache);
   const { redlock } = user(world);
   redlock.on("error", () => {
@@ -452,7 +443,7 @@ test("a duration may be longer than a timer can wait", async () => {
   await inTime(world, lock.release());
 });
 
-test("what is no list, duration or setting is refused", async () => {
+test("invalid resource lists, durations and settings are refused", async () => {
   const world = newService();
   const { redlock, core, locks } = user(world);
   const wrong: [unknown, unknown, unknown?][] = [

@@ -7,7 +7,7 @@ import { FakePeer, helloOfClient, Stage, status, visit, welcomeFrom } from "../s
 const session = { vid: 1, seqno: 1 };
 const NOTHING = new Uint8Array(0);
 
-test("a client is welcomed with the limits and the news", async () => {
+test("a client is welcomed with the limits and the cluster info", async () => {
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage);
@@ -18,7 +18,7 @@ test("a client is welcomed with the limits and the news", async () => {
   );
 });
 
-test("what a client asks reaches the core with the number of its connection, and the answer comes back", async () => {
+test("a client's message reaches the core with its connection number, and the answer comes back", async () => {
   const stage = new Stage();
   await stage.start();
   stage.core.answer = (event) =>
@@ -37,7 +37,7 @@ test("what a client asks reaches the core with the number of its connection, and
   assert.equal(one.said().slice(1), [status(6)]);
 });
 
-test("a client of another version is let in: each of its calls says of which version it is", async () => {
+test("a client of another machine version is accepted, since each call carries its version", async () => {
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage, helloOfClient({ machines: [{ name: "kv", versions: [2] }] }));
@@ -68,7 +68,7 @@ test("a client needs only the machines it calls", async () => {
   assert.ok(client.reply().accepted);
 });
 
-test("a body that is too large is refused at the door", async () => {
+test("an oversized body is refused before it reaches the core", async () => {
   const stage = new Stage();
   await stage.start({ maxBodyBytes: 10 });
   const client = await visit(stage);
@@ -90,7 +90,7 @@ test("a body that is too large is refused at the door", async () => {
   );
 });
 
-test("bytes that are no message end the client's connection and nothing else", async () => {
+test("a malformed frame closes only that client's connection", async () => {
   const stage = new Stage();
   await stage.start();
   const [bad, good] = [await visit(stage), await visit(stage)];
@@ -101,7 +101,7 @@ test("bytes that are no message end the client's connection and nothing else", a
   assert.equal(stage.core.of("clientGone"), [{ type: "clientGone", client: 1 }]);
 });
 
-test("a frame with too many messages is none", async () => {
+test("a frame with too many messages is refused", async () => {
   const stage = new Stage();
   await stage.start({}, { maxFrameMessages: 2 });
   const client = await visit(stage);
@@ -126,7 +126,7 @@ test("a client that does not read is cut off", async () => {
   assert.is(stage.core.of("clientGone").length, 1);
 });
 
-test("a client that asks for more than it may leave unread is refused the rest, and not cut off", async () => {
+test("a client over its limit of unread answers gets refusals, and stays connected", async () => {
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage);
@@ -159,7 +159,7 @@ test("a client that asks for more than it may leave unread is refused the rest, 
   assert.is(said.length, 100, "short answers find room");
 });
 
-test("long answers of one turn leave in frames of their own, so that a slow connection is not silent for long", async () => {
+test("long answers leave in separate frames, so that a slow connection is not silent for long", async () => {
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage);
@@ -175,7 +175,7 @@ test("long answers of one turn leave in frames of their own, so that a slow conn
   assert.ok(frames.every(({ length }) => length < 64 * 1024));
 });
 
-test("a query is refused at the door while too much is unread", async () => {
+test("a query is refused before it reaches the core while too much is unread", async () => {
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage);
@@ -194,7 +194,7 @@ test("a query is refused at the door while too much is unread", async () => {
   assert.is(stage.core.of("client").length, 1);
 });
 
-test("clients are bounded, and peers get in nevertheless", async () => {
+test("the number of clients is limited, and peers can still connect", async () => {
   const stage = new Stage();
   await stage.start({}, { maxClients: 1 });
   const first = await visit(stage);

@@ -38,7 +38,7 @@ function intakeWith({ maxPerIteration = 100, maxBacklog = 100, maxBytes = 1e6 })
   return { intake, core, offer, nextIteration };
 }
 
-test("a burst is spread over turns, in each client's order, and a quiet client does not wait behind it", () => {
+test("a burst is spread over event-loop iterations, in each client's order, and does not delay a quiet client", () => {
   const { core, offer, nextIteration } = intakeWith({ maxPerIteration: 2 });
   offer(1, 1, 2, 3, 4, 5);
   offer(2, 1);

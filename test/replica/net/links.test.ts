@@ -5,7 +5,7 @@ import { AGREED, FakePeer, fetchOf, helloFrom, helloOfClient, peerUp, Stage, vis
 
 const bUrl = "fake://b";
 
-test("a node dials the others of its cluster and says who it is", async () => {
+test("a node dials its peers and identifies itself", async () => {
   const stage = new Stage();
   const b = await new FakePeer(stage, "b").listen();
   await stage.start();
@@ -36,7 +36,7 @@ test("the peers of the core replace those of the options", async () => {
   assert.is(stage.net.dialsTo(bUrl).length, 1);
 });
 
-test("the peers that the core knows from its disk count, however long it took to wake", async () => {
+test("the peers stored on disk are used, however long the core took to start", async () => {
   const stage = new Stage();
   stage.wakeMs = 5;
   await new FakePeer(stage, "b").listen();
@@ -72,7 +72,7 @@ function knownAt(url: string): Stage {
   return stage;
 }
 
-test("a peer that is not where the core knows it is dialed where the operator names it", async () => {
+test("a peer that is not at its stored address is dialed at the configured one", async () => {
   const stage = knownAt("fake://old");
   await stage.start();
   await stage.clock.advance(1000);
@@ -82,7 +82,7 @@ test("a peer that is not where the core knows it is dialed where the operator na
   assert.equal(stage.core.of("linkUp"), [{ type: "linkUp", peer: { id: "b", incarnation: "b1" } }]);
 });
 
-test("a peer that was met is looked for where it was, and nowhere else", async () => {
+test("a peer that was reached is redialed only at that address", async () => {
   const stage = knownAt("fake://moved");
   const b = await new FakePeer(stage, "b", "fake://moved").listen();
   await stage.start();
@@ -130,7 +130,7 @@ test("redials back off, doubling from 10 to 500 ms", async () => {
   assert.ok(gaps.length < 25);
 });
 
-test("a connection that is lost is dialed again at once, and again at rising distances if none lasts", async () => {
+test("a lost connection is redialed at once, and with back-off if connections keep failing", async () => {
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
@@ -158,7 +158,7 @@ test("a dial without an answer is given up, and is no sign that the process is g
   assert.equal(stage.core.of("linkDown"), [{ type: "linkDown", id: "b", refused: false }]);
 });
 
-test("a connection that swallows everything is noticed by its life probes", async () => {
+test("liveness probes detect a connection that drops everything", async () => {
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
@@ -170,7 +170,7 @@ test("a connection that swallows everything is noticed by its life probes", asyn
   assert.equal(stage.core.of("linkDown").at(-1), { type: "linkDown", id: "b", refused: false });
 });
 
-test("a life probe goes back as it came", async () => {
+test("a liveness probe is echoed unchanged", async () => {
   const stage = new Stage();
   await stage.start();
   const visitor = await visit(stage, helloFrom("b", "b1"));
@@ -215,7 +215,7 @@ test("a newer connection of a peer replaces the older, whose late frames are thr
   assert.is(stage.core.of("inboundDown").length, 1);
 });
 
-test("bytes that are no message end the peer's connection and nothing else", async () => {
+test("a malformed frame closes only that peer's connection", async () => {
   const stage = new Stage();
   await stage.start();
   const visitor = await visit(stage, helloFrom("b", "b1"));
@@ -228,7 +228,7 @@ test("bytes that are no message end the peer's connection and nothing else", asy
   assert.is(stage.of("stopped").length, 0);
 });
 
-test("a stranger that talks nonsense, or says nothing, is sent away", async () => {
+test("a pending handshake is closed if it is malformed or silent", async () => {
   const stage = new Stage();
   await stage.start();
   const loud = await visit(stage);
@@ -246,7 +246,7 @@ test("a stranger that talks nonsense, or says nothing, is sent away", async () =
   assert.is(mute.other?.closedWith, "no handshake within 2000 ms");
 });
 
-test("strangers are bounded", async () => {
+test("the number of pending handshakes is limited", async () => {
   const stage = new Stage();
   await stage.start({}, { maxPendingHandshakes: 2 });
   const held = [1, 2, 3].map(() => stage.net.dial("fake://a", { opened() {}, received() {}, closed() {} }));
@@ -257,7 +257,7 @@ test("strangers are bounded", async () => {
   );
 });
 
-test("a peer that is too slow is cut off, and dialed anew", async () => {
+test("a peer that is too slow is cut off, and dialed again", async () => {
   const stage = new Stage();
   await stage.start();
   const b = await peerUp(stage);
@@ -272,7 +272,7 @@ test("a peer that is too slow is cut off, and dialed anew", async () => {
   assert.is(stage.core.of("linkDown").at(-1)?.refused, false);
 });
 
-test("nodes that may not talk say why, and ask again after a long time", async () => {
+test("incompatible nodes report the reason, and retry after a long delay", async () => {
   const stage = new Stage();
   const b = await new FakePeer(stage, "b").listen();
   b.reply = () => ({ accepted: false, code: "WrongMachine", text: "other machines" });
@@ -292,7 +292,7 @@ test("nodes that may not talk say why, and ask again after a long time", async (
   assert.equal(stage.core.of("linkUp"), []);
 });
 
-test("a peer that was refused, and is welcomed here now, is dialed without delay, but not again and again", async () => {
+test("a refused peer that is now accepted is dialed without delay, but not repeatedly", async () => {
   const stage = new Stage();
   const b = await new FakePeer(stage, "b").listen();
   b.reply = () => ({ accepted: false, code: "OptionsDisagree", text: "other options" });
@@ -333,7 +333,7 @@ test("an unreachable peer that keeps connecting does not cause a dial each time"
   assert.ok(dials < 10, `${dials} dials`);
 });
 
-test("another node at a peer's address is found out", async () => {
+test("a different node at a peer's address is detected", async () => {
   const stage = new Stage();
   const b = await new FakePeer(stage, "b").listen();
   b.reply = () => welcomeFrom("z", "z1");
@@ -356,7 +356,7 @@ test("nodes of different clusters refuse each other, on either side", async () =
   assert.equal(stage.core.of("inboundUp"), []);
 });
 
-test("the cluster id is said from when it is known", async () => {
+test("the cluster id is sent as soon as it is known", async () => {
   const stage = new Stage();
   stage.core.id = undefined;
   await stage.start();
@@ -393,7 +393,7 @@ for (const [what, changes, code, says] of [
     'both nodes have the id "a"',
   ],
 ] as const) {
-  test(`peers with ${what} that do not fit are refused, and told why`, async () => {
+  test(`peers with incompatible ${what} are refused with the reason`, async () => {
     const stage = new Stage();
     await stage.start();
     const visitor = await visit(stage, helloFrom("b", "b1", changes));
@@ -405,7 +405,7 @@ for (const [what, changes, code, says] of [
   });
 }
 
-test("a peer of another cluster is heard no more once this node has a cluster of its own", async () => {
+test("a peer of another cluster is ignored once this node has a cluster id", async () => {
   const stage = new Stage();
   stage.core.id = undefined;
   await stage.start();
@@ -421,7 +421,7 @@ test("a peer of another cluster is heard no more once this node has a cluster of
   assert.match(stage.of("cutOff")[0]?.reason ?? "", "belongs to cluster c1");
 });
 
-test("a node whose cluster is not durable yet says none, and has nothing to do with those of others", async () => {
+test("a node does not announce a cluster id that is not yet durable, and refuses nodes of other clusters", async () => {
   const stage = new Stage();
   stage.core.id = undefined;
   const b = await new FakePeer(stage, "b").listen();
@@ -443,7 +443,7 @@ test("a node whose cluster is not durable yet says none, and has nothing to do w
   assert.ok(welcome.accepted && welcome.clusterId === undefined);
 });
 
-test("a client of another cluster is heard no more once this node has a cluster of its own", async () => {
+test("a client of another cluster is ignored once this node has a cluster id", async () => {
   const stage = new Stage();
   stage.core.id = undefined;
   await stage.start();
@@ -455,7 +455,7 @@ test("a client of another cluster is heard no more once this node has a cluster 
   assert.is(stage.core.of("clientGone").length, 1);
 });
 
-test("nothing is said to a node of another cluster once this node has a cluster of its own", async () => {
+test("nothing is sent to a node of another cluster once this node has a cluster id", async () => {
   const stage = new Stage();
   stage.core.id = undefined;
   const b = await new FakePeer(stage, "b").listen();

@@ -26,7 +26,7 @@ test("one completion may be for several writes", () => {
   assert.is(durability.seqno, 4);
 });
 
-test("an old completion counts for nothing after entries were dropped", () => {
+test("a stale write completion is ignored after a truncation", () => {
   const durability = new LogDurability(0);
   durability.appended(1, 5, 1);
   durability.truncated(2, 3);
@@ -49,7 +49,7 @@ test("a node whose disk does not finish a write says so", () => {
   assert.is(troubleOf("a"), "");
 });
 
-test("dropping takes back what was durable", () => {
+test("truncation lowers the durable index", () => {
   const durability = new LogDurability(9);
   durability.truncated(1, 4);
   assert.is(durability.seqno, 4);
@@ -57,7 +57,7 @@ test("dropping takes back what was durable", () => {
   assert.is(durability.seqno, 4);
 });
 
-test("entries are dropped for good once that write is durable", () => {
+test("a truncation is final once its write is durable", () => {
   const durability = new LogDurability(9);
   assert.ok(durability.isTruncated);
   durability.truncated(2, 4);
@@ -67,7 +67,7 @@ test("entries are dropped for good once that write is durable", () => {
   assert.ok(durability.isTruncated);
 });
 
-test("a snapshot makes what it covers durable, and keeps the rest only if the log holds its place", () => {
+test("a snapshot makes its prefix durable, and keeps the rest only if the log contains its viewstamp", () => {
   const kept = new LogDurability(9);
   kept.appended(1, 12, 1);
   kept.restarted(5, true);

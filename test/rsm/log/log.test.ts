@@ -28,20 +28,20 @@ test("entries of one view are one run", () => {
   assert.equal(log.last, { vid: 4, seqno: 5 });
 });
 
-test("what a run was called is not changed by what is appended later", () => {
+test("runs that were returned are not changed by later appends", () => {
   const log = logOf("1 1");
   const { runs } = log;
   log.append(entriesOf("1", 2));
   assert.equal(runs, [{ vid: 1, lastSeqno: 2 }]);
 });
 
-test("an entry follows the end, and views never fall", () => {
+test("an entry must follow the last one, and view ids never decrease", () => {
   isBroken(() => logOf("1 1").append([entryAt(4, 1)]));
   isBroken(() => logOf("1 1").append([entryAt(2, 1)]));
   isBroken(() => logOf("1 2").append([entryAt(3, 1)]));
 });
 
-test("dropping the end cuts runs, and what is appended then begins where it was cut", () => {
+test("truncation shortens runs, and appends continue from the cut", () => {
   const log = logOf("1 1 2 2 2 3");
   log.truncate(4);
   assert.is(shape(log), "0.0 | 1x2 2x4");
@@ -54,7 +54,7 @@ test("dropping the end cuts runs, and what is appended then begins where it was 
   assert.equal(log.last, ORIGIN);
 });
 
-test("dropping beyond the end changes nothing, and what a snapshot covers is never dropped", () => {
+test("truncating beyond the end changes nothing, and a snapshot's prefix is never truncated", () => {
   const log = logOf("2 2", { vid: 1, seqno: 5 });
   log.truncate(9);
   assert.is(shape(log), "1.5 | 2x7");
@@ -63,7 +63,7 @@ test("dropping beyond the end changes nothing, and what a snapshot covers is nev
   assert.equal(log.last, { vid: 1, seqno: 5 });
 });
 
-test("a log that holds the place begins after it", () => {
+test("a log that contains the snapshot's viewstamp begins after it", () => {
   const log = logOf("1 1 2 2 3");
   log.startAfter({ vid: 2, seqno: 3 });
   assert.is(shape(log), "2.3 | 2x4 3x5");
@@ -73,7 +73,7 @@ test("a log that holds the place begins after it", () => {
   assert.is(shape(log), "3.5 | 3x6");
 });
 
-test("a log that does not hold the place is dropped", () => {
+test("a log that lacks the snapshot's viewstamp is dropped", () => {
   for (const at of [
     { vid: 3, seqno: 9 },
     { vid: 3, seqno: 2 },
@@ -97,7 +97,7 @@ test("a log knows its base, and nothing before it or beyond its end", () => {
   isBroken(() => log.viewstampAt(8));
 });
 
-test("a slice ends at about so many bytes, but is never empty before the end", () => {
+test("a slice ends near the byte limit, but is never empty before the end", () => {
   const log = new Log(ORIGIN, [entryAt(1, 1, 10), entryAt(2, 1, 1000), entryAt(3, 1, 10)]);
   const places = (seqno: number, bytes: number): number[] => log.slice(seqno, bytes).map((entry) => entry.seqno);
   assert.equal(places(1, 200), [1]);
@@ -106,7 +106,7 @@ test("a slice ends at about so many bytes, but is never empty before the end", (
   assert.equal(places(4, 5000), []);
 });
 
-test("logs that differ in views have in common what both stamped before", () => {
+test("logs that diverge in their views share the prefix before that", () => {
   const common = (own: string, other: string): Viewstamp | undefined => {
     const { base, runs } = logOf(other);
     return logOf(own).lastCommon(base, runs);
@@ -119,14 +119,14 @@ test("logs that differ in views have in common what both stamped before", () => 
   assert.equal(common("", "1 1"), ORIGIN);
 });
 
-test("logs that a snapshot keeps apart have nothing in common", () => {
+test("logs that compaction has left without overlap have no common position", () => {
   const early = logOf("1 1");
   const late = logOf("3", { vid: 2, seqno: 8 });
   assert.is(late.lastCommon(early.base, early.runs), undefined);
   assert.is(early.lastCommon(late.base, late.runs), undefined);
 });
 
-test("a snapshot's place is common if the other log holds it", () => {
+test("a snapshot's viewstamp is a common position if the other log contains it", () => {
   const whole = logOf("1 1 2 2");
   const cut = logOf("2", { vid: 2, seqno: 3 });
   assert.equal(whole.lastCommon(cut.base, cut.runs), { vid: 2, seqno: 4 });
@@ -198,14 +198,14 @@ function perform(act: Act, log: Log, naive: NaiveLog): void {
   }
 }
 
-test("a log that does not follow its base is none", () => {
+test("entries that do not follow the base are refused", () => {
   const entries = entriesOf("1 1 2", 5);
   for (const wrong of [entries.slice(1), entries.filter((_, index) => index !== 1)])
     isBroken(() => new Log({ vid: 1, seqno: 5 }, wrong));
   assert.is(shape(new Log({ vid: 1, seqno: 5 }, entries)), "1.5 | 1x7 2x8");
 });
 
-test("a long log is not looked at entry by entry when it is made", () => {
+test("constructing a long log does not scan every entry", () => {
   let looks = 0;
   const entries = Array.from({ length: 20_000 }, (_, index) => {
     const entry = { seqno: index + 1 };
@@ -222,7 +222,7 @@ test("a long log is not looked at entry by entry when it is made", () => {
   assert.ok(looks < 100, `${looks} looks`);
 });
 
-test("whatever is done to it, a log is what a plain list would be", () => {
+test("a log behaves like a plain list under any operations", () => {
   fc.assert(
     fc.property(fc.array(anyAct, { maxLength: 25 }), (acts) => {
       const log = new Log(ORIGIN, []);
@@ -283,7 +283,7 @@ function naiveCommon(one: NaiveLog, two: NaiveLog): Viewstamp | undefined {
   return undefined;
 }
 
-test("the last common place of two logs is the one found by looking at every place", () => {
+test("the last common position of two logs matches a linear search", () => {
   fc.assert(
     fc.property(anyTwoLogs, ([one, two]) => {
       const { base, runs } = realLog(two);

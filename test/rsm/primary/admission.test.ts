@@ -7,7 +7,7 @@ import type { CoreEvent } from "../../../src/rsm/events.ts";
 import type { CoreCluster } from "../core-cluster.ts";
 import { loseNode, open, pathCount, request, start } from "../kit.ts";
 
-test("the promise to an attempt that was given up does not count for the next one, which asks for more", () => {
+test("a promise for an abandoned attempt does not count for the next, which asks for more", () => {
   const world = start(["a", "b", "c"]);
   loseNode(world, "c", "a", "ab");
   const session = open(world, "a", 60_000);
@@ -32,7 +32,7 @@ test("the promise to an attempt that was given up does not count for the next on
   assert.ok(isProposed());
 });
 
-test("requests do not wait for a learner whose process has only begun", () => {
+test("requests do not wait for a learner that has only just started", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a", 60_000);
   loseNode(world, "c", "a", "ab");
@@ -77,7 +77,7 @@ function shareWithoutService(world: CoreCluster, session: Viewstamp, ms: number,
   return without / ms;
 }
 
-test("a member whose disk stalls again and again is let in ever more rarely", () => {
+test("a member whose disk keeps stalling is readmitted with back-off", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a", 600_000);
   let next = world.now;
@@ -95,7 +95,7 @@ test("a member whose disk stalls again and again is let in ever more rarely", ()
   assert.is(world.members("a"), "abc", "once it is well it belongs again");
 });
 
-test("over slow disks a node that comes back again and again has at most one attempt in vain", () => {
+test("with slow disks, a node that keeps returning has at most one failed attempt", () => {
   const world = start(["a", "b", "c"]);
   // Three of them in turn are too long for a first attempt.
   world.writeMs = 190;
@@ -108,7 +108,7 @@ test("over slow disks a node that comes back again and again has at most one att
   assert.is(pathCount(world, "a", "admitGivenUp"), 1);
 });
 
-test("a session of a dead client ends although a member dies again and again", () => {
+test("a session of a dead client ends although a member dies repeatedly", () => {
   const world = start(["a", "b", "c"]);
   const session = open(world, "a", 10_000);
   world.step("a", { type: "clientGone", client: 1 });
@@ -121,7 +121,7 @@ test("a session of a dead client ends although a member dies again and again", (
   assert.is(world.node("a").core.state.sessions.get(session), undefined);
 });
 
-test("a node that is needed is let in at once, however often it was before", () => {
+test("a node that is needed is admitted without back-off", () => {
   const world = start(["a", "b", "c"]);
   for (let cycle = 0; cycle < 8; cycle++) {
     world.kill("c");

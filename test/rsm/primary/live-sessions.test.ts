@@ -32,14 +32,14 @@ function overdue(live: LiveSessions, now: number): number[] {
   return allOverdue(live, now).map(({ session }) => session.opened.seqno);
 }
 
-test("after an activation every session has a full TTL, whether anybody asked for it or not", () => {
+test("after an activation every session has a full TTL, whether or not it was looked up", () => {
   const { live } = activated(3, 1000);
   assert.is(live.get(2)?.lastContactAt, 1000);
   assert.equal(overdue(live, 1000 + TTL), []);
   assert.equal(overdue(live, 1001 + TTL), [1, 2, 3]);
 });
 
-test("a session that was heard has a TTL from then on; an ending one is not ended twice", () => {
+test("contact renews a session's TTL, and an ending session is not ended twice", () => {
   const { live } = activated(3, 1000);
   const second = live.get(2)!;
   live.recordContact(second, 7, 1300);
@@ -48,13 +48,13 @@ test("a session that was heard has a TTL from then on; an ending one is not ende
   assert.equal(overdue(live, 1301 + TTL), [2]);
 });
 
-test("the number stamped last is the one executed last before the activation", () => {
+test("after an activation, the last appended request number is the last executed one", () => {
   const { table, live } = activated(1, 1000);
   table.get({ vid: 1, seqno: 1 })!.lastNumber = 9;
   assert.is(live.get(1)?.lastAppended, 9);
 });
 
-test("a session that is over, or opened before there was a table, is not there", () => {
+test("an ended or unknown session is not found, nor is any before the activation", () => {
   const { table, live } = activated(2, 1000);
   live.recordContact(live.get(1)!, 7, 1000);
   table.end({ vid: 1, seqno: 1 });
@@ -64,7 +64,7 @@ test("a session that is over, or opened before there was a table, is not there",
   assert.is(new LiveSessions(256).get(2), undefined);
 });
 
-test("very many sessions are looked at a few at a time, with those that are opened meanwhile", () => {
+test("very many sessions are scanned a few at a time, including those opened meanwhile", () => {
   const { table, live } = activated(10_000, 1000);
   let looks = 0;
   const all = table.from.bind(table);
@@ -87,7 +87,7 @@ test("very many sessions are looked at a few at a time, with those that are open
   assert.is(new Set(found).size, 10_001);
 });
 
-test("an activation makes nothing of sessions that nobody asks for", () => {
+test("an activation does not scan the session table", () => {
   const { table, live } = activated(0, 1000);
   const many = new SessionTable();
   for (let seqno = 1; seqno <= 1000; seqno++) many.open({ vid: 1, seqno }, TTL);

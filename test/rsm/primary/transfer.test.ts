@@ -137,7 +137,7 @@ test("a transfer goes on at once if only the learner's own connection broke and 
   assert.is(pathCount(world, "a", "snapshotOffered"), 1);
 });
 
-test("a learner that was cut off for long goes on where it was, though much was written meanwhile", () => {
+test("a learner resumes its transfer after a long partition, despite many writes meanwhile", () => {
   const { world, load } = withoutC();
   let chunks = 0;
   world.drop = (_from, _to, { type }) => type === "snapshotChunk" && ++chunks > 10;
@@ -172,7 +172,7 @@ const CUTS: Readonly<Record<string, (pieces: number) => number>> = {
 };
 
 for (const [what, piecesOf] of Object.entries(CUTS)) {
-  test(`a learner that has had parts of two replicas' different snapshots begins anew: ${what}`, () => {
+  test(`a learner starts over after receiving parts of two replicas' different snapshots: ${what}`, () => {
     const world = start(["a", "b", "c", "d", "e"], { snapshotEveryBytes: 2000 });
     const session = open(world, "a", 600_000);
     loseNode(world, "e", "a", "abcd");
@@ -250,7 +250,7 @@ function cannotRestore(where: string): void {
   assert.is(troubleOfC(world), "");
 }
 
-test("a learner whose disk has no room for the snapshot tries again ever more rarely, votes meanwhile, and joins once there is room", () => {
+test("a learner with no room for the snapshot retries with back-off, still votes, and joins once there is room", () => {
   const { world, load } = withoutC(1);
   const failedAt: number[] = [];
   let hasRoom = false;
@@ -280,7 +280,7 @@ test("a learner whose disk has no room for the snapshot tries again ever more ra
   assert.is(troubleOfC(world), "");
 });
 
-test("chunks that were lost are sent again, however the primary's questions fall between the learner's", () => {
+test("lost chunks are sent again, however the primary's probes interleave with the learner's requests", () => {
   const { world } = withoutC();
   let located: CoreEvent | undefined;
   world.drop = (from, _to, message) => {

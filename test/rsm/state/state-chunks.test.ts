@@ -76,7 +76,7 @@ test("restored replies do not hold on to the chunk they came in", () => {
   assert.equal(Array.from(restored.finish().sessions, told), Array.from(someSessions(), told));
 });
 
-test("chunks not asked for yet do not show what changes meanwhile", () => {
+test("chunks that are read later do not show changes made since the snapshot began", () => {
   const sessions = someSessions();
   const before = drain(chunksOfState(HEADER, sessions, machineChunks()));
   const chunks = chunksOfState(HEADER, sessions, machineChunks());
@@ -128,7 +128,7 @@ test("whenever a session changes, ends or begins, a snapshot shows it as it was"
   }
 });
 
-test("ten thousand sessions are not noted all at once", () => {
+test("ten thousand sessions are not captured in one step", () => {
   const sessions = new SessionTable();
   for (let place = 1; place <= 10_000; place++) sessions.open({ vid: 1, seqno: place }, 500);
   let looked = 0;
@@ -145,7 +145,7 @@ test("ten thousand sessions are not noted all at once", () => {
   assert.ok(looked > 0 && looked < 3000, `${looked} sessions were looked at for two chunks of them`);
 });
 
-test("a snapshot that lacks any one of its chunks, or has one twice, is none", () => {
+test("a snapshot with a missing or repeated chunk is refused", () => {
   const chunks = drain(chunksOfState(HEADER, someSessions(), machineChunks()));
   const take = (some: readonly Uint8Array[]) => (): void => {
     const { restored } = restoration();
@@ -159,7 +159,7 @@ test("a snapshot that lacks any one of its chunks, or has one twice, is none", (
   }
 });
 
-test("what two replicas that cut the state in different ways gave in parts is none", () => {
+test("a mix of chunks from two replicas that slice the state differently is refused", () => {
   const cut = (...parts: string[]): Uint8Array[] =>
     drain(chunksOfState(HEADER, someSessions(), parts.map(bytes).values()));
   const [one, other] = [cut("alpha", "beta", "gamma"), cut("gamma", "beta", "alpha")];
@@ -172,7 +172,7 @@ test("what two replicas that cut the state in different ways gave in parts is no
   for (const left of [3, 2, 1]) isBroken(take([...one.slice(0, -left), ...other.slice(-left)]));
 });
 
-test("bytes that are no snapshot are refused", () => {
+test("malformed snapshot bytes are refused", () => {
   for (const bytes of [
     [],
     [7],
@@ -186,7 +186,7 @@ test("bytes that are no snapshot are refused", () => {
   }
 });
 
-test("a machine that is asked no more is told so", () => {
+test("abandoning a snapshot closes the machine's iterator", () => {
   let returned = 0;
   const machine: Iterator<Uint8Array> = {
     next: () => ({ done: false, value: new Uint8Array(1) }),

@@ -60,7 +60,7 @@ function replyOf({ reply }: AppliedEntry): string {
   return reply === undefined ? "none" : text(reply);
 }
 
-test("a request that stands twice in the log is executed once and gives the same reply", () => {
+test("a request that is in the log twice is executed once and gives the same reply", () => {
   const applier = opened();
   assert.is(replyOf(applier.command(1)), "1");
   assert.is(replyOf(applier.command(2)), "2");
@@ -100,7 +100,7 @@ test("a request after its session's end is not executed", () => {
   assert.equal(applier.machine.commands, ["c1"]);
 });
 
-test("a number that was given up is a no-op with an empty reply", () => {
+test("a skipped request number is a no-op with an empty reply", () => {
   const applier = opened();
   assert.is(replyOf(applier.skip(1)), "");
   assert.is(replyOf(applier.command(1)), "", "it stays given up");
@@ -122,7 +122,7 @@ test("replicated time never goes back", () => {
   assert.is(applier.state.time, 700);
 });
 
-test("equal logs give equal hashes, other replies give another", () => {
+test("equal logs give equal hashes, and different replies give different ones", () => {
   const [one, two, other] = [opened(), opened(), opened()];
   for (const applier of [one, two]) applier.command(1);
   other.skip(1);
@@ -146,7 +146,7 @@ test("a state restored from its snapshot goes on as the one it was taken from", 
   assert.equal(copy.commands, ["c1", "c2"]);
 });
 
-test("a snapshot of another place is refused, and changes nothing", () => {
+test("a snapshot of another log position is refused, and changes nothing", () => {
   const source = opened();
   const restored = new ReplicatedState(tally());
   const restoration = restored.restore({ vid: 1, seqno: 9 });

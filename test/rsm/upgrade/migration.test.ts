@@ -14,7 +14,7 @@ function restartAll(world: CoreCluster, broken: number): void {
   for (const id of IDS) world.restart(id);
 }
 
-test("a migration that fails leaves the cluster at the old version, and is not tried again and again", () => {
+test("a migration that fails leaves the cluster at the old version, and is not tried repeatedly", () => {
   const world = start(IDS);
   const session = open(world, "a");
   world.deceives = true;
@@ -29,7 +29,7 @@ test("a migration that fails leaves the cluster at the old version, and is not t
   assert.is(upgradesIn(world, at).length, 1);
 });
 
-test("a migration to a state that fits into no snapshot stops nobody, and the snapshot is not tried at every turn", () => {
+test("a migration to a state too large for a snapshot stops no node, and the snapshot is not retried constantly", () => {
   const world = start(IDS);
   const session = open(world, "a");
   const attempts = new Map<string, number>();
@@ -51,7 +51,7 @@ test("a migration to a state that fits into no snapshot stops nobody, and the sn
   assert.equal([...attempts.values()], [1, 1, 1]);
 });
 
-test("a mended migration is tried once every member has it, and not while some would still fail", () => {
+test("a fixed migration is tried once every member has it, and not while some would still fail", () => {
   const world = start(IDS);
   world.broken = 1;
   for (const id of ["c", "b", "a"]) {
@@ -74,7 +74,7 @@ test("a mended migration is tried once every member has it, and not while some w
   for (const id of IDS) assert.is(world.node(id).halted, undefined, id);
 });
 
-test("an upgrade that has failed fails again when a mended program executes the log, and is tried anew after it", () => {
+test("an upgrade that has failed fails again when a fixed program executes the log, and is tried anew after it", () => {
   const world = start(IDS);
   const session = open(world, "a");
   world.saveMs = 1_000_000;
@@ -89,7 +89,7 @@ test("an upgrade that has failed fails again when a mended program executes the 
   for (const id of IDS) assert.equal(commandsAt(world, id), ["c1", "v2"], id);
 });
 
-test("a program that fails at an upgrade which has succeeded stops, and the one before it goes on", () => {
+test("a build that fails to replay a successful upgrade stops, and the previous build continues", () => {
   const world = start(IDS);
   const session = open(world, "a");
   world.saveMs = 1_000_000;
@@ -106,7 +106,7 @@ test("a program that fails at an upgrade which has succeeded stops, and the one 
   for (const id of IDS) assert.equal(commandsAt(world, id), ["v2", "c1"], id);
 });
 
-test("a node that was away while a migration failed may come back with the mended program, or anew", () => {
+test("a node that was away while a migration failed may come back with the fixed program, or anew", () => {
   for (const isNew of [false, true]) {
     const world = start(IDS);
     const session = open(world, "a");
@@ -157,7 +157,7 @@ function deadAfterUpgrade(broken: number, entriesBefore = 0): CoreCluster {
   return Object.assign(world, { saveMs, broken: Number.POSITIVE_INFINITY });
 }
 
-test("a primary that cannot commit yet gives no learner an upgrade that failed in its life before", () => {
+test("a primary that cannot commit yet sends no learner an upgrade that failed in its previous process run", () => {
   // The learner comes before it has executed the upgrade again.
   const world = deadAfterUpgrade(1, 3000);
   world.sliceMs = 1000;
@@ -195,7 +195,7 @@ test("a snapshot that a learner waits for is tried again, now and then, although
   world.until("requests are taken", () => primary(world) === "a", 20_000);
 });
 
-test("a node remembers a failed upgrade beyond the snapshot after it, for `recover` may have to do without that", () => {
+test("a node remembers a failed upgrade past the next snapshot, since `recover` may lack that snapshot", () => {
   const world = start(IDS);
   Object.assign(world, { deceives: true, broken: 1 });
   for (const id of ["c", "b", "a"]) upgrade(world, id);
@@ -208,7 +208,7 @@ test("a node remembers a failed upgrade beyond the snapshot after it, for `recov
   assert.equal(world.node("b").disk.machines?.outcomes?.[0], { seqno: failedAt, isMigrated: false });
 });
 
-test("a broken program is found out before the switch, also where no snapshot was ever taken", () => {
+test("a broken migration is detected before the switch, even if no snapshot was ever taken", () => {
   for (const broken of ["a", "b"]) {
     const world = start(IDS);
     const session = open(world, "a");
@@ -226,7 +226,7 @@ test("a broken program is found out before the switch, also where no snapshot wa
   }
 });
 
-test("a process that is started anew with the broken program does not forget that its migration failed", () => {
+test("a node restarted with the broken build remembers that its migration failed", () => {
   const world = start(IDS);
   world.broken = 1;
   for (const id of ["c", "b", "a"]) upgrade(world, id);
@@ -240,7 +240,7 @@ test("a process that is started anew with the broken program does not forget tha
   world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2), 5000);
 });
 
-test("a state that was mended since the last snapshot can be migrated after a restart", () => {
+test("a state that was fixed since the last snapshot can be migrated after a restart", () => {
   const world = start(IDS, { snapshotEveryBytes: 500 });
   const session = open(world, "a");
   request(world, "a", session, 1, "bad");
@@ -258,7 +258,7 @@ test("a state that was mended since the last snapshot can be migrated after a re
   world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2), 5000);
 });
 
-test("replicas of which only some can migrate notice that they differ", () => {
+test("replicas detect divergence if only some can migrate", () => {
   const world = start(IDS);
   for (const id of ["c", "b"]) upgrade(world, id);
   world.broken = 1;
@@ -269,7 +269,7 @@ test("replicas of which only some can migrate notice that they differ", () => {
   for (const id of halted) assert.is((world.node(id).halted as ViewstampError).code, "Diverged");
 });
 
-test("a replica that differs notices it again when it starts from its snapshot, though nothing is asked", () => {
+test("a diverged replica detects that again after starting from its snapshot, even without requests", () => {
   const world = start(IDS);
   world.deceives = true;
   for (const id of ["c", "b", "a"]) {

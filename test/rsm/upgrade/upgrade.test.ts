@@ -13,7 +13,7 @@ test("a cluster of new programs begins with the newest version that all can run,
   for (const id of IDS) assert.equal(upgradesIn(world, id), []);
 });
 
-test("the cluster switches once every member has a newer program, at the same place everywhere", () => {
+test("the cluster switches once every member has a newer program, at the same log index everywhere", () => {
   const world = start(IDS);
   const session = open(world, "a");
   request(world, "a", session, 1);
@@ -34,7 +34,7 @@ test("the cluster switches once every member has a newer program, at the same pl
   assert.is(new Set(hashes).size, 1);
 });
 
-test("no entry is stamped while a member's promise is not durable", () => {
+test("no entry is appended while a member's promise is not durable", () => {
   const world = start(IDS);
   upgrade(world, "c");
   upgrade(world, "b");
@@ -46,7 +46,7 @@ test("no entry is stamped while a member's promise is not durable", () => {
   world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2));
 });
 
-test("a program that was taken back before all could switch changes nothing", () => {
+test("a build that is rolled back before all could switch changes nothing", () => {
   const world = start(IDS);
   upgrade(world, "b");
   upgrade(world, "b", OLD);
@@ -56,7 +56,7 @@ test("a program that was taken back before all could switch changes nothing", ()
   for (const id of IDS) assert.is(versionAt(world, id), 1);
 });
 
-test("a late answer to a node that once asked for a first view takes no promise back", () => {
+test("a late answer to a node's request for a first view revokes no promise", () => {
   const world = start(IDS);
   upgrade(world, "c");
   upgrade(world, "b");
@@ -97,7 +97,7 @@ test("a member's program must run what the cluster began with, also while its lo
   world.until("all switched", () => IDS.every((id) => versionAt(world, id) === 2), 5000);
 });
 
-test("whoever said fresh with a newer program than it comes back with takes nothing of that cluster", () => {
+test("a fresh node that returns with an older build than it announced halts, and stores nothing of the cluster", () => {
   const programs = { a: BOTH, b: BOTH, c: BOTH };
   const world = new CoreCluster(IDS, {}, undefined, programs);
   world.drop = (_from, to, { type }) => to === "b" && type === "genesis";
@@ -163,7 +163,7 @@ test("a node that comes back with the old program after the switch is not admitt
   assert.is(versionAt(world, "c"), 2);
 });
 
-test("a learner of the old version that is being caught up when the entry is stamped is turned away", () => {
+test("a learner of the old version that is being caught up when the entry is appended is turned away", () => {
   const world = start(IDS);
   const session = open(world, "a");
   upgrade(world, "b");
@@ -279,7 +279,7 @@ test("the switch is followed by a snapshot, from which a program without the old
   assert.is(world.node("c").halted, undefined);
 });
 
-test("a promise binds no more when the data is beyond it, by an upgrade that its node was away for", () => {
+test("a promise of a version lapses once the data is past it, through an upgrade that the node missed", () => {
   const world = start(IDS);
   for (const id of ["c", "b", "a"]) upgrade(world, id);
   const isSaved = (id: string): boolean => world.node(id).disk.snapshot?.at.seqno === world.node(id).core.applied;
@@ -293,7 +293,7 @@ test("a promise binds no more when the data is beyond it, by an upgrade that its
   assert.is(world.node("c").halted, undefined);
 });
 
-test("a member that has to try an upgrade once more, after a restart, does not take the cluster back", () => {
+test("a member that retries an upgrade after a restart does not downgrade the cluster", () => {
   const world = start(["a", "b"], { snapshotEveryBytes: 2000 });
   const session = open(world, "a");
   for (let number = 1; number <= 300; number++) request(world, "a", session, number);
@@ -374,7 +374,7 @@ test("a single node upgrades itself", () => {
   world.until("it switched", () => versionAt(world, "a") === 2, 5000);
 });
 
-test("versions may be jumped over, in one entry", () => {
+test("one entry may skip versions", () => {
   const world = start(IDS);
   for (const id of ["c", "b"]) upgrade(world, id, [1, 2, 3]);
   upgrade(world, "a", [1, 3]);
