@@ -70,7 +70,7 @@ import {
   sendSchema,
   stepSchema,
 } from "./schemas.ts";
-import { endSession, follow, work } from "./sessions.ts";
+import { endSession, follow, followCanWait, work } from "./sessions.ts";
 import { configure, setPaused, updateSettings } from "./settings.ts";
 import { restoration, snapshotOf } from "./snapshot.ts";
 import { type Step, stepOf } from "./step.ts";
@@ -212,7 +212,7 @@ function define(version: 1 | 2): AnyMachine {
         names: ({ queue }) => [{ name: queue, mode: "read" }],
         grows: false,
       }),
-      { accumulates: followAccumulates },
+      { accumulates: followAccumulates, canWait: followCanWait },
     ),
   };
   const queries = {

@@ -3,6 +3,7 @@
  * @module
  */
 import * as v from "valibot";
+import { knownSynchronous } from "../../machine/valibot-inspection.ts";
 import type {
   AddInput,
   FireInput,
@@ -88,7 +89,7 @@ const jobFields2 = {
 };
 
 function checkedJob<Job extends Omit<AddInput, "queue">>(fields: v.GenericSchema<Job>): v.GenericSchema<Job> {
-  return v.pipe(
+  const checked = v.pipe(
     fields,
     v.check(({ delayMs, at }) => delayMs === undefined || at === undefined, "give either delayMs or at, not both"),
     v.check((job) => job.id?.[0] !== "@", "ids that begin with @ are reserved for the ids that the cluster makes"),
@@ -97,6 +98,7 @@ function checkedJob<Job extends Omit<AddInput, "queue">>(fields: v.GenericSchema
       "debounce excludes id, delayMs and at",
     ),
   );
+  return knownSynchronous(checked);
 }
 
 export const addSchema: v.GenericSchema<AddInput> = checkedJob(v.strictObject({ queue, ...jobFields2 }));

@@ -150,6 +150,14 @@ export function follow(step: Step, session: SessionId, input: FollowInput): Foll
   return answers;
 }
 
+/** The caller of `follow` learns nothing before its job ends, so the call can share the commit of a worker's call. */
+export function followCanWait(tables: Tables, input: unknown): boolean {
+  const { queue, ids } = Object(input) as Readonly<Record<string, unknown>>;
+  if (typeof queue !== "string" || !Array.isArray(ids) || ids.length !== 1 || typeof ids[0] !== "string") return false;
+  const job = tables.job(queue, ids[0]);
+  return job !== undefined && !isFinished(job.state);
+}
+
 /** From now on `notices` lists a `resync` for the session. Whatever enters that list must also be sent once. */
 function enrol({ tables, notify }: Step, session: SessionId): void {
   if (tables.sessions.has(session)) return;
