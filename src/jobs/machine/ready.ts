@@ -97,6 +97,8 @@ export class ReadyJobs {
     } else {
       group.held += change;
       this.held += change;
+      // Without a limit, a group's heads depend only on its waiting jobs.
+      if (this.#groupLimit === Infinity && group.heads.length > 0) return;
     }
     for (const head of group.heads) this.#heads.delete(head);
     group.heads = NO_HEADS;
