@@ -1,7 +1,7 @@
 // `viewstamp jobs` against a real node.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { memoryStorage, startReplica } from "../../mod.ts";
+import { connect, memoryStorage, startReplica } from "../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { cleanUp, piped, saysOnly, serve, viewstampWith } from "./support.ts";
 
@@ -87,6 +87,14 @@ test("explains a wrong command line", async () => {
   saysOnly(await jobs("configure", "mail", "--rate", "100/s"), 2, /such as 100\/1000/);
   saysOnly(await jobs("retry-all", "mail", "done"), 2, /must be failed or cancelled/);
   saysOnly(await jobs("schedule", "s", "mail"), 2, /either --cron or --every-ms/);
+});
+
+test("status counts the jobs that only a newer worker can run", async () => {
+  await using client = await connect({ cluster: url, machine: viewstampJobs });
+  await client.add({ queue: "old", timeLimitMs: 1000 });
+  // A worker of 0.3.0 gives no host.
+  await client.work({ queue: "old", worker: 1, outcomes: [], take: 1 });
+  assert.match((await viewstampWith({ VIEWSTAMP_CLUSTER: url }, "status")).out, "a worker of a newer release: 1");
 });
 
 test("on version 1 of the machine the released actions work, and the others ask for an upgrade", async () => {

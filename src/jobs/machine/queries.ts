@@ -144,7 +144,7 @@ export function gaugesOf(tables: Tables, date: number | undefined): Gauge[] {
     { name: "queues", value: tables.queues.size, limit: MAX_QUEUES },
     { name: "schedules", value: tables.schedules.size, limit: MAX_SCHEDULES },
     { name: "dropped", value: tables.dropped },
-    { name: "awaiting_newer_worker", value: awaitingNewerWorker },
+    { name: "need_newer_worker", value: awaitingNewerWorker },
   ];
 }
 
