@@ -118,10 +118,10 @@ export class CallQueue {
       };
       this.#waiting.add(call);
       this.#waitingBytes += bytes;
-      if (canMerge && this.#inFlight > 0) {
-        this.#gathered.push(call);
-        this.#flushSoon();
-      } else {
+      // Planned before the first add is sent, so that the adds which gather behind it still join its frame.
+      if (canMerge) this.#flushSoon();
+      if (canMerge && this.#inFlight > 0) this.#gathered.push(call);
+      else {
         this.flush();
         this.#watch(call);
       }

@@ -177,7 +177,9 @@ export class Worker implements AttemptOwner {
   async #run(): Promise<void> {
     for (let retries = 0; ; ) {
       while (!this.#hasReasonToCall) await this.#nextChange();
-      if (this.#expectation !== "expecting") await afterIteration(this.connection);
+      // Waiting lets the outcomes of other attempts join the call.
+      if (this.#expectation !== "expecting" && this.#registration?.attempts.size !== 0)
+        await afterIteration(this.connection);
       const registration = this.#registration;
       if (this.#isClosing && registration === undefined) return this.#progressTimer?.cancel();
       try {
