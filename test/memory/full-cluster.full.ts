@@ -44,7 +44,7 @@ test("no node dies when everything is full, and all restart", async () => {
     return answer.status;
   };
 
-  // Results and failures pass the quota. These come to more than twice its size.
+  // Results and failures pass the quota. These come to about twice its size.
   const queues = times(4, (n) => `results/${n}`);
   for (const queue of queues)
     await jobs.addMany(
@@ -66,8 +66,10 @@ test("no node dies when everything is full, and all restart", async () => {
   );
   const writes = () => times(200, () => ({ key: `${++unique}`, value: "v", ttlMs: 3_600_000 }));
   await fill(16, () => store.transact({ writes: writes() }));
-  const result = times(60_000, () => ({}));
-  for (const queue of queues) jobs.work(queue, () => locks.request(`${++unique}`, () => result), { concurrency: 16 });
+  // Both kinds are stored in 60 kB. The 40 lists would overflow the heap if they were held decoded.
+  const [list, text] = [times(60_000, () => ({})), "x".repeat(60_000)];
+  const handler = ({ data }) => locks.request(`${++unique}`, () => (data < 240 ? text : list));
+  for (const queue of queues) jobs.work(queue, handler, { concurrency: 16 });
   jobs.work("failing", () => Promise.reject(new Error("\u20ac".repeat(1000))), { concurrency: 256, onError() {} });
   await nodes.until(
     "the jobs have run",
