@@ -155,6 +155,17 @@ test("either of two instances with one namespace and one store clears it", async
   }
 });
 
+test("on a shared store, instances with one namespace list and clear keys of 0.2.0 that contain ::", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const client = await cluster.connect();
+  for (const [value, cache] of on(storeOf020(client), "a", "b").entries()) await cache.set(value ? "k" : "b::k", value);
+  const [first, again, other] = on(keyvStore(client, { shared: true }), "a", "a", "b");
+  for (const cache of [first, again]) assert.equal(await entriesOf(cache), [["b::k", 0]]);
+  await first.set("b::k", 2);
+  await again.clear();
+  assert.equal([await first.get("b::k"), await other.get("k")], [undefined, 1]);
+});
+
 test("version 6 reads the empty namespace of version 5, and oldKeys decides what clear deletes", async () => {
   await using cluster = await startCluster({ nodes: 1, machine: kv });
   const client = await cluster.connect();

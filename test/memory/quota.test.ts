@@ -111,6 +111,90 @@ test("workers and their queues have a bound above the quota, past which a queue 
   assert.is(await jobs.result("q", "j"), "ran");
 });
 
+/** Fills the quota, and the workers' reserve above it. */
+async function overfill(store) {
+  await fill((n) => store.put({ key: `big/${n}`, value: LARGE }));
+  await store.delete("big/0");
+  await store.put({ key: "big/0", value: new Uint8Array(120_000) });
+}
+
+test("a refused worker reports that, and runs its queue once there is room", async () => {
+  const { jobs, store } = await start();
+  await overfill(store);
+  const codes = [];
+  jobs.work("new", () => "ran", { onError: ({ code }) => codes.push(code) });
+  await until("the worker is refused", () => codes.length > 0);
+  await store.deletePrefix("big/");
+  await jobs.add("new", 0, { id: "j" });
+  assert.is(await jobs.result("new", "j"), "ran");
+  assert.equal(codes, ["QuotaExceeded"]);
+});
+
+test("a job whose sleep is refused goes on once there is room, in the same attempt", async () => {
+  const { jobs, store } = await start();
+  await jobs.add("q", 0, { id: "j" });
+  await overfill(store);
+  const codes = [];
+  const handler = async (job) => {
+    for (const name of "abcdef") await job.sleep(name, 1);
+    return job.attempt;
+  };
+  jobs.work("q", handler, { onError: ({ code }) => codes.push(code) });
+  await until("the sleep is refused", () => codes.includes("QuotaExceeded"));
+  await store.deletePrefix("big/");
+  assert.is(await jobs.result("q", "j"), 1);
+});
+
+test("a refused wait for a result fails alone, and the job still runs", async () => {
+  const { jobs, store, as } = await start();
+  const ids = Array.from({ length: 128 }, (_, n) => `${n}`);
+  await jobs.addMany(
+    "q",
+    ids.map((id) => ({ id, data: 0 })),
+  );
+  await overfill(store);
+  const early = jobs.result("q", "0");
+  for (let n = 0; n < 8; n++) await (await as(["admin"])).machine.follow({ queue: "q", ids });
+  assert.is(await jobs.result("q", "1").catch(({ code }) => code), "QuotaExceeded");
+  jobs.work("q", () => "ran", { concurrency: 64 });
+  assert.is(await early, "ran");
+  await until("all are done", async () => (await jobs.counts("q")).done === ids.length);
+});
+
+// https://github.com/etcd-io/etcd/issues/13429, and issue 11309 there: writes stayed refused after room was made.
+test("a full store takes conditional deletes, and then writes without an operator", async () => {
+  const { store } = await start();
+  await overfill(store);
+  const checks = [{ key: "big/0", version: (await store.get("big/0")).version }];
+  assert.ok((await store.transact({ checks, writes: [{ key: "big/0", delete: true }] })).done);
+  await store.put({ key: "k", value: "v" });
+});
+
+// https://github.com/etcd-io/etcd/issues/7986
+test("rewriting one key never fills the quota", async () => {
+  const { store } = await start();
+  const values = Array.from({ length: 150 }, (_, n) => LARGE + n);
+  await Promise.all(values.map((value) => store.put({ key: "status", value })));
+  assert.is((await store.get("status")).value, values.at(-1));
+});
+
+// https://github.com/durabullhq/durabull/issues/64 and https://github.com/taskforcesh/bullmq/issues/3834
+test("an application that restarts on a full cluster declares its queue and schedule, and runs the backlog", async () => {
+  const { jobs, store, as } = await start();
+  const declare = async (client) => {
+    await client.configure("q", { concurrency: 5 });
+    await client.schedule("nightly", { queue: "q", cron: "0 3 1 1 *", data: { full: true } });
+  };
+  await declare(jobs);
+  const { count } = await fill(() => jobs.add("q", LARGE));
+  await overfill(store);
+  const { jobs: restarted } = await as(["admin"]);
+  await declare(restarted);
+  restarted.work("q", () => {}, { concurrency: 5 });
+  await until("the backlog has run", async () => (await jobs.counts("q")).waiting === 0);
+  assert.ok(count > 30 && (await jobs.add("q", LARGE)).added);
+});
+
 test("a queue is named only to callers that may read it", async () => {
   const { jobs, api, as } = await start();
   await fill(() => jobs.add("merger", LARGE));
