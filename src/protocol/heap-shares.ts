@@ -25,6 +25,7 @@ export const HEAP_SHARES: {
   readonly lasting: Shares<
     "state" | "reserves" | "log" | "connections" | "sessions" | "subscriptions" | "pendingCalls"
   >;
+  readonly uncounted: number;
   readonly bursts: Shares<"handshakes" | "idleSockets" | "httpRequests" | "httpEvents">;
   readonly buffers: Shares<"retainedReplies" | "pendingBodies" | "unreadData" | "socketBuffers">;
 } = {
@@ -38,6 +39,12 @@ export const HEAP_SHARES: {
     subscriptions: 1 / 8,
     pendingCalls: 1 / 16,
   },
+  /**
+   * What a state of only very short keys or contended locks takes beyond `state` and `reserves`. The quota omits it,
+   * because stores that fitted in earlier releases must still fit. At this size it needs the room of the bursts, and a
+   * third of one of the shares for connections, sessions and subscriptions.
+   */
+  uncounted: 3 / 16,
   /** These add up to 0.44. Any one fits beside the lasting shares; several need room that those leave unused. */
   bursts: {
     handshakes: 1 / 8,

@@ -4,6 +4,7 @@ import { setImmediate } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { History } from "../../src/kv/history.ts";
+import { HEAP_SHARES } from "../../src/protocol/heap-shares.ts";
 import { collectGarbage } from "../harness/garbage.ts";
 import { Driver, SHAPES } from "./driver.ts";
 import { RECIPES } from "./recipes.ts";
@@ -13,8 +14,13 @@ const FILL_BYTES = 3_000_000;
 const MAX_ROUNDS = 4000;
 /** Compiled code, and the codec's buffers. */
 const NOISE_BYTES = 400_000;
-/** Very short keys and contended locks take more than they count. Counting more would make stores that fit too large. */
-const TOLERANCE = 1.5;
+const { lasting, uncounted } = HEAP_SHARES;
+
+/** Keys and locks are measured without their indexes, so only they may use the whole share for what the quota omits. */
+function maxRatio(title: string) {
+  const hasIndexes = /^(kv|locks|~system\.commit)/.test(title);
+  return hasIndexes ? 1 + uncounted / (lasting.state + lasting.reserves) : 1.25;
+}
 
 // The history for watches has a fixed bound of its own, which would hide the figures of so small a state.
 History.prototype.add = () => {};
@@ -48,7 +54,7 @@ for (const title of Object.keys(RECIPES).filter((one) => one.includes(only))) {
       const full = await memory();
       drivers.pop();
       const taken = full - (await memory());
-      assert.ok(taken <= TOLERANCE * counted + NOISE_BYTES, `it takes ${taken} bytes, and counts as ${counted}`);
+      assert.ok(taken <= maxRatio(title) * counted + NOISE_BYTES, `it takes ${taken} bytes, and counts as ${counted}`);
     });
   }
 }
