@@ -14,6 +14,9 @@ export function licenceOf(name, file) {
 const sources = {
   "ws-client": 'export { default } from "./node_modules/ws/lib/websocket.js";',
   "ws-server": 'export * from "ws"; export { default } from "ws";',
+  // An import reads every export, and from Node 22 on that loads all of undici. Node before 20.16 needs the fallback.
+  http: `import modules from "node:module";
+    module.exports = globalThis.process?.getBuiltinModule?.("http") ?? Reflect.get(modules, "createRequire")(process.execPath)("http");`,
 };
 
 /** Turns each `require` of a built-in module into an import. */
