@@ -60,6 +60,17 @@ function ownCode(entryPoints, bundled = []) {
   };
 }
 
+/** The thread's program again, in a few files of its own: they load faster than the dozens that the entry points share. */
+function standaloneThread() {
+  const ownListener = {
+    name: "own listener",
+    setup: ({ onResolve }) =>
+      onResolve({ filter: /\/websocket-listener\.ts$/ }, ({ resolveDir, path }) => ({ path: join(resolveDir, path) })),
+  };
+  const code = ownCode(["./src/host/viewstamp-thread.ts"]);
+  return { ...code, outdir: "dist/host/standalone", plugins: [ownListener, byRuntime] };
+}
+
 const OWN_URL = 'require("node:url").pathToFileURL(__filename).href';
 
 /** esbuild splits only ES modules. Entry points must share their classes, so each split file is converted afterwards. */
@@ -118,6 +129,7 @@ const esmEntries = {
 await Promise.all([
   build({ ...modules, ...ownCode(esmEntries), sourcemap: true }),
   build({ ...modules, ...bundledWs() }),
+  build({ ...modules, ...standaloneThread() }),
   buildCommonJs(ownCode({ ...publicEntries, ...serverOnly }, Object.keys(ESM_ONLY))),
   buildCommonJs(bundledWs()),
 ]);

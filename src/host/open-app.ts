@@ -94,7 +94,7 @@ async function start(
 ): Promise<RunningNode | undefined> {
   const { tls, machines = [] } = options;
   const observer = reporterOf(options.observer);
-  const program = threadProgram();
+  const program = threadProgram(settings);
   const currentTls = typeof tls === "object" ? () => tls : tls;
   let node =
     whyNoThread(options) ??
@@ -121,8 +121,12 @@ function whyNoThread({ server, transport, machines = [], machinesUrl }: OpenOpti
 }
 
 /** The build keeps this file beside the thread's program. `new URL(…)` would make bundlers copy that as an asset. */
-function threadProgram(): string | undefined {
+function threadProgram({ modules }: NodeSettings): string | undefined {
   const [, folder, extension] = /^(.*\/host)\/open-app\.c?([jt]s)(\?.*)?$/.exec(import.meta.url ?? "") ?? [];
-  const url = `${folder}/viewstamp-thread.${extension}`;
-  return folder !== undefined && (!url.startsWith("file:") || existsSync(fileURLToPath(url))) ? url : undefined;
+  if (folder === undefined) return undefined;
+  const shared = `${folder}/viewstamp-thread.${extension}`;
+  if (!shared.startsWith("file:")) return shared;
+  // The standalone build loads faster, but the user's modules would load the package a second time beside it.
+  const programs = modules.length > 0 ? [shared] : [`${folder}/standalone/viewstamp-thread.js`, shared];
+  return programs.find((url) => existsSync(fileURLToPath(url)));
 }

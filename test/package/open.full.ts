@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime } from "../runtimes.ts";
+import { authority } from "../transports/certificates.ts";
 import { Project } from "./project.ts";
 
 const project = new Project();
@@ -25,6 +26,24 @@ test("CommonJS has a thread on every runtime", () => {
   project.write({ "main.cjs": `${REQUIRE} ${count("cjs")}.then(console.log);` });
   for (const [index, [binary, ...flags]] of [[node], [bun], [deno, "run", "-A"]].entries())
     assert.is(project.run(binary, [...flags, "main.cjs"]), `${index + 1} own thread\n`);
+});
+
+test("the thread serves clients and HTTP with TLS and a secret, on every runtime", () => {
+  const issuer = authority();
+  project.write({
+    "tls.mjs": `import { get } from "node:https";
+      import { generateSecret, open } from "viewstamp";
+      const [tls, ca, secret] = [${JSON.stringify(issuer.issue())}, ${JSON.stringify(issuer.pem)}, generateSecret()];
+      const app = await open({ data: "data/tls", listen: "wss://127.0.0.1:0", tls, secret });
+      const client = await open({ cluster: app.node.url, tls: { ca }, secret });
+      const { value } = await client.kv.increment({ key: "runs" });
+      const response = await new Promise((resolve) => get(app.node.url.replace("wss", "https") + "/readyz", { ca }, resolve));
+      console.log([value, response.resume().statusCode, (await app.node.status()).thread].join(" "));
+      await client.close();
+      await app.close();`,
+  });
+  for (const [index, [binary, ...flags]] of [[node], [bun], [deno, "run", "-A"]].entries())
+    assert.is(project.run(binary, [...flags, "tls.mjs"]), `${index + 1} 200 own thread\n`);
 });
 
 test("Jest has a thread under fake timers", () => {
