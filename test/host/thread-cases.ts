@@ -5,9 +5,10 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret } from "../../mod.ts";
 import { rejection } from "../harness/rejection.ts";
+import { until } from "../harness/until.ts";
 import { authority } from "../transports/certificates.ts";
 import { counter } from "./counter.ts";
-import { closeAll, clusterOf, hasMembers, newDirectory, opened, until } from "./support.ts";
+import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
 
 const own = { machines: [counter], machinesUrl: new URL("./counter.ts", import.meta.url) };
 test.after.each(closeAll);
