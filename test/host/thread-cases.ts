@@ -43,10 +43,11 @@ test("nodes in threads speak TLS, and take a renewed certificate without a resta
     await app.kv.increment({ key: "k" });
     assert.is((await app.node.status()).thread, "own thread");
   }
-  let trouble = "";
-  const client = await opened({ ...shared, tls: { ca: second.pem }, onTrouble: (error) => (trouble += error) });
-  await until("the client distrusts the first certificate", () => /certificate/i.test(trouble));
+  let trouble: Error | undefined;
+  const client = await opened({ ...shared, tls: { ca: second.pem }, onTrouble: (error) => (trouble = error) });
+  await until("the client distrusts the first certificate", () => /certificate/i.test(`${trouble}`));
   issued = second.issue();
+  await until("the client trusts the second", () => trouble === undefined);
   assert.is(Number((await client.kv.get("k")).value), 2);
 });
 
