@@ -141,7 +141,13 @@ class JobLoad implements Load {
     const onError = (error: unknown, job?: Job): void => {
       if (job === undefined) this.#violated(27, `a worker is refused with ${String(error)}`);
     };
-    return jobs.work(queue, (job) => this.#handle(client, random, queue, job), { concurrency, onError });
+    const handler = (job: RunningJob) =>
+      this.#handle(client, random, queue, job).catch((error) => {
+        // A failure's stack enters the log, and differs between runtimes and folders. A seed must not.
+        for (let one = error; one instanceof Error; one = one.cause) one.stack = "    at handler";
+        throw error;
+      });
+    return jobs.work(queue, handler, { concurrency, onError });
   }
 
   async #handle(client: ClientProcess, random: Random, queue: string, job: RunningJob): Promise<bigint> {
