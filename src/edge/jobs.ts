@@ -8,7 +8,7 @@ import { lowestVersionOfInput } from "../jobs/machine/versions.ts";
 import { machineCalls } from "./calls.ts";
 import { checkOptions } from "./checks.ts";
 import type { Settings } from "./send.ts";
-import type { EdgeCalls, EdgeJobs } from "./types.ts";
+import type { EdgeApp, EdgeCalls } from "./types.ts";
 
 const ADD_OPTIONS = [
   "id",
@@ -25,7 +25,7 @@ const ADD_OPTIONS = [
   "timeoutMs",
 ];
 
-export function jobCalls(settings: Settings): EdgeJobs {
+export function jobCalls(settings: Settings): EdgeApp["jobs"] {
   const machine = machineCalls(settings, "viewstampJobs", { queries: ["get"] }) as EdgeCalls<JobsMachine>;
   const version2 = machineCalls(settings, "viewstampJobs", { version: 2 }) as EdgeCalls<JobsMachine>;
   const add = async (queue: string, data: unknown, options: AddOptions = {}) => {

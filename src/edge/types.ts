@@ -84,8 +84,6 @@ export interface EdgeJobs<Queues extends object = UntypedQueues> {
     id: string,
     options?: CallOptions,
   ): Promise<JobInfo<Queues[Queue]> | undefined>;
-  /** Sends a message to a job's `waitFor`, as `send` of `connectJobs` does. */
-  send(queue: QueueName<Queues>, id: string, name: string, value?: unknown, options?: CallOptions): Promise<boolean>;
 }
 
 /** What the client cannot know about a machine of which it has only the type. */
@@ -105,11 +103,6 @@ export interface EdgeClient<Queues extends object = UntypedQueues> {
   /** The job queues. */
   readonly jobs: EdgeJobs<Queues>;
   /**
-   * Writes keys, adds jobs and releases locks, all or nothing.
-   * @throws {ViewstampError} `Fenced` if a lock in `holding` is no longer held
-   */
-  commit(commit: Commit<Queues>, options?: CallOptions): Promise<Committed>;
-  /**
    * The calls of a machine. Import only the machine's type, so that its code stays out of the bundle.
    *
    * @example
@@ -118,4 +111,18 @@ export interface EdgeClient<Queues extends object = UntypedQueues> {
    * ```
    */
   machine<Of extends AnyMachine>(name: Of["name"], options?: EdgeMachineOptions<Of>): EdgeCalls<Of>;
+}
+
+/** What `edgeClient` returns. Programs implement {@link EdgeClient} in their fakes, so that type gains no calls. */
+export interface EdgeApp<Queues extends object = UntypedQueues> extends EdgeClient<Queues> {
+  /** The job queues. */
+  readonly jobs: EdgeJobs<Queues> & {
+    /** Sends a message to a job's `waitFor`, as `send` of `connectJobs` does. */
+    send(queue: QueueName<Queues>, id: string, name: string, value?: unknown, options?: CallOptions): Promise<boolean>;
+  };
+  /**
+   * Writes keys, adds jobs and releases locks, all or nothing.
+   * @throws {ViewstampError} `Fenced` if a lock in `holding` is no longer held
+   */
+  commit(commit: Commit<Queues>, options?: CallOptions): Promise<Committed>;
 }

@@ -18,7 +18,7 @@ import { commit } from "../edge/commit.ts";
 import { jobCalls } from "../edge/jobs.ts";
 import { type LockCallback, requestLock } from "../edge/locks.ts";
 import type { Settings } from "../edge/send.ts";
-import type { EdgeClient, EdgeClientOptions, EdgeLockOptions } from "../edge/types.ts";
+import type { EdgeApp, EdgeClientOptions, EdgeLockOptions } from "../edge/types.ts";
 import type { UntypedQueues } from "../jobs/client/types.ts";
 import { checkOption } from "../protocol/option-checks.ts";
 import { systemClock } from "./clock.ts";
@@ -30,7 +30,7 @@ import { systemClock } from "./clock.ts";
  *
  * @throws {ViewstampError} `InvalidOptions`
  */
-export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeClientOptions): EdgeClient<Queues> {
+export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeClientOptions): EdgeApp<Queues> {
   checkOptions(options, ["cluster", "credential", "timeoutMs", "silenceMs", "fetch"], "edgeClient");
   const { credential = "", timeoutMs = 30_000, silenceMs = 1000, fetch = globalFetch } = options;
   const isCredential = typeof credential === "string" || typeof credential === "function";
@@ -61,7 +61,7 @@ export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeC
     jobs: jobCalls(settings),
     commit: commit.bind(undefined, settings),
     machine,
-  } as EdgeClient<Queues>;
+  } as EdgeApp<Queues>;
 }
 
 /** Looks `fetch` up at each call, because frameworks and test tools replace it. */

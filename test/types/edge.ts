@@ -1,6 +1,6 @@
 import * as v from "valibot";
 import { command, defineMachine } from "viewstamp";
-import { edgeClient } from "viewstamp/edge";
+import { type EdgeClient, edgeClient } from "viewstamp/edge";
 import { compiles, type Same, yes } from "./support.ts";
 
 compiles("a machine is called by its type", async () => {
@@ -17,4 +17,13 @@ compiles("a machine is called by its type", async () => {
   await calls.add("1");
   // @ts-expect-error: there is no such call
   await calls.missing();
+});
+
+compiles("a fake written for 0.3.0 needs none of the later calls", async () => {
+  const real = edgeClient({ cluster: "a:1" });
+  const { locks, kv, machine, jobs } = real;
+  const clients: EdgeClient[] = [real, { locks, kv, machine, jobs: { add: jobs.add, get: jobs.get } }];
+  for (const client of clients) await client.jobs.add("mail", 1);
+  await jobs.send("mail", "1", "approved");
+  await real.commit({});
 });
