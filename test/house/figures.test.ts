@@ -2,7 +2,6 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { MAX_SHARED_SLOTS } from "../../src/app/app.ts";
 import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/entry/memory-defaults.ts";
 import { RETAINED_MS } from "../../src/jobs/machine/limits.ts";
 import { semaphoreName } from "../../src/locks/machine/names.ts";
@@ -58,7 +57,7 @@ const CLAIMS = {
     says`| onTrouble | …after ${src("client/connection/outage-watch")("WARN_AFTER_MS")} | …after ${src("client/connection/outage-watch")("REPORT_AFTER_MS")} without`,
     says`| sessionTtlMs | ${clientDefault("sessionTtlMs")} |`,
     says`| timeoutMs | ${clientDefault("timeoutMs")} |`,
-    says`| maxOutstanding | ${clientDefault("maxOutstanding")} | …at most ${core.maxSessionReplies / 2 - 1}. With open at most ${MAX_SHARED_SLOTS}`,
+    says`| maxOutstanding | ${clientDefault("maxOutstanding")} | …at most ${core.maxSessionReplies / 2 - 1}. `,
     says`| silenceMs | ${clientDefault("silenceMs")} |`,
     says`| closeMs | ${clientDefault("closeMs")} |`,
     says`| owner | "" | …up to ${locks("MAX_OWNER_LENGTH")} characters`,
