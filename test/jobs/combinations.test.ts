@@ -82,4 +82,18 @@ test("a job that awaits the result of another ends after both were lost together
   assert.is(await app.jobs.result("parent", "p", { timeoutMs: 30_000 }), "done");
 });
 
+test("a worker takes no more jobs while large results wait to be sent", async () => {
+  await using app = await openTest();
+  await app.jobs.addMany("q", Array(200).fill({ data: 0 }));
+  const counts = [];
+  const handler = () => {
+    counts.push(app.jobs.counts("q"));
+    return new Uint8Array(60_000);
+  };
+  app.jobs.work("q", handler, { concurrency: 16 });
+  await app.drain();
+  assert.is(Math.max(...(await Promise.all(counts)).map(({ running }) => running)), 16);
+  assert.is((await app.jobs.counts("q")).done, 200);
+});
+
 test.run();

@@ -249,7 +249,8 @@ export class Worker implements AttemptOwner {
       queue: this.queue,
       worker: this.#setup.number,
       outcomes,
-      take: this.#room,
+      // Outcomes that do not fit into this call keep their places, or large results would pile up.
+      take: Math.max(0, this.#room - (reports.length - outcomes.length)),
       maxBytes: batchBytes,
       // A stopped worker has forgotten the attempts that it hands back, and they must not count as lost.
       running: registration.mayHaveMissedJobs && this.#phase !== "stopped" ? registration.tokens : undefined,
