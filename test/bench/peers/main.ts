@@ -12,7 +12,7 @@
 //   --rounds=9                  the slices of each product for each row
 //   --ms=400                    the length of a slice; a quiet one is twice as long
 //   --warm-ms=8000              the warm-up of each loaded row; a third of it with 8 or more calls in flight
-//   --kills=3                   how often the primary of a new cluster is killed
+//   --kills=3                   how often the primary of a new cluster is killed, and how often paused
 import { execFileSync } from "node:child_process";
 import { resolve } from "node:path";
 import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
@@ -226,7 +226,7 @@ async function loadedRows(sides: readonly Side[]): Promise<string[][]> {
 }
 
 /** The longest time between two successful puts of eight writers. */
-async function gapAfterKill(product: Product): Promise<number> {
+async function gapAfter(signal: NodeJS.Signals, product: Product): Promise<number> {
   const { cluster, client } = await start(product, 300);
   const answeredAt: number[] = [];
   let isOver = false;
@@ -243,12 +243,12 @@ async function gapAfterKill(product: Product): Promise<number> {
   await sleep(1500);
   const victim = cluster.servers[await cluster.primary!()]!;
   answeredAt.splice(0, answeredAt.length, performance.now());
-  await stopServers([victim]);
+  victim.kill(signal);
   await retrying(async () => {
     if (answeredAt.length < 500) throw new Error(`${product.name} has not recovered`);
   });
   isOver = true;
-  await Promise.all(writers);
+  await Promise.all([...writers, stopServers([victim])]);
   await stop({ product, cluster, client });
   return Math.max(...answeredAt.slice(1).map((at, index) => at - answeredAt[index]!));
 }
@@ -282,14 +282,14 @@ if (wants("loaded")) {
   printTable("Calls per second", [["work", "in flight", ...names], ...(await loadedRows(sides))]);
   await Promise.all(sides.map(stop));
 }
-if (wants("gap")) {
+for (const signal of wants("gap") ? ["SIGKILL", "SIGSTOP"] : []) {
   const rows = [["product", "median ms", "least", "most"]];
   for (const product of products.filter(({ hasFailOver }) => hasFailOver)) {
     const gaps: number[] = [];
-    while (gaps.length < Number(options.kills)) gaps.push(await gapAfterKill(product));
+    while (gaps.length < Number(options.kills)) gaps.push(await gapAfter(signal, product));
     rows.push([product.name, ...[median(gaps), Math.min(...gaps), Math.max(...gaps)].map(shown)]);
   }
-  printTable("The longest gap between puts after SIGKILL of the primary", rows);
+  printTable(`The longest gap between puts after ${signal} of the primary`, rows);
 }
 if (wants("jobs")) {
   const program = [resolve(import.meta.dirname, "../jobs.ts"), `--rounds=${options.rounds}`];
