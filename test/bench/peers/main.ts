@@ -285,6 +285,8 @@ if (wants("loaded")) {
 for (const signal of wants("gap") ? ["SIGKILL", "SIGSTOP"] : []) {
   const rows = [["product", "median ms", "least", "most"]];
   for (const product of products.filter(({ hasFailOver }) => hasFailOver)) {
+    // With this client, writes to ZooKeeper do not resume within a minute, which says little about its servers.
+    if (signal === "SIGSTOP" && product.name === "ZooKeeper") continue;
     const gaps: number[] = [];
     while (gaps.length < Number(options.kills)) gaps.push(await gapAfter(signal, product));
     rows.push([product.name, ...[median(gaps), Math.min(...gaps), Math.max(...gaps)].map(shown)]);
