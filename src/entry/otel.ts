@@ -28,12 +28,15 @@ import { VERSION } from "../protocol/release.ts";
 /** The clients send these for many callers at once, so they belong to no single trace. */
 const SHARED_CALLS = /^(locks\.|viewstampJobs\.(work|fire|follow)$)/;
 
+/** @internal */
+type Provider = TracerProvider;
+
 /**
  * Traces every client of this process, including those that are already open. Returns a function that stops it. A second
  * call replaces the first. `tracerProvider` defaults to the global one.
  * @throws {ViewstampError} `InvalidOptions`
  */
-export function instrument(options: { readonly tracerProvider?: TracerProvider | undefined } = {}): () => void {
+export function instrument(options: { readonly tracerProvider?: Provider | undefined } = {}): () => void {
   refuseUnknown(options, ["tracerProvider"], "instrument");
   const { tracerProvider: provider = trace } = options;
   checkOption(typeof provider?.getTracer === "function", "tracerProvider", "a TracerProvider", provider);

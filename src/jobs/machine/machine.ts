@@ -118,7 +118,10 @@ export type JobsQueries = {
   readonly getSchedule: Query<object, string, FoundSchedule>;
 };
 
-/** The commands that version 2 adds. */
+/**
+ * The commands that version 2 adds.
+ * @internal
+ */
 type ControlCommands = {
   /** Adds up to 1024 jobs, or none if one is refused. */
   readonly addMany: Command<object, AddManyInput, readonly Added[]>;
@@ -140,7 +143,10 @@ type ControlCommands = {
   readonly send: Command<object, JobRef & StepValue, boolean>;
 };
 
-/** The query that version 2 adds. */
+/**
+ * The query that version 2 adds.
+ * @internal
+ */
 type ControlQueries = {
   /** One queue. */
   readonly queue: Query<object, string, QueueInfo | undefined>;
