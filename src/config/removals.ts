@@ -21,6 +21,8 @@ interface History {
   /** Whether writes have waited for it, as a member, until it was suspected. */
   hasBlockedWrites: boolean;
   faultAt: Record<Fault, number>;
+  /** Since its last fault. */
+  promptAcks: number;
   /** When its last admission began or failed. */
   admissionAt: number;
   failedAdmissions: number;
@@ -28,6 +30,8 @@ interface History {
 }
 
 const NEVER = Number.NEGATIVE_INFINITY;
+/** This many end a stall. A few prove nothing, because a stalling disk has quick moments. */
+const PROMPT_ACKS = 16;
 
 export class Removals {
   readonly #options: Timing;
@@ -46,8 +50,16 @@ export class Removals {
     if (this.#find(node, now)?.hasBlockedWrites === true) this.recordFault(node, "stalled", now);
   }
 
+  /** A stall may have been only the work of catching up. A lasting one has also put the node on probation as slow. */
+  acknowledgedInTime(node: Node, now: number): void {
+    const history = this.#find(node, now);
+    if (history !== undefined && ++history.promptAcks >= PROMPT_ACKS) history.faultAt.stalled = NEVER;
+  }
+
   recordFault(node: Node, fault: Fault, now: number): void {
-    this.#update(node, now, "forgetProbation").faultAt[fault] = now;
+    const history = this.#update(node, now, "forgetProbation");
+    history.faultAt[fault] = now;
+    history.promptAcks = 0;
   }
 
   isOnProbation(node: Node, fault: Fault, now: number): boolean {
@@ -116,6 +128,7 @@ export class Removals {
       probationMs: timeout(this.#options, "probation"),
       hasBlockedWrites: false,
       faultAt: { stalled: NEVER, slow: NEVER },
+      promptAcks: 0,
       admissionAt: NEVER,
       failedAdmissions: 0,
       expiresAt: now,

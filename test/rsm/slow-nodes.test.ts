@@ -111,6 +111,18 @@ function stallSyncs({ world, syncMs }: ReturnType<typeof cluster>) {
   };
 }
 
+test("a removed node that is late only while it catches up returns without a probation", () => {
+  const nodes = cluster();
+  const { world, syncMs, write, view } = nodes;
+  stallSyncs(nodes);
+  write(2000);
+  assert.is(view(), "2: a* b");
+  world.intercept = () => false;
+  syncMs["c"] = 2;
+  write(3000);
+  assert.is(view(), "3: a* b c");
+});
+
 const mixedReleases = () => [2, 1, 2].map((level) => withSystem(counter, level));
 for (const [when, make, pauseMs, forMs] of [
   ["under steady writes", () => cluster(), 0, 45_000],

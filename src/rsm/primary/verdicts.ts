@@ -76,14 +76,18 @@ export class Verdicts {
   }
 
   /** Call for each acknowledgement, before `follower` records it. */
-  measure({ peer, isLearner, inFlight, connection, acked }: Progress, seqno: number, now: number): void {
+  measure({ peer, isLearner, inFlight, connection, acked, reprobedAt }: Progress, seqno: number, now: number): void {
     const { config, options } = this.#node;
     // A probe empties `inFlight`, so the age of its batches understates the longest waits.
     const waitedMs = isLearner && seqno > acked ? now - (connection.waitingSince ?? now) : 0;
     const ms = Math.max(inFlight.lagMs(now), waitedMs);
     config.paces.of(peer).record(ms, now, isLearner);
-    if (isLearner && ms > options.suspectMs + inFlight.bytes / LEAST_SPEED.linkBytesPerMs)
+    if (!isLearner) return;
+    if (ms > options.suspectMs + inFlight.bytes / LEAST_SPEED.linkBytesPerMs)
       config.removals.acknowledgedLate(peer, now);
+    // Entries that a probe has sent again look prompt, although they have waited for longer.
+    const isFirstSending = seqno > acked && !inFlight.isEmpty && now - reprobedAt > options.suspectMs;
+    if (isFirstSending && ms < timeout(options, "reprobe")) config.removals.acknowledgedInTime(peer, now);
   }
 
   /** Acts on the verdict of each backup. The tick comes `lateMs` after its deadline. */
