@@ -4,7 +4,7 @@ import { generateSecret, issueCredential, memoryStorage } from "../../mod.ts";
 import { open } from "../../src/entry/app.ts";
 import { buildRelease } from "../compat/release.ts";
 import { freePorts } from "../harness/ports.ts";
-import { rejection } from "../jobs/support.ts";
+import { rejection } from "../harness/rejection.ts";
 
 const old = await buildRelease("0.3.0");
 
