@@ -7,7 +7,9 @@ const print = (fact: object): void => console.log(JSON.stringify(fact));
 const now = (): number => Number(process.hrtime.bigint() / 1000n);
 
 process.stdin.resume().on("end", () => process.exit());
-const jobs = await connectJobs({ cluster: process.argv[2]!, sessionTtlMs: 4000, lazy: true });
+const jobs = await connectJobs({ cluster: process.argv[2]!, sessionTtlMs: 4000, lazy: true, onTrouble: () => {} });
+/** Attempts are meant to fail, but no worker may be refused. */
+const onError = (error, job) => job === undefined && console.error(error);
 jobs.work(
   "work",
   async ({ id, data, attempt, token, signal }) => {
@@ -21,7 +23,7 @@ jobs.work(
     if (fails) throw new Error("planned");
     return `${token}`;
   },
-  { concurrency: 16 },
+  { concurrency: 16, onError },
 );
-jobs.work("slots", () => {});
+jobs.work("slots", () => {}, { onError });
 await jobs.schedule("tick", { queue: "slots", cron: "* * * * * *", attempts: 100 });
