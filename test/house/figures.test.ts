@@ -163,7 +163,7 @@ const CLAIMS = {
     says`| page of list | …at most ${src("kv/pages")("MAX_PAGE_ENTRIES")}) or about ${src("kv/pages")("PAGE_BYTES")} |`,
     says`deletePrefix deletes up to ${src("kv/state")("MAX_DELETES")} keys`,
     says`the last ${kvHistory("MAX_HISTORY_CHANGES")} changes or ${kvHistory("MAX_HISTORY_BYTES")} in memory`,
-    says`at most ${kvPins("MAX_PINS")} pins, which retain ${kvPins("MAX_PINNED_BYTES")} together and end after ${kvPins("PIN_IDLE_MS")} without`,
+    says`at most ${kvPins("MAX_PINS")} pins, with up to ${kvPins("MAX_PINNED_BYTES")} of old values in total. A pin expires after ${kvPins("PIN_IDLE_MS")} without`,
   ],
   "guides/watch": [
     says`maxStaleMs (default ${mirror("DEFAULT_MAX_STALE_MS")}, at least ${mirror("MIN_STALE_MS")})`,
@@ -180,7 +180,7 @@ const CLAIMS = {
   "guides/job-order": [says`a worker runs ${src("jobs/client/client")("concurrency")} job at`],
   "guides/job-schedules": [says`interval of at least ${jobs("MIN_EVERY_MS")}.`],
   "guides/job-management": [
-    says`the newest ${jobs("RETAINED_JOBS")} jobs or ${jobs("RETAINED_BYTES")} of each`,
+    says`at most ${jobs("RETAINED_JOBS")} done jobs, with ${jobs("RETAINED_BYTES")} in total`,
     says`kept for at most ${RETAINED_MS.done}, and failed jobs for ${RETAINED_MS.failed}.`,
   ],
   "guides/lock-cache": [
