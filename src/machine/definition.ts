@@ -144,7 +144,10 @@ export interface QueryDeclaration<Parsed> {
   readonly names?: (input: Parsed) => readonly Touched[];
 }
 
-/** What a command declares about itself. Declarations may change without a new machine version. */
+/**
+ * What a command declares about itself. Declarations may change without a new machine version, except `grows` of a command
+ * that adds jobs, because it decides whether `addJob` throws `BacklogFull`.
+ */
 export interface CommandDeclaration<Parsed> extends QueryDeclaration<Parsed> {
   /**
    * Whether the command can make the state larger. A cluster at its quota refuses such commands with `QuotaExceeded`.
