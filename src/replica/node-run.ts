@@ -147,12 +147,16 @@ export class NodeRun {
     const failed = (error: Error): void => this.#fail(storageFailure(error));
     boot({ id, storage, environment, supported, restore, sliceMs, opened, failed }, (error, booted) => {
       if (this.#over) return;
-      if (booted === undefined) this.#fail(storageFailure(error));
-      else this.#listen(booted);
+      if (booted === undefined) return this.#fail(storageFailure(error));
+      this.#listen().then(
+        (listener) => this.#startCore(booted, listener),
+        (cause) => this.#fail(listenFailure(cause)),
+      );
     });
   }
 
-  #listen(booted: Booted): void {
+  /** The listener keeps these callbacks for the life of the node, so the stored log must not be in their scope. */
+  #listen(): Promise<Listener> {
     const accept = (connection: Connection): ConnectionHandler => this.accept(connection);
     const options: ListenOptions = {
       handshake: handshakeLimits(this.#setup.limits),
@@ -163,10 +167,7 @@ export class NodeRun {
       warn: (text) => this.#owner.emit({ event: "warning", text }),
       signal: this.#ending.signal,
     };
-    this.#setup.transport.listen(this.#listenAt, accept, options).then(
-      (listener) => this.#startCore(booted, listener),
-      (error) => this.#fail(listenFailure(error)),
-    );
+    return this.#setup.transport.listen(this.#listenAt, accept, options);
   }
 
   access(kind: "command" | "query", body: Uint8Array): CallAccess {

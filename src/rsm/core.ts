@@ -52,7 +52,7 @@ import { ResultRecord } from "./results/result-record.ts";
 import { type SliceLimits, SliceScheduler } from "./scheduler.ts";
 import { StateExports } from "./snapshots/exports.ts";
 import type { AppliedEntry, ReplicatedState } from "./state/state.ts";
-import { clusterInfoOf, statusOf } from "./status.ts";
+import { clusterInfoOf, type StartFacts, statusOf } from "./status.ts";
 import { TickPlanner } from "./tick-planner.ts";
 
 export interface CoreSetup extends StoredNode, SliceLimits {
@@ -79,7 +79,8 @@ export class Core {
   readonly options: CoreOptions;
   readonly config: Config;
   readonly output: Output = new Output();
-  readonly #setup: CoreSetup;
+  /** Only these parts of the setup are kept, because it holds the whole log as it was at the start. */
+  readonly #start: StartFacts;
   readonly #node: Components;
   readonly #clock: AwakeClock;
   readonly #ticks: TickPlanner;
@@ -103,7 +104,7 @@ export class Core {
     const { output } = this;
     const { supported, passive } = state.machine;
     const config = new Config({ ...setup, able: supported, passive, random: new SeededRandom(seed) }, output);
-    this.#setup = setup;
+    this.#start = { runtime: setup.runtime, setAside: durable.setAside };
     this.options = options;
     this.config = config;
     const unnoticedPauseMs = 2 * options.heartbeatMs - this.tickMs;
@@ -215,7 +216,7 @@ export class Core {
   status(): NodeStatus {
     const active = !this.differs && (this.isTaking || this.#follower?.isCaughtUp === true);
     const writingMs = this.durability.waitedMs(this.#now);
-    const status = statusOf(this.#node, this.#setup, this.role, active, this.#now, writingMs, this.#receiver);
+    const status = statusOf(this.#node, this.#start, this.role, active, this.#now, writingMs, this.#receiver);
     if (this.#role.kind !== "primary") return status;
     const { leadership, serving, clocks } = this.#role;
     const notes = leadership.isActive ? clocks.notes(this.#now) : [];

@@ -27,9 +27,13 @@ export function clusterInfoOf(
   return { type: "news", vid, clusterId, primary, primaryUrl: primaryOf(view).url, active, urls };
 }
 
+export interface StartFacts extends Pick<DurableState, "setAside"> {
+  readonly runtime: string;
+}
+
 export function statusOf(
   node: Components,
-  { runtime, durable }: { readonly runtime: string; readonly durable: DurableState },
+  { runtime, setAside }: StartFacts,
   role: NodeStatus["role"],
   active: boolean,
   now: number,
@@ -63,7 +67,7 @@ export function statusOf(
     snapshotPauseMs: node.snapshots.longestPauseMs.copy,
     restorePauseMs: node.snapshots.longestPauseMs.restore,
     trouble:
-      stateProblem(node, receiver) || hangText(writingMs, node.options.suspectMs) || quarantineText(node, durable),
+      stateProblem(node, receiver) || hangText(writingMs, node.options.suspectMs) || quarantineText(node, setAside),
     machines: withoutSystem(state.versions).map((running) => ({
       ...running,
       able: versionsOf(node.state.machine.supported, running.name),
@@ -116,7 +120,7 @@ function hangText(writingMs: number, suspectMs: number): string {
  * Reports a quarantine for as long as the log is empty. Knowing a view is not enough, because its members may fail
  * before this node catches up.
  */
-function quarantineText({ config, log }: Components, { setAside }: DurableState): string {
+function quarantineText({ config, log }: Components, setAside: StartFacts["setAside"]): string {
   if (setAside === undefined || config.isMember() || log.last.seqno > 0) return "";
   const missing = config.view === undefined ? "no node it reaches has a copy" : "it has not caught up since";
   return `its data was quarantined, and ${missing}: ${setAside.reason}`;

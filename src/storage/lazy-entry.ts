@@ -9,8 +9,11 @@ import { readEntry } from "../protocol/codec/entry-codec.ts";
 import type { Entry, EntryKind } from "../protocol/entry.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 
-/** The entry that was decoded last. A caller that reads one field usually reads others. */
-let lastDecoded: { readonly at: LazyEntry; readonly whole: Entry } | undefined;
+/**
+ * The entry that was decoded last from each buffer. A caller that reads one field usually reads others. The map is weak,
+ * because one entry would otherwise keep a whole segment in memory.
+ */
+const lastDecoded = new WeakMap<ArrayBufferLike, { readonly at: LazyEntry; readonly whole: Entry }>();
 
 /** An entry whose fields are decoded on access. */
 export class LazyEntry implements Entry {
@@ -53,8 +56,10 @@ export class LazyEntry implements Entry {
   }
 
   get #whole(): Entry {
-    if (lastDecoded?.at !== this)
-      lastDecoded = { at: this, whole: readEntry(new Uint8Array(this.#source), this.#start).entry };
-    return lastDecoded.whole;
+    const last = lastDecoded.get(this.#source);
+    if (last?.at === this) return last.whole;
+    const whole = readEntry(new Uint8Array(this.#source), this.#start).entry;
+    lastDecoded.set(this.#source, { at: this, whole });
+    return whole;
   }
 }
