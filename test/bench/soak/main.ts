@@ -98,6 +98,12 @@ const faults = Object.entries({
   "kill b and c": () => restart("b", "c"),
 });
 
+async function secondsOf(work: () => unknown): Promise<string> {
+  const start = performance.now();
+  await work();
+  return ((performance.now() - start) / 1000).toFixed(0);
+}
+
 const inMiB = (bytes: number) => (bytes / 2 ** 20).toFixed(1);
 
 async function memoryOf(child: Child): Promise<string> {
@@ -122,14 +128,17 @@ async function drain(): Promise<void> {
 try {
   await fillBacklog();
   console.log(
-    "round | fault | orders | heap / buffers / resident MiB of a, b, c and two workers | disk MiB of a, b, c",
+    "round | fault | its seconds | orders | unfinished | heap / buffers / resident MiB of a, b, c and two workers | disk MiB of a, b, c",
   );
   for (let round = 0; round < Number(options.rounds); round++) {
     const [name, fault] = faults[round % faults.length]!;
-    await within(ROUND_MS + 60_000, name, Promise.all([load(), sleep(ROUND_MS / 6).then(fault)]));
+    const faulted = sleep(ROUND_MS / 6).then(() => secondsOf(fault));
+    const [seconds] = await within(ROUND_MS + 60_000, name, Promise.all([faulted, load()]));
     assert.equal(await unfinished("backlog"), BACKLOG);
     const memory = await Promise.all([...nodes.children.values(), ...workers].map(memoryOf));
-    console.log([round + 1, name, orders, ...memory, IDS.map(diskOf).join(" ")].join(" | "));
+    // Orders pile up on a machine that is too slow for the load, which would otherwise look like a leak.
+    const behind = await unfinished("orders");
+    console.log([round + 1, name, seconds, orders, behind, ...memory, IDS.map(diskOf).join(" ")].join(" | "));
   }
   await within(120_000, "all orders are finished", drain());
   assert.deepEqual(
