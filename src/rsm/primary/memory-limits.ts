@@ -165,7 +165,7 @@ export class MemoryLimits {
     this.#checked = kind;
     if (kind === undefined) return ifItFits;
     this.#unmeasured[kind].measured(meter.through);
-    const room = usage === undefined ? 0 : this.#roomFor(kind, access, usage);
+    const room = usage === undefined ? 0 : this.#roomFor(kind, access, usage, request);
     if (growth < room) return ifItFits;
     if (kind === "firstRecord" && this.#now - (this.#firstRecordsWaitSince ??= this.#now) >= FIRST_RECORD_WAIT_MS)
       return ifItFits;
@@ -204,8 +204,8 @@ export class MemoryLimits {
     return own.growth(this.#node.meter.allowance) < Math.min(room, quota * OWN_SHARE);
   }
 
-  #roomFor(kind: Kind, { reserve, addsTo = [], keepsIds }: CallAccess, usage: Usage): number {
-    if (kind === "firstRecord") return roomForFirstRecords(usage);
+  #roomFor(kind: Kind, { reserve, addsTo = [], keepsIds }: CallAccess, usage: Usage, { body }: Request): number {
+    if (kind === "firstRecord") return roomForFirstRecords(usage, body.length);
     if (kind === "worker" || kind === "follow") return roomForClients(usage, kind);
     if (reserve !== undefined) return roomInReserve(usage, reserve);
     if (addsTo.length === 0) return roomForWrites(usage);

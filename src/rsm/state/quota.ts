@@ -65,9 +65,12 @@ export function roomForSteps({ quota, charge, lockBytes }: Usage): number {
 }
 
 /** Half of the reserve, so that jobs still begin while keys fill the quota. The other half is for those that have begun. */
-export function roomForFirstRecords({ counted: { work }, outsideWeight }: Usage): number {
+export function roomForFirstRecords({ counted: { work }, outsideWeight }: Usage, recordBytes: number): number {
   assert(work?.shortage !== undefined, "first records are ordinary writes until room is short");
-  return (work.shortage.maxBegunBytes - work.shortage.reserveBytes / 2 - work.begunBytes) * outsideWeight;
+  const { shortage, begunBytes } = work;
+  // The record itself must fit too, but waiting can free no more than the begun jobs hold.
+  const needed = begunBytes + Math.min(recordBytes, begunBytes);
+  return (shortage.maxBegunBytes - shortage.reserveBytes / 2 - needed) * outsideWeight;
 }
 
 /** Workers and waits for results are counted apart, so that neither keeps out the other. */
