@@ -83,6 +83,8 @@ test(`${FIXED} fixed seeds find nothing`, () => run(1, FIXED));
 
 test("a first step larger than half the reserve waits for room, and fails no job", () => run(1798448993184332, 1));
 
+test("a primary that is repaired just before its view is active keeps the lead", () => run(1798452674565178, 1));
+
 test(`${FRESH} fresh seeds from ${firstFresh} find nothing`, () => run(firstFresh, FRESH));
 
 // Only the total counts: in a single seed the clients may give up before the cluster has bootstrapped.

@@ -332,6 +332,8 @@ export class Leadership {
     const { state, time, log } = this.#node;
     if (this.#phase !== "executing" || state.appliedSeqno < this.start || !this.#agreesWithMembers()) return false;
     assert(log.end === this.start, "nothing is appended before the view is active");
+    // A repair may have ended since the last tick, and nothing withdraws the successor once the view is active.
+    this.#passOnIfDiverged(now);
     this.#phase = "active";
     time.begin(this.view.vid, now, state.applied.vid, state.time);
     this.#heartbeatAll(now);
