@@ -95,7 +95,7 @@ const CLAIMS = {
   "reference/limits": [
     says`its reserve is used up, which is ${RESERVES.work} above`,
     says`their reserve is used up, which is ${RESERVES.lockRequests} above`,
-    says`job goes on every ${src("rsm/primary/memory-limits")("FIRST_RECORD_WAIT_MS")}.`,
+    says`job goes on every ${src("rsm/primary/first-record-wait")("FIRST_RECORD_WAIT_MS")}.`,
     says`| the result of one step | ${jobs("MAX_STEP_RESULT_BYTES")} |`,
     says`| generations of children | ${jobs("MAX_GENERATIONS")} |`,
     says`| maxSessions | ${core.maxSessions} |`,

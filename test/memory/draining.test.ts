@@ -1,4 +1,5 @@
 // What a full cluster does with the jobs that it has accepted. The simulator's `--work quota` adds faults.
+import { setTimeout as delay } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -88,6 +89,27 @@ test("running jobs whose first steps would not fit together wait for each other"
     onError() {},
   });
   assert.is((await ended(150)).failed, 0);
+});
+
+test("a large first step goes on while small ones keep passing it", async () => {
+  const { jobs, store, add } = await start();
+  await add(40);
+  for (const queue of ["begun", "large"]) await jobs.add(queue, 0, { id: "0" });
+  await new Promise((stored) => {
+    jobs.work("begun", async (job) => {
+      stored(await job.step("fetch", () => TEXT.repeat(6)));
+      await job.waitFor("go");
+    });
+  });
+  for (let n = 0; (await codeOf(store.put({ key: `${n}`, value: TEXT }))) === undefined; n++);
+  const codes = new Set();
+  jobs.work("q", (job) => job.step("small", () => 0).then(() => delay(500)));
+  jobs.work("large", async (job) => (await job.step("fetch", () => TEXT.repeat(5))).length, {
+    onError: ({ code }) => codes.add(code),
+  });
+  assert.is(await jobs.result("large", "0"), 5 * TEXT.length);
+  assert.equal([...codes], ["QuotaExceeded"]);
+  assert.ok((await jobs.counts("q")).waiting > 0, "it went on only after the last small step");
 });
 
 test("parents and their children finish, although the children of all would not fit", async () => {

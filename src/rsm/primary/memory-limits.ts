@@ -23,6 +23,7 @@ import {
 } from "../state/quota.ts";
 import { retainedBytes } from "../state/sessions.ts";
 import type { Growth } from "../state/state-meter.ts";
+import { FirstRecordWait } from "./first-record-wait.ts";
 import type { LiveSession } from "./live-sessions.ts";
 import { RoomTicks } from "./room-ticks.ts";
 import { UnmeasuredCommands } from "./unmeasured-commands.ts";
@@ -31,12 +32,6 @@ type Dependencies = Uses<"state" | "meter" | "log">;
 
 /** The kinds of commands that take room. Each is refused at another level. */
 type Kind = "jobs" | "writes" | "work" | "firstRecord" | "worker" | "follow" | "locks";
-
-/**
- * At the quota, a job's first step waits for begun jobs to make room. It holds a slot that they may need, so one such
- * step passes whenever none has for this long.
- */
-const FIRST_RECORD_WAIT_MS = 5000;
 
 /**
  * The part of the quota that a kind without a reserve may take between two measurements, regardless of the others.
@@ -78,8 +73,7 @@ export class MemoryLimits {
   #expectedReplyBytes = 0;
   readonly #ticks: RoomTicks;
   #now = 0;
-  /** Since when first records have been offered, and none appended. */
-  #firstRecordsWaitSince: number | undefined;
+  readonly #firstRecords: FirstRecordWait = new FirstRecordWait();
   /** Listing the uses visits every queue, so refusals share the list while the usage stays the same. */
   #uses: { readonly usage: Usage | undefined; readonly list: readonly MemoryUse[] } = { usage: undefined, list: [] };
   readonly #unmeasured: Readonly<Record<Kind, UnmeasuredCommands>> = {
@@ -127,7 +121,7 @@ export class MemoryLimits {
     this.#inputs.push(bytes);
     this.#pending.commands++;
     this.#pending.bytes += bytes;
-    if (this.#checked === "firstRecord") this.#firstRecordsWaitSince = undefined;
+    if (this.#checked === "firstRecord") this.#firstRecords.appended(entry.body.length);
     if (this.#checked !== undefined) this.#unmeasured[this.#checked].add(entry.seqno, bytes);
   }
 
@@ -167,10 +161,9 @@ export class MemoryLimits {
     this.#unmeasured[kind].measured(meter.through);
     const room = usage === undefined ? 0 : this.#roomFor(kind, access, usage, request);
     if (growth < room) return ifItFits;
-    if (kind === "firstRecord" && this.#now - (this.#firstRecordsWaitSince ??= this.#now) >= FIRST_RECORD_WAIT_MS)
-      return ifItFits;
     meter.hurry();
     if (usage !== undefined && this.#fitsOwnShare(kind, access, usage.quota, room)) return ifItFits;
+    if (kind === "firstRecord" && this.#firstRecords.letsPass(request.body.length, this.#now)) return ifItFits;
     // The estimate of the growth may be too high, so it only makes the client wait.
     if (usage === undefined || room > 0) return MEASURING;
     // The session's last command may have been a delete that made room. A backlog is counted and needs no measurement,
