@@ -14,6 +14,7 @@ const FILL_BYTES = 3_000_000;
 const MAX_ROUNDS = 4000;
 /** Compiled code, and the codec's buffers. */
 const NOISE_BYTES = 400_000;
+const SETTLED_BYTES = 20_000;
 const { lasting, uncounted } = HEAP_SHARES;
 
 /** Keys and locks are measured without their indexes, so only they may use the whole share for what the quota omits. */
@@ -25,13 +26,17 @@ function maxRatio(title: string) {
 // The history for watches has a fixed bound of its own, which would hide the figures of so small a state.
 History.prototype.add = () => {};
 
+/** Byte arrays and some other garbage outlast the collection that finds them, so this collects until little is freed. */
 async function memory() {
-  // Byte arrays are freed some time after the collection that finds them.
   collectGarbage();
-  await setImmediate();
-  collectGarbage();
-  const { heapUsed, external } = process.memoryUsage();
-  return heapUsed + external;
+  for (let before = Infinity; ; ) {
+    await setImmediate();
+    collectGarbage();
+    const { heapUsed, external } = process.memoryUsage();
+    const bytes = heapUsed + external;
+    if (before - bytes < SETTLED_BYTES) return Math.min(before, bytes);
+    before = bytes;
+  }
 }
 
 function fill(driver: Driver, title: string) {
