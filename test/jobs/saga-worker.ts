@@ -16,9 +16,10 @@ async function saga(job) {
   // A step fails only at its first call, so a failure that the journal forgets sends the saga down the other branch.
   const step = (name: string, failsOnce = false, options?) => {
     const run = async () => {
-      appendFileSync(join(folder, "ledger"), `${number} ${job.token} ${name}\n`);
+      const fails = failsOnce && isFirst(`${name}-${number}`);
+      appendFileSync(join(folder, "ledger"), `${number} ${job.token} ${name} ${fails ? "fails" : "passes"}\n`);
       await sleep(Math.random() * 20);
-      if (failsOnce && isFirst(`${name}-${number}`)) throw Object.assign(new Error(name), { code: "Declined" });
+      if (fails) throw Object.assign(new Error(name), { code: "Declined" });
       return `${name} ${number}`;
     };
     return job.step(name, run, options);

@@ -32,14 +32,15 @@ async function retried<Result>(call: () => Promise<Result>): Promise<Result> {
   }
 }
 
-/** The names of each saga's effects, in the order of the runs that had them. */
-function effectsIn(ledger: string): string[][] {
+/** Each saga's effects, in the order of the runs that had them. */
+function effectsIn(ledger: string) {
   const lines = readFileSync(ledger, "utf8")
     .trimEnd()
     .split("\n")
     .map((line) => line.split(" "));
-  const effects = SAGAS.map((): string[] => []);
-  for (const [number, , name] of lines.sort((a, b) => Number(BigInt(a[1]) - BigInt(b[1])))) effects[number].push(name);
+  const effects = SAGAS.map(() => []);
+  for (const [number, , name, end] of lines.sort((a, b) => Number(BigInt(a[1]) - BigInt(b[1]))))
+    effects[number].push({ name, end });
   return effects;
 }
 
@@ -138,9 +139,9 @@ test("each saga is either completed or compensated, and never goes back to an ea
   const totals = { completed: 0, compensated: 0, parcels: 0, cutShort: 0 };
   const results = await Promise.all(SAGAS.map(({ number }) => jobs.result("sagas", `${number}`)));
   for (const { number, isDeclined, isUndeliverable, isFlaky } of SAGAS) {
-    const own = effects[number];
+    const own = effects[number].map(({ name }) => name);
     // A charge that was cut short is called again, and then passes.
-    const isCharged = !isDeclined || own.filter((name) => name === "charge").length > 1;
+    const isCharged = !isDeclined || effects[number].some(({ name, end }) => name === "charge" && end === "passes");
     const isCompleted = isCharged && !isUndeliverable;
     const outcome = isCompleted ? "completed" : "compensated";
     const story = `saga ${number} did ${own.join(", ")}`;
